@@ -1,147 +1,145 @@
-//! Why a clock could not be had.
+//! The error type of this crate.
 
 use nix::errno::Errno;
 use thiserror::Error;
 
-/// What stands between us and the clock of a process.
+/// An error from attaching to a process or changing its clock.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ClockError {
-    /// The machine is not of the kind whose vDSO we know.
+    /// The CPU architecture is not supported.
     #[error(
-        "the clock of one process can be set apart on x86_64 only, and this machine is {architecture}; \
-         leave out the clock faults, or run on x86_64"
+        "per-process clock faults require x86_64, but this machine is {architecture}; remove the clock \
+         faults or run on x86_64"
     )]
     Architecture {
-        /// Which it is.
+        /// The architecture of this machine.
         architecture: &'static str,
     },
-    /// The process has ended.
-    #[error("process {pid} has ended, and its clock with it")]
+    /// The process has exited.
+    #[error("process {pid} has exited")]
     Gone {
-        /// Which.
+        /// The target process.
         pid: i32,
     },
-    /// The process has executed another program since.
+    /// The process has called exec since the clock was attached.
     #[error(
-        "process {pid} has executed another program since its clock was taken hold of, and shows that one \
-         the machine's time; take hold of it again (and start the program itself rather than a script)"
+        "process {pid} has executed another program, which sees the host's time; attach again, and \
+         start the server directly rather than through a script"
     )]
     Replaced {
-        /// Which.
+        /// The target process.
         pid: i32,
     },
-    /// Somebody else has taken hold of the clock since.
-    #[error("the clock of process {pid} was taken over by somebody who attached later; use theirs")]
+    /// Another controller has attached to the process.
+    #[error("another controller has taken over the clock of process {pid}; use that controller")]
     TakenOver {
-        /// Which.
+        /// The target process.
         pid: i32,
     },
-    /// A debugger, or another controller at the same moment.
-    #[error("process {pid} is traced by process {tracer}; end that debugger (or `strace`) first")]
+    /// A debugger or another controller is tracing the process.
+    #[error("process {pid} is traced by process {tracer}; stop that debugger (or `strace`) first")]
     Traced {
-        /// Which.
+        /// The target process.
         pid: i32,
-        /// Who does it.
+        /// The process ID of the tracer.
         tracer: i32,
     },
-    /// The machine does not let us trace it.
-    #[error("may not trace process {pid} ({source}); {remedy}")]
+    /// Tracing the process is not permitted.
+    #[error("not permitted to trace process {pid} ({source}); {remedy}")]
     NotAllowed {
-        /// Which.
+        /// The target process.
         pid: i32,
-        /// The operating system's word.
+        /// The underlying error.
         source: Errno,
-        /// What helps.
+        /// How to obtain the permission.
         remedy: &'static str,
     },
-    /// The process was to stop at its exec for us, and did not.
+    /// The process did not stop at exec as expected.
     #[error(
-        "process {pid} does not wait at its exec for this thread; it must have been spawned by the same \
-         thread, after `Clock::stop_at_exec`"
+        "process {pid} is not stopped at exec for this thread; spawn it from the same thread, after \
+         calling `ProcessClock::stop_at_exec`"
     )]
     NotAtExec {
-        /// Which.
+        /// The target process.
         pid: i32,
     },
-    /// Its threads do not stop, or not where we need them.
+    /// The threads did not stop at a safe point in time.
     #[error(
-        "process {pid} could not be stopped in a good place within {seconds} s: its threads sit in \
-         uninterruptible waits (a hanging disk, a frozen cgroup); try again when they are through"
+        "cannot stop process {pid} safely within {seconds} s: its threads are in uninterruptible waits \
+         (a hung disk or a frozen cgroup); try again when they resume"
     )]
     Unresponsive {
-        /// Which.
+        /// The target process.
         pid: i32,
-        /// How long we tried, s.
+        /// The timeout that expired.
         seconds: u64,
     },
-    /// A filter of its own may kill it for what we would do in its place.
+    /// The process has a seccomp filter that might kill it for an injected system call.
     #[error(
-        "process {pid} runs behind a seccomp filter of its own, which might kill it for the system calls that \
-         we make in its place, and only root may suspend the filter; run as root outside of containers, or \
-         start the server without its filter"
+        "process {pid} has a seccomp filter that might kill it for the system calls that clock faults \
+         inject, and only root can suspend the filter; run as root outside a container, or start the \
+         server without its filter"
     )]
     Filtered {
-        /// Which.
+        /// The target process.
         pid: i32,
     },
-    /// Its vDSO is missing, or not as we know it.
+    /// The vDSO is missing or has an unsupported layout.
     #[error("the vDSO of process {pid} cannot be used: {reason}")]
     Vdso {
-        /// Which.
+        /// The target process.
         pid: i32,
-        /// What is wrong with it.
+        /// Why the vDSO cannot be patched.
         reason: &'static str,
     },
-    /// The kernel refused a system call that we made in the place of the process.
+    /// The kernel rejected a system call injected into the process.
     #[error(
-        "process {pid} may not {action} ({source}); a seccomp filter, a security module or a limit on its \
-         memory or descriptors forbids it"
+        "process {pid} cannot {action} ({source}); a seccomp filter, a security module or a limit on \
+         its memory or descriptors prevents it"
     )]
     Refused {
-        /// Which.
+        /// The target process.
         pid: i32,
-        /// What it was to do.
+        /// The operation, as a verb phrase.
         action: &'static str,
-        /// The operating system's word.
+        /// The underlying error.
         source: Errno,
     },
-    /// The fault makes no sense.
-    #[error("a clock cannot go wrong like that: {reason}")]
+    /// The fault's parameters are invalid.
+    #[error("invalid clock fault: {reason}")]
     Fault {
-        /// Why not.
+        /// The violated limit and a remedy.
         reason: &'static str,
     },
-    /// The clock is wrong in a way that nobody can see.
-    #[error(
-        "after {after_ms} ms a clock that goes wrong like that could not be told from a right one; choose more"
-    )]
+    /// The fault is too small to be measured.
+    #[error("the clock fault had no measurable effect after {after_ms} ms; choose a larger amount")]
     Unnoticeable {
-        /// How long we looked, ms.
+        /// How long the clock was observed.
         after_ms: u128,
     },
-    /// We ourselves could not do something.
+    /// A system call in the controller failed.
     #[error("could not {action}: {source}")]
     System {
-        /// What.
+        /// The operation, as a verb phrase.
         action: &'static str,
-        /// The operating system's word.
+        /// The underlying error.
         source: Errno,
     },
-    /// The clock shows something else than it should.
+    /// The measured offset differs from the injected one.
     #[error(
-        "a clock that was to be {expected_ns} ns ahead was read {offset_ns} ns ahead; please report this"
+        "expected a clock offset of {expected_ns} ns but measured {offset_ns} ns; please report this bug"
     )]
     NoEffect {
-        /// How it was to be.
+        /// The injected offset.
         expected_ns: i64,
-        /// How it was.
+        /// The measured offset.
         offset_ns: i64,
     },
 }
 
 impl ClockError {
-    /// Whether nothing was done because it cannot be done, or not like that.
+    /// Returns whether the fault was rejected as unsupported or invalid, so that nothing changed.
     pub fn is_refusal(&self) -> bool {
         use ClockError::{Architecture, Fault, Filtered, NotAllowed, Unnoticeable, Vdso};
         matches!(
@@ -158,7 +156,7 @@ impl ClockError {
 
 #[cfg(target_arch = "x86_64")]
 impl ClockError {
-    /// For `map_err`: we could not do this.
+    /// Returns a `map_err` adapter that creates a [`ClockError::System`].
     pub(super) fn system(action: &'static str) -> impl Fn(Errno) -> ClockError {
         move |source| ClockError::System { action, source }
     }

@@ -1,36 +1,36 @@
-//! What can be wrong with a clock, as data.
+//! Descriptions of clock faults.
 
 use serde::{Deserialize, Serialize};
 
-/// How the wall clock of a process goes wrong for as long as the fault lasts. Monotonic clocks are
-/// never touched.
+/// How a process's wall clock behaves while a fault is active. Monotonic clocks are never affected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ClockFault {
-    /// It shows another time, and runs as fast as it should.
+    /// The clock has a constant offset and runs at the normal rate.
     Offset {
-        /// Ahead of the machine's clock, or behind it if negative.
+        /// The offset from the host's clock. Negative values are in the past.
         offset_ms: i64,
     },
-    /// It jumps again and again, further each time, and at once for the first time.
+    /// The clock jumps immediately and then at regular intervals. The jumps accumulate.
     Jump {
-        /// How far each time; backwards if negative.
+        /// The size of each jump. Negative values jump backwards.
         by_ms: i64,
-        /// How often.
+        /// The interval between jumps.
         every_ms: u64,
     },
-    /// It runs too fast, or too slow if negative.
+    /// The clock runs too fast or too slow.
     Drift {
-        /// Parts per million: 1,000,000 is twice as fast.
+        /// The rate error in parts per million. 1,000,000 is twice as fast, and negative values are
+        /// slow.
         ppm: i64,
     },
-    /// It flips between the right time and another, beginning with the other.
+    /// The clock alternates between an offset time and the true time, starting with the offset.
     Strobe {
-        /// How far the other time is ahead; behind if negative.
+        /// The offset from the host's clock. Negative values are in the past.
         delta_ms: i64,
-        /// From one flip to the next.
+        /// The interval between changes.
         period_ms: u64,
     },
-    /// It stands still.
+    /// The clock stops.
     Freeze,
 }

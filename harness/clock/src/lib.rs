@@ -1,19 +1,17 @@
-//! The wall clock of one process, set apart from the machine's.
+//! Clock faults that affect a single process rather than the whole host.
 //!
-//! Programs read the time without entering the kernel: it gives each process a small library, the
-//! vDSO, whose functions compute it. A [`ProcessClock`] puts a few instructions of ours before those
-//! functions. They ask the original and shift its answer by what a page says that the process
-//! shares with us, so that the clock can go wrong and be mended as often as one likes without
-//! stopping the process again.
+//! Programs read the time through the vDSO, a small library that the kernel maps into every process. A
+//! [`ProcessClock`] hooks its time functions. The hooks call the original and shift the result according
+//! to a shared memory page, so faults can be injected and healed without stopping the process again.
 //!
 //! | shifted | not shifted |
 //! |---|---|
-//! | `clock_gettime` of the wall clocks and TAI, `gettimeofday`, `time`, and so all that languages make of them | monotonic clocks |
-//! | the process, its threads, and children that it forks | a program that the process, or a child of it, executes later |
-//! | | what the kernel itself does with the wall clock: times of files, and waits until a moment of the wall clock (`pthread_cond_timedwait`, `sem_timedwait`, absolute `timerfd`) |
-//! | | system calls made past the C library |
+//! | `clock_gettime` for the wall clocks and TAI, `gettimeofday`, `time`, and the language APIs built on them | monotonic clocks |
+//! | the process, its threads, and children that it forks | programs that the process or its children execute later |
+//! | | the kernel's own use of the wall clock: file timestamps and absolute timeouts (`pthread_cond_timedwait`, `sem_timedwait`, absolute `timerfd`) |
+//! | | direct system calls that bypass the vDSO |
 //!
-//! Start at [`ProcessClock`]; how it is done is in `x86_64`, the one architecture that is known.
+//! Start with [`ProcessClock`]. The implementation is in `x86_64`, the only supported architecture.
 
 mod compat;
 mod error;

@@ -1,29 +1,29 @@
-//! What a process was seen to be shown.
+//! Measurements of the time that a process sees.
 
 use serde::Serialize;
 
-/// The clocks of a process, read in its place and compared with the machine's.
+/// A process's clocks, read from inside the process and compared with the host's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Reading {
-    /// The wall clock shown minus the true one, ns.
+    /// The process's wall clock minus the host's.
     pub offset_ns: i64,
-    /// The monotonic clock shown minus the true one, ns: 0 within the uncertainty, or we did harm.
+    /// The process's monotonic clock minus the host's. This must be 0 within the uncertainty.
     pub monotonic_offset_ns: i64,
-    /// How far either may be off, ns: a clock cannot be read at the same moment as another.
+    /// The maximum error of either offset, since two clocks cannot be read at the same instant.
     pub uncertainty_ns: i64,
-    /// How far ahead the wall clock was to be, ns: just before it was read, and just after.
+    /// The expected wall clock offset just before and just after the reading.
     pub expected_ns: [i64; 2],
 }
 
 impl Reading {
-    /// Whether both clocks were as they were to be, as exactly as that can be known.
+    /// Returns whether both clocks had the expected offset, within the uncertainty.
     pub fn is_as_expected(&self) -> bool {
         let [least, most] = self.expected();
         (least..=most).contains(&self.offset_ns) && self.monotonic_offset_ns.abs() <= self.uncertainty_ns
     }
 
-    /// Whether a clock that nobody has touched would have been read differently. One that drifts is right
-    /// at first, and one that flips every other time.
+    /// Returns whether a healthy clock would have given a different reading. This is false at the start
+    /// of a drift and during every second period of a strobe.
     pub fn proves_fault(&self) -> bool {
         let [least, most] = self.expected();
         least > self.uncertainty_ns || most < -self.uncertainty_ns
@@ -44,8 +44,8 @@ mod tests {
     }
 
     #[test]
-    fn a_right_clock_is_never_taken_for_a_wrong_one() {
-        // What was expected of a drift or a standstill: right after it began, and later.
+    fn healthy_clock_is_never_evidence_of_a_fault() {
+        // The expected offsets of a drift or freeze, right after injection and later.
         for (expected, proves) in [([-40, -240], false), ([-150, -350], false), ([-900, -1100], true)] {
             let (faulty, healthy) = (reading(expected[0] - 50, expected), reading(0, expected));
             assert!(faulty.is_as_expected());
@@ -55,7 +55,7 @@ mod tests {
         // A millisecond is plenty.
         assert!(reading(1_000_050, [1_000_000; 2]).proves_fault());
         assert!(!reading(0, [1_000_000; 2]).is_as_expected());
-        // A clock that flips while it is read may be here or there.
+        // If a strobe flips during the reading, either offset is acceptable.
         let flips = reading(1_000_000, [1_000_000, 0]);
         assert!(flips.is_as_expected() && !flips.proves_fault());
         let harmed = Reading { monotonic_offset_ns: 101, ..reading(0, [0; 2]) };

@@ -1,4 +1,4 @@
-//! Where the clock of one process cannot be set apart: every way to a [`ProcessClock`] says so.
+//! A stub for unsupported architectures, on which creating a [`ProcessClock`] always fails.
 
 use std::convert::Infallible;
 
@@ -6,11 +6,11 @@ use super::{ClockError, ClockFault, Reading};
 
 const UNSUPPORTED: ClockError = ClockError::Architecture { architecture: std::env::consts::ARCH };
 
-/// The clock of one process. There is none on this architecture.
+/// The wall clock of one process. It cannot be created on this architecture.
 pub struct ProcessClock(Infallible);
 
 impl ProcessClock {
-    /// Refuses.
+    /// Not supported on this architecture.
     ///
     /// # Errors
     /// Always [`ClockError::Architecture`].
@@ -18,10 +18,10 @@ impl ProcessClock {
         Err(UNSUPPORTED)
     }
 
-    /// Leaves the command as it is.
+    /// Does nothing on this architecture.
     pub fn stop_at_exec(_command: &mut std::process::Command) {}
 
-    /// Refuses.
+    /// Not supported on this architecture.
     ///
     /// # Errors
     /// Always [`ClockError::Architecture`].
@@ -29,63 +29,63 @@ impl ProcessClock {
         Err(UNSUPPORTED)
     }
 
-    /// Cannot be called.
+    /// Unreachable, because the clock cannot be created on this architecture.
     ///
     /// # Errors
-    /// None.
+    /// Never fails.
     pub fn inject(&self, _fault: ClockFault) -> Result<(), ClockError> {
         match self.0 {}
     }
 
-    /// Cannot be called.
+    /// Unreachable, because the clock cannot be created on this architecture.
     ///
     /// # Errors
-    /// None.
+    /// Never fails.
     pub fn heal(&self) -> Result<(), ClockError> {
         match self.0 {}
     }
 
-    /// Cannot be called.
+    /// Unreachable, because the clock cannot be created on this architecture.
     ///
     /// # Errors
-    /// None.
+    /// Never fails.
     pub fn read(&self) -> Result<Reading, ClockError> {
         match self.0 {}
     }
 
-    /// Cannot be called.
+    /// Unreachable, because the clock cannot be created on this architecture.
     pub fn offset_ns(&self) -> i64 {
         match self.0 {}
     }
 
-    /// Cannot be called.
+    /// Unreachable, because the clock cannot be created on this architecture.
     ///
     /// # Errors
-    /// None.
+    /// Never fails.
     pub fn follow(&self, _other: &ProcessClock) -> Result<(), ClockError> {
         match self.0 {}
     }
 
-    /// Cannot be called.
+    /// Unreachable, because the clock cannot be created on this architecture.
     pub fn is_attached(&self) -> bool {
         match self.0 {}
     }
 
-    /// Cannot be called.
+    /// Unreachable, because the clock cannot be created on this architecture.
     pub fn applies_to(&self, _pid: i32) -> bool {
         match self.0 {}
     }
 }
 
-/// Accepts everything: no clock will follow it.
+/// Accepts every fault, since none can be injected on this architecture.
 ///
 /// # Errors
-/// None.
+/// Never fails.
 pub fn check(_fault: ClockFault) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// Whether this machine can do it at all.
+/// Tests whether this machine supports clock faults.
 ///
 /// # Errors
 /// Always [`ClockError::Architecture`].

@@ -8,28 +8,27 @@ use nix::errno::Errno;
 
 use super::backing_file::BackingFile;
 
-/// No value and no list of names is longer, says the kernel.
+/// The kernel's size limit for a value or a list of names.
 const MAX_BYTES: usize = 64 << 10;
 
-/// The value of one attribute.
 pub(super) fn get(file: &BackingFile, name: &OsStr) -> io::Result<Vec<u8>> {
     let (path, name) = (file.path(), CString::new(name.as_bytes())?);
-    // SAFETY: both strings are terminated, and the buffer is as long as is said.
+    // SAFETY: both strings are NUL-terminated, and the length matches the buffer.
     read(|buffer| unsafe {
         libc::getxattr(path.as_ptr(), name.as_ptr(), buffer.as_mut_ptr().cast(), buffer.len())
     })
 }
 
-/// The names of all attributes, each with a zero after it.
+/// Returns the names of all attributes, each NUL-terminated.
 pub(super) fn list(file: &BackingFile) -> io::Result<Vec<u8>> {
     let path = file.path();
-    // SAFETY: the path is terminated, and the buffer is as long as is said.
+    // SAFETY: the path is NUL-terminated, and the length matches the buffer.
     read(|buffer| unsafe { libc::listxattr(path.as_ptr(), buffer.as_mut_ptr().cast(), buffer.len()) })
 }
 
 pub(super) fn set(file: &BackingFile, name: &OsStr, value: &[u8], flags: i32) -> io::Result<()> {
     let (path, name) = (file.path(), CString::new(name.as_bytes())?);
-    // SAFETY: both strings are terminated, and the value is as long as is said.
+    // SAFETY: both strings are NUL-terminated, and the length matches the value.
     let answer =
         unsafe { libc::setxattr(path.as_ptr(), name.as_ptr(), value.as_ptr().cast(), value.len(), flags) };
     Errno::result(answer)?;
@@ -38,12 +37,12 @@ pub(super) fn set(file: &BackingFile, name: &OsStr, value: &[u8], flags: i32) ->
 
 pub(super) fn remove(file: &BackingFile, name: &OsStr) -> io::Result<()> {
     let (path, name) = (file.path(), CString::new(name.as_bytes())?);
-    // SAFETY: both strings are terminated.
+    // SAFETY: both strings are NUL-terminated.
     Errno::result(unsafe { libc::removexattr(path.as_ptr(), name.as_ptr()) })?;
     Ok(())
 }
 
-/// Gives a file what another one has, as far as programs may set it.
+/// Copies the attributes in the `user` namespace.
 pub(super) fn copy(from: &BackingFile, to: &BackingFile) -> io::Result<()> {
     let names = match list(from) {
         Err(error) if error.raw_os_error() == Some(libc::EOPNOTSUPP) => return Ok(()),

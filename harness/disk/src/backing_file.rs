@@ -1,8 +1,7 @@
-//! One file, directory or link below the layer, held without its name.
+//! Handles to files in the backing directory, underneath the FUSE mount.
 //!
-//! The descriptor is opened with `O_PATH`: it needs no permission, follows its file through every
-//! rename, and keeps it alive when its last name is gone, so that a removal that was not fsynced can
-//! be undone.
+//! A handle is an `O_PATH` descriptor. It needs no permissions, follows renames, and keeps the file
+//! alive after its last link is removed, so that an unsynced removal can be undone.
 
 use std::ffi::{CString, OsStr, OsString};
 use std::fs::File;
@@ -18,11 +17,11 @@ use nix::sys::stat::{FileStat, Mode, SFlag, UtimensatFlags, fchmodat, fstat, mkd
 use nix::sys::time::TimeSpec;
 use nix::unistd::{Gid, LinkatFlags, Uid, UnlinkatFlags, fchownat, linkat, symlinkat, unlinkat};
 
-/// Something below the layer.
+/// A file, directory or symlink in the backing directory.
 #[derive(Debug)]
 pub(super) struct BackingFile(OwnedFd);
 
-/// What tells one file from all others that exist at the same time: device and number.
+/// The device and inode number, which identify a file while it exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct FileId(pub u64, pub u64);
 
@@ -32,12 +31,11 @@ impl FileId {
     }
 }
 
-/// What kind of file these attributes are of.
+/// Returns the file type.
 pub(super) fn kind(stat: &FileStat) -> SFlag {
     SFlag::from_bits_truncate(stat.st_mode & SFlag::S_IFMT.bits())
 }
 
-/// The permissions among these attributes.
 pub(super) fn permissions(stat: &FileStat) -> Mode {
     Mode::from_bits_truncate(stat.st_mode & !SFlag::S_IFMT.bits())
 }
@@ -49,19 +47,19 @@ impl AsFd for BackingFile {
 }
 
 impl BackingFile {
-    /// Takes hold of a path, from the working directory.
+    /// Opens a handle by path, relative to the working directory.
     pub(super) fn at(path: &Path) -> io::Result<Self> {
         let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
         Ok(BackingFile(nix::fcntl::open(path, flags, Mode::empty())?))
     }
 
-    /// Takes hold of an open file.
+    /// Opens a handle to an open file.
     pub(super) fn of(file: &File) -> io::Result<Self> {
         let flags = OFlag::O_PATH | OFlag::O_CLOEXEC;
         Ok(BackingFile(nix::fcntl::open(path_of(file.as_fd()).as_c_str(), flags, Mode::empty())?))
     }
 
-    /// Takes hold of what has this name here.
+    /// Opens a handle to an entry of this directory.
     pub(super) fn child(&self, name: &OsStr) -> io::Result<Self> {
         let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
         Ok(BackingFile(openat(self, name, flags, Mode::empty())?))
@@ -71,20 +69,20 @@ impl BackingFile {
         Ok(fstat(self)?)
     }
 
-    /// Opens it for reading, or for both: what is overwritten must be read first.
+    /// Opens the file. It is always readable, because the undo log reads data before overwriting it.
     pub(super) fn open(&self, writable: bool) -> io::Result<File> {
         let access = if writable { OFlag::O_RDWR } else { OFlag::O_RDONLY };
         let flags = access | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK | OFlag::O_NOCTTY;
         Ok(File::from(nix::fcntl::open(self.path().as_c_str(), flags, Mode::empty())?))
     }
 
-    /// Makes a new file here and opens it.
+    /// Creates and opens a file in this directory.
     pub(super) fn create(&self, name: &OsStr, mode: Mode) -> io::Result<File> {
         let flags = OFlag::O_RDWR | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
         Ok(File::from(openat(self, name, flags, mode)?))
     }
 
-    /// Makes a file here that has no name yet.
+    /// Creates an unnamed file with `O_TMPFILE`.
     pub(super) fn create_unnamed(&self, mode: Mode) -> io::Result<File> {
         let flags = OFlag::O_RDWR | OFlag::O_TMPFILE | OFlag::O_CLOEXEC;
         Ok(File::from(openat(self, ".", flags, mode)?))
@@ -103,7 +101,7 @@ impl BackingFile {
         Ok(mknodat(self, name, kind, Mode::from_bits_truncate(mode), device)?)
     }
 
-    /// Gives `file` one more name, which is here.
+    /// Creates a hard link to `file` in this directory.
     pub(super) fn hard_link(&self, name: &OsStr, file: &BackingFile) -> io::Result<()> {
         Ok(linkat(AT_FDCWD, file.path().as_c_str(), self, name, LinkatFlags::AT_SYMLINK_FOLLOW)?)
     }
@@ -116,7 +114,7 @@ impl BackingFile {
         Ok(unlinkat(self, name, UnlinkatFlags::RemoveDir)?)
     }
 
-    /// renameat2(2); not every C library has it, every kernel since 3.15 does.
+    /// Calls renameat2(2) directly. Linux has had it since 3.15, but some C libraries lack a wrapper.
     pub(super) fn rename(
         &self,
         name: &OsStr,
@@ -125,7 +123,7 @@ impl BackingFile {
         flags: u32,
     ) -> io::Result<()> {
         let (name, new_name) = (CString::new(name.as_bytes())?, CString::new(new_name.as_bytes())?);
-        // SAFETY: both descriptors are open and both names are terminated, for the time of the call.
+        // SAFETY: both descriptors are open and both names are NUL-terminated during the call.
         let answer = unsafe {
             libc::syscall(
                 libc::SYS_renameat2,
@@ -144,10 +142,9 @@ impl BackingFile {
         Ok(readlinkat(self, "")?)
     }
 
-    /// The names in this directory, with `.` and `..`, each with its number and, where the file system
-    /// tells, its kind.
+    /// Lists this directory, including `.` and `..`.
     pub(super) fn names(&self) -> io::Result<Vec<DirEntry>> {
-        // By `.`, not by the descriptor's path: that of the root leads to what is mounted there.
+        // Open `.` rather than the descriptor's path, which for the root would lead into the FUSE mount.
         let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
         let mut directory = Dir::openat(self, ".", flags, Mode::empty())?;
         let mut names = Vec::new();
@@ -176,18 +173,17 @@ impl BackingFile {
         Ok(utimensat(AT_FDCWD, self.path().as_c_str(), accessed, modified, follow)?)
     }
 
-    /// Where it is, as the kernel tells people.
+    /// Returns the file's current path, for display.
     pub(super) fn location(&self) -> PathBuf {
         std::fs::read_link(OsStr::from_bytes(self.path().as_bytes())).unwrap_or_default()
     }
 
-    /// A path that leads to this very file, for calls that take nothing else.
+    /// Returns a `/proc` path to this file, for system calls that accept no descriptor.
     pub(super) fn path(&self) -> CString {
         path_of(self.as_fd())
     }
 }
 
-/// One line of a directory.
 #[derive(Clone, Debug)]
 pub(super) struct DirEntry {
     pub name: OsString,
@@ -196,13 +192,13 @@ pub(super) struct DirEntry {
 }
 
 impl DirEntry {
-    /// Whether it is `.` or `..`.
+    /// Returns whether this is `.` or `..`.
     pub(super) fn is_dots(&self) -> bool {
         self.name == "." || self.name == ".."
     }
 }
 
-/// `thread-self`, not `self`: the threads of a disk have descriptors of their own.
+/// Uses `thread-self` because a disk's threads have a separate descriptor table.
 fn path_of(descriptor: BorrowedFd<'_>) -> CString {
     CString::new(format!("/proc/thread-self/fd/{}", descriptor.as_raw_fd())).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! What the layer costs, beside the directory that it lies over.
+//! Measures the overhead of the FUSE layer.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -9,27 +9,27 @@ use super::disk::{Disk, DiskError};
 
 /// How long each measurement takes.
 const LENGTH: Duration = Duration::from_millis(500);
-/// After so much the file begins anew.
+/// The file is truncated when it reaches this size.
 const LARGEST_FILE: usize = 256 << 20;
 
-/// How fast files are written in one directory.
+/// The write throughput of a directory.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Speed {
-    /// Pieces of 128 KiB, one after the other, MiB/s.
+    /// Sequential writes of 128 KiB, in MiB/s.
     pub sequential_mib: f64,
-    /// Records of 100 bytes appended, a second.
+    /// Appends of 100 bytes per second.
     pub appends: f64,
-    /// The same with an fdatasync after each.
+    /// Appends of 100 bytes per second, each followed by fdatasync.
     pub synced_appends: f64,
 }
 
-/// Measures in `directory`, which must be empty: first by itself, then with a disk over it.
+/// Measures an empty `directory`, first directly and then with a [`Disk`] mounted on it.
 ///
 /// # Errors
-/// When there can be no disk, or files cannot be written.
+/// Fails if the disk cannot be mounted or files cannot be written.
 pub fn compare(directory: &Path) -> Result<(Speed, Speed), DiskError> {
-    let failed = |source| DiskError::Files { action: "write files to measure it", source };
+    let failed = |source| DiskError::Files { action: "write the benchmark files", source };
     let plain = measure(directory).map_err(failed)?;
     let _disk = Disk::mount(directory, 0)?;
     Ok((plain, measure(directory).map_err(failed)?))

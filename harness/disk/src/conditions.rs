@@ -1,4 +1,7 @@
-//! The conditions in force, what chance makes of them request by request, and how often it struck.
+//! Disk conditions, their effect on each request, and the counters of injected failures.
+//!
+//! To add a condition, add a field to [`DiskConditions`]. The functions here and in `evidence`
+//! destructure it without `..`, so the compiler reports each one that must handle the field.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError, RwLock};
@@ -11,35 +14,34 @@ use serde::Serialize;
 use super::fault::{DiskConditions, FsyncError};
 use super::inode::Inode;
 
-/// How often the disk was used and how often it failed, since it was laid over the directory. What we do
-/// ourselves to look at it does not count.
+/// The counts of requests and injected failures since the disk was first mounted, excluding probes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct DiskCounts {
-    /// Reads that reached the disk; most are answered from the kernel's memory.
+    /// Reads that reached the disk. Most reads are served from the page cache instead.
     pub reads: u64,
-    /// Those that failed with EIO.
+    /// Reads that failed with EIO.
     pub failed_reads: u64,
-    /// Those that returned a flipped bit.
+    /// Reads that returned a flipped bit.
     pub flipped_reads: u64,
-    /// Writes.
+    /// Write requests, including failed ones.
     pub writes: u64,
-    /// Those that failed with EIO.
+    /// Writes that failed with EIO.
     pub failed_writes: u64,
     /// Requests that failed with ENOSPC.
     pub without_room: u64,
-    /// Calls of fsync and fdatasync, of files and directories.
+    /// Calls to fsync and fdatasync, on files and directories.
     pub fsyncs: u64,
-    /// Those that failed with EIO.
+    /// Fsyncs that failed with EIO.
     pub failed_fsyncs: u64,
-    /// Those that took longer.
+    /// Fsyncs that were delayed or blocked.
     pub delayed_fsyncs: u64,
-    /// Files that were taken for written back since there was no memory to remember what was overwritten.
+    /// Files made durable without an fsync to keep the undo logs within their limits.
     pub written_back: u64,
 }
 
 impl DiskCounts {
-    /// What was counted since `before`.
+    /// Returns the increase in each counter since `before`.
     #[must_use]
     pub fn since(self, before: DiskCounts) -> DiskCounts {
         DiskCounts {
@@ -56,8 +58,8 @@ impl DiskCounts {
         }
     }
 
-    /// How many requests did not get what a good disk gives. An fsync that was late and then failed counts
-    /// twice.
+    /// Returns the number of requests that a fault affected. An fsync that was delayed and then failed
+    /// counts twice.
     pub fn affected(self) -> u64 {
         self.failed_reads
             + self.flipped_reads
@@ -68,7 +70,7 @@ impl DiskCounts {
     }
 }
 
-/// Something that is counted.
+/// Identifies a counter.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Event {
     Read,
@@ -82,7 +84,7 @@ pub(super) enum Event {
     FsyncDelayed,
 }
 
-/// What the disk suffers now.
+/// The active conditions, random number generator and counters of a disk.
 #[derive(Debug)]
 pub(super) struct DiskState {
     active: RwLock<Active>,
@@ -92,12 +94,11 @@ pub(super) struct DiskState {
 
 #[derive(Debug)]
 struct Active {
-    /// Grows with each change, so that "once for each file" can begin anew.
+    /// Incremented on each change, which resets `FsyncError::Once` for all files.
     generation: u64,
     conditions: DiskConditions,
 }
 
-/// What becomes of one fsync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FsyncOutcome {
     pub fails: bool,
@@ -109,7 +110,6 @@ pub(super) struct FsyncOutcome {
 pub(super) enum Completion {
     Immediate,
     At(Instant),
-    /// When the fault ends.
     OnHeal,
 }
 
@@ -122,7 +122,7 @@ impl DiskState {
         }
     }
 
-    /// Puts `conditions` in force, and returns those that were.
+    /// Replaces the active conditions and returns the previous ones.
     pub(super) fn change(&self, conditions: DiskConditions) -> DiskConditions {
         let mut active = self.active.write().unwrap_or_else(PoisonError::into_inner);
         active.generation += 1;
@@ -133,9 +133,9 @@ impl DiskState {
         self.active.read().unwrap_or_else(PoisonError::into_inner).conditions
     }
 
-    /// Draws whether something happens that does in this share of cases.
+    /// Returns `true` with probability `share`.
     pub(super) fn draw(&self, share: f64) -> bool {
-        // Nothing is drawn where nothing can happen: faults that come later find the same chances.
+        // Draw nothing for probability 0, so that healthy I/O does not change what later faults draw.
         share > 0.0 && self.with_rng(|rng| rng.random_bool(share.min(1.0)))
     }
 
@@ -143,7 +143,7 @@ impl DiskState {
         draw(&mut self.rng.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Decides about an fsync of this file.
+    /// Decides the outcome of an fsync of this file.
     pub(super) fn fsync(&self, inode: &Inode) -> FsyncOutcome {
         let active = self.active.read().unwrap_or_else(PoisonError::into_inner);
         let fails = match active.conditions.fsync_error {

@@ -1,10 +1,9 @@
-//! The content of one file: changed at once, and remembered until it is fsynced.
+//! The undo log of a file's content. Changes are written through and logged until they are fsynced.
 //!
-//! Each change keeps what stood there before. What a power failure takes is found from the last change
-//! to the first: where a change is lost, what stood there before is put back; where it is left, no older
-//! one may touch the bytes any more. Appending, which most databases do most of the time, overwrites
-//! nothing and is remembered in a few words.
-#![allow(clippy::single_range_in_vec_init, reason = "a list of ranges is what is meant")]
+//! Each change saves the bytes it overwrites. A power failure walks the log backwards: a lost change
+//! restores its saved bytes, and a surviving change protects its range from older entries. Appends, the
+//! most common database write, overwrite nothing and need only a few words each.
+#![allow(clippy::single_range_in_vec_init, reason = "a list with one range is intended")]
 
 use std::fs::File;
 use std::io;
@@ -20,62 +19,62 @@ use nix::unistd::{Whence, lseek};
 use super::ranges::Ranges;
 use super::survivors::Survivors;
 
-/// How much of what was overwritten is remembered for one disk.
+/// The memory limit for the undo logs of one disk.
 const MEMORY_BYTES: u64 = 128 << 20;
-/// What a change costs beside what it overwrote.
+/// The size of a log entry, excluding the saved bytes.
 const CHANGE_BYTES: u64 = size_of::<Change>() as u64;
-/// Zeros are written in pieces of this size where a hole cannot be made.
+/// The chunk size for writing zeros if the file system cannot punch holes.
 const CHUNK_BYTES: usize = 64 << 10;
-/// The unit in which the kernel tells how much room a file has.
+/// The unit of `st_blocks`.
 const BLOCK: u64 = 512;
 
-/// What all files of a disk share: the order of their changes, and the memory for them.
+/// The state shared by all undo logs of a disk: sequence numbers and memory accounting.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     sequences: AtomicU64,
-    /// The journal, which has names and sizes, was committed last at this moment.
+    /// The sequence number of the last journal commit. The journal covers names and sizes.
     committed: AtomicU64,
     held_bytes: AtomicU64,
-    /// How many files were taken for written back, for want of memory.
+    /// The number of files made durable to stay within the memory limit.
     pub written_back: AtomicU64,
 }
 
 impl Journal {
-    /// The moment of a new change.
+    /// Allocates the sequence number of a new change.
     pub(super) fn next(&self) -> u64 {
         self.sequences.fetch_add(1, Relaxed) + 1
     }
 
-    /// The moment of the last change.
+    /// Returns the sequence number of the latest change.
     fn now(&self) -> u64 {
         self.sequences.load(Relaxed)
     }
 
-    /// Makes whatever happened to names and sizes until now durable.
+    /// Makes all changes to names and sizes so far durable.
     pub(super) fn commit(&self) {
         self.committed.fetch_max(self.now(), Relaxed);
     }
 
-    /// Whether more is remembered than there should be.
+    /// Returns whether the undo logs exceed the memory limit.
     pub(super) fn is_full(&self) -> bool {
         self.held_bytes.load(Relaxed) > MEMORY_BYTES
     }
 
-    /// Until when names and sizes are durable.
+    /// Returns the sequence number up to which names and sizes are durable.
     pub(super) fn committed(&self) -> u64 {
         self.committed.load(Relaxed)
     }
 }
 
-/// The content of a file, and what of it is not yet durable.
+/// The unsynced changes to one file.
 #[derive(Debug)]
 pub(super) struct Content {
     journal: Arc<Journal>,
-    /// Known once it was asked for: nobody else changes the file.
+    /// Cached on first use. Only this layer modifies the file.
     size: Option<u64>,
-    /// When its size or the places of its blocks last changed.
+    /// The sequence number of the last change to the size or block map.
     mapped: u64,
-    /// Where it was given room before it wrote anything.
+    /// The ranges preallocated with fallocate.
     allocated: Ranges,
     changes: Vec<Change>,
     held_bytes: u64,
@@ -83,11 +82,11 @@ pub(super) struct Content {
 
 #[derive(Debug)]
 struct Change {
-    /// When it was made, and if several were joined, when the last of them was.
+    /// The first and last sequence numbers, which differ if appends were merged.
     sequences: (u64, u64),
     kind: ChangeKind,
     size_before: u64,
-    /// What stood there, as far as the file reached.
+    /// The previous content of the range, up to the previous end of the file.
     overwritten: Box<[u8]>,
 }
 
@@ -95,12 +94,12 @@ struct Change {
 enum ChangeKind {
     /// These bytes were written.
     Write(Range<u64>),
-    /// The file was cut or extended to this size.
+    /// The file was truncated or extended to this size.
     Resize(u64),
 }
 
 impl Change {
-    /// Where `overwritten` stood.
+    /// Returns the file offset of `overwritten`.
     fn start(&self) -> u64 {
         match &self.kind {
             ChangeKind::Write(range) => range.start,
@@ -109,19 +108,18 @@ impl Change {
     }
 }
 
-/// What is gone of a file.
+/// The changes to one file that a power failure discarded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct LostContent {
-    /// Bytes written that are not there.
     pub bytes: u64,
-    /// Cuts and extensions that did not happen.
+    /// The number of truncations and extensions undone.
     pub resizes: u64,
 }
 
 impl Content {
     pub(super) fn new(journal: &Arc<Journal>) -> Self {
         Content {
-            // A file that the kernel has just met is for its journal one that has changed.
+            // The journal treats a newly loaded inode as changed.
             mapped: journal.next(),
             journal: Arc::clone(journal),
             size: None,
@@ -131,7 +129,7 @@ impl Content {
         }
     }
 
-    /// The size of `file`, which this is the content of.
+    /// Returns the size of `file`, which must be the file that this log belongs to.
     pub(super) fn size(&mut self, file: &File) -> io::Result<u64> {
         match self.size {
             Some(size) => Ok(size),
@@ -139,26 +137,26 @@ impl Content {
         }
     }
 
-    /// Whether everything is durable.
     pub(super) fn is_synced(&self) -> bool {
         self.changes.is_empty()
     }
 
-    /// Whether there is something in the journal without which its data could not be found again.
+    /// Returns whether reading the data back depends on uncommitted metadata.
     pub(super) fn needs_journal(&self) -> bool {
         self.mapped > self.journal.committed()
     }
 
-    /// Whether this part of the file has its place on the disk already.
+    /// Returns whether disk space is already allocated for `range`.
     pub(super) fn is_allocated(&mut self, file: &File, range: &Range<u64>) -> io::Result<bool> {
         let size = self.size(file)?;
         let rest = self.allocated.missing_from(range.clone());
         let is_inside = rest.iter().all(|rest| rest.end <= size);
-        // Room that it was given before we knew it looks like a hole, unless there is none in all of it.
+        // Space preallocated before the file was loaded looks like a hole, unless the whole file is
+        // dense.
         Ok(is_inside && (is_dense(file)? || rest.iter().all(|rest| is_written(file, rest))))
     }
 
-    /// When the changes were made that are not durable.
+    /// Returns the sequence numbers of the unsynced changes.
     pub(super) fn sequences(&self) -> impl Iterator<Item = u64> {
         self.changes.iter().map(|change| change.sequences.0)
     }
@@ -168,7 +166,7 @@ impl Content {
         let is_mapped = self.needs_journal() || (range.end <= self.size(file)? && is_written(file, &range));
         self.record(file, ChangeKind::Write(range.clone()))?;
         if let Err(error) = file.write_all_at(data, at) {
-            // A part may be written; it is remembered as if all were.
+            // The write may be partial. The log treats it as complete.
             self.size = None;
             return Err(error);
         }
@@ -179,7 +177,7 @@ impl Content {
         Ok(())
     }
 
-    /// Cuts the file off, or lets it end in a hole.
+    /// Truncates the file or extends it with a hole.
     pub(super) fn resize(&mut self, file: &File, to: u64) -> io::Result<()> {
         self.record(file, ChangeKind::Resize(to))?;
         file.set_len(to)?;
@@ -189,7 +187,7 @@ impl Content {
         Ok(())
     }
 
-    /// Does what fallocate(2) does.
+    /// Implements fallocate(2).
     pub(super) fn allocate(&mut self, file: &File, range: Range<u64>, how: FallocateFlags) -> io::Result<()> {
         let size = self.size(file)?;
         let size_after =
@@ -221,12 +219,12 @@ impl Content {
         self.journal.held_bytes.fetch_sub(std::mem::take(&mut self.held_bytes), Relaxed);
     }
 
-    /// Takes away what does not survive; the rest is durable.
+    /// Undoes the changes that do not survive a power failure and makes the rest durable.
     pub(super) fn lose(&mut self, file: &File, survivors: &mut Survivors<'_>) -> io::Result<LostContent> {
         survivors.next_file();
         let mut size = self.changes.first().map_or(0, |change| change.size_before);
         let mut lost = LostContent::default();
-        // Pages that belong behind a cut which did not happen have no place on the disk.
+        // Writes that follow a lost resize have no blocks on disk, so they are lost too.
         let mut journal_ended = false;
         let mut kept = Vec::with_capacity(self.changes.len());
         for change in &self.changes {
@@ -261,8 +259,8 @@ impl Content {
         Ok(lost)
     }
 
-    /// Takes everything away that is not durable, except the size: what was appended reads as zeros. So
-    /// it is after an fsync that failed, once the kernel has dropped the pages.
+    /// Undoes all unsynced writes but keeps the size, so appended data reads as zeros. This models the
+    /// kernel dropping dirty pages after a failed fsync.
     pub(super) fn drop_pages(&mut self, file: &File) -> io::Result<()> {
         let size = self.size(file)?;
         let kept = self.changes.iter().map(|change| match &change.kind {
@@ -274,10 +272,10 @@ impl Content {
         Ok(())
     }
 
-    /// Puts back what was overwritten, except for the parts that each change keeps.
+    /// Restores overwritten data, except for the ranges in `kept`, which has one entry per change.
     fn undo(&mut self, file: &File, kept: Vec<Vec<Range<u64>>>, size: u64) -> io::Result<()> {
         let mut settled = Ranges::default();
-        // A file that had room for all of it keeps that, though nothing was written there.
+        // A fully allocated file keeps its blocks even if the data is lost.
         let clearing = if is_dense(file)? {
             FallocateFlags::FALLOC_FL_ZERO_RANGE
         } else {
@@ -311,7 +309,7 @@ impl Content {
             return Ok(());
         }
         if affected.end - affected.start > MEMORY_BYTES {
-            // Too much to remember: it is durable at once, and what came before it as well.
+            // The change is too large to log, so it and all earlier changes become durable.
             self.sync();
             self.journal.written_back.fetch_add(1, Relaxed);
             return Ok(());
@@ -326,7 +324,7 @@ impl Content {
         Ok(())
     }
 
-    /// Appends that follow each other, with nothing else between them on the whole disk, are one.
+    /// Merges an append into the previous one if no other change to the disk came between them.
     fn merge_append(&mut self, sequence: u64, kind: &ChangeKind) -> bool {
         let (Some(last), ChangeKind::Write(range)) = (self.changes.last_mut(), kind) else { return false };
         let ChangeKind::Write(before) = &mut last.kind else { return false };
@@ -339,7 +337,7 @@ impl Content {
         follows
     }
 
-    /// Takes everything for durable, since there is no room to remember what is not.
+    /// Makes all changes durable to free their memory, as kernel writeback would.
     pub(super) fn write_back(&mut self) {
         if !self.is_synced() {
             self.sync();
@@ -354,7 +352,7 @@ impl Drop for Content {
     }
 }
 
-/// Puts back what stood in `range` before `change`: bytes as far as the file reached, zeros beyond.
+/// Restores `range` to its state before `change`, with zeros beyond the previous end of the file.
 fn restore_saved(
     file: &File,
     change: &Change,
@@ -371,18 +369,18 @@ fn restore_saved(
     clear(file, range.start.max(known_end)..range.end, clearing)
 }
 
-/// Whether a file has no holes, as far as its size and its blocks can tell.
+/// Returns whether the block count suggests that the file has no holes.
 fn is_dense(file: &File) -> io::Result<bool> {
     let metadata = file.metadata()?;
     Ok(metadata.blocks() * BLOCK >= metadata.len())
 }
 
-/// Whether something was written to each block of this part of a file.
+/// Returns whether `range` contains no holes.
 fn is_written(file: &File, range: &Range<u64>) -> bool {
     lseek(file, range.start as i64, Whence::SeekHole).is_ok_and(|hole| hole as u64 >= range.end)
 }
 
-/// Makes these bytes zeros by `how`, without changing the size where that can be helped.
+/// Zeroes `range` with the fallocate mode `how`, keeping the file size if possible.
 fn clear(file: &File, range: Range<u64>, how: FallocateFlags) -> io::Result<()> {
     if range.is_empty() {
         return Ok(());
@@ -424,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_fsynced_is_lost_and_nothing_else() {
+    fn loses_exactly_the_unsynced_changes() {
         let (file, journal, mut content) = new();
         content.write(&file, 0, b"durable").unwrap();
         content.sync();
@@ -442,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn appends_in_a_row_are_one_change() {
+    fn consecutive_appends_are_merged() {
         let (file, _, mut content) = new();
         for at in 0..1000 {
             content.write(&file, at, b".").unwrap();
@@ -451,11 +449,11 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_whatever_is_overwritten() {
+    fn undo_log_memory_is_bounded() {
         let (file, journal, mut content) = new();
         file.set_len(4 * MEMORY_BYTES).unwrap();
         content.resize(&file, 0).unwrap();
-        assert!(content.is_synced(), "too much at once is written back at once");
+        assert!(content.is_synced(), "an oversized change is written back immediately");
         let chunk = vec![1; 8 << 20];
         while !journal.is_full() {
             content.write(&file, 0, &chunk).unwrap();

@@ -18,51 +18,53 @@ use super::mount::Mounted;
 use super::snapshot::Snapshot;
 use super::walk;
 
-/// What was done to files at rest.
+/// A summary of the damage done to files at rest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Damaged {
-    /// The files, from the data directory. None if the glob fits none that has anything to damage.
+    /// The affected files, relative to the data directory. Empty if the glob matches no file that can be
+    /// damaged.
     pub files: Vec<PathBuf>,
-    /// How many bits were flipped.
+    /// The total number of bits flipped.
     pub flipped_bits: u64,
-    /// How many bytes were cut off.
+    /// The total number of bytes truncated.
     pub cut_bytes: u64,
 }
 
 impl Disk {
-    /// Damages files at rest, or puts back what was there when the copy was made. The server must be down:
-    /// whatever is still open answers EIO from now on. What was not fsynced before counts as written.
+    /// Damages files at rest or rolls them back to the snapshot. The server must be down, because files
+    /// that are still open fail with EIO afterwards. Unsynced changes become durable.
     ///
     /// # Errors
-    /// When the glob is none, there is no copy to put back, or files could not be changed.
+    /// Fails if the glob is invalid, a rollback has no snapshot, or the files cannot be changed.
     pub fn damage(&self, damage: &Damage) -> Result<Damaged, DiskError> {
         let damage = damage.clone();
         self.execute_unmounted(move |mounted| mounted.damage(&damage))
     }
 
-    /// Whether there is a file that this damage would change. The node may run; its writes wait meanwhile.
+    /// Returns whether `damage` would change any file. A running server's writes block until this
+    /// returns.
     ///
     /// # Errors
-    /// When the glob is none, there is no copy to put back, or the files cannot be looked at.
+    /// Fails if the glob is invalid, a rollback has no snapshot, or the files cannot be listed.
     pub fn has_files_for(&self, damage: &Damage) -> Result<bool, DiskError> {
         let damage = damage.clone();
         self.execute(move |mounted| mounted.has_files_for(&damage))?
     }
 
-    /// Keeps a copy of the data directory as it is at this moment, instead of an older one. The node may run;
-    /// its writes wait meanwhile.
+    /// Takes a snapshot of the data directory, replacing any previous one. A running server's writes
+    /// block until this returns.
     ///
     /// # Errors
-    /// When the files cannot be read, or there is no room for the copy.
+    /// Fails if the files cannot be read or there is no space for the snapshot.
     pub fn keep_copy(&self) -> Result<(), DiskError> {
         self.execute(Mounted::keep_copy)?
     }
 
-    /// Empties the data directory, for good. The server must be down.
+    /// Durably deletes everything in the data directory. The server must be down.
     ///
     /// # Errors
-    /// When something could not be removed.
+    /// Fails if an entry cannot be removed.
     pub fn wipe(&self) -> Result<(), DiskError> {
         self.execute_unmounted(Mounted::wipe)
     }
@@ -72,7 +74,7 @@ impl Mounted {
     fn has_files_for(&self, damage: &Damage) -> Result<bool, DiskError> {
         let pattern = pattern_of(damage)?;
         if matches!(damage, Damage::Restore { .. }) {
-            // There may be none now, and one again afterwards.
+            // A rollback can restore files even if none match now.
             return if self.snapshot.is_some() { Ok(true) } else { Err(DiskError::NoCopy) };
         }
         let _exclusive = self.layer.mutation_lock.write().unwrap_or_else(PoisonError::into_inner);
@@ -115,7 +117,7 @@ impl Mounted {
     fn wipe(&mut self) -> Result<(), DiskError> {
         self.while_unmounted(|_, root| {
             let empty = || -> io::Result<()> {
-                // What is in a directory comes after it, so from the end each is empty in its turn.
+                // In reverse order, each directory is visited after its contents.
                 for found in walk::entries(root)?.iter().rev() {
                     let (directory, name) = walk::parent(root, &found.path)?;
                     if found.is_directory() {
@@ -131,13 +133,12 @@ impl Mounted {
     }
 }
 
-/// The files that are meant.
 fn pattern_of(damage: &Damage) -> Result<Pattern, DiskError> {
     let glob = damage.files();
     Pattern::new(glob).map_err(|source| DiskError::Glob { glob: glob.to_owned(), source })
 }
 
-/// Flips bits in the files that fit `pattern`, or cuts their ends off.
+/// Flips bits in, or truncates, the files that match `pattern`.
 fn corrupt_files(
     root: &BackingFile,
     pattern: &Pattern,
@@ -164,7 +165,7 @@ fn corrupt_files(
     Ok(damaged)
 }
 
-/// Flips so many bits of a file, if it has as many, and returns how many.
+/// Flips up to `bits` distinct bits and returns how many it flipped.
 fn flip(file: &File, size: u64, bits: u32, rng: &mut ChaCha8Rng) -> io::Result<u64> {
     let total_bits = size as usize * 8;
     let chosen = rand::seq::index::sample(rng, total_bits, total_bits.min(bits as usize));
@@ -177,7 +178,7 @@ fn flip(file: &File, size: u64, bits: u32, rng: &mut ChaCha8Rng) -> io::Result<u
     Ok(chosen.len() as u64)
 }
 
-/// Whether a path below the data directory fits.
+/// Matches a path relative to the data directory.
 pub(super) fn matches(pattern: &Pattern, path: &Path) -> bool {
     let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
     pattern.matches_path_with(path, options)

@@ -1,4 +1,4 @@
-//! The disk under one node's data directory, as the rest of the harness sees it.
+//! The public handle to a node's disk.
 
 use std::fs::File;
 use std::io;
@@ -16,62 +16,63 @@ use super::layer::Device;
 use super::mount::{self, Mounted};
 use super::power::Lost;
 
-/// Why a disk cannot be had, or cannot be made to fail.
+/// An error from mounting a disk or injecting a fault.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum DiskError {
-    /// The device of the kernel's protocol is out of reach.
+    /// The FUSE device cannot be opened.
     #[error(
-        "cannot open /dev/fuse: {0}; load the module fuse and `chmod 666 /dev/fuse` as root, or run as root; \
-         a container needs `--device /dev/fuse`"
+        "cannot open /dev/fuse: {0}; load the fuse module and `chmod 666 /dev/fuse` as root, or run as \
+         root; a container needs `--device /dev/fuse`"
     )]
     Device(#[source] io::Error),
-    /// The kernel refused the mount.
+    /// The kernel rejected the mount.
     #[error("cannot mount the disk layer: {0}; run inside the sandbox, or as root with CAP_SYS_ADMIN")]
     Mount(#[source] io::Error),
-    /// The data directory is no good.
-    #[error("cannot lay a disk over {path}: {source}; name a directory that this user may write to")]
+    /// The data directory cannot be used.
+    #[error(
+        "cannot mount the disk layer on {path}: {source}; choose a directory that this user can write to"
+    )]
     Directory {
-        /// Which.
+        /// The path that could not be used.
         path: PathBuf,
-        /// The operating system's word.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A thread could not be had.
-    #[error("cannot start the threads of a disk: {0}; try again when the machine has memory to spare")]
+    /// A thread could not be started.
+    #[error("cannot start the disk layer's threads: {0}; free some memory and try again")]
     Thread(#[source] io::Error),
-    /// Files below the layer could not be changed as they should.
-    #[error("cannot {action}: {source}; the files in the data directory are as far as it came")]
+    /// An operation on the backing files failed.
+    #[error("cannot {action}: {source}; the data directory may be partly modified")]
     Files {
-        /// What was being done.
+        /// The operation, as a verb phrase.
         action: &'static str,
-        /// The operating system's word.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A glob is none.
-    #[error("{glob:?} is no glob: {source}; write for example `**/*.wal`")]
+    /// A glob is invalid.
+    #[error("invalid glob {glob:?}: {source}; use a pattern such as `**/*.wal`")]
     Glob {
-        /// What was given.
+        /// The rejected pattern.
         glob: String,
-        /// What is wrong with it.
+        /// The syntax error.
         source: glob::PatternError,
     },
-    /// There is nothing to put back.
-    #[error("no copy of the data directory was kept that could be put back; keep one first")]
+    /// A rollback was requested before any snapshot was taken.
+    #[error("there is no snapshot of the data directory to roll back to; take one first")]
     NoCopy,
-    /// The threads of the disk have ended.
-    #[error("the disk over {0} does not answer any more; lay a new one over the directory")]
+    /// The disk's threads have exited.
+    #[error("the disk layer on {0} no longer responds; mount it again")]
     Gone(PathBuf),
 }
 
-/// Something to be done on the thread where the descriptors of the disk are.
+/// Work for the thread that owns the disk's descriptors.
 type Job = Box<dyn FnOnce(&mut Mounted) + Send>;
 
-/// The disk under one node's data directory.
+/// A fault-injecting file system mounted on a node's data directory.
 ///
-/// While it exists everything in the directory goes through it. When it is dropped, the directory is as the
-/// node saw it last. It must be made inside the sandbox: then a controller that is killed
-/// leaves no mount behind.
+/// Dropping it unmounts the file system and leaves the directory as the node last saw it. Create it
+/// inside the sandbox, so that a killed controller leaves no mount behind.
 #[derive(Debug)]
 pub struct Disk {
     directory: PathBuf,
@@ -81,13 +82,13 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Lays the layer over `directory`: what is there stays there, and everything goes through us from now
-    /// on. `seed` fixes our chances.
+    /// Mounts the file system on `directory`, keeping the existing files. `seed` determines all random
+    /// choices.
     ///
-    /// The limit of open files of this process is raised as far as it may be, to 65,536 at the most.
+    /// This raises the process's open file limit to 65,536, or to the hard limit if that is lower.
     ///
     /// # Errors
-    /// When the kernel does not let us, with what would help.
+    /// Fails if FUSE is unavailable, mounting is not permitted, or the directory cannot be used.
     pub fn mount(directory: &Path, seed: u64) -> Result<Disk, DiskError> {
         mount::raise_file_limit().map_err(DiskError::Thread)?;
         let (jobs, received) = channel::<Job>();
@@ -119,49 +120,49 @@ impl Disk {
         Ok(disk)
     }
 
-    /// The directory.
+    /// Returns the mount point.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Whether it is in its place. After a power failure it may not have come back.
+    /// Returns whether the disk is mounted. Remounting after a power failure can fail.
     pub fn is_mounted(&self) -> bool {
         self.device.shared_scratch().is_some()
     }
 
-    /// From now on it behaves so, instead of as before. Requests that waited for the end of a fault go on.
+    /// Replaces the active conditions. Requests that were blocked until the end of a fault continue.
     pub fn set(&self, conditions: &DiskConditions) {
         let conditions = *conditions;
-        // A disk that does not answer fails whoever uses it, which is more than was asked for.
+        // If the disk's thread has exited, every request fails anyway.
         let _ = self.execute(move |mounted| mounted.layer.set_conditions(conditions));
     }
 
-    /// Says what an fsync does for names. A new disk does what Linux does.
+    /// Sets which directory changes an fsync makes durable. The default is [`NameRule::Journaled`].
     pub fn set_name_rule(&self, rule: NameRule) {
         self.device.is_journaled.store(rule == NameRule::Journaled, Relaxed);
     }
 
-    /// Takes away what a power failure would. The server must be dead: whatever is still open answers EIO
-    /// from now on.
+    /// Simulates a power failure. The server must be down, because files that are still open fail with
+    /// EIO afterwards.
     ///
     /// # Errors
-    /// When files below could not be changed as they should, or the disk does not come back.
+    /// Fails if the backing files cannot be changed or the disk cannot be remounted.
     pub fn power_failure(&self, failure: PowerFailure) -> Result<Lost, DiskError> {
         self.execute_unmounted(move |mounted| {
             mounted.while_unmounted(|layer, _| {
-                let action = "take from the files what a power failure takes";
+                let action = "simulate a power failure";
                 layer.lose(failure).map_err(|source| DiskError::Files { action, source })
             })
         })
     }
 
-    /// How often the disk was used, and how often it failed.
+    /// Returns the counts of requests and injected failures.
     pub fn counts(&self) -> DiskCounts {
         let written_back = self.device.journal.written_back.load(Relaxed);
         DiskCounts { written_back, ..self.device.state.counts() }
     }
 
-    /// A directory in which a program of ours finds a new file under any name. No node sees any of them.
+    /// Returns the hidden scratch directory, in which opening a name yields a new file.
     pub(super) fn scratch(&self) -> Result<Arc<File>, DiskError> {
         self.device.shared_scratch().ok_or_else(|| DiskError::Gone(self.directory.clone()))
     }
@@ -178,12 +179,12 @@ impl Disk {
         self.device.scratch_directory.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
 
-    /// How many fsyncs of such files wait for their time or for the end of a fault.
+    /// Returns the number of blocked fsyncs of scratch files.
     pub(super) fn waiting_observers(&self) -> usize {
         self.device.waiting_observers.load(Relaxed)
     }
 
-    /// Has something done for which the power is taken away and given back.
+    /// Like [`Disk::execute`], for work that remounts the disk.
     pub(super) fn execute_unmounted<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Mounted) -> Result<T, DiskError> + Send + 'static,
@@ -194,8 +195,8 @@ impl Disk {
         done
     }
 
-    /// Has something done on the thread of the disk. Nothing that holds a descriptor may come back from
-    /// there: its number means another file here.
+    /// Runs `work` on the disk's thread. The result must not contain file descriptors, because that
+    /// thread has a separate descriptor table.
     pub(super) fn execute<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Mounted) -> T + Send + 'static,
@@ -216,7 +217,7 @@ impl Drop for Disk {
         self.close_scratch();
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(thread) = self.thread.take() {
-            // One that panicked has nothing mounted either.
+            // The thread unmounts the disk even if it panics.
             let _ = thread.join();
         }
     }

@@ -1,4 +1,4 @@
-//! Whether the conditions are in force, seen by a program that uses the disk.
+//! Verifies disk conditions by using the disk as a program would.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -15,65 +15,66 @@ use super::disk::{Disk, DiskError};
 use super::fault::{DiskConditions, FsyncError};
 use super::scratch::FILLED_BYTES;
 
-/// So often something is tried that should never fail.
+/// The number of attempts for an operation that should never fail.
 const HEALTHY_ATTEMPTS: u32 = 8;
-/// So often at the most is tried what should fail now and then. One in a thousand is seen almost surely.
+/// The maximum number of attempts for an operation that should sometimes fail. This almost certainly
+/// detects a probability of 1 in 1,000.
 const MAX_ATTEMPTS: u32 = 16_384;
-/// So often a write that may fail is tried, to see whether there is room.
+/// The maximum number of writes used to test for a full disk while writes can also fail with EIO.
 const MAX_WRITES: u32 = 256;
-/// An fsync that takes longer is left alone; it returns when its time has come or the fault ends.
+/// An fsync that is expected to take longer is left to finish in the background.
 const MAX_AWAITED_DELAY: Duration = Duration::from_millis(250);
-/// No disk in good order takes longer.
+/// A healthy disk always responds within this time.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// What was seen of a disk.
+/// The observed behaviour of a disk.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct DiskEvidence {
-    /// How it should have been.
+    /// The conditions that should be active.
     pub expected: DiskConditions,
-    /// Reads, and those that failed with EIO.
+    /// Reads attempted, and how many failed with EIO.
     pub reads: Attempts,
-    /// Reads, and those that returned something else than was written.
+    /// Reads attempted, and how many returned corrupted data.
     pub flips: Attempts,
-    /// Writes, and those that failed with EIO.
+    /// Writes attempted, and how many failed with EIO.
     pub writes: Attempts,
-    /// Whether there was no room for more; nobody knows if each write fails anyway.
+    /// Whether the disk was full, or `None` if every write failed with EIO.
     pub full: Option<bool>,
-    /// What became of one fsync after the other, of one file.
+    /// The outcomes of consecutive fsyncs of one file.
     pub fsyncs: Vec<FsyncSeen>,
 }
 
-/// Tries, until the first that the fault struck.
+/// The result of repeating an operation until a fault first affects it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Attempts {
-    /// How often it was tried.
+    /// The number of attempts.
     pub tried: u32,
-    /// How often the fault struck.
+    /// The number of attempts that the fault affected.
     pub struck: u32,
 }
 
-/// What became of an fsync.
+/// The observed outcome of an fsync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FsyncSeen {
-    /// It worked.
+    /// The fsync succeeded.
     Worked {
-        /// After so long.
+        /// The duration of the call.
         after_ms: u64,
     },
-    /// It failed with EIO.
+    /// The fsync failed with EIO.
     Failed {
-        /// After so long.
+        /// The duration of the call.
         after_ms: u64,
     },
-    /// It had reached the disk and did not return while we looked.
+    /// The fsync reached the disk and was still blocked when the observation ended.
     Waits,
 }
 
 impl DiskEvidence {
-    /// Whether the disk was found as it should be. Of a fault that strikes less than once in a thousand
-    /// times there may be no proof.
+    /// Returns whether the disk behaved as expected. A fault with a probability below 1 in 1,000 may go
+    /// undetected.
     pub fn holds(&self) -> bool {
         let expected = &self.expected;
         self.reads.matches(expected.read_error)
@@ -105,17 +106,17 @@ impl Attempts {
     }
 }
 
-/// Whether an fsync takes too long to be waited for.
+/// Returns whether an fsync takes too long to wait for.
 fn waits(conditions: &DiskConditions) -> bool {
     conditions.fsync_hangs || Duration::from_millis(conditions.fsync_delay_ms) > MAX_AWAITED_DELAY
 }
 
 impl Disk {
-    /// Looks whether the conditions are in force, by using the disk as a program would: in a file that the
-    /// node never sees, and that is not counted.
+    /// Verifies that `conditions` are active. It uses a scratch file that is hidden from the server and
+    /// excluded from the counts.
     ///
     /// # Errors
-    /// When something failed that no fault explains.
+    /// Fails on an I/O error that no fault explains.
     pub fn observe(&self, conditions: &DiskConditions) -> Result<DiskEvidence, DiskError> {
         let scratch = self.scratch()?;
         let observe = || -> io::Result<DiskEvidence> {
@@ -129,14 +130,13 @@ impl Disk {
                 fsyncs: self.fsyncs(conditions, Arc::clone(&scratch))?,
             })
         };
-        observe()
-            .map_err(|source| DiskError::Files { action: "look at the disk with a file of our own", source })
+        observe().map_err(|source| DiskError::Files { action: "probe the disk with a scratch file", source })
     }
 
     fn fsyncs(&self, conditions: &DiskConditions, scratch: Arc<File>) -> io::Result<Vec<FsyncSeen>> {
         let waited_before = self.waiting_observers();
         let (report, reported) = channel();
-        // Not on this thread: it may take as long as the fault does.
+        // Use another thread, because the fsync may block until the fault is healed.
         std::thread::Builder::new().name("disk-observer".to_owned()).spawn(move || {
             let fsync = |file: &File| {
                 let started = Instant::now();
@@ -149,7 +149,7 @@ impl Disk {
                 }
             };
             let seen = open(&scratch).and_then(|file| Ok(vec![fsync(&file)?, fsync(&file)?]));
-            // Nobody listens any more if it took too long.
+            // The receiver is gone if the fsync took too long.
             let _ = report.send(seen);
         })?;
         let started = Instant::now();
@@ -169,7 +169,7 @@ impl Disk {
 }
 
 fn open(scratch: &File) -> io::Result<File> {
-    // Past the kernel's memory, so that each read and write reaches the disk.
+    // Bypass the page cache, so that every read and write reaches the disk.
     let flags = OFlag::O_RDWR | OFlag::O_DIRECT | OFlag::O_CLOEXEC;
     Ok(File::from(openat(scratch, "file", flags, Mode::empty())?))
 }
@@ -184,7 +184,7 @@ fn write(file: &File, at: u64) -> io::Result<()> {
     file.write_all_at(&[0; FILLED_BYTES], at)
 }
 
-/// Tries until the fault strikes, if it should at all: `attempt` says so, or fails with EIO.
+/// Repeats `attempt` until it returns `true`, fails with EIO, or reaches the attempt limit.
 fn repeat_until_affected(share: f64, mut attempt: impl FnMut() -> io::Result<bool>) -> io::Result<Attempts> {
     let mut seen = Attempts::default();
     let tries = if share > 0.0 { MAX_ATTEMPTS } else { HEALTHY_ATTEMPTS };
@@ -202,7 +202,7 @@ fn repeat_until_affected(share: f64, mut attempt: impl FnMut() -> io::Result<boo
 fn find_bit_flips(file: &File, share: f64) -> io::Result<Attempts> {
     repeat_until_affected(share, || match read(file) {
         Ok(bytes) => Ok(bytes.iter().any(|byte| *byte != 0)),
-        // Another fault, which is looked at by itself.
+        // Read errors are verified separately.
         Err(error) if is_eio(&error) => Ok(false),
         Err(error) => Err(error),
     })

@@ -1,113 +1,114 @@
-//! What can be wrong with a disk, as data.
+//! Descriptions of power failures and of damage to files at rest.
 
 use serde::{Deserialize, Serialize};
 
-/// How a disk behaves for as long as the fault lasts. The default is a disk in good order.
+/// How a disk behaves while a fault is active. The default is a healthy disk.
 ///
-/// Shares are between 0 and 1 and are drawn for each request by itself, from the seed of the run.
+/// Probabilities range from 0 to 1. They are sampled per request, from the seed of the run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct DiskConditions {
-    /// The share of reads that fail with EIO.
+    /// The probability that a read fails with EIO.
     pub read_error: f64,
-    /// The share of writes that fail with EIO.
+    /// The probability that a write fails with EIO.
     pub write_error: f64,
-    /// What becomes of fsync.
+    /// Whether and how often fsync fails.
     pub fsync_error: FsyncError,
-    /// Whether whatever needs room fails with ENOSPC.
+    /// Whether requests that allocate space fail with ENOSPC.
     pub full: bool,
-    /// How much longer an fsync takes.
+    /// The latency added to each fsync.
     pub fsync_delay_ms: u64,
-    /// Whether an fsync does not return before the fault ends.
+    /// Whether fsync blocks until the fault is healed.
     pub fsync_hangs: bool,
-    /// The share of reads that return one flipped bit; what is stored stays as it is.
+    /// The probability that a read returns one flipped bit. The stored data is unchanged.
     pub flip_on_read: f64,
 }
 
 impl DiskConditions {
-    /// Whether an fsync is not what it should be.
+    /// Returns whether fsync can fail or be delayed.
     pub(super) fn affects_fsync(&self) -> bool {
         self.fsync_error != FsyncError::None || self.fsync_hangs || self.fsync_delay_ms > 0
     }
 }
 
-/// What becomes of fsync.
+/// How fsync fails.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FsyncError {
-    /// It works.
+    /// Every fsync succeeds.
     #[default]
     None,
-    /// It fails with EIO once for each file, what was not yet on disk is dropped, and the next one
-    /// claims success: as Linux does ("fsyncgate", Rebello et al., ATC 2020).
+    /// The first fsync of each file fails with EIO and discards the unsynced data. The next one
+    /// succeeds, as on Linux ("fsyncgate"; Rebello et al., ATC 2020).
     Once,
-    /// It fails with EIO each time.
+    /// Every fsync fails with EIO.
     Always,
 }
 
-/// What is left on a disk when the power fails. Whatever was fsynced is.
+/// Which unsynced changes survive a power failure. Synced changes always survive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PowerFailure {
-    /// Nothing that was not fsynced: data, and names not synced through their directory.
+    /// All unsynced data and directory changes are lost.
     LoseUnsynced,
-    /// Of what was not fsynced a prefix, in the order of the writes, the last one perhaps in part.
+    /// A prefix of the unsynced writes survives. The last of them may be partial.
     Torn,
-    /// Of what was not fsynced any pages, each as it was at a moment of its own.
+    /// Each page survives as it was at an independently chosen time.
     Reordered,
 }
 
-/// What is done to files at rest. Only a server that is down can be damaged this way without its
-/// noticing at once.
+/// Damage to files at rest. It is applied while the server is down, because a running server would
+/// notice it immediately.
 ///
-/// In a glob `*` and `?` stay within one directory, `**` goes through all: `**/*.wal` are the files of that
-/// kind wherever they are.
+/// In a glob, `*` and `?` match within one path component and `**` matches across directories. For
+/// example, `**/*.wal` matches `.wal` files at any depth.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Damage {
-    /// Flips bits.
+    /// Flips random bits.
     Flip {
-        /// Which files: a glob over paths below the data directory.
+        /// A glob relative to the data directory.
         files: String,
-        /// How many bits of each.
+        /// The number of bits to flip in each file.
         bits: u32,
     },
-    /// Cuts the ends of files off.
+    /// Removes a random number of bytes from the end of each file.
     Truncate {
-        /// Which files: a glob over paths below the data directory.
+        /// A glob relative to the data directory.
         files: String,
-        /// How much at the most.
+        /// The maximum number of bytes to remove from each file.
         bytes: u64,
     },
-    /// Puts back what was there when the copy was made, and takes away what was not: amnesia.
+    /// Rolls files back to the snapshot and deletes those created since.
     Restore {
-        /// Which files: a glob over paths below the data directory; `**` is the whole of it.
+        /// A glob relative to the data directory. `**` matches everything.
         files: String,
     },
 }
 
 impl Damage {
-    /// Which files: the glob.
+    /// Returns the glob that selects the files.
     pub fn files(&self) -> &str {
         let (Damage::Flip { files, .. } | Damage::Truncate { files, .. } | Damage::Restore { files }) = self;
         files
     }
 }
 
-/// What an fsync does for names.
+/// Which directory changes an fsync makes durable.
 ///
-/// The journal of ext4 and XFS has names and sizes in the order in which they changed, and is committed as a
-/// whole. Linux decides in `ext4_fsync_journal` (`fs/ext4/fsync.c`) and `xfs_fsync_seq` (`fs/xfs/xfs_file.c`)
-/// whether an fsync does that: always for a directory; for a file if it has changed; for fdatasync only if
-/// more of it than its data and times has. PostgreSQL lost renamed segments of its log by the last of these
-/// ("silent data loss with ext4", pgsql-hackers, November 2015).
+/// ext4 and XFS record changes to names and sizes in an ordered journal that is committed as a whole.
+/// `ext4_fsync_journal` (`fs/ext4/fsync.c`) and `xfs_fsync_seq` (`fs/xfs/xfs_file.c`) decide whether an
+/// fsync commits it: always for a directory, for a file if it has changed, and for fdatasync only if
+/// more than data and timestamps have changed. PostgreSQL lost renamed WAL segments because of the last
+/// rule ("silent data loss with ext4", pgsql-hackers, November 2015).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NameRule {
-    /// It commits the journal, as ext4 and XFS do: all names are durable that were changed before, wherever
-    /// they are. Many databases rely on it: ZooKeeper renames files and never fsyncs their directory.
+    /// An fsync commits the journal, as on ext4 and XFS, which makes all earlier changes in any
+    /// directory durable. Many databases rely on this. For example, ZooKeeper renames files without
+    /// syncing their directory.
     #[default]
     Journaled,
-    /// That of a directory makes the names in it durable, that of a file none, as fsync(2) warns.
+    /// Only an fsync of a directory makes its entries durable, as fsync(2) warns.
     Posix,
 }

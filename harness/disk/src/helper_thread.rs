@@ -1,16 +1,16 @@
-//! A thread without the device, for whatever waits for answers that go through it.
+//! A thread for system calls that may block on the disk's own FUSE mount.
 //!
-//! Whoever waits for an answer of ours cannot even be killed. When we are killed all the same, our
-//! descriptors of the device are closed, and with the last of them the kernel answers everybody itself, with
-//! an error. But a thread that waits while it has the device keeps it open: it would wait for ever, and the
-//! sandbox with it. So nothing that may wait is done on the threads of the disk.
+//! A thread waiting for a FUSE reply cannot be killed. If the harness is killed, closing the last
+//! `/dev/fuse` descriptor makes the kernel fail all pending requests. But a waiting thread that holds
+//! that descriptor would keep it open and hang forever, together with the sandbox. This thread does not
+//! hold it.
 
 use std::io;
 use std::sync::mpsc::{Sender, channel};
 
 type Work = Box<dyn FnOnce() + Send>;
 
-/// The thread. It ends when this is dropped.
+/// A handle to the thread, which exits when the handle is dropped.
 pub(super) struct HelperThread(Sender<Work>);
 
 impl std::fmt::Debug for HelperThread {
@@ -20,7 +20,7 @@ impl std::fmt::Debug for HelperThread {
 }
 
 impl HelperThread {
-    /// Starts it with the descriptors of the calling thread, which must not have the device.
+    /// Starts the thread. It shares the caller's descriptor table, which must not contain `/dev/fuse`.
     pub(super) fn start() -> io::Result<Self> {
         let (jobs, received) = channel::<Work>();
         let run_jobs = move || received.into_iter().for_each(|work| work());
@@ -28,8 +28,8 @@ impl HelperThread {
         Ok(HelperThread(jobs))
     }
 
-    /// Has something done there and waits for it, which SIGKILL can end. Nothing that holds a descriptor may
-    /// come back: its number means another file here. `None` if it panicked.
+    /// Runs `work` and returns its result, or `None` if it panics. SIGKILL can interrupt the wait. The
+    /// result must not contain file descriptors, because the caller has a different descriptor table.
     pub(super) fn wait_for<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         let (answer, answered) = channel();
         self.submit(move || {
@@ -38,9 +38,9 @@ impl HelperThread {
         answered.recv().ok()
     }
 
-    /// Has something done there after all that was asked for before, and does not wait for it.
+    /// Queues `work` without waiting for it.
     pub(super) fn submit(&self, work: impl FnOnce() + Send + 'static) {
-        // If the thread is gone, so is the work, and with it whoever would answer.
+        // If the thread has exited, dropping the work also closes its reply channel.
         let _ = self.0.send(Box::new(work));
     }
 }

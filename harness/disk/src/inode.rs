@@ -1,4 +1,4 @@
-//! What the kernel and programs know as one file, whatever its names.
+//! The inode table.
 
 use std::collections::HashMap;
 use std::io;
@@ -10,31 +10,31 @@ use nix::sys::stat::{FileStat, SFlag};
 use super::backing_file::{BackingFile, FileId, kind};
 use super::content::{Content, Journal};
 
-/// The number of the root, by the protocol.
+/// The root's inode number in the FUSE protocol.
 pub(super) const ROOT: u64 = 1;
-/// Numbers from here on are of our own choice: those below have them already.
+/// The first synthetic inode number. Lower numbers come from the backing file system.
 const FIRST_SYNTHETIC: u64 = 1 << 63;
 
-/// When the kernel has learnt of so many files, it is made to forget those that nobody uses: each of them
-/// costs a descriptor, and by itself it forgets them only when memory is short.
+/// After this many new inodes, the kernel is made to evict unused ones. Each inode costs a descriptor,
+/// and the kernel would otherwise evict them only under memory pressure.
 const MAX_CACHED: usize = 1024;
-/// So many files that the kernel has forgotten are kept for what they may lose, and a few more until it is
-/// worth while to look for the oldest. Those are taken for written back.
+/// The number of evicted inodes kept for their unsynced changes. The oldest excess ones are written back
+/// in batches.
 const MAX_EVICTED: usize = 2048;
 
 /// One file, directory or link.
 #[derive(Debug)]
 pub(super) struct Inode {
-    /// What the kernel calls it.
+    /// The inode number reported to the kernel.
     pub number: u64,
     pub key: FileId,
     pub backing: BackingFile,
     pub is_directory: bool,
     pub is_file: bool,
-    /// Whether it is ours, and no node sees it.
+    /// Whether this is a scratch file, hidden from the server.
     pub is_scratch: bool,
     content: Mutex<Content>,
-    /// The number of the conditions under which its fsync has failed already.
+    /// The generation of the conditions under which an fsync of this file last failed.
     pub failed_generation: AtomicU64,
 }
 
@@ -52,16 +52,16 @@ impl Inode {
         }
     }
 
-    /// What it contains; whoever holds this is the only one who changes it.
+    /// Locks the undo log. The lock must be held to modify the file.
     pub(super) fn content(&self) -> MutexGuard<'_, Content> {
-        // A thread that panicked has left what is still a list of changes.
+        // The log is still a valid list of changes after a panic.
         self.content.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// All that the kernel knows, and whatever has changes that are not durable.
+/// The inodes that the kernel has cached or that have unsynced changes.
 ///
-/// As long as one of them is here, its descriptor keeps the file alive; so no other file gets its number.
+/// Each entry's descriptor keeps its backing file alive, so the inode number cannot be reused.
 #[derive(Debug)]
 pub(super) struct Inodes {
     journal: Arc<Journal>,
@@ -69,16 +69,16 @@ pub(super) struct Inodes {
     known: HashMap<u64, Known>,
     numbers: HashMap<FileId, u64>,
     last_synthetic: u64,
-    /// How many the kernel has not forgotten, beside the root.
+    /// The number of inodes that the kernel has cached, excluding the root.
     cached: usize,
-    /// How many it has learnt of since it was last made to forget.
+    /// The number of inodes cached since the last forced eviction.
     newly_cached: usize,
 }
 
 #[derive(Debug)]
 struct Known {
     inode: Arc<Inode>,
-    /// How many answers of ours the kernel has not yet forgotten.
+    /// The FUSE lookup count.
     lookups: u64,
 }
 
@@ -104,7 +104,7 @@ impl Inodes {
         }
     }
 
-    /// The one that `backing` is, whether it was known or not.
+    /// Returns the inode for a backing file, adding it if necessary.
     pub(super) fn register(&mut self, backing: BackingFile, stat: &FileStat) -> Arc<Inode> {
         let key = FileId::of(stat);
         if let Some(known) = self.numbers.get(&key).and_then(|number| self.known.get(number)) {
@@ -117,7 +117,7 @@ impl Inodes {
         inode
     }
 
-    /// Adds one that no directory has.
+    /// Adds a scratch inode, which belongs to no directory.
     pub(super) fn add_scratch(&mut self, backing: BackingFile, stat: &FileStat) -> Arc<Inode> {
         let number = self.next_synthetic();
         let inode = Arc::new(Inode { is_scratch: true, ..Inode::new(number, backing, stat, &self.journal) });
@@ -125,7 +125,7 @@ impl Inodes {
         inode
     }
 
-    /// Notes that the kernel is told of this one, and returns whether it must now be made to forget others.
+    /// Increments the lookup count. Returns whether the kernel should now evict unused inodes.
     #[must_use]
     pub(super) fn add_lookup(&mut self, number: u64) -> bool {
         let Some(known) = self.known.get_mut(&number) else { return false };
@@ -134,7 +134,7 @@ impl Inodes {
             self.cached += 1;
             self.newly_cached += 1;
         }
-        // Those in use may be more, and stay; so it is not asked again before there are as many new ones.
+        // Inodes in use cannot be evicted, so wait for enough new ones before trying again.
         let too_many = self.cached.min(self.newly_cached) > MAX_CACHED;
         if too_many {
             self.newly_cached = 0;
@@ -142,7 +142,7 @@ impl Inodes {
         too_many
     }
 
-    /// Notes that the kernel has forgotten so many of our answers.
+    /// Handles a FUSE forget request.
     pub(super) fn forget(&mut self, number: u64, lookups: u64) {
         let kept = self.known.len() - self.cached;
         let Some(known) = self.known.get_mut(&number) else { return };
@@ -151,13 +151,13 @@ impl Inodes {
             return;
         }
         self.cached = self.cached.saturating_sub(1);
-        // What is gone is kept by whoever may bring it back.
+        // A deleted file is kept alive by the log entry that can restore it.
         let is_there = known.inode.backing.stat().is_ok_and(|stat| stat.st_nlink > 0);
         let content = known.inode.content();
         let has_failed = known.inode.failed_generation.load(Relaxed) > 0;
         if is_there && (has_failed || !content.is_synced()) {
             drop(content);
-            // Whoever may bring back one of their names has them still.
+            // Log entries that can restore a name hold their own references to these inodes.
             if kept > MAX_EVICTED + MAX_EVICTED / 8 {
                 self.write_back_the_oldest();
             }
@@ -167,8 +167,7 @@ impl Inodes {
         self.remove(number);
     }
 
-    /// Takes for written back what the kernel has forgotten, the oldest first, until no more than [`MAX_EVICTED`] are
-    /// left.
+    /// Writes back evicted inodes, oldest first, until at most [`MAX_EVICTED`] remain.
     fn write_back_the_oldest(&mut self) {
         let kept = self.known.iter().filter(|(number, known)| known.lookups == 0 && **number != ROOT);
         let mut kept: Vec<(u64, u64)> = kept
@@ -186,7 +185,7 @@ impl Inodes {
 
     fn remove(&mut self, number: u64) {
         let Some(known) = self.known.remove(&number) else { return };
-        // The directory of our own files is the root by another number.
+        // The scratch directory has the root's key but a different number.
         if self.numbers.get(&known.inode.key) == Some(&number) {
             self.numbers.remove(&known.inode.key);
         }
@@ -196,8 +195,8 @@ impl Inodes {
         self.known.values().map(|known| &known.inode)
     }
 
-    /// The number that a file of this device and number has here. It is the one it has below wherever that
-    /// is free, so that directories need not look at each file to tell its number.
+    /// Returns the inode number to report for a backing file. It reuses the backing number when
+    /// possible, so that listing a directory does not need to stat each entry.
     pub(super) fn number_of(&mut self, key: FileId) -> u64 {
         match self.numbers.get(&key) {
             Some(&number) => number,

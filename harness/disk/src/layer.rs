@@ -1,7 +1,7 @@
-//! The layer itself: files are read, written and fsynced through it, as the conditions allow.
+//! File operations: read, write and fsync, subject to the active conditions.
 //!
-//! Everything is done to the files below at once, so that nothing is lost to a person who looks at them
-//! after a crash of ours. What is durable is known here only.
+//! All changes are written through to the backing files, so they can be inspected even if the harness
+//! crashes. Durability is tracked only in memory.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -26,25 +26,26 @@ use super::mount;
 use super::names::Names;
 use super::pending::{PendingRequests, Release};
 
-/// What outlives a power failure: the disk itself, not what the kernel knew of it.
+/// The state of a disk that persists across power failures.
 #[derive(Debug)]
 pub(super) struct Device {
     pub state: DiskState,
     pub journal: Arc<Journal>,
-    /// Whether any fsync commits all names, as a journal does, or only those that POSIX promises.
+    /// Whether an fsync commits all directory changes, or only those that POSIX guarantees.
     pub is_journaled: AtomicBool,
-    /// The name in the root under which a program of ours gets a directory with files that no node sees.
+    /// The hidden name of the scratch directory in the root.
     pub scratch: OsString,
-    /// That directory, as `helper_thread` and programs of ours have it open. Only they may close it.
+    /// The open scratch directory. It is in the process's main descriptor table, so the disk's threads
+    /// must not close it.
     pub scratch_directory: Mutex<Option<Arc<File>>>,
-    /// Where the kernel may let us wait for ourselves.
+    /// Runs system calls that may block on this file system.
     pub helper_thread: HelperThread,
-    /// How many fsyncs of such files wait.
+    /// The number of blocked fsyncs of scratch files.
     pub waiting_observers: AtomicUsize,
 }
 
 impl Device {
-    /// A disk in good order. The calling thread must not have the kernel's device.
+    /// Creates a healthy disk. The calling thread must not have `/dev/fuse` open.
     pub(super) fn new(seed: u64) -> io::Result<Self> {
         let state = DiskState::new(seed);
         let scratch = state.with_rng(|rng| format!(".stormglass-scratch-{:016x}", rng.random::<u64>()));
@@ -59,13 +60,13 @@ impl Device {
         })
     }
 
-    /// The directory with files that no node sees, unless the power is off.
+    /// Returns the scratch directory, or `None` while the disk is unmounted.
     pub(super) fn shared_scratch(&self) -> Option<Arc<File>> {
         self.scratch_directory.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
-/// One mount of the disk, from when the power came to when it fails.
+/// One mount of the disk, which lasts until the next power failure.
 #[derive(Debug)]
 pub(super) struct Layer {
     pub device: Arc<Device>,
@@ -73,44 +74,42 @@ pub(super) struct Layer {
     names: Mutex<Names>,
     open: RwLock<HashMap<u64, Arc<OpenFile>>>,
     handles: AtomicU64,
-    /// Without power every request fails.
+    /// Set by a power failure. Every request fails from then on.
     off: AtomicBool,
-    /// Where slow requests wait.
     pending: Arc<PendingRequests>,
-    /// Held by whoever changes something, so that a copy can be made of one moment, and nothing is changed
-    /// after the power has failed.
+    /// Every modification holds this for reading. Snapshots and power failures hold it for writing to
+    /// exclude modifications.
     pub mutation_lock: RwLock<()>,
 }
 
-/// What a program asked for.
+/// The kind of sync requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SyncCall {
     Fsync,
-    /// Without what is not needed to read the data back, such as times.
+    /// Skips metadata that is not needed to read the data back, such as timestamps.
     Fdatasync,
 }
 
-/// What a program has opened.
+/// An open file or directory.
 #[derive(Debug)]
 pub(super) struct OpenFile {
     pub inode: Arc<Inode>,
     file: Option<File>,
-    /// A directory as it was when it was read from the start.
+    /// The directory's entries as of the last read from offset 0.
     pub listing: Mutex<Vec<DirEntry>>,
 }
 
-/// An error as programs know it.
 pub(super) fn errno(code: i32) -> io::Error {
     io::Error::from_raw_os_error(code)
 }
 
 impl Layer {
-    /// Lays itself over `root`.
+    /// Creates a layer on top of `root`.
     pub(super) fn new(device: Arc<Device>, root: BackingFile) -> io::Result<Self> {
         let stat = root.stat()?;
         let root = Arc::new(Inode::new(ROOT, root, &stat, &device.journal));
         let pending = PendingRequests::open()?;
-        // The conditions outlive a power failure.
+        // Conditions persist across a power failure.
         if device.state.conditions().fsync_hangs {
             pending.block();
         }
@@ -130,7 +129,7 @@ impl Layer {
         self.inodes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The changes of names; whoever holds this is the only one who changes any.
+    /// Locks the directory log. The lock must be held to modify any directory.
     pub(super) fn names(&self) -> MutexGuard<'_, Names> {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -140,7 +139,7 @@ impl Layer {
         self.inodes().get(number)
     }
 
-    /// From now on every request fails. Whatever was being changed is changed when this returns.
+    /// Waits for modifications in progress, then makes all further requests fail.
     pub(super) fn turn_off(&self) {
         let exclusive = self.mutation_lock.write().unwrap_or_else(PoisonError::into_inner);
         self.off.store(true, Relaxed);
@@ -152,15 +151,15 @@ impl Layer {
         if self.off.load(Relaxed) { Err(errno(libc::EIO)) } else { Ok(()) }
     }
 
-    /// Held while something is changed. Without power nothing may be: a program that is still dying would
-    /// write to what the power failure has left.
+    /// Returns the guard to hold during a modification. It fails after a power failure, so that a
+    /// process that is still exiting cannot modify the surviving data.
     pub(super) fn begin_mutation(&self) -> io::Result<RwLockReadGuard<'_, ()>> {
         let guard = self.mutation_lock.read().unwrap_or_else(PoisonError::into_inner);
         self.require_power()?;
         Ok(guard)
     }
 
-    /// Fails if there is to be no room.
+    /// Fails with ENOSPC while the disk is full.
     pub(super) fn require_space(&self, inode: &Inode) -> io::Result<()> {
         if self.device.state.conditions().full {
             self.device.state.count(inode, Event::NoSpace);
@@ -207,7 +206,7 @@ impl Layer {
         Ok(data)
     }
 
-    /// Writes, and makes it durable at once if the file was opened so.
+    /// Writes data, and makes it durable if the file was opened with `O_SYNC` or `O_DSYNC`.
     pub(super) fn write(
         &self,
         handle: u64,
@@ -232,7 +231,8 @@ impl Layer {
         content.write(file, at, data)?;
         drop(content);
         self.enforce_memory_limit();
-        // A recent kernel asks for an fsync as well. That one may fail, and an older kernel has none.
+        // Recent kernels follow a synchronous write with an fsync, but older ones do not. Sync here
+        // unless a fault has to affect that fsync.
         if let Some(call) = synchronous.filter(|_| !conditions.affects_fsync()) {
             self.make_durable(&open.inode, call);
         }
@@ -241,7 +241,7 @@ impl Layer {
 
     pub(super) fn resize(&self, inode: &Inode, handle: Option<u64>, size: u64) -> io::Result<()> {
         let _guard = self.begin_mutation()?;
-        // The program may have a right to write that the file's permissions no longer give.
+        // An open handle stays writable even if the file's permissions have changed.
         let resized = match handle {
             Some(handle) => inode.content().resize(self.handle(handle)?.file()?, size),
             None => inode.content().resize(&inode.backing.open(true)?, size),
@@ -262,8 +262,8 @@ impl Layer {
         allocated
     }
 
-    /// Takes files for written back while too much is remembered of them, those first that have waited
-    /// longest: a kernel that runs out of memory for pages does the same.
+    /// Writes back files, oldest changes first, until the undo logs fit their memory limit. The kernel
+    /// does the same under memory pressure.
     fn enforce_memory_limit(&self) {
         let journal = &self.device.journal;
         if !journal.is_full() {
@@ -290,13 +290,13 @@ impl Layer {
         Ok(lseek(self.handle(handle)?.file()?, at, whence)?)
     }
 
-    /// Programs lose the right to act as the owner of a file that somebody else has changed.
+    /// Clears the setuid and setgid bits, as required when another user modifies the file.
     pub(super) fn drop_privileges(&self, inode: &Inode) -> io::Result<()> {
         let mode = permissions(&inode.backing.stat()?);
         inode.backing.set_permissions(mode - Mode::S_ISUID - Mode::S_ISGID)
     }
 
-    /// Makes durable what is in a file or directory, or fails to, and calls `answer` when it is time.
+    /// Syncs a file or directory and passes the result to `answer`, after any injected delay.
     pub(super) fn fsync(
         self: &Arc<Self>,
         inode: Arc<Inode>,
@@ -332,14 +332,14 @@ impl Layer {
         });
     }
 
-    /// Makes durable what an fsync does; see [`NameRule`](super::NameRule).
+    /// Applies the effect of a successful fsync. See [`NameRule`](super::NameRule).
     fn make_durable(&self, inode: &Inode, call: SyncCall) {
         if inode.is_scratch {
-            // Whoever looks at the disk must not do for the server what it has not done.
+            // A probe must not commit the journal on the server's behalf.
             return inode.content().sync();
         }
         if self.device.is_journaled.load(Relaxed) {
-            // Where data was overwritten and nothing else, fdatasync leaves the journal alone.
+            // An fdatasync does not commit the journal if data was only overwritten.
             if inode.is_directory || call == SyncCall::Fsync || inode.content().needs_journal() {
                 self.names().commit();
             }
@@ -351,8 +351,7 @@ impl Layer {
         }
     }
 
-    /// The pages that could not be written are gone, and the kernel thinks that they need not be: the next
-    /// fsync will find nothing to do.
+    /// Fails an fsync and discards the dirty pages, so the next fsync has nothing to write.
     fn fail_fsync(&self, inode: &Inode) -> io::Error {
         self.device.state.count(inode, Event::FsyncFailed);
         if !inode.is_directory {
@@ -368,31 +367,32 @@ impl Layer {
         errno(libc::EIO)
     }
 
-    /// Lets the next read of these files come to the disk: the kernel forgets the pages of a file when it is
-    /// opened. It has a message for that as well, but whoever sends it waits with the device in his hand.
+    /// Drops these files from the page cache by opening them. FUSE has a notification for this, but its
+    /// sender would block while holding `/dev/fuse` open.
     fn invalidate_pages(&self, files: Vec<u64>) {
         let device = Arc::clone(&self.device);
         let open_each = move || {
             let Some(directory) = device.shared_scratch() else { return };
             let flags = OFlag::O_RDONLY | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
             for file in files {
-                // One that is gone has no pages.
+                // A file that no longer exists has no cached pages.
                 let _ = openat(&*directory, file.to_string().as_str(), flags, Mode::empty());
             }
         };
         self.device.helper_thread.wait_for(open_each);
     }
 
-    /// Makes the kernel forget the files that nobody uses, soon: it may wait for answers of ours meanwhile.
+    /// Makes the kernel evict unused inodes. This is asynchronous, because eviction may wait for FUSE
+    /// replies.
     pub(super) fn evict_unused(&self) {
         let device = Arc::clone(&self.device);
         self.device.helper_thread.submit(move || {
-            // If it refuses, more files are held open, and all goes on as long as they are not too many.
+            // A failure only means that more descriptors stay open, which is harmless below the limit.
             let _ = device.shared_scratch().map(|directory| mount::evict_unused(&directory));
         });
     }
 
-    /// Lets the next read of any file come to the disk.
+    /// Drops all files from the page cache.
     pub(super) fn invalidate_all_pages(&self) {
         let files = |inodes: &Inodes| {
             inodes
@@ -405,9 +405,9 @@ impl Layer {
         self.invalidate_pages(files);
     }
 
-    /// Puts conditions in force.
+    /// Replaces the active conditions.
     pub(super) fn set_conditions(&self, conditions: DiskConditions) {
-        // Whoever comes to wait in between waits for an end that comes.
+        // This order ensures that a concurrent fsync blocks only if a later heal will release it.
         if conditions.fsync_hangs {
             self.pending.block();
         }
@@ -415,7 +415,7 @@ impl Layer {
         if !conditions.fsync_hangs {
             self.pending.release_all();
         }
-        // What the kernel remembers of a good disk would hide a bad one, and the other way round.
+        // Cached pages would hide a new read fault or prolong a healed one.
         if [before, conditions].iter().any(|some| some.read_error > 0.0 || some.flip_on_read > 0.0) {
             self.invalidate_all_pages();
         }
@@ -424,7 +424,7 @@ impl Layer {
 
 impl Drop for Layer {
     fn drop(&mut self) {
-        // One that was never mounted has not been turned off.
+        // `turn_off` is not called if the layer was never mounted.
         self.pending.close();
     }
 }
@@ -435,7 +435,7 @@ impl OpenFile {
     }
 }
 
-/// Reads as much as there is.
+/// Reads until `data` is full or the file ends.
 fn read_fully(file: &File, data: &mut [u8], at: u64) -> io::Result<usize> {
     let mut length = 0;
     while length < data.len() {
@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_waited_longest_is_written_back_first() {
+    fn oldest_changes_are_written_back_first() {
         let directory = tempfile::tempdir().unwrap();
         let (device, layer) = layer_over(directory.path());
         let [(old, first), (new, second)] = ["old", "new"].map(|name| create(&layer, name));
@@ -485,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_written_after_the_power_has_failed() {
+    fn no_writes_after_power_failure() {
         let directory = tempfile::tempdir().unwrap();
         let (device, layer) = layer_over(directory.path());
         let (inode, handle) = create(&layer, "file");
@@ -497,7 +497,7 @@ mod tests {
             while device.state.counts().writes == 0 {
                 std::thread::yield_now();
             }
-            // The write is under way and waits for us when the power fails.
+            // The power fails while the write is blocked on the lock held above.
             threads.spawn(|| {
                 layer.turn_off();
                 left.send(read()).unwrap();

@@ -1,9 +1,8 @@
-//! The disk of one node, which forgets, tears, fails and fills.
+//! Disk fault injection: power failures, I/O errors, slow or full disks, and damaged files.
 //!
-//! A [`Disk`] lies over the node's data directory: whatever the server does there goes through a file
-//! system of ours (FUSE) to the same directory underneath. Everything is written there at once, so a crash
-//! of ours takes nothing from whoever wants to look at the files. What of it would survive a power failure
-//! is known to the layer alone, and [`Disk::power_failure`] takes the rest away.
+//! A [`Disk`] is a FUSE file system mounted on a node's data directory. It writes every change through
+//! to the directory underneath, so the files can be inspected even if the harness crashes. It tracks
+//! which changes are durable, and [`Disk::power_failure`] undoes the others.
 //!
 //! ```no_run
 //! use disk::{Disk, DiskConditions, PowerFailure};
@@ -19,48 +18,48 @@
 //!
 //! # What is durable
 //!
-//! * **Content** is after fsync, fdatasync and `msync(MS_SYNC)`, and after each write to a file opened with
-//!   `O_SYNC` or `O_DSYNC`. The size of a file counts as content.
-//! * **Names** (create, link, rename, unlink, mkdir, rmdir) and sizes that were set (truncate, fallocate) are
-//!   after *any* fsync, of whatever file or directory: it commits the journal, in which they all are, as on
-//!   ext4 and XFS. An fdatasync does so if the file has changed its size or got new blocks since, not if data
-//!   were only overwritten. A rename is one change: never both names, never none. POSIX promises less, and so
-//!   does [`NameRule::Posix`].
-//! * Owners, permissions, times and extended attributes are at once.
-//! * `close`, `sync_file_range`, `sync` and `syncfs` make nothing durable. The last two never reach us, which
-//!   is harsher than a real disk.
+//! * **Content**, including the file size, is durable after fsync, fdatasync or `msync(MS_SYNC)`, and
+//!   after each write to a file opened with `O_SYNC` or `O_DSYNC`.
+//! * **Names** (create, link, rename, unlink, mkdir, rmdir) and explicit size changes (truncate,
+//!   fallocate) are durable after an fsync of *any* file or directory, because it commits the journal,
+//!   as on ext4 and XFS. An fdatasync commits the journal only if the file has changed size or gained
+//!   blocks. A rename is atomic. [`NameRule::Posix`] selects the weaker POSIX guarantees.
+//! * Owners, permissions, timestamps and extended attributes are durable immediately.
+//! * `close`, `sync_file_range`, `sync` and `syncfs` make nothing durable. The kernel does not forward
+//!   the last two, so this is stricter than a real disk.
 //!
-//! A real kernel also writes back by itself, after half a minute or when memory is short. This one does only
-//! the latter: names when 1,024 changes of them wait, and files when more than 128 MiB were overwritten without
-//! an fsync, or when nobody uses them and 2,048 such files wait for one ([`DiskCounts::written_back`]).
+//! A real kernel also writes back after about 30 seconds and under memory pressure. This disk models
+//! only memory pressure. It writes back names after 1,024 unsynced changes. It writes back files when
+//! more than 128 MiB has been overwritten without an fsync, or when more than 2,048 unused files have
+//! unsynced changes ([`DiskCounts::written_back`]).
 //!
-//! # What a power failure leaves
+//! # What survives a power failure
 //!
 //! | [`PowerFailure`] | names and sizes | writes |
 //! |---|---|---|
-//! | `lose-unsynced` | what is durable | what is durable |
-//! | `torn` | the rest as well, up to a moment | the same, the last one up to a sector of 512 bytes |
-//! | `reordered` | the rest as well, up to a moment | of each page of 4096 bytes those up to a moment of its own |
+//! | `lose-unsynced` | only durable changes | only durable writes |
+//! | `torn` | all changes up to a random point | all writes up to that point, the last cut at a 512-byte sector |
+//! | `reordered` | all changes up to a random point | all writes up to a separate point for each 4096-byte page |
 //!
-//! # An fsync that fails
+//! # Failed fsyncs
 //!
-//! What it should have written is gone: it reads as it is on the disk, appended parts as zeros, and the next
-//! fsync finds nothing to complain of. Kernels do so, some of them later (Rebello et al., *Can Applications
-//! Recover from fsync Failures?*, ATC 2020).
+//! A failed fsync discards the unsynced data. Reads return the old content, appended ranges read as
+//! zeros, and the next fsync succeeds. Real kernels do the same, some after a delay (Rebello et al.,
+//! *Can Applications Recover from fsync Failures?*, ATC 2020).
 //!
-//! # How it is built
+//! # Modules
 //!
-//! | module | what it owns |
+//! | module | purpose |
 //! |---|---|
-//! | `disk`, `mount` | the handle; threads with descriptors of their own, on which everything else happens |
-//! | `helper_thread` | a thread without the device, which may wait for it |
-//! | `server`, `layer`, `tree` | the kernel's requests; files; names |
-//! | `inode`, `backing`, `attributes` | what the kernel knows; what is underneath |
-//! | `content`, `names` | what is not durable, and how it is undone |
-//! | `power`, `survivors`, `undelete` | what a power failure takes |
-//! | `state`, `waiting` | the conditions in force, and who waits for their end |
-//! | `evidence`, `scratch`, `probe` | looking whether it is so |
-//! | `damage`, `copy`, `walk` | files at rest |
+//! | `disk`, `mount` | the public handle (start here); mounting, on threads with a separate descriptor table |
+//! | `helper_thread` | system calls that may block on this file system |
+//! | `server`, `layer`, `tree` | FUSE requests; file operations; directory operations |
+//! | `inode`, `backing_file`, `attributes` | the inode table and the files underneath the mount |
+//! | `content`, `names` | undo logs of unsynced changes |
+//! | `power`, `survivors`, `undelete` | power failures |
+//! | `conditions`, `pending` | disk conditions and their effects; delayed requests |
+//! | `evidence`, `scratch`, `probe` | verification that faults take effect |
+//! | `damage`, `snapshot`, `walk` | damage to files at rest |
 
 mod attributes;
 mod backing_file;

@@ -1,9 +1,9 @@
-//! The layer put in its place, and taken out of it.
+//! Mounts and unmounts the file system.
 //!
-//! All of it happens on threads that share no descriptors with the rest of the process. A mount lives as
-//! long as anybody has its device open, and a program that waits for an answer cannot even be killed while
-//! it does. So neither a child that was being started when the controller died may have the device, nor a
-//! thread of ours that itself uses the disk: what may wait is done [`helper_thread`](super::helper_thread).
+//! This runs on threads with a separate descriptor table. A FUSE connection lasts while any process has
+//! its `/dev/fuse` descriptor open, and until then a process waiting for a reply cannot be killed. The
+//! descriptor must therefore not reach a child that is being spawned when the controller dies, or a
+//! thread that uses the disk. Calls that may block run on the [`helper_thread`](super::helper_thread).
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -23,25 +23,25 @@ use super::layer::{Device, Layer};
 use super::server::Server;
 use super::snapshot::Snapshot;
 
-/// So that one request that reads from a slow disk below does not hold up the others.
+/// More than one, so that a slow read from the backing disk does not block other requests.
 const THREADS: usize = 2;
-/// Nobody becomes somebody else, or gets at a device, by a file in a data directory.
+/// Files in a data directory must not grant privileges or access to devices.
 const FLAGS: MsFlags = MsFlags::MS_NOSUID.union(MsFlags::MS_NODEV);
 
-/// The layer over a directory, with the power on.
+/// A mounted disk.
 pub(super) struct Mounted {
     directory: PathBuf,
-    /// The directory itself, under the mount.
+    /// The backing directory underneath the mount.
     root: BackingFile,
     device: Arc<Device>,
     pub layer: Arc<Layer>,
     session: BackgroundSession,
-    /// Kept to be put back one day.
+    /// The snapshot for rollbacks.
     pub snapshot: Option<Snapshot>,
 }
 
 impl Mounted {
-    /// Lays the layer over `directory`. The calling thread must have its own descriptors.
+    /// Mounts the disk on `directory`. The calling thread must have a separate descriptor table.
     pub(super) fn new(directory: &Path, device: Arc<Device>) -> Result<Self, DiskError> {
         let unusable = |source| DiskError::Directory { path: directory.to_owned(), source };
         let directory = directory.canonicalize().map_err(unusable)?;
@@ -50,14 +50,14 @@ impl Mounted {
         Ok(Mounted { directory, root, device, layer, session, snapshot: None })
     }
 
-    /// The data directory, past the layer.
+    /// Returns the backing directory.
     pub(super) fn root(&self) -> &BackingFile {
         &self.root
     }
 
-    /// Takes the power away, lets something be done to the files below, and gives the power back.
+    /// Unmounts the disk, runs `work` on the backing files, and mounts the disk again.
     ///
-    /// The kernel then knows nothing of before: what is still open fails for ever.
+    /// This discards the kernel's caches. Files that are still open fail permanently.
     pub(super) fn while_unmounted<T>(
         &mut self,
         work: impl FnOnce(&Layer, &BackingFile) -> Result<T, DiskError>,
@@ -69,10 +69,10 @@ impl Mounted {
         done
     }
 
-    /// Takes the layer off. Who still uses it may go on; it is gone when the last of them is.
+    /// Unmounts lazily. The mount disappears when its last user closes it.
     fn unmount(&self) -> Result<(), DiskError> {
         match detach(&self.directory, &self.device) {
-            // It was taken off before and could not be laid over again.
+            // The disk is already unmounted because an earlier remount failed.
             Err(Errno::EINVAL) => Ok(()),
             taken => taken.map_err(|error| DiskError::Mount(error.into())),
         }
@@ -82,12 +82,12 @@ impl Mounted {
 impl Drop for Mounted {
     fn drop(&mut self) {
         self.layer.turn_off();
-        // If somebody else has taken it off, so be it.
+        // Another process may have unmounted it already.
         let _ = self.unmount();
     }
 }
 
-/// The kernel may write back what programs have changed in memory, and wait for us meanwhile.
+/// Unmounts on the helper thread, because the kernel may flush mapped pages and wait for FUSE replies.
 fn detach(directory: &Path, device: &Device) -> nix::Result<()> {
     let directory = directory.to_owned();
     let detached = device.helper_thread.wait_for(move || umount2(&directory, MntFlags::MNT_DETACH));
@@ -129,17 +129,17 @@ fn mount_layer(
     }
 }
 
-/// Makes the kernel forget all files of a disk that nobody uses, as it does whenever a mount is changed, even
-/// if nothing is. `scratch` is open and in the root of the disk: by the path of the root, a disk that has just
-/// been taken off would be taken for what is under it.
+/// Makes the kernel evict unused inodes, which it does on any remount. The mount is addressed through
+/// the open `scratch` directory, because the mount point's path would resolve to the backing file system
+/// if the disk had just been unmounted.
 pub(super) fn evict_unused(scratch: &File) -> nix::Result<()> {
     let root = format!("/proc/thread-self/fd/{}/..", scratch.as_raw_fd());
     let none = None::<&str>;
     mount(none, root.as_str(), none, FLAGS | MsFlags::MS_REMOUNT, none)
 }
 
-/// Gives the calling thread, and those that it starts, descriptors of their own: at first none but the
-/// standard streams.
+/// Gives the calling thread, and the threads it spawns, a separate descriptor table that contains only
+/// the standard streams.
 pub(super) fn unshare_descriptors() -> io::Result<()> {
     unshare(CloneFlags::CLONE_FILES)?;
     let mut others = Vec::new();
@@ -147,8 +147,8 @@ pub(super) fn unshare_descriptors() -> io::Result<()> {
         others.extend(entry?.file_name().to_str().and_then(|name| name.parse::<i32>().ok()));
     }
     for descriptor in others.into_iter().filter(|descriptor| *descriptor > libc::STDERR_FILENO) {
-        // SAFETY: nothing on this thread owns the copies that it got; the one that read the directory is
-        // closed already, and closing a number that is free does no harm.
+        // SAFETY: nothing on this thread owns the copied descriptors. The one used to list the directory
+        // is already closed, and closing an unused number is harmless.
         match Errno::result(unsafe { libc::close(descriptor) }) {
             Ok(_) | Err(Errno::EBADF | Errno::EINTR) => {}
             Err(error) => return Err(error.into()),
@@ -157,17 +157,17 @@ pub(super) fn unshare_descriptors() -> io::Result<()> {
     Ok(())
 }
 
-/// Lets this process hold more files open than programs usually may: two for each that the server has open,
-/// and some thousands that nobody uses.
+/// Raises the open file limit. The disk needs two descriptors for each file that the server has open,
+/// plus a few thousand for cached inodes.
 pub(super) fn raise_file_limit() -> io::Result<()> {
     const ENOUGH: u64 = 65_536;
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: the structure is ours, and is filled or left as it is.
+    // SAFETY: `limit` is valid for writes.
     Errno::result(unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit) })?;
     let wanted = limit.rlim_max.min(ENOUGH);
     if limit.rlim_cur < wanted {
         limit.rlim_cur = wanted;
-        // SAFETY: the structure is ours, and only read.
+        // SAFETY: `limit` is valid for reads.
         Errno::result(unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &limit) })?;
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! Names: changed at once, and remembered until the journal is committed, or their directory fsynced.
+//! The undo log of directory changes. Changes are applied immediately and logged until the journal is
+//! committed or their directory is fsynced.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::ffi::{OsStr, OsString};
@@ -12,7 +13,7 @@ use super::inode::Inode;
 use super::survivors::Survivors;
 use super::undelete::undelete;
 
-/// So many changes are remembered. Then all of them are taken for durable, as when a journal is full.
+/// The capacity of the log. When it is reached, all changes are committed, as with a full journal.
 const MAX_CHANGES: usize = 1024;
 
 /// A name in a directory.
@@ -32,21 +33,21 @@ impl EntryName {
     }
 }
 
-/// What happened to names, in one step that a journal keeps whole.
+/// An atomic change to directory entries.
 #[derive(Debug)]
 pub(super) enum NameChange {
-    /// A name appeared, of something new or, by a hard link, of something old.
+    /// An entry was created for a new file or a hard link.
     Added { entry: EntryName, inode: FileId, is_directory: bool },
-    /// A name vanished. What it stood for is kept, in case the name comes back.
+    /// An entry was removed. The inode is kept so that the removal can be undone.
     Removed { entry: EntryName, inode: Arc<Inode> },
-    /// A name became another, perhaps in the place of something else.
+    /// An entry was renamed, possibly replacing another.
     Moved { from: EntryName, to: EntryName, inode: FileId, is_directory: bool, replaced: Option<Arc<Inode>> },
     /// Two names were exchanged.
     Exchanged { first: (EntryName, FileId), second: (EntryName, FileId) },
 }
 
 impl NameChange {
-    /// The places that it changed, with what had the name before and afterwards.
+    /// Returns each affected entry with its inode before and after the change.
     fn entries(&self) -> impl Iterator<Item = (&EntryName, Option<FileId>, Option<FileId>)> {
         let (first, second) = match self {
             NameChange::Added { entry, inode, .. } => ((entry, None, Some(*inode)), None),
@@ -62,7 +63,7 @@ impl NameChange {
         std::iter::once(first).chain(second)
     }
 
-    /// What is gone by it, perhaps for good.
+    /// Returns the inode that this change unlinked, if any.
     fn removed(&self) -> Option<&Arc<Inode>> {
         match self {
             NameChange::Removed { inode, .. } => Some(inode),
@@ -71,7 +72,7 @@ impl NameChange {
         }
     }
 
-    /// Whether a directory may have come into another one.
+    /// Returns whether the change may have moved a directory into another.
     fn may_move_directory(&self) -> bool {
         match self {
             NameChange::Moved { is_directory, .. } => *is_directory,
@@ -81,7 +82,7 @@ impl NameChange {
     }
 }
 
-/// The changes that are not durable, the oldest first.
+/// The unsynced directory changes, oldest first.
 #[derive(Debug)]
 pub(super) struct Names {
     journal: Arc<Journal>,
@@ -100,7 +101,7 @@ impl Names {
         self.changes.push_back((self.journal.next(), change));
     }
 
-    /// Commits the journal: whatever happened to names and sizes until now is durable.
+    /// Commits the journal, which makes all changes to names and sizes so far durable.
     pub(super) fn commit(&mut self) {
         self.changes.clear();
         self.journal.commit();
@@ -110,18 +111,17 @@ impl Names {
         self.changes.iter().map(|(sequence, _)| *sequence)
     }
 
-    /// Whatever had a name once that may come back.
+    /// Returns the unlinked inodes that a power failure may restore.
     pub(super) fn removed(&self) -> impl Iterator<Item = &Arc<Inode>> {
         self.changes.iter().filter_map(|(_, change)| change.removed())
     }
 
-    /// Makes all names in a directory durable, and the way to it, but nothing that happened elsewhere: all
-    /// that POSIX promises.
+    /// Makes a directory's entries and the path to it durable, which is all that POSIX guarantees.
     pub(super) fn sync_directory(&mut self, directory: FileId) {
         let mut needed = Dependencies::default();
         needed.directories.insert(directory);
         needed.created.insert(directory);
-        // A change needs older ones only, so one look from the last to the first finds all.
+        // A change depends only on older ones, so one backward pass finds all dependencies.
         let mut left = VecDeque::new();
         while let Some((sequence, change)) = self.changes.pop_back() {
             if needed.contains(&change) {
@@ -133,8 +133,8 @@ impl Names {
         self.changes = left;
     }
 
-    /// Undoes whatever does not survive, the last change first; the rest is durable. Returns the names
-    /// that do not stand any more for what they stood for.
+    /// Undoes the changes that do not survive, newest first, and makes the rest durable. Returns the
+    /// paths that appeared, disappeared or now refer to a different file.
     pub(super) fn lose(&mut self, survivors: &Survivors<'_>) -> io::Result<Vec<PathBuf>> {
         let mut undo = Undo::default();
         let mut touched = BTreeMap::new();
@@ -153,7 +153,7 @@ impl Names {
     }
 }
 
-/// What must be durable together with what was fsynced.
+/// The changes that must become durable together with a synced directory.
 #[derive(Debug, Default)]
 struct Dependencies {
     /// All changes in these directories.
@@ -162,7 +162,7 @@ struct Dependencies {
     names: HashSet<(FileId, OsString)>,
     /// The changes that created these directories.
     created: HashSet<FileId>,
-    /// All moves of directories: undone out of order, one could end up inside itself.
+    /// All directory moves. Undoing them out of order could move a directory into itself.
     moves: bool,
 }
 
@@ -184,16 +184,16 @@ impl Dependencies {
             self.names.insert((directory, name.to_owned()));
             self.created.insert(directory);
         }
-        // Nothing can come back into a directory that is gone.
+        // An entry cannot be restored into a directory that was durably removed.
         self.directories.extend(change.removed().filter(|inode| inode.is_directory).map(|inode| inode.key));
         self.moves |= change.may_move_directory();
     }
 }
 
-/// Undoes changes of names below the layer.
+/// Undoes directory changes in the backing directory.
 #[derive(Debug, Default)]
 struct Undo {
-    /// What had to be made anew, since nothing but our descriptor was left of it.
+    /// Replacements for files that had no links left and had to be recreated.
     recreated: HashMap<FileId, BackingFile>,
 }
 

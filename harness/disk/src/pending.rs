@@ -1,39 +1,36 @@
-//! Where requests wait whose answers are slow or do not come before a fault ends.
+//! Requests whose replies are delayed, or blocked until a fault is healed.
 //!
-//! They wait on a thread of their own, so that nobody else waits with them. A program that was killed
-//! cannot end before its last request is answered, so those are answered at once.
+//! A separate thread holds them so that they do not block other requests. A killed process cannot exit
+//! until its request is answered, so such requests are answered immediately.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// How often the processes behind waiting requests are looked at.
+/// How often to check whether the callers have been killed.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The bit of SIGKILL in a set of signals.
 const KILLED: u64 = 1 << (libc::SIGKILL - 1);
 
-/// Why a request need not wait any longer.
+/// Why a pending request is released.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Release {
-    /// Its time has come, or the fault has ended.
+    /// The delay has passed or the fault was healed.
     Proceed,
-    /// Nobody is there to hear the answer.
     CallerKilled,
-    /// The disk is gone.
     PowerLost,
 }
 
-/// What is done with a request when it need not wait any longer.
+/// The callback that completes a request.
 type Answer = Box<dyn FnOnce(Release) + Send>;
 
 struct PendingRequest {
-    /// Without one it waits until the fault ends.
+    /// `None` blocks the request until the fault is healed.
     due: Option<Instant>,
     /// The thread that made the request.
     caller: u32,
     answer: Answer,
 }
 
-/// The requests that wait.
 #[derive(Default)]
 pub(super) struct PendingRequests {
     state: Mutex<State>,
@@ -43,7 +40,7 @@ pub(super) struct PendingRequests {
 #[derive(Default)]
 struct State {
     waiting: Vec<PendingRequest>,
-    /// Whether there is a fault whose end can be waited for.
+    /// Whether a fault that blocks requests is active.
     has_fault: bool,
     closed: bool,
 }
@@ -55,7 +52,7 @@ impl std::fmt::Debug for PendingRequests {
 }
 
 impl PendingRequests {
-    /// Opens a room, with the thread that watches over it.
+    /// Creates an empty queue and starts its thread.
     pub(super) fn open() -> std::io::Result<Arc<Self>> {
         let pending = Arc::new(PendingRequests::default());
         let shared = Arc::clone(&pending);
@@ -63,8 +60,8 @@ impl PendingRequests {
         Ok(pending)
     }
 
-    /// Lets a request wait until it is due, or without that until the fault ends, if one is in force;
-    /// `answer` is called from another thread, or at once if there is no power.
+    /// Holds a request until `due` or, if that is `None`, until the active fault is healed. `answer`
+    /// runs on another thread, or immediately if the queue is closed.
     pub(super) fn push(
         &self,
         due: Option<Instant>,
@@ -76,23 +73,22 @@ impl PendingRequests {
             drop(state);
             return answer(Release::PowerLost);
         }
-        // The fault may have ended while the request was on its way here.
+        // The fault may have been healed since the caller checked.
         let due = due.or_else(|| (!state.has_fault).then(Instant::now));
         state.waiting.push(PendingRequest { due, caller, answer: Box::new(answer) });
         self.changed.notify_all();
     }
 
-    /// How many wait.
     pub(super) fn len(&self) -> usize {
         self.state().waiting.len()
     }
 
-    /// From now on requests can wait for the end of a fault.
+    /// Starts blocking requests that have no due time.
     pub(super) fn block(&self) {
         self.state().has_fault = true;
     }
 
-    /// Lets everybody go on, whatever they waited for: the fault has ended.
+    /// Releases all pending requests, including those that are not yet due.
     pub(super) fn release_all(&self) {
         let mut state = self.state();
         state.has_fault = false;
@@ -103,7 +99,7 @@ impl PendingRequests {
         self.changed.notify_all();
     }
 
-    /// Sends everybody away, and whoever comes later. Those who waited have been answered when this returns.
+    /// Fails all pending and future requests. The pending ones are answered before this returns.
     pub(super) fn close(&self) {
         let mut state = self.state();
         state.closed = true;
@@ -153,11 +149,11 @@ impl PendingRequests {
     }
 }
 
-/// Whether SIGKILL waits for this thread, or it is gone. The kernel would tell of any signal, but only this
-/// one ends an fsync of a real disk.
+/// Returns whether the thread has exited or has SIGKILL pending. FUSE interrupts would report any
+/// signal, but only SIGKILL aborts an fsync on a real disk.
 fn is_killed(thread: u32) -> bool {
     if thread == 0 {
-        // Somebody outside of our process namespace.
+        // The caller is outside this PID namespace.
         return false;
     }
     let Ok(status) = std::fs::read_to_string(format!("/proc/{thread}/status")) else { return true };

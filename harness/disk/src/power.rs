@@ -1,4 +1,4 @@
-//! The moment the power fails.
+//! Simulates a power failure.
 
 use std::collections::HashMap;
 use std::io;
@@ -14,25 +14,25 @@ use super::inode::{Inode, ROOT};
 use super::layer::Layer;
 use super::survivors::Survivors;
 
-/// How many names are told.
+/// The maximum number of example paths in a summary.
 const EXAMPLES: usize = 8;
 
-/// What a power failure took.
+/// A summary of the changes lost in a power failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Lost {
-    /// Files that are not as they were, whether or not they have kept their names.
+    /// The number of files whose content changed, including deleted and renamed files.
     pub files: usize,
-    /// Bytes that had been written to them.
+    /// The number of written bytes that were lost.
     pub bytes: u64,
-    /// Names that are gone, are back, or stand for something else than before.
+    /// The number of paths that disappeared, reappeared or now refer to a different file.
     pub names: usize,
-    /// The first few of those names, from the data directory.
+    /// The first few of those paths, relative to the data directory.
     pub examples: Vec<PathBuf>,
 }
 
 impl Layer {
-    /// Takes away what the failure takes. The layer must have been turned off.
+    /// Undoes the changes that do not survive `failure`. The layer must be turned off.
     pub(super) fn lose(&self, failure: PowerFailure) -> io::Result<Lost> {
         let root = self.inodes().get(ROOT)?.backing.location();
         let mut names = self.names();
@@ -56,8 +56,8 @@ impl Layer {
         })
     }
 
-    /// The files that have something to lose, in the order in which it was written: so that the same seed
-    /// draws the same for each.
+    /// Returns the files with unsynced changes, ordered by their first change so that a seed reproduces
+    /// the same losses.
     fn unsynced_files(&self, removed: &[Arc<Inode>]) -> io::Result<Vec<Arc<Inode>>> {
         let mut files: HashMap<FileId, Arc<Inode>> =
             removed.iter().map(|inode| (inode.key, Arc::clone(inode))).collect();

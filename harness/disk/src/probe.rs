@@ -1,4 +1,4 @@
-//! Whether this machine can have such disks, found out by having one.
+//! Tests whether this machine supports disk faults.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -7,13 +7,13 @@ use std::path::Path;
 use super::disk::{Disk, DiskError};
 use super::fault::PowerFailure;
 
-/// Lays a disk over a directory of its own, takes the power from it, and looks whether it forgets what it
-/// should. Call it inside the sandbox.
+/// Mounts a disk on a temporary directory and checks that a power failure loses unsynced data. Call this
+/// inside the sandbox.
 ///
 /// # Errors
-/// Why it cannot be, and what would help.
+/// Returns the reason why disk faults are unavailable, with a remedy.
 pub fn probe() -> Result<(), DiskError> {
-    // Not by the number of our process: in the sandbox all have the same.
+    // The process ID is not unique, because it is the same in every sandbox.
     let path = std::env::temp_dir().join(format!("stormglass-disk-{:016x}", rand::random::<u64>()));
     let unusable = |source| DiskError::Directory { path: path.clone(), source };
     fs::create_dir(&path).map_err(unusable)?;
@@ -37,6 +37,8 @@ fn check_data_loss(path: &Path) -> Result<(), DiskError> {
     disk.power_failure(PowerFailure::LoseUnsynced)?;
     match fs::read(&file).map_err(unusable)?.as_slice() {
         b"kept" => Ok(()),
-        _ => Err(DiskError::Mount(io::Error::other("the kernel does not let the layer forget"))),
+        _ => {
+            Err(DiskError::Mount(io::Error::other("a simulated power failure did not discard unsynced data")))
+        }
     }
 }

@@ -1,14 +1,14 @@
-//! A set of bytes of a file, as ranges.
+//! A set of file offsets, stored as ranges.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Ranges that neither touch nor overlap, by their starts.
+/// Disjoint, non-adjacent ranges, as a map from start to end.
 #[derive(Debug, Default)]
 pub(super) struct Ranges(BTreeMap<u64, u64>);
 
 impl Ranges {
-    /// Adds `range`, and joins it with those it touches.
+    /// Adds `range`, merging it with adjacent and overlapping ranges.
     pub(super) fn insert(&mut self, range: Range<u64>) {
         if range.is_empty() {
             return;
@@ -29,12 +29,11 @@ impl Ranges {
         self.0.insert(start, end);
     }
 
-    /// Takes `range` out.
     pub(super) fn remove(&mut self, range: Range<u64>) {
         if range.is_empty() {
             return;
         }
-        // Once it is in, it is in one piece, which is cut.
+        // After the insert, a single stored range contains `range` and can be split.
         self.insert(range.clone());
         let Some((start, end)) = self.0.range(..=range.start).next_back().map(|(start, end)| (*start, *end))
         else {
@@ -45,7 +44,7 @@ impl Ranges {
         self.insert(range.end..end);
     }
 
-    /// What of `range` is not in the set.
+    /// Returns the parts of `range` that are not in the set.
     pub(super) fn missing_from(&self, range: Range<u64>) -> Vec<Range<u64>> {
         let mut missing = Vec::new();
         let mut at = range.start;
@@ -71,7 +70,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_set_of_ranges_is_a_set_of_bytes(
+        fn ranges_match_a_bitmap(
             changed in prop::collection::vec((0u64..60, 0u64..20, prop::bool::weighted(0.7)), 0..12),
             asked in (0u64..60, 0u64..40),
         ) {

@@ -1,7 +1,7 @@
-//! Files that no directory has, to look at the disk with.
+//! Scratch files for probing the disk.
 //!
-//! They are found in a directory that the root has under a secret name. Whoever looks keeps it open: the
-//! kernel lets nobody look for names in a directory whose fsync hangs, and that may well be the root.
+//! They are opened through a hidden directory in the root. That directory is kept open, because the
+//! kernel blocks lookups in a directory while its fsync hangs, and that can happen to the root.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -10,10 +10,10 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 
 use super::backing_file::BackingFile;
 
-/// So many zeros are in it from the start: they can be overwritten on a disk that is full.
+/// The initial size of a scratch file. These zeros can be overwritten even on a full disk.
 pub(super) const FILLED_BYTES: usize = 4096;
 
-/// Makes one, in memory: what matters is the way to it, which is the same as to any other.
+/// Creates a scratch file. It lives in memory, but requests for it take the same path as any other.
 pub(super) fn file() -> io::Result<BackingFile> {
     let mut file = File::from(memfd_create(c"stormglass-scratch", MFdFlags::MFD_CLOEXEC)?);
     file.write_all(&[0; FILLED_BYTES])?;

@@ -1,4 +1,4 @@
-//! The kernel's requests, handed to the [`Layer`], and its answers.
+//! Translates FUSE requests into calls on the [`Layer`].
 
 use std::ffi::OsStr;
 use std::io;
@@ -22,15 +22,15 @@ use super::inode::Inode;
 use super::layer::{Layer, SyncCall, errno};
 use super::tree::{Lookup, NewAttributes};
 
-/// How long the kernel may believe an answer. Nobody but us changes anything, and we come anew when we do.
+/// How long the kernel may cache a reply. Files change behind its back only while the disk is unmounted.
 const TTL: Duration = Duration::from_secs(24 * 60 * 60);
-/// How much is written in one request.
+/// The maximum size of a write request.
 const LARGEST_WRITE: u32 = 1 << 20;
 
-/// Answers the kernel for a layer.
+/// The FUSE request handler.
 pub(super) struct Server(pub Arc<Layer>);
 
-/// Answers with what a call returned, one way or the other.
+/// Sends either the success reply or the error.
 macro_rules! answer {
     ($reply:expr, $result:expr, $value:pat => $good:expr) => {
         match $result {
@@ -42,7 +42,7 @@ macro_rules! answer {
 
 impl Filesystem for Server {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        // What a kernel does not have, it does without.
+        // These features are optional, so older kernels may reject them.
         let _ = config.set_max_write(LARGEST_WRITE);
         for capability in [InitFlags::FUSE_PARALLEL_DIROPS, InitFlags::FUSE_HANDLE_KILLPRIV_V2] {
             let _ = config.add_capabilities(capability);
@@ -250,7 +250,7 @@ impl Filesystem for Server {
     }
 
     fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        // Closing makes nothing durable. The kernel will not ask again.
+        // Closing makes nothing durable. After ENOSYS, the kernel stops sending this request.
         reply.error(Errno::ENOSYS);
     }
 
@@ -406,7 +406,7 @@ impl Server {
     }
 }
 
-/// What each write to a file opened with these flags asks for.
+/// Returns the sync that these open flags imply for each write.
 fn synchronous(flags: i32) -> Option<SyncCall> {
     match flags & libc::O_SYNC {
         0 => None,
@@ -429,7 +429,7 @@ fn created(reply: ReplyCreate, found: &Lookup, handle: u64) {
     reply.created(&entry_ttl(found), &attributes, Generation(0), FileHandle(handle), FopenFlags::empty());
 }
 
-/// Whoever asks with no room wants to know how much it takes.
+/// Sends an extended attribute reply. A buffer size of 0 queries the required size.
 fn sized(reply: ReplyXattr, value: io::Result<Vec<u8>>, buffer_size: u32) {
     match value {
         Ok(value) if buffer_size == 0 => reply.size(value.len() as u32),

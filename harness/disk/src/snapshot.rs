@@ -1,6 +1,6 @@
-//! A copy of the data directory, to make a node forget what came after.
+//! Snapshots of the data directory, for rollback faults.
 //!
-//! It is a single file without a name, so that nothing is left of it if we are killed.
+//! A snapshot is stored in one unnamed file, so it disappears even if the harness is killed.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -19,10 +19,9 @@ use super::damage::matches;
 use super::undelete::restore_metadata;
 use super::walk;
 
-/// How much is copied at a time.
 const CHUNK_BYTES: u64 = 1 << 20;
 
-/// What a directory held at one moment.
+/// The contents of a directory at one point in time.
 #[derive(Debug)]
 pub(super) struct Snapshot {
     files: Vec<SnapshotEntry>,
@@ -38,7 +37,7 @@ struct SnapshotEntry {
 
 #[derive(Debug)]
 enum Contents {
-    /// Where the parts that are no holes begin in the file, and where they are in the copy.
+    /// For each data extent, its offset in the file and its range in the snapshot.
     File(Vec<(u64, Range<u64>)>),
     Link(OsString),
     Directory,
@@ -79,10 +78,10 @@ impl Snapshot {
         }
     }
 
-    /// Makes all that fits `pattern` what it was, and returns the paths that were touched.
+    /// Rolls back all paths that match `pattern` and returns the affected ones.
     pub(super) fn restore(&self, root: &BackingFile, pattern: &Pattern) -> io::Result<Vec<PathBuf>> {
         let mut touched = Vec::new();
-        // What is in a directory comes after it, so from the end everything is empty in its turn.
+        // In reverse order, each directory is visited after its contents.
         for found in walk::entries(root)?.iter().rev().filter(|found| matches(pattern, &found.path)) {
             let (directory, name) = walk::parent(root, &found.path)?;
             if !found.is_directory() {
@@ -90,7 +89,7 @@ impl Snapshot {
                 touched.push(found.path.clone());
             } else if !self.files.iter().any(|entry| entry.path.starts_with(&found.path)) {
                 match directory.remove_directory(name) {
-                    // Something in it does not fit the pattern.
+                    // The directory has entries that do not match the pattern.
                     Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {}
                     removed => removed?,
                 }
@@ -137,7 +136,7 @@ fn make_directory(parent: &BackingFile, name: &std::ffi::OsStr) -> io::Result<()
     }
 }
 
-/// Copies bytes of one file, from `at` on, to this place in another.
+/// Copies bytes from offset `at` of one file to a range of another.
 fn transfer(from: &File, at: u64, to: &File, range: Range<u64>) -> io::Result<()> {
     let mut chunk = vec![0; (range.end - range.start).min(CHUNK_BYTES) as usize];
     let mut done = 0;
@@ -150,14 +149,14 @@ fn transfer(from: &File, at: u64, to: &File, range: Range<u64>) -> io::Result<()
     Ok(())
 }
 
-/// A file on the same file system that is gone when it is closed.
+/// Creates a file on the same file system that is deleted when closed.
 fn unnamed_file(root: &BackingFile) -> io::Result<File> {
     let owner_only = Mode::S_IRUSR | Mode::S_IWUSR;
     match root.create_unnamed(owner_only) {
         Err(error) if matches!(error.raw_os_error(), Some(libc::EOPNOTSUPP | libc::EISDIR)) => {}
         file => return file,
     }
-    // Not every file system has such files.
+    // Some file systems do not support `O_TMPFILE`.
     let name = ".stormglass-copy".as_ref();
     let file = root.create(name, owner_only)?;
     root.remove(name)?;

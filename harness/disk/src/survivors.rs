@@ -1,5 +1,5 @@
-//! What a power failure leaves of changes that were not fsynced.
-#![allow(clippy::single_range_in_vec_init, reason = "a list of ranges is what is meant")]
+//! Chooses which unsynced changes survive a power failure.
+#![allow(clippy::single_range_in_vec_init, reason = "a list with one range is intended")]
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -9,36 +9,35 @@ use rand_chacha::ChaCha8Rng;
 
 use super::fault::PowerFailure;
 
-/// The unit in which the kernel writes back what was written.
+/// The unit of kernel writeback.
 const PAGE: u64 = 4096;
-/// The unit that a disk writes whole or not at all.
+/// The unit of atomic disk writes.
 const SECTOR: u64 = 512;
 
-/// Decides, change by change, what is left. Changes are known by their moment, a number that grows with
-/// each change of the disk.
+/// Decides whether each change survives. Changes are identified by a disk-wide sequence number.
 pub(super) struct Survivors<'a> {
-    /// Names and sizes are kept in a journal, which breaks off here.
+    /// Changes to names and sizes survive if their sequence number is lower than this.
     journal_end: u64,
     writes: Writes,
-    /// When there were changes, in order.
+    /// The sorted sequence numbers of all unsynced changes.
     sequences: Vec<u64>,
-    /// When the kernel wrote the pages of this file back.
+    /// The sequence number at which each page of the current file was written back.
     written_back: HashMap<u64, u64>,
     rng: &'a mut ChaCha8Rng,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Writes {
-    /// None is left.
+    /// No write survives.
     None,
-    /// Those before this moment, and a part of the one at this moment.
+    /// Writes before this sequence number survive, and the write at it survives in part.
     Until(u64),
-    /// Those to each page before the kernel wrote that one back, which it did when it liked.
+    /// Each page keeps the writes made before its randomly timed writeback.
     ByPage,
 }
 
 impl<'a> Survivors<'a> {
-    /// Draws what is left of changes at these moments. The journal was `committed` until one of them.
+    /// Draws the survivors among the given changes. The journal is durable up to `committed`.
     pub(super) fn draw(
         failure: PowerFailure,
         mut sequences: Vec<u64>,
@@ -59,23 +58,23 @@ impl<'a> Survivors<'a> {
         Survivors { journal_end, writes, sequences, written_back: HashMap::new(), rng }
     }
 
-    /// Begins with the pages of another file.
+    /// Resets the per-page state for the next file.
     pub(super) fn next_file(&mut self) {
         self.written_back.clear();
     }
 
-    /// Whether a change of names or of a size is left.
+    /// Returns whether a change to a name or size survives.
     pub(super) fn keep_entry(&self, sequence: u64) -> bool {
         sequence < self.journal_end
     }
 
-    /// Whether a write that reached beyond the end of the file may have moved it: the size is in the
-    /// journal, and comes there after what was written.
+    /// Returns whether a write past the end of the file may extend it. The new size is journaled after
+    /// the data is written.
     pub(super) fn keep_growth(&self, sequence: u64) -> bool {
         sequence < self.journal_end || self.writes == Writes::Until(sequence)
     }
 
-    /// Which parts of a write are left.
+    /// Returns the surviving parts of a write.
     pub(super) fn keep_parts(&mut self, sequence: u64, written: &Range<u64>) -> Vec<Range<u64>> {
         match self.writes {
             Writes::None => Vec::new(),
@@ -88,13 +87,14 @@ impl<'a> Survivors<'a> {
         }
     }
 
-    /// When the kernel wrote this page back: it held all that was written to it before, and nothing later.
+    /// Returns the sequence number at which this page was written back. Exactly the earlier writes
+    /// survive.
     fn written_back(&mut self, page: u64) -> u64 {
         let (sequences, rng) = (&self.sequences, &mut *self.rng);
         *self.written_back.entry(page).or_insert_with(|| random_sequence(sequences, rng))
     }
 
-    /// The sectors up to one of them.
+    /// Returns a prefix of the write that ends at a random sector boundary.
     fn tear(&mut self, written: &Range<u64>) -> Vec<Range<u64>> {
         let first = written.start / SECTOR + 1;
         let last = written.end.saturating_sub(1) / SECTOR;
@@ -106,12 +106,12 @@ impl<'a> Survivors<'a> {
     }
 }
 
-/// One of these moments, or later than all of them.
+/// Picks one of the sequence numbers, or a value after all of them.
 fn random_sequence(sequences: &[u64], rng: &mut ChaCha8Rng) -> u64 {
     sequences.get(rng.random_range(0..=sequences.len())).copied().unwrap_or(u64::MAX)
 }
 
-/// A range cut where pages begin.
+/// Splits a range at page boundaries.
 fn pages(range: &Range<u64>) -> impl Iterator<Item = Range<u64>> + use<> {
     let (start, end) = (range.start, range.end);
     (start / PAGE..end.div_ceil(PAGE)).map(move |page| (page * PAGE).max(start)..((page + 1) * PAGE).min(end))
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_torn_write_ends_where_a_sector_does() {
+    fn torn_write_ends_at_sector_boundary() {
         let mut rng = ChaCha8Rng::seed_from_u64(3);
         let mut survivors = Survivors::draw(PowerFailure::Torn, vec![7], 0, &mut rng);
         survivors.writes = Writes::Until(7);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_holds_no_write_without_those_before_it() {
+    fn page_keeps_a_prefix_of_its_writes() {
         let mut rng = ChaCha8Rng::seed_from_u64(3);
         let mut survivors = Survivors::draw(PowerFailure::Reordered, (1..=9).collect(), 0, &mut rng);
         let mut left = [0; 10];
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_cover_a_write_and_nothing_else() {
+    fn pages_cover_exactly_the_write() {
         let cut: Vec<_> = pages(&(100..9000)).collect();
         assert_eq!(cut, [100..4096, 4096..8192, 8192..9000]);
         assert_eq!(pages(&(4096..4096)).count(), 0);

@@ -1,4 +1,4 @@
-//! Names through the layer: found, made, moved and removed.
+//! Directory operations: lookup, create, link, rename and remove.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -14,15 +14,15 @@ use super::layer::{Layer, errno};
 use super::names::{EntryName, NameChange};
 use super::scratch;
 
-/// What the kernel is told of a file.
+/// The result of a lookup.
 pub(super) struct Lookup {
     pub inode: Arc<Inode>,
     pub stat: FileStat,
-    /// Whether the kernel may remember that it has this name.
+    /// Whether the kernel may cache the directory entry.
     pub cacheable: bool,
 }
 
-/// How something new is to look.
+/// The mode and owner of a new file.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NewAttributes {
     pub mode: u32,
@@ -30,7 +30,7 @@ pub(super) struct NewAttributes {
 }
 
 impl Layer {
-    /// Finds what has this name in a directory, and notes that the kernel knows it.
+    /// Looks up a name and increments the inode's lookup count.
     pub(super) fn look_up(&self, directory: u64, name: &OsStr) -> io::Result<Lookup> {
         let directory = self.inode(directory)?;
         if directory.is_scratch {
@@ -53,7 +53,7 @@ impl Layer {
         Ok(Lookup { inode, stat, cacheable: true })
     }
 
-    /// One of the node's own files, by its number.
+    /// Looks up one of the server's files by inode number.
     fn look_up_number(&self, number: u64) -> io::Result<Lookup> {
         let inode = self.inode(number)?;
         let stat = inode.backing.stat()?;
@@ -61,7 +61,7 @@ impl Layer {
         Ok(Lookup { inode, stat, cacheable: false })
     }
 
-    /// Something of ours: whoever looks for it again gets a new one.
+    /// Registers a scratch file. The entry is not cached, so each lookup yields a new file.
     fn register_scratch(&self, backing: BackingFile) -> io::Result<Lookup> {
         let stat = backing.stat()?;
         let mut inodes = self.inodes();
@@ -70,14 +70,14 @@ impl Layer {
         Ok(Lookup { inode, stat, cacheable: false })
     }
 
-    /// Notes that the kernel is told of this one. If it knows too many, it forgets those that nobody uses.
+    /// Increments the lookup count, and evicts unused inodes if too many are cached.
     fn add_lookup(&self, inodes: &mut Inodes, inode: &Inode) {
         if inodes.add_lookup(inode.number) {
             self.evict_unused();
         }
     }
 
-    /// Makes a file and opens it.
+    /// Creates and opens a file.
     pub(super) fn create(
         &self,
         directory: u64,
@@ -90,7 +90,7 @@ impl Layer {
         Ok((found, handle))
     }
 
-    /// Makes a file without a name and opens it.
+    /// Creates and opens an unnamed file.
     pub(super) fn create_unnamed(
         &self,
         directory: u64,
@@ -123,7 +123,7 @@ impl Layer {
         target: &OsStr,
         owner: Owner,
     ) -> io::Result<Lookup> {
-        // A link has no permissions of its own.
+        // A symlink has no permissions of its own.
         let attributes = NewAttributes { mode: 0o777, owner };
         Ok(self.add(directory, name, attributes, |backing, _| backing.create_symlink(name, target))?.0)
     }
@@ -139,7 +139,7 @@ impl Layer {
         Ok(self.add(directory, name, attributes, make)?.0)
     }
 
-    /// Makes something new, and remembers that its name is not durable.
+    /// Creates an entry with `make` and logs it as unsynced.
     fn add<T>(
         &self,
         directory: u64,
@@ -161,7 +161,7 @@ impl Layer {
         Ok((found, made))
     }
 
-    /// Gives a file one more name.
+    /// Creates a hard link.
     pub(super) fn link(&self, inode: u64, directory: u64, name: &OsStr) -> io::Result<Lookup> {
         let (file, directory) = (self.inode(inode)?, self.inode(directory)?);
         let _guard = self.begin_mutation()?;
@@ -199,7 +199,7 @@ impl Layer {
         Ok(())
     }
 
-    /// renameat2(2).
+    /// Implements renameat2(2).
     pub(super) fn rename(
         &self,
         (directory, name): (u64, &OsStr),
@@ -220,7 +220,7 @@ impl Layer {
         directory.backing.rename(name, &new_directory.backing, new_name, flags)?;
         let (from, to) = (EntryName::new(&directory, name), EntryName::new(&new_directory, new_name));
         let change = match replaced {
-            // Two names of one file: rename(2) does nothing.
+            // rename(2) does nothing if both names refer to the same file.
             Some(same) if same.key == moved.key => return Ok(()),
             Some(other) if flags & libc::RENAME_EXCHANGE != 0 => {
                 NameChange::Exchanged { first: (from, moved.key), second: (to, other.key) }
@@ -233,7 +233,7 @@ impl Layer {
         Ok(())
     }
 
-    /// What has this name, without telling the kernel.
+    /// Looks up a name without incrementing the lookup count.
     fn known(&self, directory: &Inode, name: &OsStr) -> io::Result<Arc<Inode>> {
         let backing = directory.backing.child(name)?;
         let stat = backing.stat()?;
@@ -251,14 +251,13 @@ impl Layer {
         Ok(self.opened(self.inode(inode)?, None))
     }
 
-    /// The number that a line of this directory has here.
+    /// Returns the inode number to report for an entry of `directory`.
     pub(super) fn number_in(&self, directory: &Inode, backing_number: u64) -> u64 {
         self.inodes().number_of(FileId(directory.key.0, backing_number))
     }
 }
 
-/// Gives something new the owner and the permissions that it was made with: ours are others, and our umask
-/// is none of a node's business.
+/// Gives a new file the requested owner and mode, overriding the harness's own user and umask.
 fn apply_attributes(
     file: &BackingFile,
     directory: &BackingFile,

@@ -1,4 +1,4 @@
-//! Bringing back what was deleted, from the descriptor that kept it alive.
+//! Restores a deleted file from the descriptor that kept it alive.
 
 use std::ffi::OsStr;
 use std::io;
@@ -9,7 +9,7 @@ use nix::sys::time::TimeSpec;
 use super::attributes;
 use super::backing_file::{BackingFile, kind, permissions};
 
-/// Gives a file that may have no name any more this one. Returns it if it had to be made anew.
+/// Links `file` into `directory` as `name`. Returns the replacement if the file had to be recreated.
 pub(super) fn undelete(
     file: &BackingFile,
     directory: &BackingFile,
@@ -35,7 +35,7 @@ pub(super) fn undelete(
     Ok(Some(recreated))
 }
 
-/// Gives a file the owner, permissions and times that another one had.
+/// Sets a file's owner, permissions and timestamps from `stat`.
 pub(super) fn restore_metadata(file: &BackingFile, stat: &FileStat) -> io::Result<()> {
     let now = file.stat()?;
     if (now.st_uid, now.st_gid) != (stat.st_uid, stat.st_gid) {

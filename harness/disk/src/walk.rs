@@ -1,4 +1,4 @@
-//! All that is in a directory, below the layer.
+//! Recursively lists the backing directory.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,15 +7,14 @@ use nix::sys::stat::{FileStat, SFlag};
 
 use super::backing_file::{BackingFile, kind};
 
-/// Something in a directory or below it.
 pub(super) struct WalkEntry {
-    /// From the directory where the walk began.
+    /// The path relative to the root of the walk.
     pub path: PathBuf,
     pub stat: FileStat,
 }
 
 impl WalkEntry {
-    /// Takes hold of it again. There may be more files than may be open at a time.
+    /// Reopens the entry. The walk keeps no handles, because they could exceed the open file limit.
     pub(super) fn backing(&self, root: &BackingFile) -> io::Result<BackingFile> {
         root.child(self.path.as_os_str())
     }
@@ -29,7 +28,7 @@ impl WalkEntry {
     }
 }
 
-/// Everything below `root`, by path: directories before what is in them.
+/// Returns all entries under `root`, sorted by path so that directories precede their contents.
 pub(super) fn entries(root: &BackingFile) -> io::Result<Vec<WalkEntry>> {
     let mut found = Vec::new();
     list(root, Path::new(""), &mut found)?;
@@ -54,7 +53,7 @@ fn list(directory: &BackingFile, path: &Path, found: &mut Vec<WalkEntry>) -> io:
     Ok(())
 }
 
-/// The directory in which `path` is, and its name there.
+/// Returns the parent directory and file name of `path`.
 pub(super) fn parent<'a>(
     root: &BackingFile,
     path: &'a Path,

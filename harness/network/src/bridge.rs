@@ -1,7 +1,6 @@
-//! Nodes on a bridge of the kernel: what is left where the machine gives us no
-//! frames to carry.
+//! A kernel bridge, the fallback when neither TAP devices nor packet sockets are available.
 //!
-//! Links can be cut, and nothing else: nobody sees single frames.
+//! It supports only partitions, because the harness does not see individual frames.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -12,7 +11,6 @@ use super::netlink::nftables::{Counter, CounterSet, Filter, Ports};
 use super::partition::Partition;
 use super::switch::links::{LinkCounts, Traffic};
 
-/// The kernel counts packets without the headers of their frames.
 const ETHERNET_HEADER: u64 = 14;
 
 /// The packet filter of a bridge that joins all nodes.
@@ -22,8 +20,7 @@ pub(super) struct Bridge {
 }
 
 impl Bridge {
-    /// Puts a filter on the bridge between `nodes` nodes, in the network namespace
-    /// of the calling thread.
+    /// Installs the filter for `nodes` nodes in the calling thread's network namespace.
     pub(super) fn install(nodes: usize) -> Result<Self, NetlinkError> {
         debug_assert!(nodes <= MAX_NODES);
         let links = (0..nodes).flat_map(|source| (0..nodes).map(move |destination| (source, destination)));
@@ -32,7 +29,7 @@ impl Bridge {
         Ok(Self { filter: Mutex::new(Filter::install(&links)?) })
     }
 
-    /// Cuts exactly the links between nodes that `partition` cuts, all at once.
+    /// Atomically replaces the set of cut links between nodes.
     pub(super) fn cut(&self, partition: &Partition) -> Result<(), NetlinkError> {
         let links = partition.links().filter_map(|link| match link {
             (Endpoint::Node(source), Endpoint::Node(destination)) => Some(ports(source, destination)),
@@ -41,7 +38,7 @@ impl Bridge {
         self.filter().cut(&links.collect::<Vec<_>>())
     }
 
-    /// What a link has carried. Counters that cannot be read are 0.
+    /// Returns the counters of a link. Unreadable counters are 0.
     pub(super) fn counts(&self, source: usize, destination: usize) -> LinkCounts {
         if source == destination {
             return LinkCounts::default();
@@ -57,12 +54,12 @@ impl Bridge {
         }
     }
 
-    /// What all links have carried.
+    /// Returns the total traffic of all links.
     pub(super) fn traffic(&self) -> Traffic {
         self.filter().carried().unwrap_or_default().into()
     }
 
-    /// Whether this very probe was dropped.
+    /// Returns whether the probe with this nonce was dropped.
     pub(super) fn has_dropped(&self, nonce: u64) -> bool {
         self.filter().has_dropped(nonce)
     }

@@ -1,13 +1,13 @@
-//! The wires between the controller and the nodes, and the lanes that clients have on them.
+//! The links between the controller and the nodes, and the client lanes on them.
 //!
-//! They do not go through the switch. A lane is a pair of addresses on every wire that only some
-//! clients use, without knowing: they connect to the one that they are given, and the kernel takes
-//! the other for theirs. So one client can be cut off while others are not, and all of them while
-//! control is not.
+//! These links bypass the switch. A *lane* is a pair of addresses on each link that is reserved for
+//! certain clients. A client connects to the address it is given, and the kernel picks the matching
+//! source address. This lets the harness partition one client without affecting the others, or all
+//! clients without affecting control traffic.
 //!
-//! A lane is cut at its sending end, by a neighbour entry that leads to nobody: frames cross the wire
-//! and the receiver ignores them, as it does frames for others. That is silent, and needs no packet
-//! filter. Lanes beside the plain one need a little of it, see [`Aliases`].
+//! A lane is cut at the sender by pointing a neighbour entry at an unused MAC address. Frames still
+//! cross the link, but the receiver ignores them. The cut is silent and needs no packet filter. Only the
+//! additional addresses need nftables; see [`Aliases`].
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -23,27 +23,26 @@ use super::wiring::ControlEnds;
 #[derive(Debug)]
 pub(super) struct Lanes {
     all: Vec<Lane>,
-    /// Why no client has one for itself.
+    /// The reason to report for a client that has no dedicated lane.
     shared: String,
     _aliases: Option<Aliases>,
 }
 
-/// Who uses which addresses.
+/// A pair of addresses and the clients that use it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Lane {
-    /// One client, or all that have none for themselves.
+    /// One client, or all clients without a dedicated lane.
     pub(super) users: Endpoint,
-    /// `None` for the plain addresses, which control uses too.
+    /// `None` for the default addresses, which control traffic also uses.
     number: Option<usize>,
 }
 
-/// The wire between the controller and a node.
+/// The link between the controller and a node.
 #[derive(Debug)]
 pub(super) struct ControlLink {
-    /// In the node's namespace.
+    /// A socket in the node's namespace.
     netlink: Netlink,
     ends: ControlEnds,
-    /// How each lane is.
     lanes: Vec<LaneState>,
 }
 
@@ -55,28 +54,32 @@ struct LaneState {
 }
 
 impl Lanes {
-    /// Chooses lanes: one for each client in `lone`, and one for all others. Without `lone`, and
-    /// where the kernel has no room for more addresses, clients share the plain ones with control.
+    /// Allocates one lane for each client in `lone` and one for all other clients. If `lone` is `None`
+    /// or the addresses cannot be added, clients share the default addresses with control traffic.
     pub(super) fn choose(lone: Option<&BTreeSet<u32>>) -> Self {
         let plain = |shared: String| {
             let all = vec![Lane { users: Endpoint::Clients, number: None }];
             Self { all, shared, _aliases: None }
         };
         let Some(lone) = lone else {
-            return plain("this network was made without a lane for it".to_owned());
+            return plain("the network was created without a dedicated address for it".to_owned());
         };
         if lone.len() >= MAX_LANES {
-            return plain(format!("{} clients are to have lanes; at most {} can", lone.len(), MAX_LANES - 1));
+            return plain(format!(
+                "{} clients need dedicated addresses, but the limit is {}",
+                lone.len(),
+                MAX_LANES - 1
+            ));
         }
         match Aliases::install() {
             Ok(aliases) => {
                 let users = [Endpoint::Clients].into_iter().chain(lone.iter().copied().map(Endpoint::Client));
                 let all = users.enumerate().map(|(number, users)| Lane { users, number: Some(number) });
-                let shared = "this network was made without a lane for it".to_owned();
+                let shared = "the network was created without a dedicated address for it".to_owned();
                 Self { all: all.collect(), shared, _aliases: Some(aliases) }
             }
             Err(error) => {
-                tracing::warn!(%error, "clients share their way to the nodes with control");
+                tracing::warn!(%error, "clients share their addresses with control traffic");
                 plain(error.to_string())
             }
         }
@@ -92,7 +95,7 @@ impl Lanes {
         *own.unwrap_or(&self.all[0])
     }
 
-    /// Why these cannot be cut off by themselves; `None` if they can.
+    /// Returns why `end` cannot be partitioned on its own, or `None` if it can.
     pub(super) fn missing_lane_reason(&self, end: Endpoint) -> Option<&str> {
         let has = end.is_node() || self.all.iter().any(|lane| lane.users == end);
         (!has).then_some(&self.shared)
@@ -100,20 +103,19 @@ impl Lanes {
 }
 
 impl Lane {
-    /// The address by which its clients reach `node`.
+    /// The address at which this lane's clients reach `node`.
     pub(super) fn node(self, node: usize) -> Ipv4Addr {
         self.number.map_or_else(|| address::control(node), |lane| address::node_on_lane(node, lane))
     }
 
-    /// The address by which `node` reaches its clients.
+    /// The address at which `node` reaches this lane's clients.
     pub(super) fn clients(self, node: usize) -> Ipv4Addr {
         self.number.map_or_else(|| address::controller(node), |lane| address::clients_on_lane(node, lane))
     }
 }
 
 impl ControlLink {
-    /// Opens all lanes on the wire to `node`, both ways. `controller_netlink` speaks to the controller's namespace,
-    /// `node_netlink` to the node's.
+    /// Opens all lanes on the link to `node`, in both directions.
     pub(super) fn open(
         node: usize,
         ends: ControlEnds,
@@ -158,8 +160,7 @@ impl ControlLink {
     }
 }
 
-/// Makes the client links as the grudge wants them. `controller_netlink` speaks to the
-/// controller's namespace.
+/// Applies a partition to the client links.
 pub(super) fn set(
     links: &mut [ControlLink],
     partition: &Partition,
@@ -168,8 +169,7 @@ pub(super) fn set(
     links.iter_mut().enumerate().try_for_each(|(node, link)| link.set(node, partition, controller_netlink))
 }
 
-/// How many frames the receiver of a client link has ignored; `None` where the
-/// kernel does not count them.
+/// Returns how many frames the receiver of a client link has ignored, if the kernel counts them.
 pub(super) fn ignored_frames(
     links: &mut [ControlLink],
     controller_netlink: &mut Netlink,

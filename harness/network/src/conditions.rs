@@ -1,118 +1,114 @@
-//! What links do to frames beside cutting them, as data.
+//! Link conditions: delay, loss, duplication, reordering, corruption and rate limits.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Nobody waits longer for a frame.
 const MAX_DELAY_US: u64 = 60_000_000;
 
-/// What a directed link does to the frames on it. The default does nothing.
+/// The conditions of a directed link. The default is a healthy link.
 ///
-/// Shares are between 0 and 1 and are drawn for each frame by itself, from the seed of the run.
+/// Probabilities range from 0 to 1. They are sampled per frame, from the seed of the run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Conditions {
-    /// Frames arrive later.
+    /// The latency added to each frame.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delay: Option<Delay>,
-    /// Frames vanish.
+    /// The rate and pattern of frame loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<Loss>,
-    /// The share of frames that arrive twice.
+    /// The probability that a frame arrives twice.
     #[serde(skip_serializing_if = "is_none")]
     pub duplicate: f64,
-    /// The share of frames that are held back for some milliseconds, so that those behind them
-    /// overtake. With it, frames whose delays differ may overtake each other too; without it, a
-    /// link keeps their order.
+    /// The probability that a frame is held back for a few milliseconds so that later frames overtake
+    /// it. If this is nonzero, jitter can also reorder frames. Otherwise the link preserves their order.
     #[serde(skip_serializing_if = "is_none")]
     pub reorder: f64,
-    /// The share of frames with a flipped bit. Checksums stay as they were, so that the receiver's
-    /// kernel notices and drops them; programs see that as loss.
+    /// The probability that a bit is flipped without updating the checksums. The receiver's kernel drops
+    /// such a frame, so programs see it as loss.
     #[serde(skip_serializing_if = "is_none")]
     pub corrupt: f64,
-    /// The share of frames whose payload is changed and whose checksums are mended, so that the
-    /// receiving program sees the change: a byzantine network. Frames without a payload of TCP or
-    /// UDP are left alone.
+    /// The probability that the payload is changed and the checksums are updated, so that the receiving
+    /// program sees the change (a Byzantine fault). Applies only to TCP and UDP payloads.
     #[serde(skip_serializing_if = "is_none")]
     pub tamper: f64,
-    /// The most that the link carries, in kilobits per second; what is more waits, and is dropped
-    /// when the queue is full.
+    /// The rate limit in kilobits per second. Excess frames are queued, and dropped when the queue is
+    /// full.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate_kbit: Option<u32>,
 }
 
-/// How much later frames arrive.
+/// The latency that a link adds to each frame.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Delay {
-    /// On the average, microseconds.
+    /// The mean delay in microseconds.
     pub mean_us: u64,
-    /// How far from that, microseconds: half the width, the standard deviation or the scale of the
-    /// tail, as the distribution has it. 0 makes the delay constant.
+    /// The spread in microseconds, as defined by the [`Distribution`]. With 0, the delay is constant.
     #[serde(default)]
     pub jitter_us: u64,
-    /// How delays are distributed.
+    /// The distribution that delays are drawn from.
     #[serde(default)]
     pub distribution: Distribution,
 }
 
-/// How delays are distributed around their mean. None is below zero.
+/// The distribution of delays around their mean. Negative delays are clamped to zero.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Distribution {
-    /// Everything within the jitter is as likely.
+    /// Uniform within the mean plus or minus the jitter.
     #[default]
     Uniform,
     /// The jitter is the standard deviation.
     Normal,
-    /// The jitter is the standard deviation, and most of it comes from a few frames that are very
-    /// late; the others are a little early.
+    /// Heavy-tailed: a few frames are very late and the rest slightly early. The jitter is the standard
+    /// deviation.
     Pareto,
 }
 
-/// Conditions that no link can have.
+/// The error for invalid link conditions.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ConditionsError {
-    /// A share that is none.
-    #[error("{name} {share} is no share of frames; write a number from 0 to 1")]
+    /// A probability is outside the range 0 to 1.
+    #[error("{name} {share} is not a probability; use a number from 0 to 1")]
     Share {
-        /// Which of them.
+        /// The name of the condition.
         name: &'static str,
-        /// What was asked for.
+        /// The rejected value.
         share: String,
     },
-    /// A delay without end.
-    #[error("a delay of {0} us is longer than anybody waits; ask for {MAX_DELAY_US} us at most")]
+    /// The delay or jitter exceeds one minute.
+    #[error("delay {0} us exceeds the maximum of {MAX_DELAY_US} us")]
     Delay(u64),
-    /// A link that carries nothing.
-    #[error("a rate of 0 kbit/s carries nothing; cut the link instead")]
+    /// The rate limit is zero.
+    #[error("a rate of 0 kbit/s blocks all traffic; use a partition instead")]
     NoRate,
 }
 
-/// How frames are lost.
+/// The rate and pattern of frame loss.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Loss {
-    /// The share of frames that are lost, over a long time.
+    /// The long-run fraction of frames that are lost.
     pub share: f64,
-    /// How many are lost in a row on the average, after Gilbert and Elliott; 1 or less for losses
-    /// that do not know of each other.
+    /// The mean number of consecutive losses (Gilbert-Elliott model). With 1 or less, losses are
+    /// independent.
     #[serde(default)]
     pub burst: f64,
 }
 
 impl Conditions {
-    /// Whether frames pass as if there were no conditions.
+    /// Returns whether no condition is set.
     pub fn is_normal(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Whether a link can have these conditions.
+    /// Validates the conditions.
     ///
     /// # Errors
     ///
-    /// When a share is below 0 or above 1, a delay longer than a minute, or the rate 0.
+    /// Fails if a probability is outside 0 to 1, a delay exceeds one minute, or the rate is 0.
     pub fn check(&self) -> Result<(), ConditionsError> {
         let shares = [
             ("loss", self.loss.map_or(0.0, |loss| loss.share)),
@@ -134,7 +130,7 @@ impl Conditions {
         Ok(())
     }
 
-    /// Both at once: of each kind the worse one.
+    /// Combines two sets of conditions, taking the worse value of each kind.
     #[must_use]
     pub fn and(&self, other: &Self) -> Self {
         let worse = |a: f64, b: f64| a.max(b);
@@ -160,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_conditions_make_the_worse_of_each_kind() {
+    fn combining_takes_the_worse_of_each_kind() {
         let slow = Conditions {
             delay: Some(Delay { mean_us: 9, jitter_us: 1, distribution: Distribution::Normal }),
             rate_kbit: Some(100),
@@ -178,14 +174,14 @@ mod tests {
     }
 
     #[test]
-    fn impossible_conditions_are_refused_with_the_value() {
+    fn rejects_invalid_conditions() {
         let check = |conditions: Conditions| conditions.check().map_err(|error| error.to_string());
         assert_eq!(check(Conditions::default()), Ok(()));
         let loss = |share| Conditions { loss: Some(Loss { share, burst: 0.0 }), ..Conditions::default() };
         assert_eq!(check(loss(1.0)), Ok(()));
         assert_eq!(
             check(loss(10.0)),
-            Err("loss 10 is no share of frames; write a number from 0 to 1".to_owned())
+            Err("loss 10 is not a probability; use a number from 0 to 1".to_owned())
         );
         assert!(check(Conditions { tamper: f64::NAN, ..Conditions::default() }).is_err());
         assert!(check(Conditions { rate_kbit: Some(0), ..Conditions::default() }).is_err());
@@ -194,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_calm_is_not_written() {
+    fn default_values_are_not_serialized() {
         let text = serde_json::to_string(&Conditions { corrupt: 0.5, ..Conditions::default() }).unwrap();
         assert_eq!(text, r#"{"corrupt":0.5}"#);
         assert!(serde_json::from_str::<Conditions>(r#"{"lag":1}"#).is_err());

@@ -1,4 +1,6 @@
-//! Posts: sockets of ours in the nodes' namespaces, and what is sent between them.
+//! Probe sockets and the format of their datagrams.
+//!
+//! A *probe* tests whether a link is cut. A *sample* tests its conditions.
 
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -8,35 +10,34 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, SockaddrIn, bind, sock
 
 use crate::switch::damage::ETHERNET_HEADER;
 
-/// What everything begins with that posts send.
+/// The common prefix of probes and samples.
 pub(crate) const PROBE_PREFIX: [u8; 4] = *b"sgpr";
-/// What a probe for cuts begins with; its nonce follows.
+/// The prefix of a probe. The nonce follows it.
 pub(crate) const MAGIC: [u8; 8] = *b"sgprobe\x01";
 const PROBE_BYTES: usize = 16;
-/// A probe for conditions is its nonce, again and again: whichever bit of it
-/// flips, it can still be told which it was. The nonce begins with this.
+/// The upper half of a sample's nonce. A sample repeats its nonce throughout, so it can still be
+/// identified after any bit flips.
 const SAMPLE_MAGIC: u64 = (u32::from_be_bytes(PROBE_PREFIX) as u64) << 32;
-/// With headers it fits into the smallest MTU that there is.
+/// Fits into the minimum MTU together with the headers.
 pub(crate) const SAMPLE_BYTES: usize = 512;
 const PROBE_FRAME_BYTES: usize = HEADERS + PROBE_BYTES;
-/// The same as a frame.
 pub(crate) const SAMPLE_FRAME_BYTES: usize = HEADERS + SAMPLE_BYTES;
 
 const IP_HEADER: usize = 20;
 const UDP_HEADER: usize = 8;
 const HEADERS: usize = ETHERNET_HEADER + IP_HEADER + UDP_HEADER;
-/// Where a probe begins in its packet: ours have no options.
+/// The offset of a probe in its IP packet, which has no options.
 pub(crate) const PROBE_IN_PACKET: usize = IP_HEADER + UDP_HEADER;
 
-/// A socket and where it can be reached.
+/// A bound UDP socket and its address.
 #[derive(Debug)]
 pub(crate) struct ProbeSocket {
     pub(crate) socket: UdpSocket,
     pub(crate) address: SocketAddr,
 }
 
-/// Opens a datagram socket in the network namespace of the calling thread, to
-/// be bound once that has addresses.
+/// Opens a UDP socket in the calling thread's network namespace. It is bound later, once the namespace
+/// has addresses.
 pub(crate) fn open_socket() -> Result<OwnedFd, Errno> {
     socket(AddressFamily::Inet, SockType::Datagram, SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK, None)
 }
@@ -44,23 +45,23 @@ pub(crate) fn open_socket() -> Result<OwnedFd, Errno> {
 impl ProbeSocket {
     pub(crate) fn bind(socket: OwnedFd, address: Ipv4Addr) -> std::io::Result<Self> {
         let [a, b, c, d] = address.octets();
-        // Any free port: the one that a server under test wants must stay free.
+        // Use an ephemeral port to avoid the ports of the servers under test.
         bind(socket.as_raw_fd(), &SockaddrIn::new(a, b, c, d, 0))?;
         let socket = UdpSocket::from(socket);
         let address = socket.local_addr()?;
         Ok(Self { socket, address })
     }
 
-    /// The length of the next datagram that has arrived.
+    /// Reads the next pending datagram and returns its length.
     ///
-    /// Errors are either an empty queue or the network's answer to something that
-    /// was sent earlier; neither says anything of what follows.
+    /// Errors are ignored. They mean an empty queue or report on an earlier send, and do not affect
+    /// later datagrams.
     pub(crate) fn receive(&self, buffer: &mut [u8]) -> Option<usize> {
         self.socket.recv(buffer).ok()
     }
 }
 
-/// A probe that asks whether a link is cut.
+/// Encodes a probe.
 pub(crate) fn probe(nonce: u64) -> [u8; PROBE_BYTES] {
     let mut bytes = [0; PROBE_BYTES];
     bytes[..8].copy_from_slice(&MAGIC);
@@ -68,13 +69,13 @@ pub(crate) fn probe(nonce: u64) -> [u8; PROBE_BYTES] {
     bytes
 }
 
-/// The nonce of a probe for cuts.
+/// Decodes a probe and returns its nonce.
 pub(crate) fn read_probe(datagram: &[u8]) -> Option<u64> {
     let nonce = datagram.strip_prefix(&MAGIC)?.try_into().ok()?;
     Some(u64::from_be_bytes(nonce))
 }
 
-/// A probe that asks for a link's conditions.
+/// Encodes a sample.
 pub(crate) fn sample(number: u32) -> [u8; SAMPLE_BYTES] {
     let mut bytes = [0; SAMPLE_BYTES];
     for word in bytes.chunks_exact_mut(8) {
@@ -83,17 +84,16 @@ pub(crate) fn sample(number: u32) -> [u8; SAMPLE_BYTES] {
     bytes
 }
 
-/// What the switch calls a probe for conditions.
+/// Returns the nonce by which the switch identifies a sample.
 pub(crate) fn sample_nonce(number: u32) -> u64 {
     SAMPLE_MAGIC | u64::from(number)
 }
 
-/// Whether the switch means a probe for conditions by this nonce.
 pub(crate) fn is_sample(nonce: u64) -> bool {
     nonce & !u64::from(u32::MAX) == SAMPLE_MAGIC
 }
 
-/// The number of a probe for conditions, and whether it has arrived as it was sent.
+/// Decodes a sample. Returns its number and whether it arrived intact.
 pub(crate) fn read_sample(datagram: &[u8]) -> Option<(u32, bool)> {
     if datagram.len() != SAMPLE_BYTES {
         return None;
@@ -106,20 +106,20 @@ pub(crate) fn read_sample(datagram: &[u8]) -> Option<(u32, bool)> {
         .then(|| (nonce as u32, a == nonce && b == nonce && c == nonce && words.all(|word| word == nonce)))
 }
 
-/// The nonce of a probe, if that is what the ethernet frame carries.
+/// Returns the nonce of the probe or sample in an Ethernet frame, if there is one.
 pub(crate) fn nonce_in_frame(frame: &[u8]) -> Option<u64> {
     let datagram = datagram_in_frame(frame)?;
     read_probe(datagram).or_else(|| read_sample(datagram).map(|(number, _)| sample_nonce(number)))
 }
 
-/// Whether an ethernet frame carries a probe for cuts.
+/// Returns whether an Ethernet frame carries a probe rather than a sample or other traffic.
 pub(crate) fn is_reachability_probe(frame: &[u8]) -> bool {
     datagram_in_frame(frame).and_then(read_probe).is_some()
 }
 
-/// Whether a frame was sent by a post, and not by a program of the nodes.
+/// Returns whether a frame carries a probe or a sample.
 pub(crate) fn is_probe_traffic(frame: &[u8]) -> bool {
-    // Most frames are told by their length alone: this is asked of every one.
+    // This runs for every frame, and the length alone rules out most of them.
     matches!(frame.len(), PROBE_FRAME_BYTES | SAMPLE_FRAME_BYTES)
         && datagram_in_frame(frame).is_some_and(|datagram| datagram.starts_with(&PROBE_PREFIX))
 }
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nonce_is_found_in_a_frame_and_nowhere_else() {
+    fn finds_nonce_only_in_probe_frames() {
         assert_eq!(nonce_in_frame(&frame(&[])), None);
         let mut probe = frame(&probe(0xfeed));
         assert_eq!(nonce_in_frame(&probe), Some(0xfeed));
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_is_known_whichever_bit_has_flipped() {
+    fn sample_is_identified_after_any_bit_flip() {
         let whole = sample(0xfeed);
         assert_eq!(read_sample(&whole), Some((0xfeed, true)));
         for bit in 0..whole.len() * 8 {

@@ -1,4 +1,4 @@
-//! What joins the nodes: our switch, or a bridge of the kernel.
+//! A common interface to the user-space switch and the kernel bridge.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,17 +16,17 @@ use super::switch::capture::Capture;
 use super::switch::links::{DropReason, LinkCounts, Links, Traffic};
 use super::wiring::{self, Attachment, Interfaces, NodeNamespace};
 
-/// What joins the nodes.
+/// The device that connects the nodes.
 #[derive(Debug)]
 pub(super) enum Fabric {
-    /// Every frame goes through our hands.
+    /// The harness forwards every frame.
     Switch { switch: Switch, links: Arc<Links>, capture: Option<Arc<Capture>> },
-    /// No frame does.
+    /// The kernel forwards frames.
     Bridge(Bridge),
 }
 
 impl Fabric {
-    /// Joins the nodes in `namespaces`, and gives those an `eth0` that have none yet.
+    /// Connects the nodes, creating `eth0` for those that have none yet.
     pub(super) fn connect(
         attachment: Attachment,
         namespaces: &[NodeNamespace],
@@ -65,7 +65,7 @@ impl Fabric {
         Ok(Self::Switch { switch, links, capture })
     }
 
-    /// Cuts exactly the links between nodes that `partition` cuts, all at once.
+    /// Atomically replaces the set of cut links between nodes.
     pub(super) fn cut(&self, partition: &Partition) -> Result<(), NetlinkError> {
         match self {
             Self::Switch { links, .. } => {
@@ -76,7 +76,7 @@ impl Fabric {
         }
     }
 
-    /// Gives exactly these links conditions, all at once; false if it cannot.
+    /// Atomically replaces the conditions of all links. Returns `false` if conditions are unsupported.
     pub(super) fn set_conditions(&self, conditions: &BTreeMap<(usize, usize), Conditions>) -> bool {
         match self {
             Self::Switch { switch, links, .. } => {
@@ -88,7 +88,7 @@ impl Fabric {
         }
     }
 
-    /// Whether exactly these links have conditions.
+    /// Returns whether exactly these conditions are configured.
     pub(super) fn has_conditions(&self, expected: &BTreeMap<(usize, usize), Conditions>) -> bool {
         match self {
             Self::Switch { links, .. } => links.has_conditions(expected),
@@ -96,7 +96,6 @@ impl Fabric {
         }
     }
 
-    /// What a link has carried.
     pub(super) fn counts(&self, source: usize, destination: usize) -> LinkCounts {
         match self {
             Self::Switch { links, .. } => links.counts(source, destination),
@@ -104,7 +103,7 @@ impl Fabric {
         }
     }
 
-    /// What all links have carried.
+    /// Returns the total traffic of all links.
     pub(super) fn traffic(&self) -> Traffic {
         match self {
             Self::Switch { links, .. } => links.traffic(),
@@ -112,7 +111,7 @@ impl Fabric {
         }
     }
 
-    /// Whether a probe for cuts was dropped, as the last one on its link.
+    /// Returns whether this probe, the latest on its link, was dropped.
     pub(super) fn has_dropped(&self, source: usize, destination: usize, nonce: u64) -> bool {
         match self {
             Self::Switch { links, .. } => links.last_dropped(source, destination, DropReason::Cut) == nonce,
@@ -120,8 +119,7 @@ impl Fabric {
         }
     }
 
-    /// The nonce of the last probe that vanished on a link for this reason, 0
-    /// before any.
+    /// Returns the nonce of the last probe or sample dropped on a link for this reason, or 0.
     pub(super) fn last_dropped(&self, source: usize, destination: usize, reason: DropReason) -> u64 {
         match self {
             Self::Switch { links, .. } => links.last_dropped(source, destination, reason),
@@ -129,7 +127,7 @@ impl Fabric {
         }
     }
 
-    /// Frames that are missing in the capture.
+    /// Returns the number of frames missing from the packet capture.
     pub(super) fn uncaptured_frames(&self) -> u64 {
         match self {
             Self::Switch { capture: Some(capture), .. } => capture.missing_frames(),

@@ -1,17 +1,17 @@
-//! The network of the local sandbox.
+//! Network fault injection: partitions and link conditions such as delay and loss.
 //!
-//! Start with [`Network`]: it makes a network namespace per node, joins them by
-//! a switch of our own, and changes and verifies who reaches whom.
+//! Start with [`Network`]. It creates a network namespace for each node, connects them through a
+//! user-space switch, and applies and verifies faults. On hosts and in containers, the agent uses
+//! [`HostFilter`] and [`HostQueue`] instead.
 //!
-//! * [`address`]: who has which address; the only place that knows
-//! * `network`, `options`: nodes, and what is put into force between them
-//! * `wiring`, `clients`: how a node is furnished and joined to the others, and to us; lanes for
-//!   clients that can be cut off while control is not
-//! * `partition`, `conditions`: which links are cut, and what others do to frames, as data
-//! * `fabric`: what joins the nodes: our `switch`, or a `bridge` of the kernel
-//! * `evidence`: what is seen of all that from inside the nodes
-//! * [`mod@bench`]: what it costs
-//! * `namespace`, `netlink`, `tuning`: the kernel's side
+//! * [`address`]: the address plan
+//! * `network`, `options`, `error`: the public interface
+//! * `wiring`, `clients`: the interfaces of each node; separate addresses for clients
+//! * `partition`, `endpoint`, `conditions`: descriptions of faults
+//! * `fabric`: a common interface to the `switch` and to its fallback, a kernel `bridge`
+//! * `evidence`, `datagram`: probes that verify faults
+//! * [`mod@bench`], [`support`]: benchmarks; tests for kernel features
+//! * `namespace`, `netlink`, `tuning`: kernel interfaces
 //!
 //! ```text
 //!  n1 ┌ eth0 10.77.0.1 ──────┐
@@ -21,8 +21,8 @@
 //!  controller: c1 10.78.1.1 c2 10.78.2.1: clients and control, not switched
 //! ```
 //!
-//! A cut is always silent: frames vanish, nobody is told. That is what a broken
-//! switch does, and what a rejected route or a closed port does not.
+//! A partition drops frames silently, like a broken switch. The sender gets no error, as it would from a
+//! rejected route or a closed port.
 //!
 //! ```no_run
 //! use std::collections::BTreeMap;

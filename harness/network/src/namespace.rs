@@ -1,4 +1,4 @@
-//! Network namespaces, held by descriptors.
+//! Network namespaces, kept alive by file descriptors.
 
 use std::fs::File;
 use std::io;
@@ -13,28 +13,28 @@ use nix::sched::{CloneFlags, setns, unshare};
 ///
 /// # Errors
 ///
-/// The kernel's answer, `EPERM` without the capability for it.
+/// Returns the error from `setns`, which is `EPERM` without the required capability.
 pub fn enter(namespace: RawFd) -> io::Result<()> {
-    // SAFETY: setns takes any number; a bad descriptor is answered by EBADF.
+    // SAFETY: `setns` takes no pointers, and fails with EBADF for an invalid descriptor.
     let answer = unsafe { libc::setns(namespace, libc::CLONE_NEWNET) };
     if answer == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// A network namespace. It lives as long as this, or a process in it, does.
+/// A network namespace. It exists until this handle is dropped and its last process has exited.
 #[derive(Debug)]
 pub struct NetNamespace {
     namespace: OwnedFd,
 }
 
 impl NetNamespace {
-    /// Makes a namespace and runs `set_up` in it, on a thread of its own.
+    /// Creates a namespace and runs `set_up` in it, on a new thread.
     ///
-    /// Sockets and devices opened by `set_up` belong to the new namespace for
-    /// ever, whichever thread uses them later.
+    /// Sockets and devices opened by `set_up` stay in the new namespace, whichever thread uses them
+    /// later.
     ///
     /// # Errors
     ///
-    /// The kernel's answer if the namespace, or the thread, is refused.
+    /// Fails if the namespace or the thread cannot be created.
     pub fn create<T: Send>(set_up: impl FnOnce() -> T + Send) -> io::Result<(Self, T)> {
         on_a_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET)?;
@@ -43,11 +43,11 @@ impl NetNamespace {
         })
     }
 
-    /// Runs `work` inside the namespace, on a thread of its own.
+    /// Runs `work` inside the namespace, on a new thread.
     ///
     /// # Errors
     ///
-    /// The kernel's answer if the thread may not enter.
+    /// Fails if the thread cannot enter the namespace.
     pub fn run<T: Send>(&self, work: impl FnOnce() -> T + Send) -> io::Result<T> {
         on_a_thread(|| {
             setns(&self.namespace, CloneFlags::CLONE_NEWNET)?;
@@ -62,8 +62,8 @@ impl AsFd for NetNamespace {
     }
 }
 
-/// A thread that has changed its namespace must not be used for anything else,
-/// so it ends with its task.
+/// Runs `task` on a temporary thread, because a thread that has changed its namespace must not be
+/// reused.
 fn on_a_thread<T: Send>(task: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name("netns".to_owned()).spawn_scoped(scope, task)?;

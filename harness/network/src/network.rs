@@ -1,4 +1,4 @@
-//! Nodes and their wiring, and grudges and conditions put into force.
+//! Creates a network and applies partitions and link conditions to it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -28,101 +28,101 @@ use super::tuning;
 use super::wiring::{self, Attachment, Interfaces};
 use crate::datagram;
 
-/// Why there is no network, or no change to it.
+/// An error from creating or changing a network.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum NetworkError {
-    /// A network of that size cannot be made.
-    #[error("a local network of {0} nodes cannot be made; ask for {MIN_NODES} to {MAX_NODES}")]
+    /// The number of nodes is out of range.
+    #[error("cannot create a local network of {0} nodes; use {MIN_NODES} to {MAX_NODES}")]
     NodeCount(usize),
-    /// A grudge names a node that does not exist.
-    #[error("there is no {0} in a network of {1} nodes; name n1 to n{1}, or clients")]
+    /// A partition names a node that does not exist.
+    #[error("there is no {0} in a network of {1} nodes; use n1 to n{1}, or clients")]
     NoSuchNode(Endpoint, usize),
-    /// A grudge names a client that shares its way to the nodes with others.
-    #[error("{client} cannot be cut off alone: {reason}")]
+    /// A partition names a client that shares its addresses with other clients.
+    #[error("{client} cannot be partitioned on its own: {reason}")]
     NoLane {
-        /// The client.
+        /// The client that the partition names.
         client: Endpoint,
-        /// Why it has no way of its own.
+        /// Why the client has no dedicated lane.
         reason: String,
     },
-    /// No link between nodes.
+    /// The two numbers do not identify a link between nodes.
     #[error("there is no link from n{} to n{} in a network of {nodes} nodes", .from + 1, .to + 1)]
     NoSuchLink {
-        /// Who would send, counted from 0.
+        /// The source node, numbered from 0.
         from: usize,
-        /// Who would receive.
+        /// The destination node.
         to: usize,
-        /// How many nodes there are.
+        /// The number of nodes in the network.
         nodes: usize,
     },
-    /// Conditions that no link can have.
+    /// The conditions of a link are invalid.
     #[error("n{} to n{}: {source}", .from + 1, .to + 1)]
     Conditions {
-        /// Who would send, counted from 0.
+        /// The source node, numbered from 0.
         from: usize,
-        /// Who would receive.
+        /// The destination node.
         to: usize,
-        /// What is wrong with them.
+        /// The validation error.
         source: ConditionsError,
     },
-    /// Something that needs our own switch where there is none.
+    /// A feature requires the user-space switch, but the network uses a bridge.
     #[error(
-        "no {wanted} on this network: it is a {backend}. For {wanted}, frames must go through our own switch: \
-         use TAP or AF_PACKET ports (`stormglass doctor` says what they need)"
+        "this network does not support {wanted}: it is a {backend}; use the user-space switch with TAP \
+         or AF_PACKET ports (`stormglass doctor` lists their requirements)"
     )]
     NoSwitch {
-        /// What was asked for.
+        /// The requested feature.
         wanted: &'static str,
-        /// What there is, and why.
+        /// The backend in use and why it was chosen.
         backend: String,
     },
-    /// Packets that are too short or too long.
-    #[error("an MTU of {0} bytes cannot be had; ask for {MIN_MTU} to {MAX_MTU}")]
+    /// The MTU is out of range.
+    #[error("an MTU of {0} bytes is out of range; use {MIN_MTU} to {MAX_MTU}")]
     Mtu(u32),
-    /// Files for captured frames could not be made.
-    #[error("frames cannot be captured to {}: {source}; name a folder that can be written", .folder.display())]
+    /// The packet capture files could not be created.
+    #[error("cannot write packet captures to {}: {source}; choose a writable directory", .folder.display())]
     Capture {
-        /// Where they were to be.
+        /// The capture directory.
         folder: PathBuf,
-        /// The kernel's answer.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A network namespace was refused.
-    #[error("no network namespace for n{}: {source}; run inside the sandbox", .node + 1)]
+    /// A network namespace could not be created.
+    #[error("cannot create a network namespace for n{}: {source}; run inside the sandbox", .node + 1)]
     Namespace {
-        /// The node it was for.
+        /// The node, numbered from 0.
         node: usize,
-        /// The kernel's answer.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A link, address or neighbour was refused.
+    /// The kernel rejected a netlink request.
     #[error(transparent)]
     Netlink(#[from] NetlinkError),
     /// A port of the switch could not be opened.
     #[error(transparent)]
     Port(#[from] PortError),
     /// The switch could not be started.
-    #[error("the switch could not be started: {0}; try again when the machine has memory to spare")]
+    #[error("cannot start the switch: {0}; free some memory and try again")]
     Switch(#[source] io::Error),
     /// A probe socket could not be opened.
-    #[error("a probe socket could not be opened: {0}; try again when the machine has memory to spare")]
+    #[error("cannot open a probe socket: {0}; free some memory and try again")]
     Probe(#[source] io::Error),
     /// A partition contains an invalid name.
     #[error(transparent)]
     Endpoint(#[from] EndpointError),
 }
 
-/// A network of nodes, joined by a switch of ours.
+/// A set of network namespaces, one per node, connected by a switch.
 ///
-/// Make it inside the sandbox: interfaces of the controller's namespace are
-/// deleted when it is dropped, but only the sandbox sees to them after SIGKILL.
+/// Create it inside the sandbox. Dropping it deletes its interfaces from the controller's namespace, but
+/// after SIGKILL only the sandbox removes them.
 #[derive(Debug)]
 pub struct Network {
-    // In this order dropped: frames must stop before the wires are pulled.
+    // Field order matters: forwarding must stop before the interfaces are deleted.
     fabric: Fabric,
     wiring: Mutex<Wiring>,
-    /// Apart from the wiring: cuts are not to wait for a look at conditions.
+    /// Has a separate lock so that partitions do not wait for an observation.
     observer: Mutex<Observer>,
     lanes: Lanes,
     nodes: Vec<Node>,
@@ -130,15 +130,15 @@ pub struct Network {
     set_up: Duration,
 }
 
-/// A node's place in the network.
+/// A node's namespace and addresses.
 #[derive(Debug)]
 pub struct Node {
     number: usize,
     namespace: NetNamespace,
 }
 
-/// What changes who reaches whom, and what looks at it; one user at a time, so
-/// that evidence is always of one grudge.
+/// The state for applying and probing partitions. It is behind one lock, so that a round of probes
+/// always sees a single partition.
 #[derive(Debug)]
 struct Wiring {
     netlink: Netlink,
@@ -149,12 +149,12 @@ struct Wiring {
 }
 
 impl Network {
-    /// Makes `nodes` nodes and joins them, all links open and calm.
+    /// Creates `nodes` connected nodes, with all links open and without conditions.
     ///
     /// # Errors
     ///
-    /// When the options ask for what cannot be had, or the kernel refuses a part
-    /// of it; what was made is taken down again.
+    /// Fails if the options are invalid or the kernel rejects a step. Anything already created is
+    /// removed.
     pub fn create(nodes: usize, options: &NetworkOptions) -> Result<Self, NetworkError> {
         let started = Instant::now();
         if !(MIN_NODES..=MAX_NODES).contains(&nodes) {
@@ -211,60 +211,58 @@ impl Network {
         })
     }
 
-    /// How many nodes there are.
+    /// Returns the number of nodes.
     pub fn len(&self) -> usize {
         self.nodes.len()
     }
 
-    /// Always false: a network has nodes.
+    /// Always returns `false`, because a network has at least one node.
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty()
     }
 
-    /// A node, counted from 0.
+    /// Returns a node by its number, starting from 0.
     ///
     /// # Panics
     ///
-    /// When there is no such node.
+    /// Panics if the node does not exist.
     pub fn node(&self, number: usize) -> &Node {
         &self.nodes[number]
     }
 
-    /// All nodes.
+    /// Returns all nodes in order.
     pub fn nodes(&self) -> &[Node] {
         &self.nodes
     }
 
-    /// The address by which a client reaches a node, counted from 0.
+    /// Returns the address at which a client reaches a node. Nodes are numbered from 0.
     ///
     /// # Panics
     ///
-    /// When there is no such node.
+    /// Panics if the node does not exist.
     pub fn client_addr(&self, client: u32, node: usize) -> Ipv4Addr {
         self.lanes.of(client).node(self.nodes[node].number)
     }
 
-    /// What joins the nodes, in words, and why not something better.
+    /// Describes how the nodes are connected, including the reason for any fallback.
     pub fn backend(&self) -> &str {
         &self.backend
     }
 
-    /// How long making the network took.
+    /// Returns how long it took to create the network.
     pub fn set_up(&self) -> Duration {
         self.set_up
     }
 
-    /// Puts a grudge into force instead of the one before: exactly the links
-    /// that it cuts are cut afterwards.
+    /// Replaces the active partition, so that exactly the given links are cut.
     ///
-    /// Links between nodes change all at once; once this has returned, no frame
-    /// is judged by the former grudge. Links to and from clients follow within
-    /// microseconds, one after the other.
+    /// Links between nodes change atomically: after this returns, no frame is subject to the previous
+    /// partition. Client links follow one by one, within microseconds.
     ///
     /// # Errors
     ///
-    /// When the grudge names a node that is not there (nothing has changed
-    /// then), or the kernel refuses a neighbour entry (heal, or try again).
+    /// Fails without changing anything if the partition names an unknown node. If the kernel rejects a
+    /// neighbour entry, the change is incomplete; heal the network or try again.
     pub fn set_partition(&self, partition: &Partition) -> Result<(), NetworkError> {
         self.apply_partition(&mut self.wiring(), partition)
     }
@@ -281,7 +279,7 @@ impl Network {
         self.apply_partition(&mut wiring, &partition)
     }
 
-    /// Opens all links. May be called again and again.
+    /// Opens all links. This is idempotent.
     ///
     /// # Errors
     ///
@@ -290,23 +288,22 @@ impl Network {
         self.set_partition(&Partition::default())
     }
 
-    /// The grudge in force.
+    /// Returns the active partition.
     pub fn partition(&self) -> Partition {
         self.wiring().partition.clone()
     }
 
-    /// What the link from node `source` to node `destination` has carried.
+    /// Returns the counters of the link from node `source` to node `destination`.
     ///
     /// # Panics
     ///
-    /// When there is no such node.
+    /// Panics if either node does not exist.
     pub fn counts(&self, source: usize, destination: usize) -> LinkCounts {
         assert!(source < self.len() && destination < self.len(), "link {source} to {destination}");
         self.fabric.counts(source, destination)
     }
 
-    /// What nodes have sent each other since the network was made, and received.
-    /// Our own probes do not count.
+    /// Returns the total traffic delivered between nodes, excluding probes.
     ///
     /// A bridge counts several segments of a TCP stream as one frame if the kernel
     /// hands them over together.
@@ -314,23 +311,20 @@ impl Network {
         self.fabric.traffic()
     }
 
-    /// How many frames are missing in the capture, since they came faster than
-    /// they could be written.
+    /// Returns the number of frames missing from the packet capture because the writer fell behind.
     pub fn uncaptured_frames(&self) -> u64 {
         self.fabric.uncaptured_frames()
     }
 
-    /// Gives exactly these links, each from one node to another, conditions
-    /// instead of those before; all others are calm afterwards. Cuts stay as they
-    /// are, and a cut link carries nothing, whatever its conditions.
+    /// Replaces the conditions of all links between nodes. Links that are not listed return to normal.
+    /// The partition is unchanged, and a cut link drops all frames regardless of its conditions.
     ///
-    /// Links change all at once. Frames that former conditions held back arrive
-    /// at once.
+    /// The change is atomic. Frames delayed by the previous conditions are delivered immediately.
     ///
     /// # Errors
     ///
-    /// When there is no such link, a link cannot have such conditions, or the
-    /// nodes are on a bridge, which can only cut. Nothing has changed then.
+    /// Fails without changing anything if a link does not exist, the conditions are invalid, or the
+    /// network uses a kernel bridge.
     pub fn set_conditions(&self, links: &BTreeMap<(usize, usize), Conditions>) -> Result<(), NetworkError> {
         let nodes = self.len();
         for (&(from, to), conditions) in links {
@@ -346,23 +340,22 @@ impl Network {
         Ok(())
     }
 
-    /// Looks from inside the nodes whether exactly these conditions are in force.
+    /// Verifies from inside the nodes' namespaces that exactly these conditions are active.
     ///
-    /// Sends datagrams over a few links until every kind of condition has shown,
-    /// and over a few others, which must be calm. Takes some milliseconds more
-    /// than the links delay, and a second more if something does not show. Grudges
-    /// do not wait meanwhile; links that are cut are passed over.
+    /// Samples a few affected links until every kind of condition has appeared, and a few others, which
+    /// must show no symptoms. Cut links are skipped. This takes a few milliseconds plus the link delay,
+    /// or one second more if a symptom is missing. It does not block partition changes.
     pub fn observe(&self, links: &BTreeMap<(usize, usize), Conditions>) -> ConditionEvidence {
         let partition = self.partition();
         let mut observer = self.observer.lock().unwrap_or_else(PoisonError::into_inner);
         observer.observe(links, &partition, &self.fabric)
     }
 
-    /// Sends one probe and says what became of it.
+    /// Sends one probe and returns its outcome.
     ///
     /// # Errors
     ///
-    /// When there is no such node, or no such link.
+    /// Fails if the node or link does not exist.
     pub fn probe(&self, source: Endpoint, destination: Endpoint) -> Result<Finding, NetworkError> {
         self.check([source, destination])?;
         let mut wiring = self.wiring();
@@ -371,11 +364,10 @@ impl Network {
         Ok(found.remove(0).found)
     }
 
-    /// Probes every directed link, to and from clients too, and compares what
-    /// was found with `expected`.
+    /// Probes every directed link, including client links, and compares the results with `expected`.
     ///
-    /// Takes a few milliseconds when everything is as expected, and up to half a
-    /// second for links that are silent and should not be. Grudges wait meanwhile.
+    /// This takes a few milliseconds, or up to half a second if a link is unexpectedly silent. It blocks
+    /// partition changes until it returns.
     pub fn verify_partition(&self, expected: &Partition) -> Evidence {
         let expected: Partition = expected.links().collect();
         let nodes = || (0..self.len()).map(Endpoint::Node);
@@ -423,32 +415,32 @@ impl Network {
 }
 
 impl Node {
-    /// The node's number, counted from 0.
+    /// Returns the node's number, starting from 0.
     pub fn number(&self) -> usize {
         self.number
     }
 
-    /// The address by which other nodes reach it.
+    /// Returns the address at which other nodes reach this node.
     pub fn peer_addr(&self) -> Ipv4Addr {
         address::peer(self.number)
     }
 
-    /// The address by which clients and the controller reach it.
+    /// Returns the address at which clients and the controller reach this node.
     pub fn ctl_addr(&self) -> Ipv4Addr {
         address::control(self.number)
     }
 
-    /// The address by which it reaches clients and the controller.
+    /// Returns the address at which this node reaches clients and the controller.
     pub fn controller_addr(&self) -> Ipv4Addr {
         address::controller(self.number)
     }
 
-    /// Its network namespace; [`enter`](super::enter) it between fork and exec.
+    /// Returns the namespace descriptor, to pass to [`enter`](super::enter) between fork and exec.
     pub fn netns_fd(&self) -> BorrowedFd<'_> {
         self.namespace.as_fd()
     }
 
-    /// Its network namespace.
+    /// Returns the node's network namespace.
     pub fn namespace(&self) -> &NetNamespace {
         &self.namespace
     }
@@ -472,7 +464,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_network_is_shared_between_threads() {
+    fn network_is_send_and_sync() {
         fn shared<T: Send + Sync>() {}
         shared::<Network>();
     }

@@ -1,30 +1,29 @@
-//! How a network is to be made.
+//! Network configuration.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::switch::port::PortBackend;
 
-/// The smallest MTU on offer: hosts must take packets of that size (RFC 791).
+/// The minimum MTU. Every host must accept packets of this size (RFC 791).
 pub const MIN_MTU: u32 = 576;
-/// The largest: a TAP device takes no more.
+/// The maximum MTU, which is the limit of a TAP device.
 pub const MAX_MTU: u32 = 65_521;
 
-/// How a network is to be made. The default is what serves most.
+/// Options for creating a network.
 #[derive(Debug, Clone, Default)]
 pub struct NetworkOptions {
-    /// What joins the nodes.
+    /// How the nodes are connected.
     pub backend: PortBackend,
-    /// What happens to frames by chance follows from it.
+    /// The seed for random link conditions.
     pub seed: u64,
-    /// The longest packet between nodes, bytes: [`MIN_MTU`] to [`MAX_MTU`].
-    /// By default 1500, as on ethernet.
+    /// The MTU between nodes in bytes, from [`MIN_MTU`] to [`MAX_MTU`]. The default is 1500.
     pub mtu: Option<u32>,
-    /// A folder for what nodes send each other: `n1.pcapng` and so on.
+    /// A directory for packet captures of the traffic between nodes: `n1.pcapng` and so on.
     pub capture: Option<PathBuf>,
-    /// Gives clients a way to the nodes that control does not share, so that they can be cut off and
-    /// the nodes still asked how they are; and to each of these clients one for itself, so that it
-    /// can be cut off alone. [`Network::client_addr`](super::Network::client_addr) has the
-    /// addresses that they must use.
+    /// If set, clients get addresses separate from control traffic, so the harness can still query nodes
+    /// while clients are partitioned. Each listed client also gets dedicated addresses and can be
+    /// partitioned on its own. Clients must connect to
+    /// [`Network::client_addr`](super::Network::client_addr).
     pub lone_clients: Option<BTreeSet<u32>>,
 }

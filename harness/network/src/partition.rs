@@ -1,4 +1,4 @@
-//! Grudges: who refuses whose messages. A partition is nothing else.
+//! Network partitions: sets of directed links that are cut.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,8 +8,10 @@ use thiserror::Error;
 
 use crate::endpoint::{CLIENTS, Endpoint, client_number};
 
-/// For each node, those whose messages do not reach it; Jepsen's meaning. Directed: `n1: [n2]`
-/// alone lets `n2` hear `n1`.
+/// A map from each receiver to the senders whose packets it does not get. Jepsen calls this a *grudge*.
+///
+/// Links are directed: `{"n1":["n2"]}` drops packets from `n2` to `n1`, but not from `n1` to `n2`.
+/// Besides nodes, a partition can name all clients (`clients`) or a single one (`client-3`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Partition(pub BTreeMap<String, BTreeSet<String>>);
@@ -25,57 +27,58 @@ pub enum LinkState {
     Cut,
 }
 
-/// Why a grudge cannot be used.
+/// The error for an invalid partition.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum PartitionError {
-    /// A node that the cluster does not have.
+    /// The partition names a node that is not in the cluster.
     #[error(
-        "the grudge names the node `{name}`, which does not exist; there are {known}, `clients`, and `client-0` \
-         and so on for one alone"
+        "the partition names an unknown node `{name}`; use {known}, `clients`, or a single client such \
+         as `client-0`"
     )]
     UnknownNode {
-        /// The name.
+        /// The unknown name.
         name: String,
-        /// The names there are.
+        /// The cluster's nodes, separated by commas.
         known: String,
     },
-    /// A node against itself.
-    #[error("the grudge has `{name}` refuse itself; a node always hears itself")]
+    /// The partition separates a node from itself.
+    #[error("`{name}` cannot be partitioned from itself")]
     Itself {
-        /// The name.
+        /// The name that appears on both sides.
         name: String,
     },
-    /// Clients against clients.
-    #[error("the grudge has `{from}` cut off from `{to}`; clients do not talk to each other")]
+    /// The partition separates clients from each other.
+    #[error("`{from}` cannot be partitioned from `{to}`: clients do not connect to each other")]
     BetweenClients {
-        /// Whose messages are refused.
+        /// The sending side.
         from: String,
-        /// Who refuses them.
+        /// The receiving side.
         to: String,
     },
-    /// Text that is no grudge.
+    /// The text cannot be parsed.
     #[error(
-        "`{text}` is no grudge; write `n1:n2,n3;n2:n1`: n1 refuses what n2 and n3 send, n2 what n1 sends"
+        "invalid partition `{text}`; for example, `n1:n2,n3;n2:n1` makes n1 drop packets from n2 and \
+         n3, and n2 drop packets from n1"
     )]
     Syntax {
-        /// What was given.
+        /// The rejected text.
         text: String,
     },
-    /// Cuts nothing.
-    #[error("the grudge is empty: it would cut nothing")]
+    /// The partition cuts no links.
+    #[error("the partition is empty; it must cut at least one link")]
     Empty,
 }
 
 impl Partition {
-    /// Each of `left` and each of `right` refuse one another.
+    /// Cuts all links between `left` and `right`, in both directions.
     pub fn between(left: &[&str], right: &[&str]) -> Self {
         let mut partition = Partition::one_way(left, right);
         partition.merge(&Partition::one_way(right, left));
         partition
     }
 
-    /// None of `receivers` hears any of `senders`; the other direction stays open.
+    /// Cuts the links from `senders` to `receivers`. The opposite direction stays open.
     pub fn one_way(receivers: &[&str], senders: &[&str]) -> Self {
         let senders: BTreeSet<String> = senders.iter().map(|s| (*s).to_owned()).collect();
         if senders.is_empty() {
@@ -84,7 +87,7 @@ impl Partition {
         Partition(receivers.iter().map(|l| ((*l).to_owned(), senders.clone())).collect())
     }
 
-    /// Each of `isolated` apart from every other node, and from one another.
+    /// Separates each node in `isolated` from every other node.
     pub fn isolate(isolated: &[String], nodes: &[String]) -> Self {
         let mut partition = Partition::default();
         for one in isolated {
@@ -94,8 +97,8 @@ impl Partition {
         partition
     }
 
-    /// `few`, with as many of the others as make the largest minority, against the rest. Those
-    /// first in `order` join first. Empty if `few` are no minority.
+    /// Separates the largest minority that contains `few` from the rest. The minority is filled from the
+    /// start of `order`. The result is empty if `few` is empty or not a minority.
     pub fn minority_around(few: &[String], order: &[String]) -> Self {
         let size = (order.len().saturating_sub(1)) / 2;
         if few.is_empty() || few.len() > size {
@@ -107,40 +110,41 @@ impl Partition {
         Partition::between(&side, &rest)
     }
 
-    /// Of a cut into two sides the nodes of the smaller one: those who refuse most.
+    /// Returns the smaller side of a two-sided partition: the nodes that are cut off from the most
+    /// others.
     pub fn smaller_side(&self) -> Vec<String> {
         let most = self.0.values().map(BTreeSet::len).max().unwrap_or(0);
         self.0.iter().filter(|(_, senders)| senders.len() == most).map(|(name, _)| name.clone()).collect()
     }
 
-    /// Adds all that `other` refuses.
+    /// Adds the cut links of `other`.
     pub fn merge(&mut self, other: &Partition) {
         for (receiver, senders) in &other.0 {
             self.0.entry(receiver.clone()).or_default().extend(senders.iter().cloned());
         }
     }
 
-    /// The directed links that it blocks, as (from, to).
+    /// Returns the cut links as (from, to).
     pub fn blocked(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().flat_map(|(to, from)| from.iter().map(move |from| (from.as_str(), to.as_str())))
     }
 
-    /// The clients that it names alone; `None` if it names none, nor all together.
+    /// Returns the individually named clients, or `None` if the partition involves no clients at all.
     pub fn lone_clients(&self) -> Option<BTreeSet<u32>> {
         let names: BTreeSet<&str> = self.blocked().flat_map(|(from, to)| [from, to]).collect();
         let lone: BTreeSet<u32> = names.iter().filter_map(|name| client_number(name)).collect();
         (!lone.is_empty() || names.contains(CLIENTS)).then_some(lone)
     }
 
-    /// Whether nothing is refused.
+    /// Returns whether no link is cut.
     pub fn is_empty(&self) -> bool {
         self.blocked().next().is_none()
     }
 
-    /// Checks it against the cluster.
+    /// Validates the partition against the cluster's nodes.
     ///
     /// # Errors
-    /// An unknown node, a node against itself, or nothing at all.
+    /// Fails if the partition is empty, or names an unknown node or a link that does not exist.
     pub fn validate(&self, nodes: &[String]) -> Result<(), PartitionError> {
         if self.is_empty() {
             return Err(PartitionError::Empty);
@@ -208,7 +212,7 @@ impl FromIterator<(Endpoint, Endpoint)> for Partition {
     }
 }
 
-/// `n1:n2,n3;n2:n1`.
+/// Parses the command-line syntax, such as `n1:n2,n3;n2:n1`.
 impl std::str::FromStr for Partition {
     type Err = PartitionError;
 
@@ -247,26 +251,29 @@ mod tests {
     }
 
     #[test]
-    fn a_primary_is_cut_off_in_the_largest_minority() {
+    fn minority_around_builds_the_largest_minority() {
         let names = nodes(5);
         let few = vec!["n4".to_owned()];
         let partition = Partition::minority_around(&few, &names);
         assert_eq!(partition.smaller_side(), ["n1", "n4"]);
         assert_eq!(partition, Partition::between(&["n1", "n4"], &["n2", "n3", "n5"]));
-        assert!(Partition::minority_around(&names[..3], &names).is_empty(), "three of five are no minority");
+        assert!(
+            Partition::minority_around(&names[..3], &names).is_empty(),
+            "three of five are not a minority"
+        );
         assert!(Partition::minority_around(&[], &names).is_empty());
     }
 
     #[test]
-    fn text_round_trips_and_nonsense_is_explained() {
+    fn parses_formats_and_validates() {
         let partition: Partition = "n1:n2,n3; clients:n1".parse().unwrap();
         assert_eq!(partition.to_string(), "clients:n1;n1:n2,n3");
         assert_eq!(partition.validate(&nodes(3)), Ok(()));
         let error = partition.validate(&nodes(2)).unwrap_err().to_string();
         assert_eq!(
             error,
-            "the grudge names the node `n3`, which does not exist; there are n1, n2, `clients`, and `client-0` \
-             and so on for one alone"
+            "the partition names an unknown node `n3`; use n1, n2, `clients`, or a single client such \
+             as `client-0`"
         );
         let alone: Partition = "n1:client-3".parse().unwrap();
         assert_eq!(alone.validate(&nodes(1)), Ok(()));

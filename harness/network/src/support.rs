@@ -1,5 +1,5 @@
-//! Parts of a network, tried one by one for the doctor. Each is called in a
-//! network namespace that can be thrown away.
+//! Tests for individual kernel features, used by `stormglass doctor`. Call each one in a throwaway
+//! network namespace.
 
 use std::fs::File;
 use std::os::fd::AsFd;
@@ -11,12 +11,12 @@ use super::netlink::{Netlink, NetlinkError, VethEnd};
 use super::network::NetworkError;
 use super::switch::port::{self, PortError};
 
-/// Makes a TAP device.
+/// Tries to create a TAP device.
 pub fn tap() -> Result<(), PortError> {
     port::open_tap("trial").map(drop)
 }
 
-/// Makes a veth pair and opens one end of it as a port.
+/// Tries to create a veth pair and open an AF_PACKET port on it.
 pub fn packet_port() -> Result<(), NetworkError> {
     let here =
         File::open("/proc/self/ns/net").map_err(|source| NetworkError::Namespace { node: 0, source })?;
@@ -28,12 +28,12 @@ pub fn packet_port() -> Result<(), NetworkError> {
     Ok(())
 }
 
-/// Asks nftables for the number of its generation.
+/// Tries to query nftables.
 pub fn nftables() -> Result<(), NetlinkError> {
     nftables::generation()
 }
 
-/// Opens a queue in which packets wait for our verdict.
+/// Tries to open an NFQUEUE.
 pub fn packet_queue() -> Result<(), NetlinkError> {
     HostQueue::open(1).map(drop)
 }

@@ -1,4 +1,4 @@
-//! How a node is furnished and joined to the others.
+//! Creates a node's namespace and interfaces.
 
 use std::os::fd::{AsFd, OwnedFd};
 
@@ -15,45 +15,45 @@ const TAPS: &str = "user-space switch, TAP ports";
 const PACKETS: &str = "user-space switch, AF_PACKET ports";
 const BRIDGE: &str = "kernel bridge, partitions only";
 
-/// What is opened inside a node's namespace and belongs to it for ever.
+/// The descriptors that must be opened inside a node's namespace.
 pub(super) struct NamespaceFds {
     pub(super) netlink: Netlink,
     pub(super) peer_probe: OwnedFd,
     pub(super) control_probe: OwnedFd,
     pub(super) sampler: OwnedFd,
     pub(super) kernel: KernelCounters,
-    /// For requests about interfaces that netlink does not take.
+    /// A socket for interface ioctls.
     requests: OwnedFd,
     tap: Option<Result<OwnedFd, PortError>>,
 }
 
-/// A namespace with what was opened in it.
+/// A namespace and the descriptors opened in it.
 pub(super) type NodeNamespace = (NetNamespace, NamespaceFds);
 
-/// The two ends of the wire between a node and the controller.
+/// The two ends of the link between a node and the controller.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ControlEnds {
     pub(super) node: Link,
     pub(super) controller: Link,
 }
 
-/// How the nodes are to be joined.
+/// How the nodes are attached to the network.
 pub(super) enum Attachment {
-    /// By our switch, whose ports are these TAPs.
+    /// To the switch, through these TAP devices.
     Taps(Vec<OwnedFd>),
-    /// By our switch, whose ports are veth pairs.
+    /// To the switch, through veth pairs.
     Packets,
-    /// By a bridge of the kernel.
+    /// To a kernel bridge.
     Bridge,
 }
 
-/// Interfaces of ours in the controller's namespace, for as long as this is there.
+/// Interfaces in the controller's namespace that are deleted on drop.
 #[derive(Debug, Default)]
 pub(super) struct Interfaces(Vec<String>);
 
 impl Interfaces {
-    /// Adds one. It must be made already: of two networks that want the same name,
-    /// the second is not to delete what the first has.
+    /// Registers an interface. Call this only after creating it, so that a network that fails on a name
+    /// conflict does not delete another network's interface.
     pub(super) fn add(&mut self, name: String) {
         self.0.push(name);
     }
@@ -61,8 +61,8 @@ impl Interfaces {
 
 impl Drop for Interfaces {
     fn drop(&mut self) {
-        // The kernel would delete them soon after their namespaces; the next
-        // network wants the names now.
+        // The kernel deletes them asynchronously with their namespaces, but the next network needs the
+        // names immediately.
         if let Ok(mut netlink) = Netlink::open() {
             for interface in &self.0 {
                 let _ = netlink.delete_link(interface);
@@ -71,7 +71,7 @@ impl Drop for Interfaces {
     }
 }
 
-/// Makes the namespace of a node, with its TAP if one is wanted.
+/// Creates a node's namespace, with a TAP device if the backend may use one.
 pub(super) fn create_namespace(node: usize, backend: PortBackend) -> Result<NodeNamespace, NetworkError> {
     let wants_tap = matches!(backend, PortBackend::Auto | PortBackend::Tap);
     let (namespace, fds) = NetNamespace::create(|| {
@@ -93,13 +93,13 @@ pub(super) fn create_namespace(node: usize, backend: PortBackend) -> Result<Node
     Ok((namespace, fds?))
 }
 
-/// How the nodes can be joined, and the same in words.
+/// Chooses how to attach the nodes, and describes the choice.
 pub(super) fn choose_attachment(
     namespaces: &mut [NodeNamespace],
     backend: PortBackend,
 ) -> Result<(Attachment, String), NetworkError> {
-    // All are taken out before any is judged: closing those that did open frees
-    // the name eth0 for the other kinds.
+    // Take all TAP devices before checking for errors. Closing those that did open frees the name eth0
+    // for a fallback.
     let taps: Vec<_> = namespaces.iter_mut().filter_map(|(_, fds)| fds.tap.take()).collect();
     let taps: Result<Vec<_>, _> = taps.into_iter().collect();
     let packets = || port::packet_socket().map(drop);
@@ -151,7 +151,7 @@ pub(super) fn attach_to_bridge(
     netlink.set_up(&port)
 }
 
-/// Makes the veth pair between a node's `eth0` and us, and says what our end is called.
+/// Creates the veth pair for a node's `eth0` and returns the name of the controller's end.
 fn create_port_veth(
     node: usize,
     netlink: &mut Netlink,
@@ -170,7 +170,7 @@ fn create_port_veth(
     Ok(port)
 }
 
-/// Gives a node its address on the switch and makes it know the others.
+/// Configures a node's `eth0` and adds neighbour entries for the other nodes.
 pub(super) fn join_peers(
     node: usize,
     nodes: usize,
@@ -190,7 +190,7 @@ pub(super) fn join_peers(
     Ok(())
 }
 
-/// Lays the wire between a node and the controller.
+/// Creates the link between a node and the controller.
 pub(super) fn join_controller(
     node: usize,
     controller_netlink: &mut Netlink,

@@ -1,4 +1,4 @@
-//! The files of a node, for the controller to fetch: the log, and what the server has stored.
+//! The agent's side of file transfers: fetching the log and data, and storing uploads.
 
 use std::fs::{File, Permissions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -8,10 +8,10 @@ use std::path::{Component, Path, PathBuf};
 use super::protocol::{CHUNK_BYTES, Listing};
 use crate::nodes::local::{DATA, LOG};
 
-/// More files than that are not told.
+/// Listings are truncated to this many files.
 const MAX_FILES: usize = 100_000;
 
-/// The log and everything in the data directory, by paths relative to `dir`.
+/// Lists the log and the files in the data directory, relative to `dir`.
 pub(super) fn list(dir: &Path) -> Result<Listing, String> {
     let mut files = Vec::new();
     if let Ok(log) = dir.join(LOG).metadata() {
@@ -27,7 +27,7 @@ fn walk(dir: &Path, directory: &Path, files: &mut Listing) -> io::Result<()> {
         entries => entries?,
     };
     for entry in entries.flatten() {
-        // Links are not followed: they may lead anywhere, and around in a circle.
+        // Do not follow symlinks, which may leave the directory or form a cycle.
         let (kind, path) = (entry.file_type()?, entry.path());
         if kind.is_dir() {
             walk(dir, &path, files)?;
@@ -41,10 +41,10 @@ fn walk(dir: &Path, directory: &Path, files: &mut Listing) -> io::Result<()> {
     Ok(())
 }
 
-/// A piece of a file, from this byte on; empty at its end.
+/// Reads one chunk at offset `from`. The chunk is empty at the end of the file.
 pub(super) fn read(dir: &Path, path: &Path, from: u64) -> Result<Vec<u8>, String> {
     if !is_safe_relative_path(path) {
-        return Err(format!("{} is no file of this node", path.display()));
+        return Err(format!("{} is outside the node's directory", path.display()));
     }
     let read = || -> io::Result<Vec<u8>> {
         let mut file = File::open(dir.join(path))?;
@@ -56,11 +56,11 @@ pub(super) fn read(dir: &Path, path: &Path, from: u64) -> Result<Vec<u8>, String
     read().map_err(|error| format!("cannot read {}: {error}", path.display()))
 }
 
-/// Stores a piece of a file, from this byte on, and returns its absolute path. The first piece makes the file
-/// anew.
+/// Writes one chunk at offset `from` and returns the file's absolute path. Offset 0 creates or truncates
+/// the file.
 pub(super) fn store(dir: &Path, path: &Path, from: u64, piece: &[u8], mode: u32) -> Result<PathBuf, String> {
     if !is_safe_relative_path(path) {
-        return Err(format!("{} is no file of this node", path.display()));
+        return Err(format!("{} is outside the node's directory", path.display()));
     }
     let whole = dir.join(path);
     let store = || -> io::Result<()> {
@@ -70,7 +70,7 @@ pub(super) fn store(dir: &Path, path: &Path, from: u64, piece: &[u8], mode: u32)
         let mut options = File::options();
         options.write(true).create(from == 0).truncate(from == 0);
         let mut file = options.open(&whole)?;
-        // The next piece has to be written too.
+        // Keep the file writable for the next chunk.
         file.set_permissions(Permissions::from_mode(mode | 0o200))?;
         file.seek(SeekFrom::Start(from))?;
         file.write_all(piece)
@@ -78,7 +78,7 @@ pub(super) fn store(dir: &Path, path: &Path, from: u64, piece: &[u8], mode: u32)
     store().map(|()| whole).map_err(|error| format!("cannot store {}: {error}", path.display()))
 }
 
-/// Whether a path names something below the folder that it is joined to.
+/// Returns whether `path` is non-empty and has only normal components, so it cannot escape with `..`.
 pub(super) fn is_safe_relative_path(path: &Path) -> bool {
     let mut parts = path.components().peekable();
     parts.peek().is_some() && parts.all(|part| matches!(part, Component::Normal(_)))
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_log_and_the_data_are_listed_and_read_in_pieces() {
+    fn lists_files_and_reads_them_in_chunks() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(dir.path().join("data/deep")).unwrap();
         std::fs::write(dir.path().join("server.log"), "hello").unwrap();
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_stored_piece_by_piece_with_its_permissions() {
+    fn stores_chunks_with_permissions() {
         let dir = tempfile::tempdir().unwrap();
         let store = |from, piece: &[u8]| store(dir.path(), Path::new("deep/er/run"), from, piece, 0o755);
         store(0, b"an older and longer one").unwrap();
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn files_of_others_are_not_read() {
+    fn rejects_paths_outside_the_directory() {
         for path in ["/etc/passwd", "../secret", "data/../../secret", ""] {
             assert!(read(Path::new("/tmp"), Path::new(path), 0).is_err(), "{path}");
         }

@@ -1,6 +1,7 @@
-//! What arrives at this machine, how and when: a table of nftables of our own, or a chain of iptables
-//! where there is no nftables, and a queue for packets that are to suffer more than a quick end. Rules
-//! of others are never touched.
+//! Network faults on the agent's host.
+//!
+//! Packets are dropped by a dedicated nftables table, or by an iptables chain if nftables is missing.
+//! Other link conditions use a packet queue. Existing rules are never modified.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -16,25 +17,25 @@ use crate::net::{
 };
 use crate::nodes::Incoming;
 
-/// Why something about this machine cannot be changed.
+/// An error from injecting or healing a fault on the host.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum FaultError {
-    /// Not here: why, and what would help. Nothing has changed.
+    /// The fault is unsupported here, and nothing changed. The message includes a remedy.
     Cannot(String),
-    /// It should have worked; nobody knows what holds now.
+    /// The change failed, and the host's state is unknown.
     Failed(String),
 }
 
-/// The means that this machine has.
+/// The packet filter and queue of the host.
 pub(super) struct Firewall {
     home: Home,
     exempt: Option<ExemptConnection>,
     filter: PacketFilter,
-    /// Where packets wait; opened when it is needed first.
+    /// Opened on first use.
     queue: Option<HostQueue>,
-    /// A chain that fills the queue, beside a table of nftables that cannot.
+    /// An iptables chain that feeds the queue if nftables cannot.
     queue_chain: Option<Iptables>,
-    /// For whom there was ever a rule; what it counted is still known.
+    /// Every peer that has had a rule. Their counters outlive the rules.
     peers: BTreeSet<IpAddr>,
 }
 
@@ -45,16 +46,15 @@ enum PacketFilter {
 }
 
 impl Firewall {
-    /// Finds out what there is, and changes nothing yet that anybody would notice. `exempt` is the
-    /// connection to the controller.
+    /// Sets up the available packet filter without any rules. `exempt` is the controller's connection.
     pub(super) fn open(home: &Home, exempt: Option<ExemptConnection>) -> Self {
         let filter = match install_table(home, exempt) {
             Ok(filter) => PacketFilter::Nftables(filter),
             Err(nftables) => match Iptables::install(home, exempt) {
                 Ok(chain) => PacketFilter::Iptables(chain),
                 Err(iptables) => PacketFilter::None(format!(
-                    "no packet filter can be had, which needs root (or CAP_NET_ADMIN) and nftables or iptables: \
-                     {nftables}; {iptables}"
+                    "no packet filter is available (it requires root or CAP_NET_ADMIN, and nftables or \
+                     iptables): {nftables}; {iptables}"
                 )),
             },
         };
@@ -68,7 +68,7 @@ impl Firewall {
         }
     }
 
-    /// In one word, for the record.
+    /// Returns the name of the packet filter, or the reason why there is none.
     pub(super) fn name(&self) -> &str {
         match &self.filter {
             PacketFilter::Nftables(_) => "nftables",
@@ -77,7 +77,7 @@ impl Firewall {
         }
     }
 
-    /// Has exactly this become of what arrives.
+    /// Replaces the faults for all peers.
     pub(super) fn set(&mut self, incoming: &BTreeMap<IpAddr, Incoming>) -> Result<(), FaultError> {
         let queued = queued(incoming)?;
         if let (PacketFilter::None(reason), false) = (&self.filter, incoming.is_empty()) {
@@ -93,7 +93,7 @@ impl Firewall {
             PacketFilter::Iptables(chain) => chain.set(&all).map_err(|error| failed(&error))?,
             PacketFilter::Nftables(filter) => match (&mut self.queue_chain, filter.set(&all)) {
                 (None, Ok(())) => {}
-                // The kernel's nftables know no queues, while its iptables may.
+                // This kernel's nftables cannot queue packets, but its iptables may.
                 (_, Err(error)) if error.errno() == Errno::ENOENT && !queue.is_empty() => {
                     self.queue_with_iptables(&queue)?;
                     if let PacketFilter::Nftables(filter) = &mut self.filter {
@@ -111,7 +111,7 @@ impl Firewall {
         Ok(())
     }
 
-    /// The number of the queue, which is opened if it is wanted.
+    /// Returns the queue number, opening the queue first if it is wanted.
     fn queue(&mut self, is_wanted: bool) -> Result<u16, FaultError> {
         if self.queue.is_none() && is_wanted {
             let seed = u64::from(crc32fast::hash(self.home.table().as_bytes()));
@@ -120,22 +120,20 @@ impl Firewall {
         Ok(self.queue.as_ref().map_or(0, HostQueue::number))
     }
 
-    /// Fills the queue by a chain of iptables.
     fn queue_with_iptables(&mut self, rules: &[Rule]) -> Result<(), FaultError> {
-        let cannot =
-            |reason| FaultError::Cannot(format!("packets cannot be held back on this node: {reason}"));
+        let cannot = |reason| FaultError::Cannot(format!("cannot queue packets on this node: {reason}"));
         if self.queue_chain.is_none() {
             self.queue_chain = Some(Iptables::install(&self.home, self.exempt).map_err(cannot)?);
         }
         self.queue_chain.as_mut().map_or(Ok(()), |queue_chain| queue_chain.set(rules).map_err(cannot))
     }
 
-    /// What packets have suffered in the queue so far, by sender.
+    /// Returns the queue's counters for each sender.
     pub(super) fn queue_counts(&self) -> BTreeMap<IpAddr, QueueCounts> {
         self.queue.as_ref().map(HostQueue::counts).unwrap_or_default()
     }
 
-    /// How many packets were dropped so far; `None` where nobody counts.
+    /// Returns the drop counters, if they are available.
     pub(super) fn dropped(&mut self) -> Option<Dropped> {
         match &mut self.filter {
             PacketFilter::None(_) => None,
@@ -150,18 +148,18 @@ impl Firewall {
     }
 }
 
-/// Makes the table. One that outlives us is noted, and before it is there.
+/// Creates the table. A marker file is written first, in case the table outlives this process.
 fn install_table(home: &Home, exempt: Option<ExemptConnection>) -> Result<HostFilter, String> {
     home.expect_table(true).map_err(|error| error.to_string())?;
     let installed = HostFilter::install(&home.table(), exempt);
     if installed.as_ref().map_or(true, HostFilter::is_deleted_on_exit) {
-        // A note that stays has somebody look for the table in vain.
+        // A stale marker only causes an unnecessary delete during cleanup.
         let _ = home.expect_table(false);
     }
     installed.map_err(|error| error.to_string())
 }
 
-/// Whose packets must wait in a queue, and how they suffer there.
+/// Returns the peers whose conditions require the queue.
 fn queued(incoming: &BTreeMap<IpAddr, Incoming>) -> Result<BTreeMap<IpAddr, Conditions>, FaultError> {
     let mut queued = BTreeMap::new();
     for (&peer, incoming) in incoming.iter().filter(|(_, incoming)| !incoming.cut) {
@@ -176,7 +174,7 @@ fn queued(incoming: &BTreeMap<IpAddr, Incoming>) -> Result<BTreeMap<IpAddr, Cond
     Ok(queued)
 }
 
-/// Whether a packet filter can do it by itself.
+/// Returns whether the packet filter can apply the conditions without the queue.
 fn is_plain_loss(conditions: &Conditions) -> bool {
     let rest = Conditions { loss: None, ..*conditions };
     rest.is_normal() && conditions.loss.is_some_and(|loss| loss.burst <= 1.0)
@@ -211,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_comes_first_and_only_what_must_wait_is_queued() {
+    fn cut_takes_precedence_and_simple_loss_is_not_queued() {
         let delay = Delay { mean_us: 1000, jitter_us: 0, distribution: Distribution::Uniform };
         let slow = Conditions { delay: Some(delay), ..Conditions::default() };
         let lossy = |burst| Conditions { loss: Some(Loss { share: 0.1, burst }), ..Conditions::default() };
@@ -225,10 +223,10 @@ mod tests {
     }
 
     #[test]
-    fn what_no_queue_can_do_is_refused() {
+    fn rejects_duplication() {
         let twice = Conditions { duplicate: 0.1, ..Conditions::default() };
         let incoming = Incoming { conditions: twice, ..Incoming::default() };
         let refused = queued(&BTreeMap::from([("10.0.0.2".parse().unwrap(), incoming)]));
-        assert!(matches!(refused, Err(FaultError::Cannot(reason)) if reason.contains("doubled")));
+        assert!(matches!(refused, Err(FaultError::Cannot(reason)) if reason.contains("duplication")));
     }
 }

@@ -1,13 +1,13 @@
-//! The guard of an agent: a process that does nothing but wait for its end, and clean up after it.
+//! The guard process, which waits for the agent to exit and cleans up after it.
 //!
 //! ```text
-//! guard ─── first process of a namespace ─── agent ─── servers      where the kernel allows it
+//! guard ─── init of a new PID namespace  ─── agent ─── servers      where the kernel allows it
 //! guard ─── agent ─── servers                                       elsewhere
 //! ```
 //!
-//! Whoever of them is killed, the servers go: with a process namespace the kernel ends them, without
-//! one they become the guard's children, and it does. An agent whose guard is dead cleans up itself.
-//! Only if both are killed at once, and without a namespace, is something left for `agent clean`.
+//! Killing any of these processes also stops the servers. With a PID namespace, the kernel kills them.
+//! Without one, the guard inherits and kills them. If the guard dies, the agent cleans up. `agent clean`
+//! is needed only if both are killed at once and there is no namespace.
 
 use std::ffi::CStr;
 use std::fs::File;
@@ -33,30 +33,29 @@ use crate::exit::Exit;
 use crate::net::ExemptConnection;
 use crate::output;
 
-/// How long killed servers may take to vanish.
+/// How long killed servers may take to exit.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a farewell may take, s.
 const FINAL_REPORT_TIMEOUT_S: u32 = 5;
-/// Exit code of a first process that has no `/proc`: without a namespace it will do.
+/// The exit code of init if it cannot mount `/proc`. The guard then retries without a namespace.
 const NAMESPACE_SETUP_FAILED: i32 = 99;
 
-/// How an agent lives.
+/// The configuration of an agent.
 #[derive(Clone, Debug)]
 pub struct AgentOptions {
-    /// Its folder: made at the beginning, gone at the end.
+    /// The agent's directory, which is created on startup and removed on exit.
     pub dir: PathBuf,
     /// The node's name.
     pub name: String,
-    /// How long the controller may be silent before it is taken for dead.
+    /// How long the controller may be silent before it is considered dead.
     pub lease: Duration,
-    /// The connection by which the controller speaks, which no fault cuts.
+    /// The controller's connection, which is exempt from network faults.
     pub spared: Option<ExemptConnection>,
-    /// Whether the machine's own clock may go wrong.
+    /// Permission to change the host's clock.
     pub host_clock: Option<HostClockPermit>,
 }
 
-/// Lives as an agent until the controller has gone, speaking on standard input and output. To be
-/// called before the program has a second thread.
+/// Runs the agent on standard input and output until the controller disconnects. Call this before
+/// starting any threads.
 pub fn run(options: &AgentOptions) -> Exit {
     let fail = |reason: String| {
         send_report(Report::Refusal(reason));
@@ -76,16 +75,16 @@ pub fn run(options: &AgentOptions) -> Exit {
             let own_pid = getpid().as_raw();
             let left = match kill_all(|seen| seen.parent == own_pid, KILL_TIMEOUT) {
                 Ok(_) => Vec::new(),
-                Err(pid) => vec![format!("process {pid}, which does not die")],
+                Err(pid) => vec![format!("process {pid} (could not be killed)")],
             };
             finish(home.clean_up(left))
         }
     }
 }
 
-/// The last words: what is left.
+/// Sends the final report, which lists what could not be cleaned up.
 fn finish(left: Vec<String>) -> Exit {
-    // All is done that had to be; a pipe that is full must not keep us.
+    // Cleanup is done, so do not let a full pipe block the exit.
     nix::unistd::alarm::set(FINAL_REPORT_TIMEOUT_S);
     let exit = if left.is_empty() { Exit::Valid } else { Exit::HarnessFailure };
     if !left.is_empty() {
@@ -96,7 +95,7 @@ fn finish(left: Vec<String>) -> Exit {
 }
 
 fn send_report(report: Report) {
-    // Nobody may be listening any more.
+    // The controller may be gone.
     let mut output = io::stdout();
     let _ = output.write_all(line(&AgentMessage::Report(report)).as_bytes());
     let _ = output.flush();
@@ -106,7 +105,7 @@ fn run_agent(options: &AgentOptions, home: &Home, guard: OwnedFd) -> Exit {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let exit_reason = runtime.and_then(|runtime| {
         let exit_reason = runtime.block_on(serve(options, home, guard));
-        // A thread of it may be reading from a pipe that nobody closes.
+        // A runtime thread may be blocked reading a pipe that never closes.
         runtime.shutdown_background();
         exit_reason
     });
@@ -118,7 +117,7 @@ fn run_agent(options: &AgentOptions, home: &Home, guard: OwnedFd) -> Exit {
                 |seen: &crate::nodes::census::Seen| seen.session == session && seen.identity.pid != own_pid;
             let mut left = Vec::new();
             if let Err(pid) = kill_all(in_session, KILL_TIMEOUT) {
-                left.push(format!("process {pid}, which does not die"));
+                left.push(format!("process {pid} (could not be killed)"));
             }
             finish(home.clean_up(left))
         }
@@ -129,28 +128,28 @@ fn run_agent(options: &AgentOptions, home: &Home, guard: OwnedFd) -> Exit {
     }
 }
 
-/// As whom [`guard`] returns.
+/// The process in which [`guard`] returned.
 enum Role {
-    /// The agent has ended.
+    /// This is the guard, and the agent has exited.
     Guard,
-    /// Live as the agent; the descriptor reads as ended when the guard is dead.
+    /// This is the agent. The descriptor reaches EOF when the guard dies.
     Agent(OwnedFd),
 }
 
-/// Makes the processes. Returns at once in the agent, and in the guard when the agent has ended.
+/// Forks the agent. Returns immediately in the agent, and in the guard once the agent has exited.
 fn guard(home: &Home) -> io::Result<Role> {
     let mut before = SigSet::empty();
-    // Blocked before anybody is born, so that none can fall between the processes.
+    // Block signals before forking, so that none is lost.
     sigprocmask(SigmaskHow::SIG_BLOCK, Some(&waited_for()), Some(&mut before))?;
-    // Servers whose agent has died become our children.
+    // Inherit the servers if the agent dies.
     nix::sys::prctl::set_child_subreaper(true)?;
     let (watch, lifeline) = pipe2(OFlag::O_CLOEXEC)?;
 
     let here = File::open("/proc/self/ns/pid")?;
-    // The right to make a namespace is tried, not guessed; without one the guard has to do.
+    // Without permission to create a namespace, rely on the guard alone.
     let mut with_namespace = unshare(CloneFlags::CLONE_NEWPID).is_ok();
     loop {
-        // SAFETY: the process has one thread, so the child may do whatever the parent may.
+        // SAFETY: the process is single-threaded, so the child can safely call any function.
         let child = match unsafe { fork()? } {
             ForkResult::Parent { child } => child,
             ForkResult::Child => {
@@ -167,7 +166,7 @@ fn guard(home: &Home) -> io::Result<Role> {
         home.write_pid_file(getpid(), child)?;
         let code = supervise(child);
         if with_namespace {
-            // Nobody can be born any more where the first process has died.
+            // A PID namespace accepts no new processes after its init has exited.
             setns(&here, CloneFlags::CLONE_NEWPID)?;
         }
         if code != NAMESPACE_SETUP_FAILED || !with_namespace {
@@ -177,12 +176,12 @@ fn guard(home: &Home) -> io::Result<Role> {
     }
 }
 
-/// Lives as the first process of a namespace, which is not this function's caller: that is its child.
+/// Becomes the init process of the namespace. Returns only in a forked child.
 fn run_init() {
     if mount_proc().is_err() {
         exit_now(NAMESPACE_SETUP_FAILED);
     }
-    // SAFETY: as above, there is one thread.
+    // SAFETY: the process is still single-threaded.
     match unsafe { fork() } {
         Ok(ForkResult::Child) => {}
         Ok(ForkResult::Parent { child }) => {
@@ -193,7 +192,7 @@ fn run_init() {
     }
 }
 
-/// A `/proc` that shows the processes of the namespace. What is mounted here is gone with it.
+/// Mounts a `/proc` for the PID namespace, in a new mount namespace that does not propagate to the host.
 fn mount_proc() -> Result<(), Errno> {
     let none = None::<&str>;
     unshare(CloneFlags::CLONE_NEWNS)?;
@@ -206,8 +205,8 @@ fn waited_for() -> SigSet {
     [Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT, Signal::SIGQUIT, Signal::SIGHUP].into_iter().collect()
 }
 
-/// Waits for the end of `child` and returns its exit code. Reaps whoever else ends meanwhile, and
-/// passes on that we should end; that a session hangs up is nothing to us.
+/// Waits for `child` and returns its exit code. Meanwhile it reaps orphans, forwards termination signals
+/// and ignores SIGHUP.
 fn supervise(child: Pid) -> i32 {
     loop {
         match waited_for().wait() {
@@ -222,7 +221,7 @@ fn supervise(child: Pid) -> i32 {
                 }
             },
             Ok(_) => {
-                // It may have ended meanwhile; SIGCHLD tells.
+                // If the child has already exited, SIGCHLD follows.
                 let _ = kill(child, Signal::SIGTERM);
             }
         }

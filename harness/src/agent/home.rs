@@ -1,8 +1,7 @@
-//! The folder of an agent, and everything that an agent may leave behind.
+//! The agent's directory, and cleanup of everything that an agent changes on its host.
 //!
-//! Whatever an agent changes on its machine can be found by its folder: the processes that live
-//! there, how its changes are undone, the name of its table. So a guard, the next run or a person can
-//! clean up after one that was killed.
+//! The directory records the agent's processes, undo commands and firewall table. This lets the guard,
+//! the next run or an operator clean up after an agent that was killed.
 
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
@@ -20,69 +19,69 @@ use thiserror::Error;
 use super::processes::kill_all;
 use crate::nodes::census::{Identity, Seen};
 
-/// Says who lives in the folder; without it a folder is not ours.
+/// Lists the agent's processes and marks the directory as an agent's.
 const PID_FILE: &str = ".stormglass/agent.json";
-/// Commands that undo what was done to the machine, one a line, the last one first.
+/// Commands that undo changes to the host, one per line. They run in reverse order.
 const UNDO: &str = ".stormglass/undo.jsonl";
-/// There while the machine's packet filter may have a table of ours that outlives us.
+/// Exists while there may be an nftables table that outlives the agent.
 const TABLE: &str = ".stormglass/nftables";
-/// How long an agent that was asked to end may take.
+/// How long an agent may take to exit after SIGTERM.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long killed processes may take to vanish.
+/// How long killed processes may take to exit.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why a folder cannot be an agent's.
+/// An error from claiming or cleaning an agent's directory.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum HomeError {
-    /// There is something in it.
-    #[error("{dir} has files that are not an agent's; name another folder, or an empty one", dir = .0.display())]
+    /// The directory contains unrelated files.
+    #[error("{dir} contains files that do not belong to an agent; choose a new or empty directory", dir = .0.display())]
     Strange(PathBuf),
-    /// An agent lives there.
+    /// Another agent is using the directory.
     #[error(
-        "an agent lives in {dir}; it ends by itself when its controller is gone, or by \
+        "an agent is already running in {dir}; wait for its controller to exit, or stop it with \
          `stormglass agent clean --dir {dir}`",
         dir = .0.display()
     )]
     Taken(PathBuf),
-    /// It cannot be made or written.
-    #[error("cannot use the folder {dir}: {source}", dir = .dir.display())]
+    /// The directory cannot be created or written.
+    #[error("cannot use the directory {dir}: {source}", dir = .dir.display())]
     Folder {
-        /// The folder.
+        /// The agent's directory.
         dir: PathBuf,
-        /// The operating system's word.
+        /// The underlying error.
         source: io::Error,
     },
-    /// What an earlier agent left there cannot be cleaned up.
-    #[error("{dir} was left dirty: {}", .left.join("; "), dir = .dir.display())]
+    /// An earlier agent's changes cannot be cleaned up.
+    #[error("cannot finish cleaning up {dir}: {}", .left.join("; "), dir = .dir.display())]
     Dirty {
-        /// The folder.
+        /// The agent's directory.
         dir: PathBuf,
-        /// What is left.
+        /// A description of each remaining item.
         left: Vec<String>,
     },
 }
 
-/// An agent's folder.
+/// An agent's directory.
 #[derive(Clone, Debug)]
 pub(super) struct Home {
     dir: PathBuf,
 }
 
-/// Who lives in a folder, as the machine counts processes.
+/// The agent's processes, with their IDs in the host's PID namespace.
 #[derive(Debug, Serialize, Deserialize)]
 struct PidFile {
-    /// Numbers of processes mean nothing after another start of the machine.
+    /// The boot ID, because process IDs are meaningless after a reboot.
     boot: String,
     guard: Identity,
-    /// What the guard watches over: the agent, whose session all servers are in, or the first process
-    /// of a process namespace, with which everything in it dies.
+    /// The guard's child. This is either the agent, whose session contains all servers, or the init of
+    /// the PID namespace, whose exit kills them.
     #[serde(rename = "ward")]
     child: Identity,
 }
 
 impl Home {
-    /// Makes the folder, or takes over that of a dead agent and cleans it.
+    /// Creates the directory, cleaning up after a dead agent first if necessary.
     pub(super) fn claim(dir: &Path) -> Result<Self, HomeError> {
         let io_error = |source| HomeError::Folder { dir: dir.to_owned(), source };
         let dir = std::path::absolute(dir).map_err(io_error)?;
@@ -107,23 +106,22 @@ impl Home {
         &self.dir
     }
 
-    /// The name of whatever an agent adds to the machine's packet filter.
+    /// Returns the name of the agent's nftables table or iptables chain.
     pub(super) fn table(&self) -> String {
         let hash = crc32fast::hash(self.dir.as_os_str().as_encoded_bytes());
         // iptables allows 28 characters.
         format!("stormglass-{hash:08x}")
     }
 
-    /// Remembers who lives here.
     pub(super) fn write_pid_file(&self, guard: Pid, child: Pid) -> io::Result<()> {
         let identity = |pid: Pid| Seen::now(pid.as_raw()).map(|seen| seen.identity);
-        // One that has ended already needs no finding.
+        // A process that has already exited needs no cleanup.
         let (Some(guard), Some(child)) = (identity(guard), identity(child)) else { return Ok(()) };
         let pid_file = PidFile { boot: boot(), guard, child };
         std::fs::write(self.dir.join(PID_FILE), serde_json::to_vec(&pid_file)?)
     }
 
-    /// Remembers how a change to the machine is undone; to be called before it is made.
+    /// Records the command that undoes a change. Call this before making the change.
     pub(super) fn record_undo(&self, undo: &[&str]) -> io::Result<()> {
         let mut line = serde_json::to_string(undo)?;
         line.push('\n');
@@ -131,21 +129,21 @@ impl Home {
         file.write_all(line.as_bytes())
     }
 
-    /// Remembers that there may be a table of nftables from now on, or that there is none after all.
+    /// Creates or removes the marker for an nftables table.
     pub(super) fn expect_table(&self, is_expected: bool) -> io::Result<()> {
         let marker = self.dir.join(TABLE);
         if is_expected { std::fs::write(marker, self.table()) } else { std::fs::remove_file(marker) }
     }
 
-    /// Undoes what was done to the machine, and removes the folder, unless something is left: then it is
-    /// what the next who tries goes by. `left` is what is known to be. Returns all of it.
+    /// Undoes all changes to the host and removes the directory. Returns `left` plus anything else that
+    /// could not be cleaned up. If anything remains, the directory is kept for the next attempt.
     pub(super) fn clean_up(&self, mut left: Vec<String>) -> Vec<String> {
         left.extend(self.undo());
         if self.dir.join(TABLE).exists() {
             match crate::net::remove_host_filter(&self.table()) {
-                // The folder goes anyway, or the table is not there when it is looked for again.
+                // A stale marker is harmless, because deleting a missing table succeeds.
                 Ok(()) => drop(self.expect_table(false)),
-                Err(error) => left.push(format!("the table {} of nftables ({error})", self.table())),
+                Err(error) => left.push(format!("the nftables table {} ({error})", self.table())),
             }
         }
         detach_mounts(&self.dir);
@@ -154,10 +152,10 @@ impl Home {
         }
         if let Err(error) = std::fs::remove_dir_all(&self.dir)
             && error.kind() != io::ErrorKind::NotFound
-            // A folder that was mounted for us can only be emptied.
+            // A mount point can be emptied but not removed.
             && std::fs::read_dir(&self.dir).is_ok_and(|mut entries| entries.next().is_some())
         {
-            left.push(format!("the folder {} ({error})", self.dir.display()));
+            left.push(format!("the directory {} ({error})", self.dir.display()));
         }
         left
     }
@@ -167,14 +165,14 @@ impl Home {
         let text = std::fs::read_to_string(&file).unwrap_or_default();
         let (mut failed, mut again) = (Vec::new(), String::new());
         for line in text.lines().rev() {
-            // A line that is not whole was not written when its change was to be made.
+            // An incomplete line means that its change was never made.
             let Ok(command) = serde_json::from_str::<Vec<String>>(line) else { continue };
             if let Err(reason) = run(&command) {
                 failed.push(reason);
                 again.insert_str(0, &format!("{line}\n"));
             }
         }
-        // If it cannot be written everything is undone again, which does no harm.
+        // If this fails, the commands run again later, which is harmless.
         let _ = if again.is_empty() { std::fs::remove_file(file) } else { std::fs::write(file, again) };
         failed
     }
@@ -186,11 +184,10 @@ impl Home {
     }
 }
 
-/// Ends the agent of a folder, if it lives, and cleans up whatever one has left. Returns what was
-/// found, in words.
+/// Stops any agent running in `dir` and cleans up after it. Returns a description of what was found.
 ///
 /// # Errors
-/// When the folder is not an agent's, or something cannot be cleaned up.
+/// Fails if the directory does not belong to an agent, or if something cannot be cleaned up.
 pub fn clean(dir: &Path) -> Result<String, HomeError> {
     let dir = std::path::absolute(dir).map_err(|source| HomeError::Folder { dir: dir.to_owned(), source })?;
     let has_pid_file = dir.join(PID_FILE).exists();
@@ -202,25 +199,25 @@ pub fn clean(dir: &Path) -> Result<String, HomeError> {
     let mut left = Vec::new();
     if let Some(pid_file) = home.pid_file() {
         if pid_file.guard.lives() {
-            found.push_str("a living agent, ");
+            found.push_str("a running agent, ");
             terminate(pid_file.guard);
         }
         match kill_all(|seen| pid_file.include(seen), KILL_TIMEOUT) {
             Ok(killed) => {
                 let _ = write!(found, "{killed} processes, ");
             }
-            Err(pid) => left.push(format!("process {pid}, which does not die")),
+            Err(pid) => left.push(format!("process {pid} (could not be killed)")),
         }
     }
-    found.push_str(if home.dir.exists() { "a folder" } else { "no folder" });
+    found.push_str(if home.dir.exists() { "a directory" } else { "no directory" });
     let left = home.clean_up(left);
     if left.is_empty() { Ok(found) } else { Err(HomeError::Dirty { dir: home.dir, left }) }
 }
 
 impl PidFile {
     fn include(&self, seen: &Seen) -> bool {
-        // A number stays taken for as long as a session has it, so members of it are the same ones
-        // unless the number leads somebody else.
+        // A PID is not reused while a session has that ID. So this is the agent's session unless a
+        // different process now leads it.
         let same_session = seen.session == self.child.pid
             && Seen::now(self.child.pid).is_none_or(|leader| leader.identity == self.child);
         seen.identity == self.guard || seen.identity == self.child || same_session
@@ -235,22 +232,22 @@ fn terminate(guard: Identity) {
     }
 }
 
-/// Which start of the machine this is.
+/// Returns the kernel's boot ID.
 pub(super) fn boot() -> String {
     std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
 }
 
-/// Takes file systems off the folder that were mounted below it, the innermost first.
+/// Unmounts all file systems below `dir`, innermost first.
 fn detach_mounts(dir: &Path) {
     let text = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let points = text.lines().rev().filter_map(|line| line.split(' ').nth(4)).map(Path::new);
     for point in points.filter(|point| point.starts_with(dir) && *point != dir) {
-        // What stays is told when the folder cannot be removed.
+        // A failure is reported later, when the directory cannot be removed.
         let _ = umount2(point, MntFlags::MNT_DETACH);
     }
 }
 
-/// Runs a program that says nothing if all is well.
+/// Runs a command. On failure, the error includes its standard error.
 pub(super) fn run(command: &[String]) -> Result<(), String> {
     let Some((program, arguments)) = command.split_first() else { return Ok(()) };
     let output = Command::new(program).args(arguments).stdin(Stdio::null()).output();
@@ -259,7 +256,7 @@ pub(super) fn run(command: &[String]) -> Result<(), String> {
         return Ok(());
     }
     let stderr = String::from_utf8_lossy(&output.stderr);
-    Err(format!("`{}` said: {}", command.join(" "), stderr.trim()))
+    Err(format!("`{}` failed: {}", command.join(" "), stderr.trim()))
 }
 
 #[cfg(test)]
@@ -267,7 +264,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_of_somebody_else_is_left_alone() {
+    fn rejects_directory_with_unrelated_files() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("thesis.txt"), "years of work").unwrap();
         assert!(matches!(Home::claim(dir.path()), Err(HomeError::Strange(_))));
@@ -276,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_undone_in_reverse_and_failures_are_named() {
+    fn undo_runs_in_reverse_and_reports_failures() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::claim(&dir.path().join("n1")).unwrap();
         let trace = dir.path().join("trace");
@@ -286,11 +283,11 @@ mod tests {
         home.record_undo(&["sh", "-c", &append("last")]).unwrap();
         let failed = home.undo();
         assert_eq!(std::fs::read_to_string(trace).unwrap(), "last\nfirst\n");
-        assert_eq!(failed, ["`sh -c echo too bad >&2; exit 1` said: too bad"]);
+        assert_eq!(failed, ["`sh -c echo too bad >&2; exit 1` failed: too bad"]);
     }
 
     #[test]
-    fn what_cannot_be_undone_is_remembered_until_it_can() {
+    fn failed_undo_is_kept_for_retry() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::claim(&dir.path().join("n1")).unwrap();
         let (trace, obstacle) = (dir.path().join("trace"), dir.path().join("obstacle"));
@@ -301,19 +298,19 @@ mod tests {
         assert!(matches!(clean(home.dir()), Err(HomeError::Dirty { left, .. }) if left.len() == 1));
         assert!(matches!(Home::claim(home.dir()), Err(HomeError::Dirty { .. })));
         std::fs::remove_file(obstacle).unwrap();
-        assert_eq!(clean(home.dir()).unwrap(), "a folder");
+        assert_eq!(clean(home.dir()).unwrap(), "a directory");
         assert!(!home.dir().exists());
         assert_eq!(std::fs::read_to_string(trace).unwrap(), "once\n");
     }
 
     #[test]
-    fn a_dead_agents_folder_is_taken_over() {
+    fn reclaims_directory_of_dead_agent() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::claim(dir.path()).unwrap();
         std::fs::write(home.dir().join("server.log"), "old").unwrap();
         let home = Home::claim(dir.path()).unwrap();
         assert!(!home.dir().join("server.log").exists());
-        assert_eq!(clean(dir.path()).unwrap(), "a folder");
-        assert_eq!(clean(dir.path()).unwrap(), "no folder");
+        assert_eq!(clean(dir.path()).unwrap(), "a directory");
+        assert_eq!(clean(dir.path()).unwrap(), "no directory");
     }
 }

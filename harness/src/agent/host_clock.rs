@@ -1,9 +1,8 @@
-//! The clock of the whole machine, where the user has allowed that it goes wrong: for programs whose own
-//! clock cannot be set apart. Whatever else runs there sees it too.
+//! Faults in the host's clock, for programs that per-process clock faults cannot reach. They affect
+//! every process on the host, so the user must allow them.
 //!
-//! What is right is known by the machine's other clock, which counts from its start and which nobody can
-//! set. So the time can be put right by whoever cleans up, however late. Services that would put it right
-//! too soon are stopped before, and started again after that.
+//! The true time is derived from `CLOCK_BOOTTIME`, which cannot be set, so cleanup can restore the clock
+//! at any later time. Time synchronization services are stopped first and restarted afterwards.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +20,7 @@ use super::home::{Home, boot, run};
 use crate::clock::ClockFault;
 use crate::nodes::Answer;
 
-/// Services that set the clock, as systemd names them, and their processes as the kernel does.
+/// Time synchronization services, as (systemd unit, process name).
 const SERVICES: [(&str, &str); 5] = [
     ("chrony.service", "chronyd"),
     ("chronyd.service", "chronyd"),
@@ -29,22 +28,22 @@ const SERVICES: [(&str, &str); 5] = [
     ("ntpsec.service", "ntpd"),
     ("systemd-timesyncd.service", "systemd-timesyn"),
 ];
-/// How often a clock is led that does not merely show another time.
+/// How often the clock is set for faults other than a constant offset.
 const ADJUST_INTERVAL: Duration = Duration::from_millis(5);
-/// How far it may be from where it is led.
+/// The maximum difference between the measured and expected offsets.
 const TOLERANCE_NS: i64 = 50_000_000;
 
-/// When the machine's own clock may go wrong.
+/// When clock faults may change the host's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum HostClockUse {
-    /// Where that of a process alone cannot.
+    /// Only if the server's clock cannot be changed on its own.
     Needed,
-    /// For every fault of a clock.
+    /// For every clock fault.
     Always,
 }
 
 impl HostClockUse {
-    /// As it is typed.
+    /// Returns the command-line value.
     pub const fn name(self) -> &'static str {
         match self {
             HostClockUse::Needed => "needed",
@@ -53,16 +52,16 @@ impl HostClockUse {
     }
 }
 
-/// The user's word that the machine's clock may go wrong.
+/// The user's permission to change the host's clock.
 #[derive(Clone, Debug)]
 pub struct HostClockPermit {
     pub(super) when: HostClockUse,
-    /// Processes that set it meanwhile.
+    /// The time synchronization processes that were running at startup.
     time_daemons: Vec<&'static str>,
 }
 
 impl HostClockPermit {
-    /// To be given before the agent has a namespace of its own, from which it sees no others' processes.
+    /// Creates the permit. Call this before entering a PID namespace, which hides the host's processes.
     pub fn new(when: HostClockUse) -> Self {
         let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
         let names = entries.filter_map(|entry| std::fs::read_to_string(entry.path().join("comm")).ok());
@@ -75,17 +74,16 @@ impl HostClockPermit {
     }
 }
 
-/// What it takes to set a machine's clock. A trait, because no test may do that.
+/// Access to a host's clock and services. Tests use a fake, because they must not set the real clock.
 pub(super) trait Machine: Send + Sync {
-    /// What the clock shows, ns since 1970.
+    /// Returns the wall clock time since the Unix epoch.
     fn wall_ns(&self) -> i64;
-    /// How long the machine has been up, ns.
     fn uptime_ns(&self) -> i64;
     fn set_time(&self, ns: i64) -> Result<(), Errno>;
     fn run(&self, command: &[&str]) -> Result<(), String>;
 }
 
-/// This machine.
+/// The real host.
 pub(super) struct ThisMachine;
 
 impl Machine for ThisMachine {
@@ -107,21 +105,21 @@ impl Machine for ThisMachine {
 }
 
 fn read(clock: ClockId) -> i64 {
-    // Both clocks are there on every Linux that runs us.
+    // Every supported kernel has both clocks.
     clock_gettime(clock).map_or(0, |time| time.num_nanoseconds())
 }
 
-/// The machine's clock, in our hands from the first fault on.
+/// Controls the host's clock from the first fault onwards.
 pub(super) struct HostClock {
     machine: Arc<dyn Machine>,
     home: Home,
     permit: Option<HostClockPermit>,
-    /// What the clock shows beyond the time since the machine's start, when it is right.
+    /// The true wall clock time minus the uptime.
     boot_time_ns: Option<i64>,
     driver: Option<ClockDriver>,
 }
 
-/// Leads the clock astray, by a thread if it must, until it is dropped.
+/// An active fault. If the offset varies, a thread keeps setting the clock until this is dropped.
 #[derive(Default)]
 struct ClockDriver {
     end: Option<Sender<()>>,
@@ -133,25 +131,23 @@ impl HostClock {
         HostClock { machine, home, permit, boot_time_ns: None, driver: None }
     }
 
-    /// When it may go wrong.
     pub(super) fn permission(&self) -> Option<HostClockUse> {
         self.permit.as_ref().map(|permit| permit.when)
     }
 
-    /// Whether it is wrong by our doing.
     pub(super) fn has_fault(&self) -> bool {
         self.driver.is_some()
     }
 
-    /// By how much it is wrong now.
+    /// Returns the current offset from the true time.
     pub(super) fn offset_ns(&self) -> i64 {
         self.boot_time_ns.map_or(0, |boot_time| self.machine.wall_ns() - self.machine.uptime_ns() - boot_time)
     }
 
-    /// Makes it go wrong, or mends it, and reads it.
+    /// Injects a fault, or heals it if `fault` is `None`, and verifies the result.
     pub(super) fn set(&mut self, fault: Option<ClockFault>) -> Result<Answer, FaultError> {
         if fault.is_none() && self.driver.is_none() {
-            return Ok(Answer::Nothing("its clock is right".to_owned()));
+            return Ok(Answer::Nothing("the clock has no active fault".to_owned()));
         }
         let boot_time = match self.boot_time_ns {
             Some(boot_time) => boot_time,
@@ -163,7 +159,7 @@ impl HostClock {
         match self.machine.set_time(since + boot_time + ahead(since)) {
             Ok(()) => {}
             Err(Errno::EPERM) => {
-                return Err(FaultError::Cannot("the host's clock can be set by root alone".to_owned()));
+                return Err(FaultError::Cannot("setting the host's clock requires root".to_owned()));
             }
             Err(error) => return Err(failed(format!("the host's clock cannot be set: {error}"))),
         }
@@ -171,7 +167,8 @@ impl HostClock {
             match ClockDriver::begin(Arc::clone(&self.machine), fault, since, boot_time) {
                 Ok(driver) => self.driver = Some(driver),
                 Err(error) => {
-                    // Nobody would know that it is wrong. What cannot be shown now the note mends.
+                    // Without a driver the fault would go untracked, so revert it. The undo log is the
+                    // fallback.
                     let _ = self.machine.set_time(self.machine.uptime_ns() + boot_time);
                     return Err(failed(error));
                 }
@@ -182,13 +179,13 @@ impl HostClock {
         let after = ahead(self.machine.uptime_ns());
         let seen = json!({"offset_ms": offset as f64 / 1e6, "clock": "of the host"});
         if [before, after].iter().all(|expected| (offset - expected).abs() > TOLERANCE_NS) {
-            return Err(failed(format!("the host's clock was not found as it should be: {seen}")));
+            return Err(failed(format!("the host's clock does not have the expected offset: {seen}")));
         }
         Ok(Answer::Done(seen))
     }
 
-    /// Sees to it that nobody else sets the clock, and has noted first how everything is undone: the last
-    /// line first, so that services find the time right again.
+    /// Stops time synchronization and records the undo commands. They run in reverse, so the clock is
+    /// restored before the services restart.
     fn take_over(&mut self) -> Result<i64, FaultError> {
         let record_undo = |undo: &[&str]| self.home.record_undo(undo).map_err(failed);
         let mut time_daemons = self.permit.as_ref().map_or(Vec::new(), |permit| permit.time_daemons.clone());
@@ -200,7 +197,7 @@ impl HostClock {
             }
         }
         if let Some(process) = time_daemons.first() {
-            let reason = "sets the host's clock, and systemctl does not stop it; end it for the run";
+            let reason = "sets the host's clock and cannot be stopped with systemctl; stop it before the run";
             return Err(FaultError::Cannot(format!("{process} {reason}")));
         }
         let boot_time = self.machine.wall_ns() - self.machine.uptime_ns();
@@ -213,7 +210,8 @@ impl HostClock {
     }
 }
 
-/// The words that start this program. The file that runs may be its loader, which needs more than its name.
+/// Returns the command that starts this program. `current_exe` is not enough if the program was started
+/// through a dynamic loader.
 fn self_command() -> std::io::Result<Vec<String>> {
     let words: Vec<String> = std::env::args().collect();
     match words.iter().position(|word| word == "agent") {
@@ -234,13 +232,13 @@ impl ClockDriver {
         boot_time_ns: i64,
     ) -> std::io::Result<Self> {
         let mut driver = ClockDriver::default();
-        // Another time needs no leading.
+        // A constant offset is set only once.
         if !matches!(fault, ClockFault::Offset { .. }) {
             let (end, ended) = channel();
             let drive = move || {
                 while ended.recv_timeout(ADJUST_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                     let now = machine.uptime_ns();
-                    // It was set before; whoever mends it looks whether it is right.
+                    // Setting the clock has already worked once, and healing verifies the result.
                     let _ = machine.set_time(now + boot_time_ns + ahead_ns(fault, now - since_ns));
                 }
             };
@@ -260,7 +258,7 @@ impl Drop for ClockDriver {
     }
 }
 
-/// How far ahead a clock is that has been wrong for so long.
+/// Returns the clock's offset `elapsed_ns` after injection.
 fn ahead_ns(fault: ClockFault, elapsed_ns: i64) -> i64 {
     let periods = |ms: u64| elapsed_ns / i64::try_from(ms).unwrap_or(i64::MAX).saturating_mul(MS).max(1);
     match fault {
@@ -279,10 +277,11 @@ fn ahead_ns(fault: ClockFault, elapsed_ns: i64) -> i64 {
 
 const MS: i64 = 1_000_000;
 
-/// Puts this machine's clock right, unless it was started anew since: then it is.
+/// Sets the host's clock to its uptime plus `ahead_ns`. Does nothing if the boot ID is no longer
+/// `began`, because a reboot resets the clock.
 ///
 /// # Errors
-/// When the clock cannot be set.
+/// Fails if the clock cannot be set.
 pub fn restore(began: &str, ahead_ns: i64) -> Result<(), String> {
     restore_on(&ThisMachine, began == boot(), ahead_ns)
 }
@@ -292,7 +291,7 @@ fn restore_on(machine: &dyn Machine, is_same_boot: bool, ahead_ns: i64) -> Resul
         return Ok(());
     }
     let shown = machine.set_time(machine.uptime_ns() + ahead_ns);
-    shown.map_err(|error| format!("the clock is wrong and cannot be set: {error}"))
+    shown.map_err(|error| format!("cannot restore the host's clock: {error}"))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! A chain of iptables of our own, for machines whose kernel has no nftables.
+//! A dedicated iptables chain, for kernels without nftables.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -9,30 +9,30 @@ use super::home::{Home, run};
 use super::prober::Dropped;
 use crate::net::{Action, Direction, ExemptConnection, Rule};
 
-/// Others may be changing rules too.
+/// Wait for the xtables lock, which other programs may hold.
 const WAIT: &[&str] = &["-w", "5"];
 
-/// Removes a chain and whatever leads there, as far as they were made. `iptables` says 1 of a chain that is
-/// not there, and something else when it cannot look.
+/// Removes a chain and the jumps to it, if they exist. `iptables` exits with 1 for a missing chain and
+/// with other codes for real errors.
 const REMOVE: &str = r#"iptables -w 5 -n -L "$1" >/dev/null || { test $? -eq 1; exit; }; for hook in INPUT OUTPUT; do while iptables -w 5 -D $hook -j "$1" 2>/dev/null; do :; done; done; iptables -w 5 -F "$1" && iptables -w 5 -X "$1""#;
 
-/// The chain, which packets from and to this machine pass.
+/// A chain that all incoming and outgoing packets traverse.
 pub(super) struct Iptables {
     chain: String,
     exempt: Option<ExemptConnection>,
-    /// What was counted by rules that are gone.
+    /// The counts of rules that have been replaced.
     counted_before: Dropped,
 }
 
 impl Iptables {
-    /// Makes an empty chain.
+    /// Creates an empty chain.
     ///
     /// # Errors
-    /// What `iptables` said.
+    /// Returns the error output of `iptables`.
     pub(super) fn install(home: &Home, exempt: Option<ExemptConnection>) -> Result<Self, String> {
         let table = Iptables { chain: home.table(), exempt, counted_before: Dropped::default() };
         let chain = table.chain.as_str();
-        // Where this is refused there is nothing to undo either.
+        // Probe first, so that no undo command is recorded if iptables is unusable.
         probe()?;
         home.record_undo(&["sh", "-c", REMOVE, "remove", chain]).map_err(|error| error.to_string())?;
         iptables(&["-N", chain])?;
@@ -42,10 +42,10 @@ impl Iptables {
         Ok(table)
     }
 
-    /// Has exactly these rules hold, all at once.
+    /// Atomically replaces all rules.
     pub(super) fn set(&mut self, rules: &[Rule]) -> Result<(), String> {
         if let Some(rule) = rules.iter().find(|rule| rule.peer.is_ipv6()) {
-            return Err(format!("nothing can be done about {}: for IPv6 nftables is needed", rule.peer));
+            return Err(format!("cannot filter packets of {}: IPv6 requires nftables", rule.peer));
         }
         self.counted_before = self.dropped().unwrap_or_default();
         let text = restore(&self.chain, self.exempt, rules);
@@ -58,17 +58,17 @@ impl Iptables {
             .spawn()
             .map_err(|error| format!("cannot run iptables-restore: {error}"))?;
         if let Some(mut stdin) = child.stdin.take() {
-            // What it did not read it will complain about itself.
+            // If the write fails, the exit status reports the error.
             let _ = stdin.write_all(text.as_bytes());
         }
         let output = child.wait_with_output().map_err(|error| format!("iptables-restore: {error}"))?;
         if output.status.success() {
             return Ok(());
         }
-        Err(format!("iptables-restore said: {}", String::from_utf8_lossy(&output.stderr).trim()))
+        Err(format!("iptables-restore failed: {}", String::from_utf8_lossy(&output.stderr).trim()))
     }
 
-    /// How many packets were dropped so far; `None` if it does not tell.
+    /// Returns the drop counters, or `None` if they cannot be read.
     pub(super) fn dropped(&self) -> Option<Dropped> {
         let output = Command::new("iptables").args(WAIT).args(["-nvxL", &self.chain]).output().ok()?;
         let mut counted = self.counted_before.clone();
@@ -80,10 +80,10 @@ impl Iptables {
     }
 }
 
-/// Whether there could be a chain.
+/// Tests whether iptables is usable.
 ///
 /// # Errors
-/// What `iptables` said.
+/// Returns the error output of `iptables`.
 pub(crate) fn probe() -> Result<(), String> {
     iptables(&["-n", "-L", "INPUT"])
 }
@@ -93,7 +93,7 @@ fn iptables(arguments: &[&str]) -> Result<(), String> {
     run(&words.map(|&word| word.to_owned()).collect::<Vec<_>>())
 }
 
-/// What `iptables-restore` reads: a chain that is named is emptied first.
+/// Builds the input for `iptables-restore`. Declaring the chain flushes it.
 fn restore(chain: &str, exempt: Option<ExemptConnection>, rules: &[Rule]) -> String {
     let mut text = format!("*filter\n:{chain} - [0:0]\n");
     if let Some(ExemptConnection { there, port }) = exempt.filter(|exempt| exempt.there.is_ipv4()) {
@@ -115,8 +115,8 @@ fn restore(chain: &str, exempt: Option<ExemptConnection>, rules: &[Rule]) -> Str
     text + "COMMIT\n"
 }
 
-/// Packets by address, from the lines of rules that drop: packets, bytes, target, protocol, options,
-/// two interfaces, source, destination.
+/// Parses the packet counts of DROP rules. The columns are packets, bytes, target, protocol, options,
+/// two interfaces, source and destination.
 fn counters(listing: &str) -> impl Iterator<Item = (Direction, IpAddr, u64)> {
     listing.lines().filter_map(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_are_written_as_iptables_reads_them() {
+    fn formats_rules_for_iptables_restore() {
         let exempt = ExemptConnection { there: "10.0.0.9:51234".parse().unwrap(), port: 22 };
         let peer = |last: u8| IpAddr::from([10, 0, 0, last]);
         let rule = |direction, last, action| Rule { direction, peer: peer(last), action };
@@ -144,37 +144,37 @@ mod tests {
             rule(Direction::From, 4, Action::Queue(7)),
         ];
         assert_eq!(
-            restore("ours", Some(exempt), &rules),
+            restore("test", Some(exempt), &rules),
             "*filter
-:ours - [0:0]
--A ours -s 10.0.0.9 -p tcp --sport 51234 --dport 22 -j ACCEPT
--A ours -d 10.0.0.9 -p tcp --sport 22 --dport 51234 -j ACCEPT
--A ours -s 10.0.0.2 -j DROP
--A ours -d 10.0.0.9 -j DROP
--A ours -s 10.0.0.3 -m statistic --mode random --probability 0.25 -j DROP
--A ours -s 10.0.0.4 -j NFQUEUE --queue-num 7 --queue-bypass
+:test - [0:0]
+-A test -s 10.0.0.9 -p tcp --sport 51234 --dport 22 -j ACCEPT
+-A test -d 10.0.0.9 -p tcp --sport 22 --dport 51234 -j ACCEPT
+-A test -s 10.0.0.2 -j DROP
+-A test -d 10.0.0.9 -j DROP
+-A test -s 10.0.0.3 -m statistic --mode random --probability 0.25 -j DROP
+-A test -s 10.0.0.4 -j NFQUEUE --queue-num 7 --queue-bypass
 COMMIT
 "
         );
     }
 
     #[test]
-    fn a_chain_that_was_never_made_is_removed_at_once() {
+    fn removing_a_missing_chain_succeeds() {
         let dir = tempfile::tempdir().unwrap();
-        // An `iptables` that knows no chain, and one that may not look.
+        // Exit code 1 means a missing chain, and 4 means missing permissions.
         for (code, is_clean) in [(1, true), (4, false)] {
             let program = dir.path().join("iptables");
             std::fs::write(&program, format!("#!/bin/sh\necho refused >&2; exit {code}\n")).unwrap();
             std::fs::set_permissions(&program, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
             let path = format!("PATH={}:/usr/bin:/bin", dir.path().display());
-            let command = ["env", &path, "sh", "-c", REMOVE, "remove", "ours"].map(str::to_owned);
+            let command = ["env", &path, "sh", "-c", REMOVE, "remove", "test"].map(str::to_owned);
             assert_eq!(run(&command).is_ok(), is_clean, "{code}");
         }
     }
 
     #[test]
     fn counters_are_read_from_the_listing() {
-        let listing = "Chain ours (2 references)
+        let listing = "Chain test (2 references)
     pkts      bytes target     prot opt in     out     source               destination
        3      180 ACCEPT     6    --  *      *       10.0.0.9             0.0.0.0/0            tcp spt:51234 dpt:22
       17     1020 DROP       0    --  *      *       10.0.0.2             0.0.0.0/0

@@ -1,21 +1,20 @@
-//! Agents: this program on another machine, or in a container, where it is a node's hands and eyes.
+//! The agent, which runs a node on an SSH host or in a container.
 //!
-//! `stormglass agent --dir DIR --name n1` speaks JSON lines on standard input and output, over
-//! whatever carries them there. [`AgentNode`] is the other end, and a [`Node`](crate::nodes::Node)
-//! like any other. When the controller is gone, for whatever reason, the agent undoes everything
-//! that it did and ends.
+//! `stormglass agent --dir DIR --name n1` exchanges JSON lines on standard input and output, over any
+//! transport. [`AgentNode`] is the controller's end and implements [`Node`](crate::nodes::Node). If the
+//! controller disappears for any reason, the agent undoes all its changes and exits.
 //!
-//! | module | what lives there |
+//! | module | purpose |
 //! |---|---|
 //! | [`node`] | the controller's end |
-//! | `protocol` | what the two say to each other |
-//! | `guard` | who outlives whom, so that nothing outlives the run |
-//! | `home` | an agent's folder, and how everything is cleaned up that belongs to one |
-//! | `serve` | requests carried out there |
-//! | `firewall`, `iptables` | what arrives at that machine |
-//! | `host_clock` | the machine's clock, where the user has allowed that it goes wrong |
-//! | `prober` | who hears whom |
-//! | `files`, `processes` | what there is |
+//! | `protocol` | the messages |
+//! | `guard` | startup, and the process that cleans up if the agent dies |
+//! | `home` | the agent's directory and cleanup |
+//! | `serve` | the request loop |
+//! | `firewall`, `iptables` | network faults |
+//! | `host_clock` | faults in the host's clock |
+//! | `prober` | reachability probes |
+//! | `files`, `processes` | file transfers; killing leftover processes |
 
 mod files;
 mod firewall;

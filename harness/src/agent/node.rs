@@ -1,4 +1,4 @@
-//! A node at the other end of a pipe.
+//! The controller's connection to an agent.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -27,112 +27,115 @@ use super::protocol::{CHUNK_BYTES, VERSION, heartbeat_interval, line, timeout_in
 use crate::nodes::local::LOG;
 use crate::nodes::{Answer, Node, NodeError, NodeLoss, OnCrash, Task, UnexpectedExit};
 
-/// How long an agent may take to say hello.
+/// The timeout for the agent's first message.
 const HELLO_LIMIT: Duration = Duration::from_secs(20);
-/// How long an answer may take, beside what the task itself allows.
+/// The timeout for a reply, in addition to any grace period of the task.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
-/// How long an agent may take to clean up and say so.
+/// The timeout for the agent to clean up and confirm it.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(20);
-/// Lines that are no messages, kept to explain why an agent did not come up.
+/// The number of non-protocol lines kept to explain a failed start.
 const MAX_NOISE_LINES: usize = 20;
-/// More is not fetched from a node, bytes.
+/// The size limit for fetching a node's files.
 const MAX_FETCHED_BYTES: u64 = 512 << 20;
-/// Nor for longer: a run should end, and logs come first.
+/// The time limit for fetching a node's files.
 const FETCH_LIMIT: Duration = Duration::from_secs(120);
-/// So many files are on their way at once, since each waits for an answer.
+/// Files are fetched concurrently, because each chunk takes a round trip.
 const FETCH_CONCURRENCY: usize = 16;
-/// More text than this is not sent with an order, bytes: nothing else is heard of us meanwhile.
+/// The size limit for file contents in a request. No heartbeats are sent while a request is written.
 const MAX_INLINE_BYTES: usize = 1 << 20;
-/// How long what an agent has said may wait because we stood still ourselves.
+/// Extra time to read pending messages after a timeout, in case the controller itself was paused.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Two streams, to an agent's standard input and from its standard output.
+/// The streams that connect the controller to an agent.
 pub struct Pipe {
-    /// What the agent says.
+    /// The agent's standard output.
     pub reader: Box<dyn AsyncRead + Send + Unpin>,
-    /// What it hears.
+    /// The agent's standard input.
     pub writer: Box<dyn AsyncWrite + Send + Unpin>,
 }
 
-/// What went wrong between us and an agent.
+/// An error in communicating with an agent.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum AgentError {
-    /// Nobody who answers is an agent.
-    #[error("node {node}: no agent came up{}", .said.as_deref().map_or_else(String::new, |said| format!("; it said: {said}")))]
+    /// The agent did not send its first message.
+    #[error("node {node}: the agent did not start{}", .said.as_deref().map_or_else(String::new, |said| format!("; output: {said}")))]
     Silent {
-        /// Which node.
+        /// The node's name.
         node: String,
-        /// What was said instead.
+        /// Any other output, such as a shell's error message.
         said: Option<String>,
     },
-    /// The agent cannot live there.
+    /// The agent reported that it cannot run.
     #[error("node {node}: {reason}")]
     Refused {
-        /// Which node.
+        /// The node's name.
         node: String,
-        /// Its words.
+        /// The agent's error message.
         reason: String,
     },
-    /// Another version of the program.
-    #[error("node {node} runs stormglass {theirs}, and this is {VERSION}; install this one there")]
+    /// The agent has a different version from the controller.
+    #[error(
+        "node {node} runs stormglass {theirs}, but the controller is {VERSION}; install the same \
+         version on the node"
+    )]
     Version {
-        /// Which node.
+        /// The node's name.
         node: String,
-        /// Its version.
+        /// The agent's version.
         theirs: String,
     },
-    /// A file of the node cannot be had or stored.
+    /// A file could not be fetched or saved.
     #[error("node {node}: cannot fetch {file}: {reason}")]
     Fetch {
-        /// Which node.
+        /// The node's name.
         node: String,
-        /// Which file.
+        /// The path relative to the agent's directory.
         file: String,
-        /// Why.
+        /// The underlying error.
         reason: String,
     },
-    /// Something is left there, or may be.
-    #[error("node {node} may be dirty: {left}; `{program} agent clean --dir {dir}` cleans it", dir = .dir.display())]
+    /// Cleanup failed or was not confirmed.
+    #[error("node {node} may need cleanup: {left}; run `{program} agent clean --dir {dir}` on it", dir = .dir.display())]
     Dirty {
-        /// Which node.
+        /// The node's name.
         node: String,
-        /// What is left.
+        /// What remains, or why that is unknown.
         left: String,
-        /// What runs our program there.
+        /// The command that runs Stormglass on the node.
         program: String,
-        /// The agent's folder.
+        /// The agent's directory.
         dir: PathBuf,
     },
 }
 
-/// What was fetched from a node.
+/// A summary of the files fetched from a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Fetched {
-    /// How many files.
+    /// The number of files fetched.
     pub files: usize,
-    /// Their length together.
+    /// Their total size.
     pub bytes: u64,
-    /// Files that would have made it too much, or for which there was no time.
+    /// The files skipped because of the size or time limit.
     pub left_out: Vec<String>,
 }
 
-/// A node whose agent is at the other end of a pipe. When it is dropped the agent cleans up and ends.
+/// A node controlled through an agent. Dropping it makes the agent clean up and exit.
 pub struct AgentNode {
     name: String,
     hello: Hello,
-    /// What a person types to run our program there.
+    /// The command to show users for running Stormglass on the node.
     program: String,
-    /// The words that start our program there, where it cannot find itself.
+    /// The command that starts Stormglass on the node, if the agent cannot determine it.
     command: Vec<String>,
     next: AtomicU64,
     messages: mpsc::UnboundedSender<ControllerMessage>,
     shared: Arc<Shared>,
-    /// Files of this machine that were brought there, and where they are.
+    /// The remote paths of the files uploaded so far.
     uploaded: tokio::sync::Mutex<HashMap<FileVersion, PathBuf>>,
 }
 
-/// A file of this machine, as it was.
+/// Identifies a version of a local file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct FileVersion {
     path: PathBuf,
@@ -143,44 +146,44 @@ struct FileVersion {
 #[derive(Default)]
 struct Shared {
     state: Mutex<State>,
-    /// Something was put into `end`.
+    /// Notified when `end` is set.
     ended: Notify,
 }
 
 #[derive(Default)]
 struct State {
     waiting: HashMap<u64, oneshot::Sender<Outcome>>,
-    /// Whether it was told to clean up and end, during which it says nothing.
+    /// Whether shutdown was requested. The agent sends no heartbeats while it cleans up.
     is_shutting_down: bool,
-    /// Why there will be no more answers.
+    /// Why the connection ended.
     end: Option<End>,
-    /// The last sign of life before the end.
+    /// When the last message arrived before the connection ended.
     last_seen: Option<Instant>,
 }
 
 #[derive(Clone, Debug)]
 enum End {
-    /// It said farewell, and what it has left.
+    /// The agent exited and listed what it could not clean up.
     Farewell(Vec<String>),
-    /// The pipe broke, or nothing came any more.
+    /// The connection broke or timed out.
     Lost(String),
 }
 
 impl End {
     fn reason(&self) -> &str {
         match self {
-            End::Farewell(_) => "its agent has left",
+            End::Farewell(_) => "its agent has exited",
             End::Lost(reason) => reason,
         }
     }
 }
 
 impl AgentNode {
-    /// Waits for an agent's hello. `on_crash` is called when its server dies by itself. The tasks that
-    /// serve the pipe live on the runtime that this is called on.
+    /// Waits for the agent's first message and spawns the connection's tasks on the current runtime.
+    /// `on_crash` is called if the server exits unexpectedly.
     ///
     /// # Errors
-    /// When no agent of our version answers.
+    /// Fails if no agent of the same version responds.
     pub async fn connect(pipe: Pipe, name: &str, on_crash: OnCrash) -> Result<Self, AgentError> {
         let mut lines = Lines::new(pipe.reader);
         let hello = match timeout(HELLO_LIMIT, await_hello(&mut lines, name)).await {
@@ -206,31 +209,31 @@ impl AgentNode {
         })
     }
 
-    /// The same, when a person runs our program there by this command.
+    /// Sets the command that error messages show for running Stormglass on the node.
     #[must_use]
     pub fn with_display_command(mut self, program: String) -> Self {
         self.program = program;
         self
     }
 
-    /// The same, when our program is started there by these words. The file that runs may then be its loader,
-    /// so that the agent cannot find the program by itself.
+    /// Sets the command that starts Stormglass on the node. The agent cannot determine it when started
+    /// through a dynamic loader.
     #[must_use]
     pub fn with_command(mut self, command: Vec<String>) -> Self {
         self.command = command;
         self
     }
 
-    /// What the agent said of itself.
+    /// Returns the agent's description of itself.
     pub fn hello(&self) -> &Hello {
         &self.hello
     }
 
-    /// Fetches the server's log into `into`, and with `data` everything that the server has stored.
-    /// Server and agent stay as they are.
+    /// Copies the server's log into `into`, and its data directory too if `data` is set. The server and
+    /// agent are not affected.
     ///
     /// # Errors
-    /// The first file that cannot be fetched or written; the others are there.
+    /// Returns the first error. The other files are still fetched.
     pub async fn fetch(&self, into: &Path, data: bool) -> Result<Fetched, AgentError> {
         let files: Listing = self.ask_for("the list of files", RequestBody::Files {}).await?;
         let mut fetched = Fetched::default();
@@ -245,7 +248,7 @@ impl AgentNode {
             }
         }
         let mut failure = None;
-        // The log is the first of all.
+        // Fetch the log first.
         let order = wanted.take(LOG).into_iter().chain(wanted.iter().cloned()).collect::<Vec<_>>();
         let fetching =
             order.into_iter().map(|file| async move { (self.fetch_file(into, &file).await, file) });
@@ -269,7 +272,7 @@ impl AgentNode {
         let failed = |reason: String| self.fetch_error(file, reason);
         let path = Path::new(file);
         if !is_safe_relative_path(path) {
-            return Err(failed("its name leads elsewhere".to_owned()));
+            return Err(failed("the path is outside the node's directory".to_owned()));
         }
         let path = into.join(path);
         if let Some(directory) = path.parent() {
@@ -277,7 +280,7 @@ impl AgentNode {
         }
         let mut copy = tokio::fs::File::create(&path).await.map_err(|error| failed(error.to_string()))?;
         let mut from = 0;
-        // A log may grow while it is read, but not for ever faster than we read.
+        // Bound the loop, because a log may grow while it is read.
         while from < MAX_FETCHED_BYTES {
             let text: String = self.ask_for(file, RequestBody::Read { path: file.to_owned(), from }).await?;
             let piece = BASE64.decode(text.as_bytes()).map_err(|error| failed(error.to_string()))?;
@@ -291,7 +294,7 @@ impl AgentNode {
         Ok(from)
     }
 
-    /// Names what a server needs by where it is there, and brings what is not.
+    /// Uploads the files that a server needs and rewrites `spec` to use their remote paths.
     async fn upload_files(&self, mut spec: ProcessSpec) -> Result<ProcessSpec, String> {
         match (&spec.program, self.command.split_first()) {
             (Program::Brought(path), _) => spec.program = Program::Path(self.upload(path).await?),
@@ -311,16 +314,16 @@ impl AgentNode {
         }
         if inline_bytes > MAX_INLINE_BYTES {
             return Err(format!(
-                "the files of its server have {inline_bytes} bytes; name large ones as `copy`"
+                "the server's inline files are too large ({inline_bytes} bytes); use `copy` for large \
+                 files"
             ));
         }
         Ok(spec)
     }
 
-    /// Brings a file there, once for each state of it. Returns its path there.
+    /// Uploads a file unless this version was already uploaded, and returns its remote path.
     async fn upload(&self, path: &Path) -> Result<PathBuf, String> {
-        let failed =
-            |reason: &dyn std::fmt::Display| format!("cannot bring {} there: {reason}", path.display());
+        let failed = |reason: &dyn std::fmt::Display| format!("cannot upload {}: {reason}", path.display());
         let mut uploaded = self.uploaded.lock().await;
         let mut file = tokio::fs::File::open(path).await.map_err(|error| failed(&error))?;
         let state = file.metadata().await.map_err(|error| failed(&error))?;
@@ -365,18 +368,18 @@ impl AgentNode {
         AgentError::Fetch { node: self.name.clone(), file: file.to_owned(), reason }
     }
 
-    /// Has the agent clean up and end, and waits until it says that it did.
+    /// Asks the agent to clean up and exit, and waits for confirmation.
     ///
     /// # Errors
-    /// What is left there, or that nobody knows, with the command that cleans it.
+    /// Fails if cleanup is incomplete or unconfirmed. The error includes the command to finish it.
     pub async fn shut_down(&self) -> Result<(), AgentError> {
         self.shared.state().is_shutting_down = true;
         let _ = self.messages.send(ControllerMessage::Notification(Notification::Leave {}));
         let left = match timeout(SHUTDOWN_LIMIT, self.shared.end()).await {
             Ok(End::Farewell(left)) if left.is_empty() => return Ok(()),
             Ok(End::Farewell(left)) => left.join("; "),
-            Ok(End::Lost(reason)) => format!("its agent did not say farewell ({reason})"),
-            Err(_) => format!("its agent did not say farewell within {} s", SHUTDOWN_LIMIT.as_secs()),
+            Ok(End::Lost(reason)) => format!("its agent did not confirm cleanup ({reason})"),
+            Err(_) => format!("its agent did not confirm cleanup within {} s", SHUTDOWN_LIMIT.as_secs()),
         };
         let (node, program, dir) = (self.name.clone(), self.program.clone(), self.hello.dir.clone());
         Err(AgentError::Dirty { node, left, program, dir })
@@ -407,7 +410,7 @@ impl AgentNode {
     fn unknown(&self, end: &End) -> String {
         let reason = end.reason();
         format!(
-            "{reason}; the node's state is unknown, its agent ends everything there within {} ms of silence",
+            "{reason}; the node's state is unknown, and its agent cleans up after {} ms without contact",
             self.hello.lease_ms
         )
     }
@@ -434,7 +437,7 @@ impl Node for AgentNode {
     }
 }
 
-/// Reads until the hello. What comes before it may be the greeting of a shell, or its complaint.
+/// Reads up to the agent's first message. Earlier lines may be a shell's banner or error message.
 async fn await_hello<R: AsyncRead + Unpin>(lines: &mut Lines<R>, name: &str) -> Result<Hello, AgentError> {
     let node = name.to_owned();
     let mut noise = Vec::new();
@@ -463,7 +466,7 @@ async fn await_hello<R: AsyncRead + Unpin>(lines: &mut Lines<R>, name: &str) -> 
     Err(AgentError::Silent { node, said: (!noise.is_empty()).then(|| noise.join(" / ")) })
 }
 
-/// Writes orders, and a sign of life when there are none for a while.
+/// Writes messages, and heartbeats while idle.
 async fn write_all(
     mut writer: Box<dyn AsyncWrite + Send + Unpin>,
     mut messages: mpsc::UnboundedReceiver<ControllerMessage>,
@@ -472,13 +475,13 @@ async fn write_all(
     loop {
         let order = match timeout(heartbeat, messages.recv()).await {
             Ok(Some(order)) => order,
-            // The node was dropped; the agent sees its input end.
+            // The node was dropped. The agent will see EOF.
             Ok(None) => break,
             Err(_) => ControllerMessage::Notification(Notification::Beat {}),
         };
         let text = line(&order);
         if writer.write_all(text.as_bytes()).await.is_err() || writer.flush().await.is_err() {
-            // The reader notices too, and tells those who wait.
+            // The reader also sees the broken connection and fails the pending requests.
             return;
         }
     }
@@ -492,7 +495,7 @@ struct Reader {
 }
 
 impl Reader {
-    /// The next line, if it comes in time.
+    /// Returns the next line, or `None` on a timeout.
     async fn next<R: AsyncRead + Unpin>(
         &self,
         lines: &mut Lines<R>,
@@ -508,20 +511,20 @@ impl Reader {
     }
 
     async fn read_all<R: AsyncRead + Unpin>(&self, mut lines: Lines<R>, lease: Duration) {
-        // An agent that is silent for so long has ended, or cannot reach us, which ends it.
+        // After this long, the agent has either exited or lost contact, which makes it exit.
         let silence = 2 * lease;
         let mut last_seen;
         let end = loop {
             last_seen = Instant::now();
             match self.next(&mut lines, silence).await {
-                None => break End::Lost(format!("nothing was heard of it for {} ms", silence.as_millis())),
+                None => break End::Lost(format!("no message from the agent for {} ms", silence.as_millis())),
                 Some(Err(error)) => break End::Lost(format!("the connection broke: {error}")),
                 Some(Ok(None)) => break End::Lost("the connection was closed".to_owned()),
                 Some(Ok(Some(Read::Noise(text)))) => {
-                    tracing::warn!(node = self.name, text, "an agent's noise")
+                    tracing::warn!(node = self.name, text, "unexpected output from the agent")
                 }
                 Some(Ok(Some(Read::Message(AgentMessage::Reply(reply))))) => {
-                    // Who asked may have stopped waiting.
+                    // The request may have timed out.
                     let waiting = self.shared.state().waiting.remove(&reply.id);
                     let _ = waiting.map(|waiting| waiting.send(reply.outcome));
                 }
@@ -538,7 +541,7 @@ impl Reader {
         let mut state = self.shared.state();
         state.end = Some(end);
         state.last_seen = Some(last_seen);
-        // Dropping their senders tells those who wait.
+        // Dropping the senders fails the pending requests.
         state.waiting.clear();
         drop(state);
         self.shared.ended.notify_waiters();

@@ -1,7 +1,7 @@
-//! Soundings: datagrams that ask who hears whom, and an answer wherever there is a sounder.
+//! UDP probes that test reachability between agents and the controller.
 //!
-//! One socket asks and answers. Each end counts whom it has heard, so that a link that is cut one way
-//! can be told from one that is cut the other way, although no answer comes in either case.
+//! One socket sends and answers probes. Each end counts the requests it receives, which reveals the
+//! direction of a one-way cut even though no reply arrives.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -16,48 +16,47 @@ use tokio::task::JoinHandle;
 
 use crate::net::QueueCounts;
 
-/// Where agents answer. Nodes must reach each other there, by UDP.
+/// The UDP port on which agents answer probes. It must be reachable between nodes.
 pub const PORT: u16 = 27_077;
-/// How long an answer is waited for.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(250);
-/// A datagram may be lost to a full queue of a busy machine, so it is sent again.
+/// Probes are resent because a busy machine may lose one to a full queue.
 const RESEND_INTERVAL: Duration = Duration::from_millis(60);
 
-/// What every datagram begins with; the kind, the number and, in an answer, the asker's address follow.
+/// The prefix of every datagram. The kind, the ID and, in a reply, the requester's address follow.
 const MAGIC: [u8; 7] = *b"sgsound";
 const REQUEST: u8 = b'?';
 const REPLY: u8 = b'!';
 const DATAGRAM_BYTES: usize = 32;
 
-/// What a sounding found, and what was counted so far.
+/// The result of one round of probes, and the current counters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub(crate) struct ProbeResult {
-    /// Who answered, and after how many microseconds; the median, if several were asked for.
+    /// The median round-trip time to each peer that replied, in microseconds.
     pub(crate) answered: BTreeMap<IpAddr, u64>,
-    /// What could not even be sent, with the kernel's answer.
+    /// The send error for each peer that could not be probed.
     pub(crate) not_sent: BTreeMap<IpAddr, String>,
-    /// By which address each of those who answered knows us.
+    /// This machine's address as seen by each peer that replied.
     pub(crate) known_as: BTreeMap<IpAddr, IpAddr>,
-    /// How many questions have arrived here so far, by sender.
+    /// The number of requests received so far from each sender.
     pub(crate) heard: BTreeMap<IpAddr, u64>,
-    /// What this machine has dropped so far; `None` if it does not count.
+    /// The packet filter's drop counters, if available.
     pub(crate) dropped: Option<Dropped>,
-    /// What packets that had to queue have suffered here so far, by sender.
+    /// The packet queue's counters for each sender.
     #[serde(rename = "suffered")]
     pub(crate) queue_counts: BTreeMap<IpAddr, QueueCounts>,
 }
 
-/// How many packets a machine has dropped.
+/// The number of packets that a machine has dropped.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Dropped {
-    /// By sender.
+    /// Incoming packets, by sender.
     pub(crate) from: BTreeMap<IpAddr, u64>,
-    /// By receiver.
+    /// Outgoing packets, by receiver.
     pub(crate) to: BTreeMap<IpAddr, u64>,
 }
 
-/// A socket that asks and answers.
+/// Sends and answers probes.
 pub(crate) struct Prober {
     socket: Arc<UdpSocket>,
     shared: Arc<Shared>,
@@ -73,14 +72,14 @@ struct Shared {
 #[derive(Default)]
 struct State {
     next: u64,
-    /// Questions that wait for an answer.
+    /// The requests that await a reply.
     asked: BTreeMap<u64, (IpAddr, Instant)>,
     answers: BTreeMap<u64, (u64, IpAddr)>,
     heard: BTreeMap<IpAddr, u64>,
 }
 
 impl Prober {
-    /// Opens the socket, and answers from now on. Agents use [`PORT`], others any port (0).
+    /// Opens the socket and starts answering. Agents use [`PORT`]; the controller may pass 0.
     pub(crate) async fn open(port: u16) -> io::Result<Self> {
         let both = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, port)).await;
         // Some machines have no IPv6 at all.
@@ -96,8 +95,8 @@ impl Prober {
         Ok(Prober { socket, shared, answering })
     }
 
-    /// Asks all of these at once, and says who answered. Ends as soon as all have. Whoever is named
-    /// several times is asked as often, and each question is sent only once: a sample.
+    /// Probes all peers concurrently, until all have replied or the timeout expires. Listing a peer
+    /// several times takes several samples and disables resending.
     pub(crate) async fn probe(&self, peers: &[IpAddr]) -> ProbeResult {
         let is_sample = peers.iter().collect::<BTreeSet<_>>().len() < peers.len();
         let numbers: Vec<(u64, IpAddr)> = {
@@ -144,7 +143,7 @@ impl Prober {
     }
 
     async fn ask(&self, number: u64, peer: IpAddr) -> io::Result<()> {
-        // A socket for both kinds wants IPv4 addresses in the clothes of IPv6.
+        // A dual-stack socket needs IPv4-mapped addresses.
         let peer = match peer {
             IpAddr::V4(address) if self.socket.local_addr()?.is_ipv6() => address.to_ipv6_mapped().into(),
             peer => peer,
@@ -164,7 +163,7 @@ impl Shared {
     async fn answer_all(&self, socket: &UdpSocket) {
         let mut buffer = [0; 2 * DATAGRAM_BYTES];
         loop {
-            // An error is the network's answer to something sent earlier; it says nothing of what follows.
+            // An error refers to an earlier send and does not affect later datagrams.
             let Ok((length, from)) = socket.recv_from(&mut buffer).await else {
                 tokio::task::yield_now().await;
                 continue;
@@ -234,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_datagram_says_what_was_written_and_strangers_say_nothing() {
+    fn datagram_round_trips_and_others_are_ignored() {
         let address: IpAddr = "10.0.0.9".parse().unwrap();
         assert_eq!(read(&write(REPLY, 7, address)), Some((REPLY, 7, address)));
         assert_eq!(read(b"hello"), None);

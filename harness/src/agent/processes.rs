@@ -1,4 +1,4 @@
-//! Processes that are to end, whoever their parents are.
+//! Kills leftover processes, regardless of their parents.
 
 use std::time::{Duration, Instant};
 
@@ -8,19 +8,18 @@ use nix::unistd::Pid;
 
 use crate::nodes::census::Seen;
 
-/// How often `/proc` is looked at while processes die.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Kills all processes that `which` means, and those that it means once their parents are gone.
-/// Returns how many that were.
+/// Kills all processes that match `which`, including those that match only after being reparented.
+/// Returns how many it killed.
 ///
 /// # Errors
-/// The number of one that is still there after `limit`.
+/// Returns the ID of a process that is still running after `limit`.
 pub(super) fn kill_all(which: impl Fn(&Seen) -> bool, limit: Duration) -> Result<usize, i32> {
     let began = Instant::now();
     let mut killed = std::collections::BTreeSet::new();
     loop {
-        // Children of ours that nobody waits for would be seen for ever.
+        // Reap children, or their zombies would stay in `/proc`.
         while matches!(waitpid(None, Some(WaitPidFlag::WNOHANG)), Ok(status) if status != WaitStatus::StillAlive)
         {
         }
@@ -31,7 +30,7 @@ pub(super) fn kill_all(which: impl Fn(&Seen) -> bool, limit: Duration) -> Result
         }
         for seen in &left {
             killed.insert(seen.identity.pid);
-            // Whoever is gone by now needs no signal.
+            // The process may have exited already.
             let _ = kill(Pid::from_raw(seen.identity.pid), Signal::SIGKILL);
         }
         std::thread::sleep(POLL_INTERVAL);

@@ -1,4 +1,4 @@
-//! What a controller and an agent say to each other: a JSON value per line.
+//! The protocol between the controller and an agent: one JSON value per line.
 //!
 //! ```text
 //! agent       {"hello":{"version":"0.1.0","name":"n1","lease_ms":5000,…}}
@@ -11,8 +11,8 @@
 //! agent       {"farewell":{}}
 //! ```
 //!
-//! Many requests may be in flight; answers come as they are ready. Both sides are the same version of
-//! the same program, so there is no older language to be understood.
+//! Requests can be concurrent, and replies can arrive in any order. Both sides run the same version, so
+//! the protocol needs no backward compatibility.
 
 use std::io;
 use std::path::PathBuf;
@@ -27,23 +27,20 @@ use tokio::time::timeout;
 
 use crate::nodes::{Answer, Task};
 
-/// What the two must have in common.
+/// The version that both sides must have.
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// A line that is longer is no message of ours.
 const MAX_LINE_BYTES: u64 = 16 << 20;
-/// How many bytes of a file one answer carries.
+/// The number of file bytes per message.
 pub(super) const CHUNK_BYTES: u64 = 256 << 10;
 
-/// How often a side that has nothing to say lets itself be heard.
 pub(super) fn heartbeat_interval(lease: Duration) -> Duration {
     lease / 5
 }
 
-/// How often a wait begins anew that must not be cut short by a machine that stands still.
 const SLICES: u32 = 10;
 
-/// What comes within `grace`, counted in turns: a side that itself stands still meanwhile loses one of them
-/// and not all.
+/// Like `timeout`, but waits in several slices. If this process is paused, it loses one slice rather
+/// than the whole grace period.
 pub(super) async fn timeout_in_slices<T>(grace: Duration, what: impl Future<Output = T>) -> Option<T> {
     let mut what = pin!(what);
     for _ in 0..SLICES {
@@ -54,7 +51,7 @@ pub(super) async fn timeout_in_slices<T>(grace: Duration, what: impl Future<Outp
     None
 }
 
-/// What the controller says.
+/// A message from the controller to the agent.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(super) enum ControllerMessage {
@@ -62,7 +59,7 @@ pub(super) enum ControllerMessage {
     Notification(Notification),
 }
 
-/// Something that wants an answer with the same number.
+/// A message that expects a reply with the same ID.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) id: u64,
@@ -73,17 +70,17 @@ pub(super) struct Request {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum RequestBody {
-    /// What any node can be asked.
+    /// Performs a node task.
     Task(Task),
-    /// Which files there are: [`Listing`].
+    /// Requests a [`Listing`].
     Files {},
-    /// A piece of a file, in base 64.
+    /// Reads a chunk of a file, in base64.
     Read { path: String, from: u64 },
-    /// A piece of a file that is to be stored, in base 64; the first one makes it, with these permissions.
+    /// Writes a base64 chunk of a file. The first chunk creates the file with `mode`.
     Store { path: String, from: u64, piece: String, mode: u32 },
 }
 
-/// What a request may change. Changes of the same thing must happen in order.
+/// What a request modifies. Requests that modify the same thing must run in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Changes {
     Server,
@@ -106,17 +103,17 @@ impl RequestBody {
     }
 }
 
-/// Something that wants none.
+/// A controller message that expects no reply.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Notification {
-    /// The controller lives.
+    /// A heartbeat.
     Beat {},
-    /// The run is over: clean up and end.
+    /// Asks the agent to clean up and exit.
     Leave {},
 }
 
-/// What the agent says.
+/// A message from the agent to the controller.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(super) enum AgentMessage {
@@ -135,30 +132,30 @@ pub(super) struct Reply {
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Outcome {
     Answer(Answer),
-    /// It should have worked and did not.
+    /// The request failed unexpectedly.
     Error(String),
 }
 
-/// What the agent says without having been asked.
+/// An unsolicited message from the agent.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Report {
-    /// The first line.
+    /// The first message.
     Hello(Hello),
-    /// It cannot live here: the first line, and the last.
+    /// The agent cannot run. This replaces the first message.
     Refusal(String),
-    /// The agent lives.
+    /// A heartbeat.
     Beat {},
-    /// The server ended without our doing.
+    /// The server exited unexpectedly.
     Crash { pid: i32, status: String, log_tail: String },
-    /// The last line: what could not be cleaned up.
+    /// The last message, which lists what could not be cleaned up.
     Farewell {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         left: Vec<String>,
     },
 }
 
-/// Who an agent is, and what it may do where it is.
+/// The agent's first message, which describes the agent and its host.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Hello {
@@ -166,26 +163,26 @@ pub struct Hello {
     pub version: String,
     /// The node's name.
     pub name: String,
-    /// Its folder there, by absolute path.
+    /// The absolute path of the agent's directory.
     pub dir: PathBuf,
-    /// After a silence of this length the agent takes the controller for dead, cleans up and ends.
+    /// The agent cleans up and exits after this long without a message from the controller.
     pub lease_ms: u64,
-    /// What the machine is and allows, for the record.
+    /// The host's kernel, user ID and packet filter, to be stored with the run.
     pub facts: Json,
 }
 
-/// The files of a node, by paths relative to its folder, with their lengths.
+/// A node's files, as (path relative to the agent's directory, size).
 pub(super) type Listing = Vec<(String, u64)>;
 
-/// A message as a line.
+/// Encodes a message as one line.
 pub(super) fn line(message: &impl Serialize) -> String {
-    // Strings, numbers and maps with string keys are always JSON.
+    // Serialization cannot fail for strings, numbers and maps with string keys.
     let mut line = serde_json::to_string(message).unwrap_or_default();
     line.push('\n');
     line
 }
 
-/// Reads lines, none of which may be endless.
+/// Reads lines of bounded length.
 pub(super) struct Lines<R> {
     reader: BufReader<R>,
     line: Vec<u8>,
@@ -195,7 +192,7 @@ pub(super) struct Lines<R> {
 #[derive(Debug)]
 pub(super) enum Read<T> {
     Message(T),
-    /// Something that is no message: the greeting of a shell, or the complaint of one.
+    /// A line that is not a message, such as a shell's banner or error.
     Noise(String),
 }
 
@@ -204,12 +201,12 @@ impl<R: AsyncRead + Unpin> Lines<R> {
         Lines { reader: BufReader::new(reader), line: Vec::new() }
     }
 
-    /// The next line, or `None` at the end. Not to be called again after it was cancelled.
+    /// Returns the next line, or `None` at EOF. This is not cancel-safe.
     pub(super) async fn next<T: DeserializeOwned>(&mut self) -> io::Result<Option<Read<T>>> {
         self.line.clear();
         (&mut self.reader).take(MAX_LINE_BYTES).read_until(b'\n', &mut self.line).await?;
         if self.line.len() as u64 == MAX_LINE_BYTES {
-            return Err(io::Error::other(format!("a line of more than {MAX_LINE_BYTES} bytes")));
+            return Err(io::Error::other(format!("a line exceeds {MAX_LINE_BYTES} bytes")));
         }
         if self.line.is_empty() {
             return Ok(None);
@@ -239,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_what_the_documentation_says() {
+    fn messages_match_documented_format() {
         let program = ProcessSpec::new(Program::Own, vec!["node".to_owned()]);
         assert_round_trip(
             &ControllerMessage::Request(Request { id: 1, ask: RequestBody::Task(Task::Start(program)) }),
@@ -267,7 +264,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_message_is_noise_and_does_no_harm() {
+    async fn other_lines_are_reported_as_noise() {
         let mut lines = Lines::new(&b"Welcome to Debian\n{\"beat\":{}}\n\xff"[..]);
         assert!(
             matches!(lines.next::<AgentMessage>().await, Ok(Some(Read::Noise(text))) if text == "Welcome to Debian")
@@ -281,7 +278,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_endless_line_is_an_error() {
+    async fn rejects_overlong_line() {
         let mut lines = Lines::new(tokio::io::repeat(b'x'));
         assert!(lines.next::<AgentMessage>().await.is_err());
     }

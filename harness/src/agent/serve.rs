@@ -1,5 +1,4 @@
-//! The agent itself: reads requests, has a local node carry them out, and ends when its controller
-//! does.
+//! The agent's request loop, which runs tasks on a local node until the controller disconnects.
 
 use std::io;
 use std::net::IpAddr;
@@ -33,16 +32,15 @@ use crate::nodes::local::Killer;
 use crate::nodes::{Answer, LocalNode, LocalNodeConfig, Node, NodeError, OnCrash, Task};
 use crate::{host_info, output};
 
-/// Why an agent ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ExitReason {
-    /// Its controller has gone, or told it to; the guard cleans up.
+    /// The controller disconnected or requested shutdown. The guard cleans up.
     Normal,
-    /// The guard is dead, and nobody else is there to clean up.
+    /// The guard died, so the agent must clean up itself.
     GuardDied,
 }
 
-/// How long orders may wait in the pipe because we stood still ourselves.
+/// Extra time to read pending messages after the lease expires, in case the agent itself was paused.
 const GRACE: Duration = Duration::from_millis(500);
 
 struct Agent {
@@ -54,11 +52,11 @@ struct Agent {
     outbox: Outbox,
 }
 
-/// Where lines for the controller go; nothing ends them.
+/// The queue of messages for the controller. `None` stops the writer.
 type Outbox = mpsc::UnboundedSender<Option<AgentMessage>>;
 
-/// Serves until the controller leaves, is silent for the length of the lease, or has closed the pipe.
-/// `guard` ends when the guard does.
+/// Serves requests until the controller requests shutdown, closes the pipe or lets the lease expire.
+/// `guard` reaches EOF when the guard dies.
 pub(super) async fn serve(options: &AgentOptions, home: &Home, guard: OwnedFd) -> io::Result<ExitReason> {
     let (outbox, lines) = mpsc::unbounded_channel();
     let writer = tokio::spawn(write_all(stream(io::stdout())?, lines));
@@ -68,7 +66,7 @@ pub(super) async fn serve(options: &AgentOptions, home: &Home, guard: OwnedFd) -
     let mut messages = read_all(stream(io::stdin())?);
     let mut guard = pipe::Receiver::from_owned_fd(guard)?;
     let mut terminate = signal(SignalKind::terminate())?;
-    // A session that ends may hang up; the lease decides, not that.
+    // Ignore SIGHUP from a closing session. The lease decides when to exit.
     let mut hangup = signal(SignalKind::hangup())?;
     let mut heartbeat = tokio::time::interval(heartbeat_interval(options.lease));
     let [server, links] = [(); 2].map(|()| Arc::clone(&agent).queue());
@@ -77,7 +75,7 @@ pub(super) async fn serve(options: &AgentOptions, home: &Home, guard: OwnedFd) -
     let exit_reason = loop {
         let message = tokio::select! {
             message = messages.recv() => message,
-            // Who stood still itself, as a machine does that is suspended, has yet to read the signs of life.
+            // If this machine was suspended, unread heartbeats may be waiting.
             () = tokio::time::sleep_until(last_message + options.lease) => {
                 match timeout_in_slices(GRACE, messages.recv()).await {
                     Some(message) => message,
@@ -97,7 +95,7 @@ pub(super) async fn serve(options: &AgentOptions, home: &Home, guard: OwnedFd) -
             None | Some(ControllerMessage::Notification(Notification::Leave {})) => break ExitReason::Normal,
             Some(ControllerMessage::Notification(Notification::Beat {})) => {}
             Some(ControllerMessage::Request(request)) => {
-                // The other ends of the queues live as long as the agent.
+                // The queues' receivers live as long as the agent, so sending cannot fail.
                 let killer = match &request.ask {
                     RequestBody::Task(task) => agent.node.announce(task),
                     _ => None,
@@ -116,18 +114,19 @@ pub(super) async fn serve(options: &AgentOptions, home: &Home, guard: OwnedFd) -
     if let Ok(mut clock) =
         tokio::time::timeout(heartbeat_interval(options.lease), agent.host_clock.lock()).await
     {
-        // What cannot be mended now the note has mended.
+        // If this fails, the undo log restores the clock.
         let _ = clock.set(None);
-        // Nobody sets it wrong again: requests may still be waiting.
+        // Keep the lock, so that pending requests cannot inject another fault.
         std::mem::forget(clock);
     }
-    // What was said last must be out before the guard's farewell; who does not listen is not waited for.
+    // Flush before the guard sends the final report, but do not wait for a controller that is not
+    // reading.
     let _ = outbox.send(None);
     let _ = tokio::time::timeout(heartbeat_interval(options.lease), writer).await;
     Ok(exit_reason)
 }
 
-/// What became of a change to the machine, as a node says it.
+/// Converts the result of a change to the host into a node's answer.
 fn into_answer(done: Result<Answer, FaultError>) -> Result<Answer, String> {
     match done {
         Err(FaultError::Cannot(reason)) => Ok(Answer::Cannot(reason)),
@@ -136,12 +135,12 @@ fn into_answer(done: Result<Answer, FaultError>) -> Result<Answer, String> {
     }
 }
 
-/// Standard input or output, whatever it is: a pipe, a socket, a terminal.
+/// Wraps a standard stream, which may be a pipe, socket or terminal.
 fn stream(standard: impl AsFd) -> io::Result<File> {
     Ok(File::from_std(standard.as_fd().try_clone_to_owned()?.into()))
 }
 
-/// Reads on a task of its own: a line must not be lost because something else happened meanwhile.
+/// Reads on a separate task, because reading a line is not cancel-safe.
 fn read_all(input: File) -> mpsc::Receiver<ControllerMessage> {
     let (sender, messages) = mpsc::channel(64);
     tokio::spawn(async move {
@@ -153,9 +152,7 @@ fn read_all(input: File) -> mpsc::Receiver<ControllerMessage> {
                         return;
                     }
                 }
-                Read::Noise(text) => {
-                    output::err(format_args!("stormglass agent: this is no request: {text}"))
-                }
+                Read::Noise(text) => output::err(format_args!("stormglass agent: invalid request: {text}")),
             }
         }
     });
@@ -213,13 +210,13 @@ impl Agent {
         }
     }
 
-    /// Carries out what it is sent, one after the other: whoever asked may have given up on one change
-    /// when it asks for the next.
+    /// Starts a queue that runs requests in order. The controller may send the next change after timing
+    /// out on the previous one.
     fn queue(self: Arc<Self>) -> mpsc::UnboundedSender<(Request, Option<Killer>)> {
         let (sender, mut requests) = mpsc::unbounded_channel();
         tokio::spawn(async move {
             while let Some((request, killer)) = requests.recv().await {
-                // Its turn has come, and it announces itself.
+                // A running task registers its own pending kill.
                 drop(killer);
                 Arc::clone(&self).answer(request).await;
             }
@@ -268,7 +265,7 @@ impl Agent {
         self.node.perform(task).await.map_err(|NodeError { reason, .. }| reason)
     }
 
-    /// Sets the clock of the server, or that of the machine if need be and if the user has allowed it.
+    /// Sets the server's clock, or the host's if that is necessary and allowed.
     async fn set_clock(&self, fault: Option<ClockFault>) -> Result<Answer, String> {
         let mut machine = self.host_clock.lock().await;
         let is_for_machine = match fault {
@@ -281,7 +278,7 @@ impl Agent {
                 return Ok(answer);
             }
         }
-        // Services that are stopped before may take their time.
+        // Stopping the time services can be slow.
         into_answer(tokio::task::block_in_place(|| machine.set(fault)))
     }
 

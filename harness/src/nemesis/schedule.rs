@@ -519,7 +519,7 @@ mod tests {
             (step(r#"{"class":"kill","aim":"one"}"#), "selector `one` needs `nodes`"),
             (
                 step(r#"{"class":"partition","kind":"custom","grudge":{"n1":["n7"]}}"#),
-                "step 4: the grudge names the node `n7`",
+                "step 4: the partition names an unknown node `n7`",
             ),
             (step(r#"{"class":"melt"}"#), "unknown variant `melt`"),
             (step(r#"{"class":"kill","aim":"one","nodes":["n1"],"how":"softly"}"#), "unknown field `how`"),

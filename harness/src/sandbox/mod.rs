@@ -1,37 +1,30 @@
-//! The local sandbox: a world of our own that vanishes with us.
+//! The sandbox of a local run: namespaces that the kernel removes when the run ends.
 //!
-//! [`enter`] is the first thing `main` does. It moves the rest of the program
-//! into fresh process, mount, IPC, host name and network namespaces (and into a
-//! user namespace where we lack the privilege for those), arranged as three
-//! processes:
+//! Call [`enter`] before starting any threads. It moves the rest of the program into new PID, mount,
+//! IPC, UTS and network namespaces, and into a user namespace if it lacks the privileges for those.
+//! There are three processes:
 //!
 //! ```text
-//! stub ──► init ──► controller ──► nodes, their children, daemons of theirs
-//!          pid 1    the caller's main goes on here
+//! stub ──► init ──► controller ──► nodes, their children, their daemons
+//!          pid 1    the caller's main continues here
 //! ```
 //!
-//! * The **stub** is the process that the user started. It relays signals
-//!   inwards and leaves with the controller's exit code.
-//! * **Init** is process 1 of the namespace. It reaps orphans and ends when the
-//!   controller ends; the kernel then kills whatever else is in the namespace,
-//!   before the stub hears of it.
+//! * The **stub** is the process that the user started. It relays signals and exits with the
+//!   controller's exit code.
+//! * **Init** is process 1 of the namespace. It reaps orphans and exits with the controller. The kernel
+//!   then kills all other processes in the namespace before it notifies the stub.
 //! * The **controller** is the caller, after `enter` has returned.
 //!
-//! Killing any of the three with SIGKILL ends all the others: the kernel ties
-//! init to the stub (`PR_SET_PDEATHSIG`), the namespace to init, and init
-//! watches the controller. Namespaces, mounts and interfaces are held by
-//! nothing but these processes and go with them. There is no clean-up code to
-//! miss its turn.
+//! Killing any of the three with SIGKILL ends the others: init dies with the stub (`PR_SET_PDEATHSIG`),
+//! the namespace dies with init, and init watches the controller. Only these processes keep the
+//! namespaces, mounts and interfaces alive, so no cleanup code has to run.
 //!
 //! # Signals
 //!
-//! Init, controller and nodes are in a process group of their own, which is not
-//! the terminal's foreground group. A Ctrl-C or a `kill` of the job therefore
-//! reaches the stub alone, and the stub's relay is the only way in: the
-//! controller sees every signal once, and nodes see none. The price is that the
-//! controller cannot read from the terminal (it gets `EIO`); it may write.
-//! Ctrl-Z stops the stub and the controller, `fg` continues both; the nodes
-//! keep running meanwhile.
+//! Init, the controller and the nodes are in a background process group. Ctrl-C or a `kill` of the job
+//! reaches only the stub, which relays it. The controller therefore gets each signal once, and the nodes
+//! get none. As a consequence, the controller can write to the terminal but gets `EIO` if it reads.
+//! Ctrl-Z stops the stub and the controller until `fg`, while the nodes keep running.
 
 mod namespaces;
 mod processes;
@@ -49,100 +42,100 @@ use thiserror::Error;
 
 use crate::net::NetlinkError;
 
-/// What the caller wants of its sandbox.
+/// Options for [`enter`].
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// Paths that must stay what they are, such as the folder for results.
+    /// Paths that must stay shared with the host, such as the results directory.
     ///
-    /// The sandbox lays an empty file system over `/run`, unless one of these,
-    /// the working directory, the program itself or `$TMPDIR` lies there.
-    /// It has its own `/tmp` and `/dev/shm`, unless one of these needs a new entry directly in them.
+    /// The sandbox mounts an empty file system on `/run`, unless it contains one of these paths, the
+    /// working directory, the executable or `$TMPDIR`. It also has a private `/tmp` and `/dev/shm`,
+    /// unless one of these paths needs a new entry directly in them.
     pub keep_visible: Vec<PathBuf>,
 }
 
-/// By what right the sandbox was made.
+/// The source of the privileges that created the sandbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Privilege {
     /// The process had the capabilities that namespaces need.
     Own,
-    /// An ordinary user, who is root in a user namespace only.
+    /// The process is unprivileged, and is root only in a user namespace.
     UserNamespace,
 }
 
 /// The sandbox that this process is now in.
 ///
-/// There is nothing to close: it ends when the process ends.
+/// It needs no cleanup and ends when the process exits.
 #[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct Sandbox {
-    /// By what right it was made.
+    /// The source of the privileges that created it.
     pub privilege: Privilege,
-    /// Whether `/run` is an empty file system of our own.
+    /// Whether `/run` was replaced with an empty file system.
     pub fresh_run: bool,
-    /// How long making it took.
+    /// How long it took to create.
     #[serde(skip)]
     pub set_up: Duration,
 }
 
-/// Why there is no sandbox.
+/// An error from creating the sandbox.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SandboxError {
-    /// `enter` was called too late.
+    /// [`enter`] was called after a thread had been started.
     #[error(
         "the sandbox must be entered before any thread is started, but {threads} threads are \
          running; call it first in main"
     )]
     Threads {
-        /// How many threads the process has.
+        /// The number of threads in the process.
         threads: usize,
     },
-    /// The kernel refused namespaces, with privilege and without.
+    /// The namespaces could not be created.
     #[error(
-        "the kernel refused namespaces{}: {source}; run as root, or allow user namespaces \
-         (sysctl user.max_user_namespaces, kernel.unprivileged_userns_clone, \
+        "cannot create namespaces{}: {source}; run as root, or allow user namespaces (sysctl \
+         user.max_user_namespaces, kernel.unprivileged_userns_clone, \
          kernel.apparmor_restrict_unprivileged_userns)",
         if *.with_user_namespace { " even with a user namespace" } else { "" }
     )]
     Unshare {
         /// Whether a user namespace was tried as well.
         with_user_namespace: bool,
-        /// The kernel's answer.
+        /// The underlying error.
         source: nix::Error,
     },
-    /// A user namespace was made but could not be given its root user.
+    /// The user or group mapping of the user namespace could not be written.
     #[error("could not write {content:?} to {path}: {source}; run as root instead")]
     UserMap {
         /// The file below `/proc/self`.
         path: &'static str,
-        /// What was to be written.
+        /// The text that could not be written.
         content: String,
-        /// The kernel's answer.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A mount inside the sandbox was refused.
+    /// A mount inside the sandbox failed.
     #[error(
         "could not mount {what} in the sandbox: {source}; inside a container, start it with \
          --privileged or with an unmasked /proc"
     )]
     Mount {
-        /// What was to be mounted.
+        /// A description of the mount.
         what: &'static str,
-        /// The kernel's answer.
+        /// The underlying error.
         source: nix::Error,
     },
-    /// The loopback interface would not come up.
+    /// The loopback interface could not be brought up.
     #[error("could not bring up the loopback interface of the sandbox: {0}")]
     Loopback(#[from] NetlinkError),
-    /// A plain system call failed that practically never does.
+    /// A basic system call failed, usually for lack of resources.
     #[error(
         "could not {action} for the sandbox: {source}; check free memory and the limits on processes and open files (`ulimit -u`, `ulimit -n`)"
     )]
     System {
-        /// What was being done.
+        /// The operation, as a verb phrase.
         action: &'static str,
-        /// The kernel's answer.
+        /// The underlying error.
         source: nix::Error,
     },
 }
@@ -155,28 +148,26 @@ impl SandboxError {
 
 /// Moves the rest of the program into a sandbox.
 ///
-/// Returns in the controller only; the stub and init stay behind in this
-/// function until they exit. Arguments, environment, working directory and
-/// standard streams are kept.
+/// Returns only in the controller. The stub and init stay in this function until they exit. Arguments,
+/// environment, working directory and standard streams are preserved.
 ///
 /// # Errors
 ///
-/// On an error the caller should print it and leave with its exit code for a
-/// harness failure. It must not carry on without a sandbox: the error may be
-/// reported by init, whose exit code then becomes the stub's.
+/// The caller should print the error and exit with the code for a harness failure. It must not continue
+/// without a sandbox, because the error may be returned in init, whose exit code becomes the stub's.
 pub fn enter(options: &Options) -> Result<Sandbox, SandboxError> {
     let started = Instant::now();
     ensure_single_thread()?;
     let fresh_run = namespaces::may_replace_run(&options.keep_visible);
     let privilege = namespaces::unshare()?;
 
-    // What is buffered now would be written once per process.
+    // Otherwise each process would write the buffered output.
     let _ = io::stdout().flush();
     let inherited_mask = processes::block_relayed_signals()?;
     let (watch, lifeline) =
-        nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(SandboxError::system("make a pipe"))?;
+        nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(SandboxError::system("create a pipe"))?;
 
-    // SAFETY: the process has one thread, so the child may do whatever the parent may.
+    // SAFETY: the process is single-threaded, so the child can safely call any function.
     match unsafe { nix::unistd::fork() }.map_err(SandboxError::system("fork init"))? {
         ForkResult::Parent { child } => {
             drop(watch);
@@ -189,7 +180,7 @@ pub fn enter(options: &Options) -> Result<Sandbox, SandboxError> {
     namespaces::set_up(fresh_run)?;
     scratch::make_private(&options.keep_visible);
 
-    // SAFETY: as above, init has one thread.
+    // SAFETY: init is also single-threaded.
     match unsafe { nix::unistd::fork() }.map_err(SandboxError::system("fork the controller"))? {
         ForkResult::Parent { child } => processes::run_init(child),
         ForkResult::Child => {}
@@ -201,8 +192,8 @@ pub fn enter(options: &Options) -> Result<Sandbox, SandboxError> {
     Ok(Sandbox { privilege, fresh_run, set_up: started.elapsed() })
 }
 
-/// A thread of the caller would stay behind in the old namespaces, and the
-/// kernel refuses a user namespace to a process with several.
+/// Other threads would stay in the old namespaces, and a multithreaded process cannot create a user
+/// namespace.
 fn ensure_single_thread() -> Result<(), SandboxError> {
     let threads = std::fs::read_dir("/proc/self/task").map_or(1, Iterator::count);
     if threads > 1 {

@@ -1,4 +1,4 @@
-//! The namespaces of the sandbox and what is put into them.
+//! Creates and sets up the sandbox's namespaces.
 
 use std::path::{Path, PathBuf};
 
@@ -15,11 +15,9 @@ const NAMESPACES: CloneFlags = CloneFlags::CLONE_NEWNS
     .union(CloneFlags::CLONE_NEWIPC)
     .union(CloneFlags::CLONE_NEWUTS);
 
-/// Leaves the namespaces we were started in. The process namespace begins with
-/// the next child.
+/// Enters new namespaces. The PID namespace applies from the next child onwards.
 pub(super) fn unshare() -> Result<Privilege, SandboxError> {
-    // Root in a container is often root in name only, so the capability is
-    // tried rather than the user id read.
+    // Root in a container often lacks the capability, so try it rather than check the user ID.
     match nix::sched::unshare(NAMESPACES) {
         Ok(()) => return Ok(Privilege::Own),
         Err(Errno::EPERM) => {}
@@ -31,13 +29,13 @@ pub(super) fn unshare() -> Result<Privilege, SandboxError> {
     Ok(Privilege::UserNamespace)
 }
 
-/// The same with a user namespace, in which we are root.
+/// Like [`unshare`], but also creates a user namespace in which this process is root.
 pub(super) fn unshare_as_user() -> Result<(), SandboxError> {
-    // Read before the namespace hides them behind the overflow ids.
+    // Read the IDs first, because they are unmapped in the new namespace.
     let (user, group) = (geteuid(), getegid());
     nix::sched::unshare(NAMESPACES | CloneFlags::CLONE_NEWUSER)
         .map_err(|source| SandboxError::Unshare { with_user_namespace: true, source })?;
-    // An unprivileged process may map its group only once it has given up setgroups.
+    // An unprivileged process must disable setgroups before it can map its group.
     write_map("/proc/self/setgroups", "deny".to_owned())?;
     write_map("/proc/self/uid_map", format!("0 {user} 1"))?;
     write_map("/proc/self/gid_map", format!("0 {group} 1"))
@@ -47,7 +45,7 @@ fn write_map(path: &'static str, content: String) -> Result<(), SandboxError> {
     std::fs::write(path, &content).map_err(|source| SandboxError::UserMap { path, content, source })
 }
 
-/// Whether an empty `/run` would hide nothing that the run needs.
+/// Returns whether an empty `/run` would hide nothing that the run needs.
 pub(super) fn may_replace_run(keep_visible: &[PathBuf]) -> bool {
     let run = Path::new("/run");
     let needed = [
@@ -59,8 +57,8 @@ pub(super) fn may_replace_run(keep_visible: &[PathBuf]) -> bool {
         && !keep_visible.iter().chain(needed.iter().flatten()).any(|path| resolve(path).starts_with(run))
 }
 
-/// The path without symbolic links, as far as it exists already: `--out` may
-/// name a folder yet to be made, and `/var/run` is a link to `/run`.
+/// Resolves symlinks in the existing part of `path`. `--out` may name a directory that does not exist
+/// yet, and `/var/run` is a link to `/run`.
 pub(super) fn resolve(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     path.ancestors()
@@ -72,7 +70,7 @@ pub(super) fn resolve(path: &Path) -> PathBuf {
         .unwrap_or(path)
 }
 
-/// Makes the namespaces fit to live in. Runs in init.
+/// Mounts `/proc` and `/run` and brings up loopback. Runs in init.
 pub(super) fn set_up(fresh_run: bool) -> Result<(), SandboxError> {
     let none = None::<&str>;
     keep_mounts_private()?;
@@ -87,7 +85,7 @@ pub(super) fn set_up(fresh_run: bool) -> Result<(), SandboxError> {
     Ok(())
 }
 
-/// Nothing that is mounted from here on propagates to the machine.
+/// Prevents later mounts from propagating to the host.
 pub(super) fn keep_mounts_private() -> Result<(), SandboxError> {
     let none = None::<&str>;
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)
@@ -103,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_below_run_keeps_run_as_it_is() {
+    fn run_is_not_replaced_if_it_contains_a_kept_path() {
         if !Path::new("/run").is_dir() {
             return;
         }

@@ -27,16 +27,14 @@ const RELAYED: [Signal; 8] = [
     Signal::SIGCONT,
 ];
 
-/// Makes the signals of the relay wait until stub or init ask for them, and
-/// returns the mask that was in force before.
+/// Blocks the relayed signals so that the stub and init can wait for them. Returns the previous mask.
 ///
-/// Blocked before the first fork, so that none can fall between the processes.
-/// Process 1 would otherwise never get them: the kernel drops a signal to it
-/// that has neither a handler nor is blocked.
+/// This happens before the first fork, so that no signal is lost. It is also required for process 1,
+/// because the kernel discards its signals unless they are handled or blocked.
 pub(super) fn block_relayed_signals() -> Result<SigSet, SandboxError> {
-    // A parent that ignores SIGCHLD hands that on, and children would then
-    // vanish without their exit code.
-    // SAFETY: the default action is no handler that could do harm.
+    // An ignored SIGCHLD is inherited and would discard the exit codes of children.
+    //
+    // SAFETY: the default action installs no handler.
     unsafe { signal(Signal::SIGCHLD, SigHandler::SigDfl) }.map_err(SandboxError::system("reset SIGCHLD"))?;
     let mut before = SigSet::empty();
     sigprocmask(SigmaskHow::SIG_BLOCK, Some(&waited_for()), Some(&mut before))
@@ -48,9 +46,9 @@ fn waited_for() -> SigSet {
     RELAYED.into_iter().chain([Signal::SIGCHLD]).collect()
 }
 
-/// Lives as the process that the user started, and exits as the controller does.
+/// Relays signals to init and exits with the controller's code.
 ///
-/// `lifeline` closes when this process ends; init reads that as its end too.
+/// `lifeline` closes when this process exits, which init can detect.
 pub(super) fn run_stub(init: Pid, lifeline: OwnedFd) -> ! {
     name_process(c"stormglass-stub");
     loop {
@@ -67,7 +65,7 @@ pub(super) fn run_stub(init: Pid, lifeline: OwnedFd) -> ! {
                 let _ = raise(Signal::SIGSTOP);
             }
             Ok(relayed) => {
-                // Init may have ended meanwhile; SIGCHLD tells.
+                // If init has already exited, SIGCHLD follows.
                 let _ = kill(init, relayed);
             }
             Err(_) => {}
@@ -75,20 +73,19 @@ pub(super) fn run_stub(init: Pid, lifeline: OwnedFd) -> ! {
     }
 }
 
-/// Ties the calling process to the stub and takes it out of the terminal's
-/// foreground group.
+/// Makes the calling process die with the stub, and moves it to a background process group.
 pub(super) fn become_init(watch: OwnedFd) -> Result<(), SandboxError> {
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).map_err(SandboxError::system("tie init to the stub"))?;
-    // A stub that died before that line sends no signal any more. Its parent's
-    // number tells nothing here, being 0 in a new namespace, dead or alive.
+    // If the stub died before the call above, no signal comes. `getppid` cannot detect this, because it
+    // always returns 0 in a new namespace.
     let mut ends = [PollFd::new(std::os::fd::AsFd::as_fd(&watch), PollFlags::POLLIN)];
     if poll(&mut ends, PollTimeout::ZERO).map_err(SandboxError::system("watch the stub"))? > 0 {
         exit_now(HARNESS_FAILURE);
     }
-    setpgid(Pid::from_raw(0), Pid::from_raw(0)).map_err(SandboxError::system("make a process group"))
+    setpgid(Pid::from_raw(0), Pid::from_raw(0)).map_err(SandboxError::system("create a process group"))
 }
 
-/// Lives as process 1: passes signals on, reaps, and ends with the controller.
+/// Runs as process 1: relays signals, reaps orphans, and exits with the controller.
 pub(super) fn run_init(controller: Pid) -> ! {
     name_process(c"stormglass-init");
     loop {
@@ -106,8 +103,7 @@ pub(super) fn run_init(controller: Pid) -> ! {
     }
 }
 
-/// Collects every child that has ended, orphans among them, and leaves with the
-/// controller's code if it is one of them.
+/// Reaps all exited children. If the controller is among them, exits with its code.
 fn reap(controller: Pid) {
     loop {
         let status = waitpid(None, Some(WaitPidFlag::WNOHANG));
@@ -122,28 +118,28 @@ fn reap(controller: Pid) {
     }
 }
 
-/// Ties the calling process to init and lets it write to the terminal.
+/// Makes the calling process die with init, and lets it write to the terminal.
 pub(super) fn become_controller() -> Result<(), SandboxError> {
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)
         .map_err(SandboxError::system("tie the controller to init"))?;
     for stop in [Signal::SIGTTIN, Signal::SIGTTOU] {
-        // Of a background group these would stop the whole run for a line of
-        // progress, or for ever on a read.
-        // SAFETY: ignoring is no handler that could do harm.
+        // In a background group, these signals would stop the whole run on a terminal read or write.
+        //
+        // SAFETY: ignoring a signal installs no handler.
         unsafe { signal(stop, SigHandler::SigIgn) }.map_err(SandboxError::system("ignore terminal stops"))?;
     }
     Ok(())
 }
 
-/// The code to leave with, if this status says that `process` has ended.
+/// Returns the exit code to use if `status` shows that `process` has exited.
 fn exit_code(status: nix::Result<WaitStatus>, process: &str) -> Option<i32> {
     match status {
         Ok(WaitStatus::Exited(_, code)) => Some(code),
         Ok(WaitStatus::Signaled(_, Signal::SIGINT, _)) => Some(INTERRUPTED),
         Ok(WaitStatus::Signaled(_, signal, _)) => {
             output::err(format_args!(
-                "{process} was killed by signal {} ({signal}); everything it had started is gone, what \
-                 it had recorded is kept",
+                "{process} was killed by signal {} ({signal}); all its processes have been stopped, and \
+                 the data recorded so far is kept",
                 signal as i32
             ));
             Some(HARNESS_FAILURE)
@@ -156,14 +152,13 @@ fn exit_code(status: nix::Result<WaitStatus>, process: &str) -> Option<i32> {
     }
 }
 
-/// Shows up in `ps` under another name than the controller.
+/// Sets the name that `ps` shows for this process.
 fn name_process(name: &std::ffi::CStr) {
     let _ = nix::sys::prctl::set_name(name);
 }
 
-/// Ends this process without the exit handlers and buffers that it shares with
-/// the controller by descent.
+/// Exits without running the exit handlers or flushing the buffers inherited through fork.
 fn exit_now(code: i32) -> ! {
-    // SAFETY: _exit takes any number and does not return.
+    // SAFETY: `_exit` has no preconditions.
     unsafe { libc::_exit(code) }
 }

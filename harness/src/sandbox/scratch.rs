@@ -1,4 +1,4 @@
-//! A private `/tmp` and `/dev/shm`: what a run creates directly in them vanishes with it.
+//! A private `/tmp` and `/dev/shm`. Files that a run creates directly in them are removed with it.
 //!
 //! Users keep results, programs and sockets there too, so the entries that exist at the start stay reachable. An overlay
 //! would not do: it discards results, and sockets cannot be reached through it.
@@ -14,12 +14,12 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use super::namespaces::resolve;
 use crate::output;
 
-/// Where the machine's own folder is mounted inside the private one.
+/// Where the host's directory is mounted inside the private one.
 const MACHINE: &str = ".stormglass-machine";
-/// Java adds a file to a folder of this name, if there is one, and leaves it there when killed.
+/// Java creates a file in a directory with this prefix and leaves it behind when killed.
 const JAVA_COUNTERS: &str = "hsperfdata_";
 
-/// Replaces both folders. One that cannot be replaced stays shared, with a warning.
+/// Replaces both directories. One that cannot be replaced stays shared, with a warning.
 pub(super) fn make_private(keep_visible: &[PathBuf]) {
     let kept: Vec<PathBuf> = keep_visible.iter().map(|path| resolve(path)).collect();
     let named: Vec<PathBuf> = std::env::args_os().map(|word| resolve(Path::new(&word))).collect();
@@ -36,8 +36,8 @@ pub(super) fn make_private(keep_visible: &[PathBuf]) {
                 "warning: cannot give the run its own {name} ({error}); servers may leave files there"
             ));
         } else if let Some(dir) = working_dir.as_ref().ok().filter(|dir| dir.starts_with(&directory)) {
-            // Relative paths must lead through the same mounts as absolute ones. If the folder cannot be entered
-            // by its name, no absolute path leads there either.
+            // Relative paths must resolve through the same mounts as absolute ones. If the directory
+            // cannot be entered by name, no absolute path reaches it either.
             let _ = std::env::set_current_dir(dir);
         }
     }
@@ -68,11 +68,12 @@ fn replace(directory: &Path, with_files: bool) -> io::Result<()> {
 fn fill(directory: &Path, covered: &File, with_files: bool) -> io::Result<()> {
     let machine = directory.join(MACHINE);
     bind(Path::new(&format!("/proc/self/fd/{}", covered.as_raw_fd())), &machine)?;
-    // The recursive bind also copied the tmpfs that covers the folder.
+    // The recursive bind also copied the tmpfs that covers the directory.
     umount2(&machine, MntFlags::MNT_DETACH)?;
     for entry in fs::read_dir(&machine)? {
         match expose(&entry?, directory, with_files) {
-            // Other programs remove their entries at any time, and some entries are closed to this user.
+            // Other programs may remove their entries at any time, and some are inaccessible to this
+            // user.
             Err(error)
                 if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied) => {}
             other => other?,

@@ -1,9 +1,9 @@
-//! Parts of the sandbox, tried one by one for the doctor. Each is called in a
-//! process that can be thrown away.
+//! Tests for the individual steps of creating a sandbox, used by `stormglass doctor`. Call each one in a
+//! throwaway process.
 
 use super::{Privilege, SandboxError, namespaces};
 
-/// Enters all namespaces, and keeps what is mounted there from the machine.
+/// Enters all namespaces and makes mounts private.
 pub(crate) fn enter_namespaces() -> Result<Privilege, SandboxError> {
     let privilege = namespaces::unshare()?;
     namespaces::keep_mounts_private()?;
@@ -15,7 +15,7 @@ pub(crate) fn enter_user_namespace() -> Result<(), SandboxError> {
     namespaces::unshare_as_user()
 }
 
-/// Makes the namespaces fit to live in; the caller is process 1 of them.
+/// Sets up the namespaces. The caller must be their process 1.
 pub(crate) fn set_up() -> Result<(), SandboxError> {
     namespaces::set_up(false)
 }

@@ -77,7 +77,7 @@ fn invalid_value_names_the_flag_and_valid_values() {
         (&["--faults", "kill,none"], &["--faults", "`none` cannot be combined"]),
         (&["--faults", "partition:bridge", "--nodes", "2"], &["--faults", "(bridge) needs at least 3 nodes"]),
         (&["--partition", "n1:n9"], &["--partition", "`n9`", "n1, n2, n3, n4, n5, `clients`"]),
-        (&["--partition", "n1"], &["--partition", "`n1` is no grudge", "`n1:n2,n3"]),
+        (&["--partition", "n1"], &["--partition", "invalid partition `n1`", "`n1:n2,n3"]),
         (&["--opt", "read-mode"], &["--opt read-mode", "name=value"]),
         (&["--opt", "read-mode=wrong"], &["--opt", "read-mode", "wrong", "leader-local"]),
     ];
@@ -104,7 +104,7 @@ fn invalid_schedule_names_the_file_and_reason() {
         (
             "grudge.json",
             step(json!({"class": "partition", "kind": "custom", "grudge": {"n1": ["n7"]}})),
-            "step 4: the grudge names the node `n7`",
+            "step 4: the partition names an unknown node `n7`",
         ),
     ];
     for (name, text, reason) in cases {

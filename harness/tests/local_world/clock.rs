@@ -1,4 +1,4 @@
-//! The wall clock of one process.
+//! Tests of per-process clock faults.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitCode, Stdio};
@@ -16,14 +16,14 @@ use crate::scenario::{self, Scenario, Skip, User, wait_until};
 const LIMIT: Duration = Duration::from_secs(60);
 const HOUR_MS: i64 = 3_600_000;
 
-/// Whether this machine can do it at all.
+/// Skips the test if this machine does not support clock faults.
 pub fn require_clock_faults() -> Result<(), Skip> {
     match probe() {
         Err(error @ (ClockError::Architecture { .. } | ClockError::NotAllowed { .. })) => {
             Err(Skip(error.to_string()))
         }
         other => {
-            other.expect("a clock can be had");
+            other.expect("clock faults work");
             Ok(())
         }
     }
@@ -33,8 +33,8 @@ fn offset(offset_ms: i64) -> ClockFault {
     ClockFault::Offset { offset_ms }
 }
 
-/// Whether what a program tells lies between the two moments around the question, give or take a
-/// millisecond, if its wall clock is so far ahead.
+/// Checks that a program's wall clock is `ahead_ns` ahead and its monotonic clock unchanged, within a
+/// millisecond plus the duration of the query.
 fn agrees(ask: impl FnOnce() -> ReportedTime, ahead_ns: i64) -> Result<(), String> {
     let before = clocks();
     let reported = ask();
@@ -48,30 +48,34 @@ fn agrees(ask: impl FnOnce() -> ReportedTime, ahead_ns: i64) -> Result<(), Strin
 
 #[track_caller]
 fn assert_ahead(program: &mut Program, ahead_ms: i64) {
-    agrees(|| program.ask(), ahead_ms * MS).unwrap_or_else(|error| panic!("{ahead_ms} ms ahead? {error}"));
+    agrees(|| program.ask(), ahead_ms * MS)
+        .unwrap_or_else(|error| panic!("expected an offset of {ahead_ms} ms: {error}"));
 }
 
 #[track_caller]
 fn assert_read(clock: &ProcessClock, ahead_ms: i64) {
     let reading = clock.read().expect("a reading");
     let tolerance = MS + reading.uncertainty_ns;
-    assert!((reading.offset_ns - ahead_ms * MS).abs() <= tolerance, "{ahead_ms} ms ahead? {reading:?}");
+    assert!(
+        (reading.offset_ns - ahead_ms * MS).abs() <= tolerance,
+        "expected an offset of {ahead_ms} ms: {reading:?}"
+    );
     assert!(reading.monotonic_offset_ns.abs() <= reading.uncertainty_ns, "{reading:?}");
 }
 
-/// The clock of a running program is led to and fro, and changed a hundred times while it is asked.
+/// Applies offsets, a strobe and 100 further changes, and checks the time that the program reports.
 fn check_faults(program: Result<Program, Skip>) -> Result<(), Skip> {
     require_clock_faults()?;
     let mut program = program?;
     let clock = ProcessClock::attach(program.pid()).expect("a clock");
     assert_ahead(&mut program, 0);
     for ahead_ms in [HOUR_MS, -HOUR_MS, 1500] {
-        clock.inject(offset(ahead_ms)).expect("a wrong clock");
+        clock.inject(offset(ahead_ms)).expect("the fault is injected");
         assert_ahead(&mut program, ahead_ms);
         assert_read(&clock, ahead_ms);
         assert_eq!(clock.offset_ns(), ahead_ms * MS);
     }
-    clock.inject(ClockFault::Strobe { delta_ms: HOUR_MS, period_ms: 10 }).expect("a wrong clock");
+    clock.inject(ClockFault::Strobe { delta_ms: HOUR_MS, period_ms: 10 }).expect("the fault is injected");
     let mut seen = [false; 2];
     let both = wait_until(LIMIT, || {
         let reported = program.ask().wall_ns - clocks().0;
@@ -80,10 +84,10 @@ fn check_faults(program: Result<Program, Skip>) -> Result<(), Skip> {
     });
     both.expect("the clock flips");
     for n in 0..100 {
-        clock.inject(offset(n * 1000)).expect("a wrong clock");
+        clock.inject(offset(n * 1000)).expect("the fault is injected");
         assert_ahead(&mut program, n * 1000);
     }
-    clock.heal().expect("a right clock");
+    clock.heal().expect("the fault is healed");
     assert_ahead(&mut program, 0);
     assert_read(&clock, 0);
     Ok(())
@@ -105,7 +109,7 @@ pub fn of_java() -> Result<(), Skip> {
     check_faults(java())
 }
 
-/// Clocks are changed a hundred times a second, on programs in four languages, and each change is read.
+/// Changes and reads the clock 100 times per second, for programs in four languages.
 pub fn at_a_hundred_hertz() -> Result<(), Skip> {
     require_clock_faults()?;
     type Start = fn() -> Result<Program, Skip>;
@@ -119,7 +123,7 @@ pub fn at_a_hundred_hertz() -> Result<(), Skip> {
     Ok(())
 }
 
-/// Returns what was measured.
+/// Returns a summary of the measurements.
 fn change_rapidly(mut program: Program) -> String {
     const EVERY: Duration = Duration::from_millis(10);
     let clock = ProcessClock::attach(program.pid()).expect("a clock");
@@ -127,7 +131,7 @@ fn change_rapidly(mut program: Program) -> String {
     let (mut changes, mut farthest_ns) = (0, 0);
     while began.elapsed() < scenario::if_nightly(Duration::from_millis(500), Duration::from_secs(10)) {
         let ahead_ms = [HOUR_MS, -HOUR_MS, 1, 0][changes as usize % 4] + i64::from(changes);
-        clock.inject(offset(ahead_ms)).expect("a wrong clock");
+        clock.inject(offset(ahead_ms)).expect("the fault is injected");
         assert_read(&clock, ahead_ms);
         let reading = clock.read().expect("a reading");
         farthest_ns = farthest_ns.max((reading.offset_ns - ahead_ms * MS).abs());
@@ -138,13 +142,13 @@ fn change_rapidly(mut program: Program) -> String {
         std::thread::sleep((EVERY * changes).saturating_sub(began.elapsed()));
     }
     let took = began.elapsed().as_secs_f64();
-    clock.heal().expect("a right clock");
+    clock.heal().expect("the fault is healed");
     assert_ahead(&mut program, 0);
     assert_eq!(program.child.try_wait().expect("a child"), None);
-    format!("{changes} changes in {took:.1} s, at most {farthest_ns} ns from what was asked")
+    format!("{changes} changes in {took:.1} s, maximum error {farthest_ns} ns")
 }
 
-/// `probe` does everything once, with a child of its own.
+/// `probe` exercises attaching, injecting and reading on a child process.
 pub fn as_a_user() -> Result<(), Skip> {
     require_clock_faults()?;
     for scenario in ["clock-probe", "clock-probe-inside"] {
@@ -174,23 +178,23 @@ pub fn from_the_first_instruction() -> Result<(), Skip> {
     let reported = child.wait_with_output().expect("an answer");
     assert!(reported.status.success());
 
-    // The same with a program that stays, and whose clock is wrong before it looks at it.
+    // Repeat with a long-running program, injecting the fault before it first reads the clock.
     let mut command = scenario("clock-printer");
     ProcessClock::stop_at_exec(&mut command);
     let mut program = Program::with_pipes(command);
     let clock = ProcessClock::attach_at_exec(program.pid()).expect("a clock");
-    clock.inject(offset(-HOUR_MS)).expect("a wrong clock");
+    clock.inject(offset(-HOUR_MS)).expect("the fault is injected");
     assert_ahead(&mut program, -HOUR_MS);
     assert_read(&clock, -HOUR_MS);
 
-    // Without the stop there is nothing to hold, and the process goes on.
+    // Without `stop_at_exec`, attaching fails and the process is unaffected.
     let mut program = rust()?;
     assert!(matches!(ProcessClock::attach_at_exec(program.pid()), Err(ClockError::NotAtExec { .. })));
     assert_ahead(&mut program, 0);
     Ok(())
 }
 
-/// Our stops are not taken for ends, and ends are not lost.
+/// Tokio neither mistakes a ptrace stop for an exit nor misses a real exit.
 pub fn beside_a_runtime() -> Result<(), Skip> {
     require_clock_faults()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
@@ -206,19 +210,19 @@ pub fn beside_a_runtime() -> Result<(), Skip> {
             let pid = i32::try_from(child.id().expect("it runs")).expect("a pid");
             let clock = if at_exec { ProcessClock::attach_at_exec(pid) } else { ProcessClock::attach(pid) };
             let clock = clock.expect("a clock");
-            // `wait` would close it, and the program end.
+            // `wait` would close stdin, which would end the program.
             let stdin = child.stdin.take();
             let end = tokio::spawn(async move { child.wait().await.expect("a status") });
             let reader = tokio::task::spawn_blocking(move || {
                 for n in 0..20 {
-                    clock.inject(offset(n)).expect("a wrong clock");
+                    clock.inject(offset(n)).expect("the fault is injected");
                     assert_read(&clock, n);
                 }
                 clock
             });
             let clock = reader.await.expect("readings");
-            assert!(!end.is_finished(), "a stop was taken for an end");
-            // Now it ends while it is read again and again.
+            assert!(!end.is_finished(), "a ptrace stop was mistaken for an exit");
+            // Kill the process during repeated readings.
             let reader = tokio::task::spawn_blocking(move || {
                 while clock.read().is_ok() {}
                 clock.read()
@@ -248,7 +252,7 @@ pub fn of_a_stopped_process() -> Result<(), Skip> {
     await_state('T');
     let clock = ProcessClock::attach(pid).expect("a clock");
     await_state('T');
-    clock.inject(offset(HOUR_MS)).expect("a wrong clock");
+    clock.inject(offset(HOUR_MS)).expect("the fault is injected");
     for _ in 0..10 {
         assert_read(&clock, HOUR_MS);
         await_state('T');
@@ -256,7 +260,7 @@ pub fn of_a_stopped_process() -> Result<(), Skip> {
     kill(Pid::from_raw(pid), Signal::SIGCONT).expect("a signal");
     assert_ahead(&mut program, HOUR_MS);
 
-    // Stopped and continued in the middle of readings.
+    // Stop and continue the process during readings.
     std::thread::scope(|scope| {
         let readings = scope.spawn(|| (0..200).for_each(|_| assert_read(&clock, HOUR_MS)));
         while !readings.is_finished() {
@@ -272,7 +276,7 @@ pub fn of_a_stopped_process() -> Result<(), Skip> {
     Ok(())
 }
 
-/// A process that dies of the calls that we make in its place.
+/// A seccomp filter that forbids the injected system calls must not kill the process.
 pub fn behind_a_filter() -> Result<(), Skip> {
     require_clock_faults()?;
     for user in [User::Current, User::Unprivileged] {
@@ -287,10 +291,10 @@ pub fn run_behind_a_filter() -> ExitCode {
     assert_ahead(&mut program, 0);
     match ProcessClock::attach(program.pid()) {
         Ok(clock) => {
-            clock.inject(offset(HOUR_MS)).expect("a wrong clock");
+            clock.inject(offset(HOUR_MS)).expect("the fault is injected");
             assert_ahead(&mut program, HOUR_MS);
         }
-        // Only root may do it, outside of containers; the process must be none the worse.
+        // Only root outside a container can suspend the filter. The process must be unharmed.
         Err(ClockError::Filtered { .. }) => {
             assert_ahead(&mut program, 0);
         }
@@ -299,7 +303,7 @@ pub fn run_behind_a_filter() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// A thread that would come back from a handler into the middle of our jump is let out first.
+/// Attaching waits for a thread whose signal handler would return into the patched bytes.
 pub fn of_an_interrupted_reader() -> Result<(), Skip> {
     require_clock_faults()?;
     let mut program = Program::with_pipes(scenario("clock-handler"));
@@ -308,23 +312,23 @@ pub fn of_an_interrupted_reader() -> Result<(), Skip> {
     std::thread::scope(|scope| {
         let attaching = scope.spawn(|| ProcessClock::attach(pid));
         let early = wait_until(Duration::from_millis(50), || attaching.is_finished().then_some(()));
-        assert_eq!(early, None, "the function was changed under a thread that is in it");
+        assert_eq!(early, None, "the function was patched while a thread was inside it");
         assert_ahead(&mut program, 0);
         let clock = attaching.join().expect("no panic").expect("a clock");
-        clock.inject(offset(HOUR_MS)).expect("a wrong clock");
+        clock.inject(offset(HOUR_MS)).expect("the fault is injected");
         assert_ahead(&mut program, HOUR_MS);
     });
     Ok(())
 }
 
-/// A wait for events goes on although its thread was stopped.
+/// `epoll_wait` does not fail with EINTR when its thread is stopped.
 pub fn without_an_interruption() -> Result<(), Skip> {
     require_clock_faults()?;
     let mut program = Program::with_pipes(scenario("clock-sleeper"));
     assert_ahead(&mut program, 0);
     let clock = ProcessClock::attach(program.pid()).expect("a clock");
     for n in 0..50 {
-        clock.inject(offset(n)).expect("a wrong clock");
+        clock.inject(offset(n)).expect("the fault is injected");
         assert_read(&clock, n);
         if n % 10 == 0 {
             assert_ahead(&mut program, n);
@@ -334,14 +338,16 @@ pub fn without_an_interruption() -> Result<(), Skip> {
     Ok(())
 }
 
-/// Threads that do nothing but read clocks, and signals that interrupt them, notice nothing.
+/// Threads that read the clocks constantly, interrupted by signals, never see an invalid time.
 pub fn of_busy_threads() -> Result<(), Skip> {
     require_clock_faults()?;
     for _ in 0..3 {
         let mut program = Program::with_pipes(scenario("clock-busy"));
         assert_ahead(&mut program, 0);
         let clock = ProcessClock::attach(program.pid()).expect("a clock");
-        clock.inject(ClockFault::Strobe { delta_ms: 1_000_000, period_ms: 1 }).expect("a wrong clock");
+        clock
+            .inject(ClockFault::Strobe { delta_ms: 1_000_000, period_ms: 1 })
+            .expect("the fault is injected");
         for _ in 0..10 {
             let reading = clock.read().expect("a reading");
             assert!(reading.monotonic_offset_ns.abs() <= reading.uncertainty_ns, "{reading:?}");
@@ -356,14 +362,14 @@ pub fn of_children() -> Result<(), Skip> {
     require_clock_faults()?;
     let mut program = Program::with_pipes(scenario("clock-parent"));
     let clock = ProcessClock::attach(program.pid()).expect("a clock");
-    clock.inject(offset(HOUR_MS)).expect("a wrong clock");
+    clock.inject(offset(HOUR_MS)).expect("the fault is injected");
     assert_ahead(&mut program, HOUR_MS);
-    clock.heal().expect("a right clock");
+    clock.heal().expect("the fault is healed");
     assert_ahead(&mut program, 0);
     Ok(())
 }
 
-/// A disk that hangs must not keep a clock from going wrong.
+/// A thread blocked on a hung disk must not prevent clock faults.
 pub fn of_a_stuck_thread() -> Result<(), Skip> {
     require_clock_faults()?;
     let mut program = Program::with_pipes(scenario("clock-stuck"));
@@ -375,7 +381,7 @@ pub fn of_a_stuck_thread() -> Result<(), Skip> {
     };
     wait_until(LIMIT, stuck).expect("a thread that is stuck");
     let clock = ProcessClock::attach(pid).expect("a clock");
-    clock.inject(offset(HOUR_MS)).expect("a wrong clock");
+    clock.inject(offset(HOUR_MS)).expect("the fault is injected");
     assert_ahead(&mut program, HOUR_MS);
     assert_read(&clock, HOUR_MS);
     stuck().expect("it is still stuck");
@@ -384,29 +390,29 @@ pub fn of_a_stuck_thread() -> Result<(), Skip> {
 
 pub fn that_is_lost() -> Result<(), Skip> {
     require_clock_faults()?;
-    // To another program.
+    // The process calls exec.
     let mut program = Program::with_pipes(scenario("clock-exec"));
     let clock = ProcessClock::attach(program.pid()).expect("a clock");
-    clock.inject(offset(HOUR_MS)).expect("a wrong clock");
+    clock.inject(offset(HOUR_MS)).expect("the fault is injected");
     assert_ahead(&mut program, HOUR_MS);
     assert_ahead(&mut program, 0);
     assert!(matches!(clock.read(), Err(ClockError::Replaced { .. })));
     assert!(matches!(clock.inject(offset(1)), Err(ClockError::Replaced { .. })));
-    clock.heal().expect("it is right");
+    clock.heal().expect("healing succeeds after exec");
 
-    // To another holder.
+    // Another controller attaches.
     let first = ProcessClock::attach(program.pid()).expect("a clock");
-    first.inject(offset(HOUR_MS)).expect("a wrong clock");
+    first.inject(offset(HOUR_MS)).expect("the fault is injected");
     let second = ProcessClock::attach(program.pid()).expect("a clock");
     assert_ahead(&mut program, 0);
-    second.inject(offset(-HOUR_MS)).expect("a wrong clock");
+    second.inject(offset(-HOUR_MS)).expect("the fault is injected");
     assert!(matches!(first.inject(offset(1)), Err(ClockError::TakenOver { .. })));
     assert!(matches!(first.read(), Err(ClockError::TakenOver { .. })));
     drop(first);
     assert_ahead(&mut program, -HOUR_MS);
     assert_read(&second, -HOUR_MS);
 
-    // To death.
+    // The process exits.
     let pid = program.pid();
     drop(program);
     for lost in [
@@ -420,7 +426,7 @@ pub fn that_is_lost() -> Result<(), Skip> {
     Ok(())
 }
 
-/// Nobody else may trace what a debugger does.
+/// Attaching fails while a debugger traces the process.
 pub fn that_is_traced() -> Result<(), Skip> {
     require_clock_faults()?;
     let mut program = rust()?;
@@ -434,24 +440,24 @@ pub fn that_is_traced() -> Result<(), Skip> {
     Ok(())
 }
 
-/// Only the process that is to outlive its controller is ours here; the clock must mend itself.
-pub fn after_the_death_of_the_controller() -> Result<(), Skip> {
+/// The clock heals itself if the process outlives its controller.
+pub fn heals_after_controller_dies() -> Result<(), Skip> {
     require_clock_faults()?;
     let mut program = rust()?;
     let mut controller =
         Scenario::new(User::Current, "clock-controller", &[&program.pid().to_string()]).start();
     let has_fault = |program: &mut Program| agrees(|| program.ask(), HOUR_MS * MS).is_ok();
-    wait_until(LIMIT, || has_fault(&mut program).then_some(())).expect("the clock goes wrong");
+    wait_until(LIMIT, || has_fault(&mut program).then_some(())).expect("the fault takes effect");
     controller.child.kill().expect("a signal");
     controller.child.wait().expect("a status");
-    wait_until(LIMIT, || (!has_fault(&mut program)).then_some(())).expect("the clock is right again");
+    wait_until(LIMIT, || (!has_fault(&mut program)).then_some(())).expect("the fault expires");
     assert_ahead(&mut program, 0);
     Ok(())
 }
 
 pub fn run_controller(arguments: &[String]) -> ExitCode {
     let clock = ProcessClock::attach(arguments[0].parse().expect("a pid")).expect("a clock");
-    clock.inject(offset(HOUR_MS)).expect("a wrong clock");
+    clock.inject(offset(HOUR_MS)).expect("the fault is injected");
     loop {
         nix::unistd::pause();
     }

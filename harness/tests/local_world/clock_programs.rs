@@ -1,4 +1,4 @@
-//! Programs that can be asked what time it is: our own scenes, and servers of other people.
+//! Programs that report their time: test scenarios and real servers.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -12,30 +12,28 @@ use nix::time::{ClockId, clock_gettime};
 
 use crate::scenario::{FLAG, Skip, wait_until};
 
-/// How long a program may take to answer its first question. Nobody's does, unless it hangs.
+/// The timeout for a program's first response. Only a hung program reaches it.
 const START_LIMIT: Duration = Duration::from_secs(60);
-/// How long one question may take. ZooKeeper never answers who asks before it is ready.
+/// The timeout for one query. ZooKeeper never answers queries sent before it is ready.
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 
 pub const SECOND: i64 = 1_000_000_000;
 pub const MS: i64 = 1_000_000;
 
-/// What a program says.
 #[derive(Debug, Clone, Copy)]
 pub struct ReportedTime {
-    /// Its wall clock, ns since 1970.
+    /// The wall clock time since the Unix epoch.
     pub wall_ns: i64,
-    /// Its monotonic clock, ns, if it tells that one too.
+    /// The monotonic time, if the program reports it.
     pub monotonic_ns: Option<i64>,
-    /// It may be so much later than it says, ns: not everybody counts nanoseconds.
+    /// The resolution of `wall_ns`.
     pub coarse_ns: i64,
 }
 
-/// A running program, which ends with this.
+/// A running program that is killed on drop.
 pub struct Program {
     pub child: Child,
     ask: Box<dyn FnMut() -> Option<ReportedTime>>,
-    /// Its data.
     _dir: Option<tempfile::TempDir>,
 }
 
@@ -44,7 +42,7 @@ impl Program {
         i32::try_from(self.child.id()).expect("a pid")
     }
 
-    /// Asks it for the time.
+    /// Queries the program's time.
     pub fn ask(&mut self) -> ReportedTime {
         (self.ask)().unwrap_or_else(|| panic!("no answer; the process is {:?}", self.child.try_wait()))
     }
@@ -71,13 +69,13 @@ impl Program {
         Program { child, ask: Box::new(ask), _dir: None }
     }
 
-    /// A server on a port of ours, which is asked by `ask` on a new connection each time.
+    /// Starts a server on a free loopback port. `ask` queries it on a new connection each time.
     fn server(
         program: &str,
         arguments: impl FnOnce(u16, &Path) -> Vec<String>,
         ask: fn(TcpStream) -> Option<ReportedTime>,
     ) -> Result<Program, Skip> {
-        let dir = tempfile::tempdir().expect("a temporary folder");
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
         let mut command = Command::new(program);
         command.args(arguments(address.port(), dir.path())).current_dir(dir.path());
@@ -106,14 +104,14 @@ fn free_port() -> u16 {
     listener.local_addr().expect("an address").port()
 }
 
-/// Written in Rust, on tokio's many threads: a scene of ours.
+/// A Rust program on a multithreaded Tokio runtime.
 pub fn rust() -> Result<Program, Skip> {
     Ok(Program::with_pipes(scenario("clock-printer")))
 }
 
-/// One of the scenes below.
+/// Returns the command that runs one of the scenarios below.
 pub fn scenario(name: &str) -> Command {
-    let mut command = Command::new(std::env::current_exe().expect("our own program"));
+    let mut command = Command::new(std::env::current_exe().expect("the test executable"));
     command.arg(FLAG).arg(name);
     command
 }
@@ -125,7 +123,7 @@ pub fn redis() -> Result<Program, Skip> {
     };
     Program::server("redis-server", arguments, |mut stream| {
         stream.write_all(b"TIME\r\n").ok()?;
-        // An array of two strings, each after its length: seconds and microseconds.
+        // The reply is an array of two bulk strings: seconds and microseconds.
         let lines: Vec<String> = BufReader::new(stream).lines().take(5).collect::<Result<_, _>>().ok()?;
         let number = |n: usize| lines.get(n)?.parse::<i64>().ok();
         let wall_ns = number(2)? * SECOND + number(4)? * 1000;
@@ -158,7 +156,7 @@ pub fn etcd() -> Result<Program, Skip> {
     })
 }
 
-/// `Thu, 17 Dec 2026 15:26:48 GMT`, in seconds since 1970.
+/// Parses a date such as `Thu, 17 Dec 2026 15:26:48 GMT` into seconds since the Unix epoch.
 fn http_date(text: &str) -> Option<i64> {
     let words: Vec<&str> = text.split([' ', ':']).collect();
     let [_, day, month, year, hour, minute, second, "GMT"] = words[..] else { return None };
@@ -166,7 +164,7 @@ fn http_date(text: &str) -> Option<i64> {
     let month = months.iter().position(|name| *name == month)? as i64 + 1;
     let [day, year, hour, minute, second] =
         [day, year, hour, minute, second].map(|part| part.parse::<i64>().ok());
-    // Days by Howard Hinnant's days_from_civil: years begin in March.
+    // Howard Hinnant's days_from_civil, in which years begin in March.
     let year = year? - i64::from(month <= 2);
     let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day? - 1;
     let days = year * 365 + year / 4 - year / 100 + year / 400 + day_of_year - 719_468;
@@ -188,13 +186,13 @@ pub fn java() -> Result<Program, Skip> {
             }
         }
     "#;
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let source = dir.path().join("Printer.java");
     std::fs::write(&source, SOURCE).expect("a file");
     let version = Command::new("java").arg("-version").stderr(Stdio::null()).status();
     version.map_err(|error| Skip(format!("java does not start: {error}")))?;
     let mut command = Command::new("java");
-    // It starts faster without its better compiler.
+    // Disabling the optimizing compiler speeds up startup.
     command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]).arg(source);
     let mut program = Program::with_pipes(command);
     program._dir = Some(dir);
@@ -224,27 +222,27 @@ pub fn zookeeper() -> Result<Program, Skip> {
         machine.map(str::to_owned).into_iter().chain(rest).collect()
     };
     Program::server("java", arguments, |mut stream| {
-        // A session that is begun too early hangs.
+        // A session opened before the server is ready would hang.
         stream.write_all(b"srvr").ok()?;
         let mut state = String::new();
         stream.read_to_string(&mut state).ok()?;
         state.contains("Mode: ").then_some(())?;
         let mut stream = TcpStream::connect(stream.peer_addr().ok()?).ok()?;
         stream.set_read_timeout(Some(ANSWER_LIMIT)).ok()?;
-        // A new session: version, last transaction, time limit in ms, no former session and its password.
+        // A connect request: version, last zxid, timeout in ms, session ID 0 and an empty password.
         let session = [&[0; 12][..], &10_000_i32.to_be_bytes(), &[0; 8], &16_i32.to_be_bytes(), &[0; 17]];
         zookeeper_call(&mut stream, &session.concat())?;
-        // Writes nothing to `/`, whatever its version: request 1 of type 5.
+        // Request 1 of type 5 (setData): empty data for `/`, at any version.
         let write = [1_i32, 5, 1].map(i32::to_be_bytes).concat();
         let write = [&write[..], b"/", &0_i32.to_be_bytes(), &(-1_i32).to_be_bytes()].concat();
-        // Number, transaction and error; then the node's two transactions, and when it was made and changed.
+        // The reply has the xid, zxid and error, then the node's czxid, mzxid, ctime and mtime.
         let answer = zookeeper_call(&mut stream, &write)?;
         let changed_ms = i64::from_be_bytes(answer.get(40..48)?.try_into().ok()?);
         Some(ReportedTime { wall_ns: changed_ms * MS, monotonic_ns: None, coarse_ns: MS })
     })
 }
 
-/// Sends a message after its length, and receives one.
+/// Sends a length-prefixed message and returns the reply.
 fn zookeeper_call(stream: &mut TcpStream, message: &[u8]) -> Option<Vec<u8>> {
     let length = i32::try_from(message.len()).ok()?.to_be_bytes();
     stream.write_all(&[&length[..], message].concat()).ok()?;
@@ -260,12 +258,12 @@ fn now(clock: ClockId) -> i64 {
     now.tv_sec() * SECOND + now.tv_nsec()
 }
 
-/// The machine's wall clock and monotonic clock, ns.
+/// Returns the wall clock and monotonic times in nanoseconds.
 pub fn clocks() -> (i64, i64) {
     (now(ClockId::CLOCK_REALTIME), now(ClockId::CLOCK_MONOTONIC))
 }
 
-/// The scenes of programs of our own.
+/// Runs the test program called `name`, if there is one.
 pub fn run(name: &str) -> Option<ExitCode> {
     match name {
         "clock-printer" => run_time_printer(),
@@ -287,13 +285,13 @@ fn print_time() {
     println!("{wall} {monotonic}");
 }
 
-/// Tells the time when asked.
+/// Prints the time for each input line.
 fn run_time_printer() {
     use tokio::io::{AsyncBufReadExt, BufReader};
     use tokio::net::unix::pipe::Receiver;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
-        // Others that come and go with the timer, so that threads sleep in each way they know.
+        // Timer tasks make the runtime's threads block in several different system calls.
         for _ in 0..4 {
             tokio::spawn(async {
                 loop {
@@ -309,7 +307,7 @@ fn run_time_printer() {
     });
 }
 
-/// Waits for events without an end, and takes any other answer than an event for a disaster.
+/// Blocks in `epoll_wait` and panics on any error, including EINTR.
 fn run_sleeper() {
     use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
     let epoll = Epoll::new(EpollCreateFlags::empty()).expect("an epoll");
@@ -325,14 +323,13 @@ fn run_sleeper() {
     }
 }
 
-/// Four threads that read the clocks as fast as they can, while a timer interrupts them. The wall
-/// clock may be right or a thousand seconds ahead; anything else, and a monotonic clock that goes
-/// backwards, is a disaster.
+/// Reads the clocks in a loop on four threads, interrupted by a timer. Aborts if the wall clock's offset
+/// is neither 0 nor 1,000 s, or if the monotonic clock goes backwards.
 fn run_busy_threads() {
     extern "C" fn on_alarm(_: i32) {
         clocks();
     }
-    // SAFETY: reading a clock is allowed in a handler.
+    // SAFETY: `clock_gettime` is async-signal-safe.
     unsafe {
         nix::sys::signal::signal(
             nix::sys::signal::Signal::SIGALRM,
@@ -342,7 +339,7 @@ fn run_busy_threads() {
     .expect("a handler");
     let every = libc::timeval { tv_sec: 0, tv_usec: 500 };
     let timer = libc::itimerval { it_interval: every, it_value: every };
-    // SAFETY: the timer is valid, and nobody asks for the old one.
+    // SAFETY: `timer` is valid, and the pointer for the old value may be null.
     assert_eq!(unsafe { libc::setitimer(libc::ITIMER_REAL, &raw const timer, std::ptr::null_mut()) }, 0);
     for _ in 0..4 {
         std::thread::spawn(|| {
@@ -351,7 +348,7 @@ fn run_busy_threads() {
             loop {
                 let (wall, monotonic) = clocks();
                 let ahead = (wall - wall_began) - (monotonic - began);
-                // Between two readings a thread may have to wait for long.
+                // The thread may be descheduled for a long time between readings.
                 let since = clocks().1 - last;
                 let near = |offset: i64| (ahead - offset).abs() <= since + SECOND / 2;
                 if monotonic < last || !(near(0) || near(1000 * SECOND) || near(-1000 * SECOND)) {
@@ -367,7 +364,7 @@ fn run_busy_threads() {
     }
 }
 
-/// Has a child tell the time in its place, started by fork alone.
+/// Prints the time from a forked child.
 fn run_parent() {
     for _ in std::io::stdin().lines() {
         // SAFETY: this process has one thread.
@@ -383,10 +380,10 @@ fn run_parent() {
     }
 }
 
-/// One thread tells the time, another waits in the kernel and cannot be interrupted.
+/// Prints the time on one thread while another is in an uninterruptible wait.
 fn run_stuck() {
     std::thread::spawn(|| {
-        // SAFETY: the child shares nothing with us and makes one system call; it dies with us.
+        // SAFETY: the child shares no memory, makes only raw system calls, and dies with its parent.
         let child = unsafe { libc::syscall(libc::SYS_clone, libc::CLONE_VFORK | libc::SIGCHLD, 0, 0, 0, 0) };
         if child == 0 {
             let _ = nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL);
@@ -400,7 +397,7 @@ fn run_stuck() {
     }
 }
 
-/// Tells the time once, and becomes another program.
+/// Prints the time once and then calls exec.
 fn run_exec() {
     use std::os::unix::process::CommandExt;
     let _ = std::io::stdin().read(&mut [0]);
@@ -409,8 +406,8 @@ fn run_exec() {
     panic!("{error}");
 }
 
-/// Tells the time, once from within a handler that has interrupted the first instructions of the function
-/// that tells it, and that does not return before it was asked again.
+/// Answers the first two queries from a signal handler that interrupted the prologue of the vDSO's
+/// `clock_gettime`.
 #[cfg(target_arch = "x86_64")]
 fn run_handler() {
     use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
@@ -419,11 +416,11 @@ fn run_handler() {
     const SINGLE_STEPS: i64 = 0x100;
 
     extern "C" fn step(_: i32, _: *mut libc::siginfo_t, context: *mut libc::c_void) {
-        // SAFETY: that is what the kernel passes with SA_SIGINFO.
+        // SAFETY: with SA_SIGINFO, the kernel passes a valid `ucontext_t`.
         let registers = unsafe { &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs };
         let vdso = VDSO.load(SeqCst);
         let is_inside = (vdso..vdso + 0x4000).contains(&registers[libc::REG_RIP as usize].cast_unsigned());
-        // The first step ends before its first instruction, the second one after it.
+        // The first trap in the vDSO comes before its first instruction, and the second after it.
         if is_inside && STEPS.fetch_add(1, SeqCst) == 1 {
             registers[libc::REG_EFL as usize] &= !SINGLE_STEPS;
             for _ in 0..2 {
@@ -433,16 +430,16 @@ fn run_handler() {
         }
     }
 
-    // SAFETY: it only tells.
+    // SAFETY: `getauxval` has no preconditions.
     VDSO.store(unsafe { libc::getauxval(libc::AT_SYSINFO_EHDR) }, SeqCst);
-    // SAFETY: 0 is valid for all of it, and the handler has the right type for its flags.
+    // SAFETY: all zeros is a valid `sigaction`, and the handler's signature matches SA_SIGINFO.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
         action.sa_sigaction = step as *const () as usize;
         action.sa_flags = libc::SA_SIGINFO;
         assert_eq!(libc::sigaction(libc::SIGTRAP, &raw const action, std::ptr::null_mut()), 0);
     }
-    // SAFETY: from now on each instruction is followed by the handler, until that ends it.
+    // SAFETY: this only sets the trap flag. The handler runs after each instruction until it clears it.
     unsafe { std::arch::asm!("pushfq", "or qword ptr [rsp], 0x100", "popfq") };
     clocks();
     for _ in std::io::stdin().lines() {
@@ -450,11 +447,11 @@ fn run_handler() {
     }
 }
 
-/// Tells the time, and dies if it makes a file in memory.
+/// Prints the time under a seccomp filter that kills the process on `memfd_create`.
 fn run_filtered() {
     let statement = |code: u32, jt, jf, k| libc::sock_filter { code: code as u16, jt, jf, k };
     let mut filter = [
-        // The number of the system call comes first in what a filter sees.
+        // The system call number is the first field of `seccomp_data`.
         statement(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0, 0),
         statement(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, 0, 1, libc::SYS_memfd_create as u32),
         statement(libc::BPF_RET | libc::BPF_K, 0, 0, libc::SECCOMP_RET_KILL_PROCESS),

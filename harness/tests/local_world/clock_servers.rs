@@ -1,5 +1,5 @@
-//! Whole servers, of several processes and behind wrappers, in the hands of a node: their clocks, and
-//! threads of theirs that wait for a disk.
+//! Clock faults and pauses for servers that have several processes, a wrapper script or a blocked
+//! thread.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const HOUR_MS: i64 = 3_600_000;
 const HOUR: ClockFault = ClockFault::Offset { offset_ms: HOUR_MS };
 
-/// A node, and what it takes to talk to it.
+/// A local node and its runtime.
 struct Server {
     node: LocalNode,
     runtime: tokio::runtime::Runtime,
@@ -33,7 +33,7 @@ struct Server {
 impl Server {
     fn new() -> Server {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
-        let dir = tempfile::tempdir().expect("a temporary folder");
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let config = LocalNodeConfig { name: "n1".to_owned(), dir: dir.path().to_owned(), netns: None };
         Server { node: LocalNode::new(config, Arc::new(|_, _, _| {})), runtime, dir }
     }
@@ -50,15 +50,15 @@ impl Server {
         }
     }
 
-    /// Starts a shell with this script, whose `$0` and arguments are the program that plays `scenario`.
+    /// Starts a shell script. Its `$0` and arguments are the command that runs `scenario`.
     fn start(&self, script: &str, scenario: &str) -> i32 {
-        let own = std::env::current_exe().expect("our own program").display().to_string();
+        let own = std::env::current_exe().expect("the test executable").display().to_string();
         let arguments = ["-c", script, &own, FLAG, scenario].map(str::to_owned).to_vec();
         let seen = self.done(Task::Start(ProcessSpec::new(Program::Path(PathBuf::from("sh")), arguments)));
         i32::try_from(seen["pid"].as_i64().expect("a pid")).expect("a pid")
     }
 
-    /// How far ahead both processes of the server are, ms, by what they say from now on.
+    /// Returns the clock offsets that the server's two processes report next, in milliseconds.
     fn reported(&self) -> [i64; 2] {
         let log = self.dir.path().join("server.log");
         let from = std::fs::metadata(&log).expect("a log").len() as usize;
@@ -69,20 +69,21 @@ impl Server {
                 let (pid, since) = line.split_once(' ')?;
                 reported.entry(pid).or_default().push(since.parse().ok()?);
             }
-            // Their first lines may be older than the question.
+            // The first line of each process may predate this call.
             let reported: Vec<i64> =
                 reported.values().filter_map(|reported| reported.get(1)).copied().collect();
             reported.try_into().ok()
         });
         let (wall, monotonic) = clocks();
         let ahead = |since: i64| (since - (wall - monotonic) + MS / 2).div_euclid(MS);
-        both.unwrap_or_else(|| panic!("the server says nothing: {:?}", std::fs::read_to_string(&log)))
+        both.unwrap_or_else(|| panic!("the server logs no times: {:?}", std::fs::read_to_string(&log)))
             .map(ahead)
     }
 
     fn await_offset(&self, ahead_ms: i64) {
         let reported = || (self.reported() == [ahead_ms; 2]).then_some(());
-        wait_until(LIMIT, reported).unwrap_or_else(|| panic!("{ahead_ms} ms ahead? {:?}", self.reported()));
+        wait_until(LIMIT, reported)
+            .unwrap_or_else(|| panic!("expected an offset of {ahead_ms} ms: {:?}", self.reported()));
     }
 }
 
@@ -92,14 +93,14 @@ impl Drop for Server {
     }
 }
 
-/// Two processes, each in a session of its own, that say again and again how long their machine had been
-/// off when it was 1970.
+/// Runs two processes in separate sessions. Each keeps printing its wall clock minus its monotonic
+/// clock.
 pub fn run_writers() -> ExitCode {
     // SAFETY: this process has one thread.
     if let ForkResult::Child = unsafe { fork() }.expect("a child") {
         setsid().expect("a session");
-        // Some tests kill its parent alone, and nobody else would end it.
-        set_pdeathsig(Signal::SIGKILL).expect("an end");
+        // Some tests kill only the parent, which would leak this process.
+        set_pdeathsig(Signal::SIGKILL).expect("a parent-death signal");
     }
     loop {
         let (wall, monotonic) = clocks();
@@ -108,8 +109,7 @@ pub fn run_writers() -> ExitCode {
     }
 }
 
-/// Each kind of wrong clock is seen in a server, in all of its processes, and what cannot be seen does not
-/// count.
+/// Every kind of clock fault reaches all processes of a server. Faults without effect are rejected.
 pub fn all_processes() -> Result<(), Skip> {
     require_clock_faults()?;
     let server = Server::new();
@@ -132,10 +132,7 @@ pub fn all_processes() -> Result<(), Skip> {
     assert_eq!(server.done(Task::ClockOffset)["offset_ms"], HOUR_MS as f64);
     for nothing in [ClockFault::Offset { offset_ms: 0 }, ClockFault::Drift { ppm: 0 }] {
         let answer = server.answer(Task::Clock(Some(nothing)));
-        assert!(
-            matches!(&answer, Answer::Cannot(why) if why.contains("told from a right one")),
-            "{answer:?}"
-        );
+        assert!(matches!(&answer, Answer::Cannot(why) if why.contains("no measurable effect")), "{answer:?}");
         server.await_offset(0);
     }
     server.done(Task::Clock(Some(HOUR)));
@@ -144,7 +141,7 @@ pub fn all_processes() -> Result<(), Skip> {
     Ok(())
 }
 
-/// A wrong clock is found again behind a wrapper that executes the server, and does not outlive its fault.
+/// A clock fault is reapplied after a wrapper executes the server, and ends when it is healed.
 pub fn behind_a_wrapper() -> Result<(), Skip> {
     require_clock_faults()?;
     let server = Server::new();
@@ -155,18 +152,18 @@ pub fn behind_a_wrapper() -> Result<(), Skip> {
     server.await_offset(HOUR_MS);
     assert_eq!(server.done(Task::ClockOffset)["offset_ms"], HOUR_MS as f64);
 
-    // It is gone when its clock is to be mended.
+    // The server dies before the fault is healed.
     kill(Pid::from_raw(pid), Signal::SIGKILL).expect("a signal");
     assert!(matches!(server.answer(Task::Clock(None)), Answer::Nothing(_)));
     let ended = || (server.done(Task::Look)["running"] == false).then_some(());
-    wait_until(LIMIT, ended).expect("its end");
+    wait_until(LIMIT, ended).expect("the server exits");
     server.start("exec \"$0\" \"$@\"", "clock-writers");
     server.await_offset(0);
     assert_eq!(server.done(Task::ClockOffset)["offset_ms"], 0.0);
     Ok(())
 }
 
-/// A server is paused although a thread of it hangs in the kernel.
+/// A server can be paused while one of its threads is blocked in the kernel.
 pub fn paused_while_stuck() -> Result<(), Skip> {
     let server = Server::new();
     server.start("sleep 600 | \"$0\" \"$@\"", "clock-stuck");

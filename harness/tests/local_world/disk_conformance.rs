@@ -1,7 +1,7 @@
-//! The layer beside a plain directory: whatever a program does, it cannot tell which is which.
+//! Checks that a healthy disk is indistinguishable from a plain directory.
 //!
-//! The same random calls are made on both. Every answer is compared, down to the error, and at the end
-//! everything that is there. What differs is cut down by proptest to the few calls that show it.
+//! The same random system calls run on both. The test compares every result, including error codes, and
+//! the final contents. proptest shrinks any difference to a few calls.
 
 use std::ffi::CString;
 use std::fmt::Write as _;
@@ -20,7 +20,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
 use crate::scenario::sequences;
 
-/// So many sequences in the suite; the night asks for more.
+/// The number of sequences outside nightly runs.
 const SEQUENCES: u32 = 200;
 /// Files that a program has open at a time.
 const SLOTS: usize = 3;
@@ -58,7 +58,7 @@ enum Call {
     List { path: usize },
 }
 
-/// Few enough to meet again, nested enough to be in each other's way.
+/// Few enough to be reused often, and nested so that operations conflict.
 const PATHS: [&str; 9] = [".", "a", "b", "d", "d/a", "d/b", "d/e", "d/e/a", "a/impossible"];
 const ATTRIBUTES: [&str; 2] = ["user.one", "user.two"];
 
@@ -161,7 +161,7 @@ struct Program {
     open: [Option<File>; SLOTS],
 }
 
-/// What a call answered, as far as a program may rely on it.
+/// The parts of a call's result that a program may rely on.
 type Answer = Result<String, Errno>;
 
 impl Program {
@@ -186,7 +186,7 @@ impl Program {
         let done = String::new();
         match *call {
             Call::Open { slot, path, flags } => {
-                // A pipe would be waited for.
+                // Without O_NONBLOCK, opening a FIFO would block.
                 let flags = OFlag::from_bits_retain(flags | libc::O_CLOEXEC | libc::O_NONBLOCK);
                 let opened: OwnedFd =
                     nix::fcntl::open(&self.path(path), flags, Mode::from_bits_truncate(0o666))?;
@@ -214,7 +214,7 @@ impl Program {
             Call::WriteMapped { slot, at, byte } => write_mapped(self.file(slot)?, at, byte)?,
             Call::Fstat { slot } => return Ok(describe(&self.file(slot)?.metadata().map_err(errno)?)),
             Call::Lock { slot, how } => {
-                // SAFETY: any arguments are allowed.
+                // SAFETY: `flock` takes no pointers.
                 let locked = unsafe { libc::flock(self.file(slot)?.as_raw_fd(), how | libc::LOCK_NB) };
                 Errno::result(locked)?;
             }
@@ -256,7 +256,7 @@ impl Program {
             Call::SetAttribute { path, name, byte } => {
                 let (path, name) = (self.c_path(path), CString::new(ATTRIBUTES[name]).expect("a name"));
                 let value = [byte; 5];
-                // SAFETY: both strings are terminated, and the value is as long as is said.
+                // SAFETY: both strings are NUL-terminated, and the length matches the value.
                 Errno::result(unsafe {
                     libc::setxattr(path.as_ptr(), name.as_ptr(), value.as_ptr().cast(), value.len(), 0)
                 })?;
@@ -264,7 +264,7 @@ impl Program {
             Call::GetAttribute { path, name } => {
                 let (path, name) = (self.c_path(path), CString::new(ATTRIBUTES[name]).expect("a name"));
                 let mut value = [0u8; 16];
-                // SAFETY: both strings are terminated, and the buffer is as long as is said.
+                // SAFETY: both strings are NUL-terminated, and the length matches the buffer.
                 let length = Errno::result(unsafe {
                     libc::getxattr(path.as_ptr(), name.as_ptr(), value.as_mut_ptr().cast(), value.len())
                 })?;
@@ -285,7 +285,7 @@ impl Program {
 }
 
 fn errno(error: std::io::Error) -> Errno {
-    Errno::from_raw(error.raw_os_error().expect("an answer of the kernel"))
+    Errno::from_raw(error.raw_os_error().expect("an OS error"))
 }
 
 fn describe(file: &fs::Metadata) -> String {
@@ -293,7 +293,7 @@ fn describe(file: &fs::Metadata) -> String {
     format!("{:o} {}:{} {size} bytes, {} names", file.mode(), file.uid(), file.gid(), file.nlink())
 }
 
-/// The names in a directory, each with whether its number is the one that the file itself tells.
+/// Lists a directory. For each entry, also returns whether its inode number matches `stat`.
 fn list(path: &Path) -> Result<Vec<(String, bool)>, Errno> {
     let mut names = Vec::new();
     for entry in fs::read_dir(path).map_err(errno)? {
@@ -305,35 +305,35 @@ fn list(path: &Path) -> Result<Vec<(String, bool)>, Errno> {
     Ok(names)
 }
 
-/// Looks for data or a hole. A file system may take zeros for data, so it is not asked where they are, but
-/// whether it left anything else out.
+/// Seeks to data or a hole. File systems may report zeros as data, so this checks only that no nonzero
+/// byte was skipped.
 fn seek(file: &File, at: i64, whence: i32) -> Answer {
     let metadata = file.metadata().map_err(errno)?;
     if metadata.is_dir() || at as u64 >= metadata.len() {
         return Ok("past the end".to_owned());
     }
-    // SAFETY: any arguments are allowed.
+    // SAFETY: `lseek` takes no pointers.
     let found = unsafe { libc::lseek(file.as_raw_fd(), at, whence) };
     let found = match Errno::result(found) {
         Err(Errno::ENXIO) if whence == libc::SEEK_DATA => metadata.len(),
         found => found? as u64,
     };
     let mut left_out = vec![0; if whence == libc::SEEK_DATA { found - at as u64 } else { 0 } as usize];
-    // The program may have opened it for writing only, and would be told so on one side alone.
+    // Reopen the file, because reading a write-only descriptor could fail on one side only.
     let readable = File::open(format!("/proc/self/fd/{}", file.as_raw_fd())).map_err(errno)?;
     readable.read_exact_at(&mut left_out, at as u64).map_err(errno)?;
-    // SAFETY: as above. Where it found something is where the next write would go.
+    // SAFETY: as above. The offset is reset because it may differ and would affect the next write.
     unsafe { libc::lseek(file.as_raw_fd(), 0, libc::SEEK_SET) };
     Ok(format!("left out: {:?}", left_out.iter().find(|byte| **byte != 0)))
 }
 
-/// Writes one byte by way of memory, as far as the file reaches.
+/// Writes one byte through a shared mapping, if the offset is within the file.
 fn write_mapped(file: &File, at: usize, byte: u8) -> Result<(), Errno> {
     if file.metadata().map_err(errno)?.len() <= at as u64 {
         return Err(Errno::EFAULT);
     }
-    // SAFETY: the mapping is new, as long as is said, and gone before this returns; the byte is within the
-    // file, and nobody else cuts it.
+    // SAFETY: the mapping is new, has `length` bytes and is unmapped before returning. The byte is
+    // within the file, which is not truncated concurrently.
     unsafe {
         let length = at + 1;
         let access = libc::PROT_READ | libc::PROT_WRITE;
@@ -348,12 +348,12 @@ fn write_mapped(file: &File, at: usize, byte: u8) -> Result<(), Errno> {
     }
 }
 
-/// Bytes as their runs, which is what a person can read.
+/// Run-length encodes bytes for readable failure messages.
 fn runs(bytes: &[u8]) -> Vec<(u8, usize)> {
     bytes.chunk_by(|a, b| a == b).map(|run| (run[0], run.len())).collect()
 }
 
-/// Everything below `root`.
+/// Describes the whole tree under `root`.
 fn everything(root: &Path) -> String {
     let mut text = String::new();
     let mut paths = vec![root.to_owned()];
@@ -374,7 +374,7 @@ fn everything(root: &Path) -> String {
     text
 }
 
-/// Makes the same calls on the layer and beside it, many times over.
+/// Runs random sequences of calls on a disk and on a plain directory.
 pub fn run(directory: &Path) {
     let (layered, plain) = (directory.join("layered"), directory.join("plain"));
     for root in [&layered, &plain] {
@@ -397,10 +397,10 @@ pub fn run(directory: &Path) {
         Ok(())
     });
     if let Err(difference) = compared {
-        panic!("the layer shows: {difference}");
+        panic!("the disk differs from a plain directory: {difference}");
     }
     let written = everything(&layered);
     drop(disk);
-    assert_eq!(everything(&layered), written, "taken off, the layer leaves what was written");
-    println!("  {sequences} sequences of calls told no difference");
+    assert_eq!(everything(&layered), written, "unmounting preserves the contents");
+    println!("  no differences in {sequences} sequences of calls");
 }

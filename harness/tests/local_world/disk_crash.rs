@@ -1,7 +1,6 @@
-//! What a power failure leaves, held against the model.
+//! Checks power failures against a model.
 //!
-//! What is found on the disk must be what comes out of the model; and where chance decides, it must be one of
-//! the things that may.
+//! The contents of the disk must be one of the outcomes that the model allows.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -15,12 +14,12 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use crate::disk_model::{Entry, FileSystem, Id, Step, Tree, allowed, durable};
 use crate::scenario::sequences;
 
-/// So many sequences in the suite, for each kind of failure; the night asks for more.
+/// The number of sequences for each kind of failure, outside nightly runs.
 const SEQUENCES: u32 = 50;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
-/// Numbers that proptest can make smaller, turned into steps that are possible.
+/// Converts numbers that proptest can shrink into valid steps.
 fn program(choices: &[(u8, u8, u8, u16, u16)]) -> Vec<Step> {
     let mut model = FileSystem::new();
     let mut steps = Vec::new();
@@ -65,7 +64,7 @@ fn program(choices: &[(u8, u8, u8, u16, u16)]) -> Vec<Step> {
                 byte: number as u8 + 1,
             },
             (11, Some(id), _) if !is_directory(id) => {
-                // Behind the end, as a log is written.
+                // Append, as to a log.
                 Step::Write {
                     id,
                     at: model.files[&id].len(),
@@ -86,13 +85,13 @@ fn program(choices: &[(u8, u8, u8, u16, u16)]) -> Vec<Step> {
     steps
 }
 
-/// Programs that chance seldom writes.
+/// Sequences that random generation rarely produces.
 fn hard_cases() -> Vec<Vec<Step>> {
     let directory = |at, id| Step::Create { at, id, directory: true };
     let rename = |from, to, id| Step::Rename { from, to, id, replaced: None };
     let all_durable = [Step::Fsync { id: 0 }, Step::Fsync { id: 1 }, Step::Fsync { id: 2 }];
     vec![
-        // Gone for good is the directory, so what was deleted in it cannot come back.
+        // The directory is durably removed, so a file deleted from it cannot be restored.
         vec![
             directory((0, "a"), 1),
             Step::Create { at: (1, "b"), id: 2, directory: false },
@@ -101,8 +100,8 @@ fn hard_cases() -> Vec<Vec<Step>> {
             Step::Remove { at: (0, "a"), id: 1 },
             Step::Fsync { id: 0 },
         ],
-        // A directory moves out of another, and that one into it. Without the first move the second would
-        // leave them in each other, and neither anywhere.
+        // A directory moves out of its parent, and the parent then moves into it. Undoing only the first
+        // move would create an unreachable cycle.
         [
             vec![directory((0, "a"), 1), directory((0, "b"), 2), directory((1, "c"), 3)],
             all_durable.to_vec(),
@@ -112,7 +111,7 @@ fn hard_cases() -> Vec<Vec<Step>> {
     ]
 }
 
-/// Takes the steps on a real disk.
+/// Applies the steps to a real directory.
 fn apply_steps(steps: &[Step], root: &Path) {
     let mut model = FileSystem::new();
     for step in steps {
@@ -165,7 +164,7 @@ fn exchange(first: &Path, second: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// What is on the disk.
+/// Reads the tree under `root`.
 fn found(root: &Path) -> Tree {
     let mut tree = Tree::new();
     let mut paths = vec![root.to_owned()];
@@ -181,7 +180,7 @@ fn found(root: &Path) -> Tree {
     tree
 }
 
-/// Runs programs, takes the power away, and looks at what is left.
+/// Checks random sequences under each name rule and kind of power failure.
 pub fn run(directory: &Path) {
     let data = directory.join("data");
     fs::create_dir(&data).expect("a directory");
@@ -203,10 +202,10 @@ pub fn run(directory: &Path) {
             result.unwrap_or_else(|error| panic!("{error}"));
         }
     }
-    println!("  after 6 × {sequences} power failures everything was as it must or may be");
+    println!("  6 × {sequences} power failures matched the model");
 }
 
-/// Runs one program in a directory of its own, and takes the power away.
+/// Applies the steps in a new directory, simulates a power failure and compares with the model.
 fn check_failure(disk: &Disk, rule: NameRule, failure: PowerFailure, steps: &[Step]) -> Result<(), String> {
     let root =
         tempfile::Builder::new().disable_cleanup(true).tempdir_in(disk.directory()).expect("a directory");
@@ -225,7 +224,7 @@ fn check_failure(disk: &Disk, rule: NameRule, failure: PowerFailure, steps: &[St
     ))
 }
 
-/// The same for people: bytes as their runs.
+/// Run-length encodes the files for readable failure messages.
 fn runs(tree: &Tree) -> BTreeMap<&PathBuf, Vec<(u8, usize)>> {
     let runs = |bytes: &Vec<u8>| {
         bytes.chunk_by(|a, b| a == b).map(|apply_steps| (apply_steps[0], apply_steps.len())).collect()

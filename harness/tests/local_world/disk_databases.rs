@@ -1,5 +1,5 @@
-//! Real databases on a disk whose power fails: who promised to fsync before answering keeps his word, and
-//! who did not is found out.
+//! Power failures under real databases. Only those that fsync before replying keep all acknowledged
+//! writes.
 
 use std::fs;
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
@@ -12,7 +12,7 @@ use harness::disk::{Disk, PowerFailure};
 
 use crate::scenario::{Skip, wait_until};
 
-/// Databases take seconds to start on a machine with much to do.
+/// Databases can take seconds to start on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const REDIS_PORT: u16 = 6379;
 const ETCD_PORT: u16 = 2379;
@@ -52,7 +52,7 @@ impl Database {
         fs::read_to_string(&self.log).unwrap_or_default()
     }
 
-    /// Kills it, takes the power from its disk, and starts it on what is left.
+    /// Kills the database, simulates a power failure and restarts it.
     fn lose_power(&mut self, failure: PowerFailure) {
         self.kill();
         self.disk.power_failure(failure).expect("a power failure");
@@ -61,8 +61,8 @@ impl Database {
     }
 
     fn kill(&mut self) {
-        self.running.kill().expect("a child of ours");
-        self.running.wait().expect("a child of ours");
+        self.running.kill().expect("a child process");
+        self.running.wait().expect("a child process");
     }
 }
 
@@ -78,7 +78,7 @@ fn spawn(program: &str, arguments: &[String], log: &Path) -> std::io::Result<Chi
     Command::new(program).args(arguments).stdin(Stdio::null()).stdout(log()?).stderr(log()?).spawn()
 }
 
-/// With `everysec` redis answers before it fsyncs, with `always` afterwards.
+/// Redis replies before the fsync with `everysec`, and after it with `always`.
 pub fn run_redis(directory: &Path) -> Result<(), Skip> {
     let start = |policy: &str| {
         let data = directory.join(policy);
@@ -90,7 +90,7 @@ pub fn run_redis(directory: &Path) -> Result<(), Skip> {
     };
     let mut redis = start("everysec")?;
     let mut lost = None;
-    // It may just have fsynced, but not each time.
+    // Retry in case Redis happened to fsync just before the failure.
     for _ in 0..5 {
         let acknowledged = redis_write(&redis, 1000);
         redis.lose_power(PowerFailure::LoseUnsynced);
@@ -115,12 +115,12 @@ pub fn run_redis(directory: &Path) -> Result<(), Skip> {
     Ok(())
 }
 
-/// Writes so many new keys, and returns how many there are once all are acknowledged.
+/// Writes `keys` new keys and returns the total number acknowledged.
 fn redis_write(redis: &Database, keys: usize) -> usize {
     let before = redis_size(redis);
     let mut connection = TcpStream::connect(("127.0.0.1", redis.port)).expect("a connection");
     let commands: String = (before..before + keys).map(|key| format!("SET key{key} {key}\r\n")).collect();
-    connection.write_all(commands.as_bytes()).expect("room for the commands");
+    connection.write_all(commands.as_bytes()).expect("an open connection");
     let answers = BufReader::new(connection).lines().take(keys);
     assert!(answers.map(|answer| answer.expect("an answer")).all(|answer| answer == "+OK"));
     before + keys
@@ -132,7 +132,7 @@ fn redis_size(redis: &Database) -> usize {
         connection.write_all(b"DBSIZE\r\n").ok()?;
         let mut answer = String::new();
         BufReader::new(connection).read_line(&mut answer).ok()?;
-        // It says something else while it reads its log.
+        // Redis returns an error while it loads its log.
         answer.strip_prefix(':')?.trim().parse().ok()
     };
     wait_until(TIMEOUT, ask).unwrap_or_else(|| panic!("redis does not answer:\n{}", redis.log()))
@@ -167,7 +167,7 @@ pub fn run_etcd(directory: &Path) -> Result<(), Skip> {
     Ok(())
 }
 
-/// One request to its JSON gateway; the keys are in base 64, which digits are as well.
+/// Sends a request to etcd's JSON gateway. Keys must be base64, which strings of eight digits are.
 fn ask_etcd(what: &str, body: &str) -> Option<String> {
     let mut connection = TcpStream::connect(("127.0.0.1", ETCD_PORT)).ok()?;
     let length = body.len();

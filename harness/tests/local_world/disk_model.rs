@@ -1,23 +1,23 @@
-//! What a power failure may leave, by a model that knows nothing of the layer.
+//! An independent model of what may survive a power failure.
 //!
-//! The layer undoes what is lost. The model does not: it has every step of a program, says which of them must
-//! survive, and takes those again from the start in memory.
+//! The disk undoes the lost changes. The model instead decides which steps must survive and replays them
+//! in memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use harness::disk::{NameRule, PowerFailure};
 
-/// The smallest part of a write that is there or not.
+/// The unit of atomic writes.
 const SECTOR: usize = 512;
 const PAGE: usize = 4096;
 
-/// A file or directory, by when it was made; the root is 0.
+/// Identifies a file or directory by the step that created it. The root is 0.
 pub type Id = usize;
 /// A name in a directory.
 pub type Entry = (Id, &'static str);
 
-/// What a program did, in terms of the files themselves.
+/// A file system operation.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
     Create { at: Entry, id: Id, directory: bool },
@@ -46,14 +46,14 @@ impl Step {
     }
 }
 
-/// Directories and files as they would be after some steps.
+/// An in-memory file system.
 #[derive(Clone, Debug, Default)]
 pub struct FileSystem {
     pub directories: BTreeMap<Id, BTreeMap<&'static str, Id>>,
     pub files: BTreeMap<Id, Vec<u8>>,
 }
 
-/// What a person finds: a directory, or a file with its bytes.
+/// A map from each path to the file's content, or to `None` for a directory.
 pub type Tree = BTreeMap<PathBuf, Option<Vec<u8>>>;
 
 impl FileSystem {
@@ -68,7 +68,7 @@ impl FileSystem {
     }
 
     fn names(&mut self, directory: Id) -> &mut BTreeMap<&'static str, Id> {
-        self.directories.get_mut(&directory).expect("steps on nothing never survive")
+        self.directories.get_mut(&directory).expect("a surviving step's directory exists")
     }
 
     pub fn apply(&mut self, step: &Step) {
@@ -83,19 +83,19 @@ impl FileSystem {
             }
             Step::Link { at: (directory, name), id } => {
                 self.names(directory).insert(name, id);
-                // Its first name may be lost.
+                // The step that created the file may have been lost.
                 self.files.entry(id).or_default();
             }
             Step::Remove { at: (directory, name), .. } => {
-                self.names(directory).remove(name).expect("what is removed was there");
+                self.names(directory).remove(name).expect("the removed entry exists");
             }
             Step::Rename { from, to, .. } => {
-                let id = self.names(from.0).remove(from.1).expect("what is renamed was there");
+                let id = self.names(from.0).remove(from.1).expect("the renamed entry exists");
                 self.names(to.0).insert(to.1, id);
             }
             Step::Exchange { first, second } => {
                 let one = self.names(first.0)[first.1];
-                let other = self.names(second.0).insert(second.1, one).expect("it was there");
+                let other = self.names(second.0).insert(second.1, one).expect("the exchanged entry exists");
                 self.names(first.0).insert(first.1, other);
             }
             Step::Write { id, at, length, byte } => {
@@ -108,7 +108,7 @@ impl FileSystem {
         }
     }
 
-    /// Everything that can be reached, with the file that it is.
+    /// Returns every reachable path and its file.
     pub fn paths(&self) -> Vec<(PathBuf, Id)> {
         let mut found = vec![(PathBuf::new(), 0)];
         let mut at = 0;
@@ -131,10 +131,10 @@ impl FileSystem {
     }
 }
 
-/// What a power failure must leave.
+/// The changes that must survive a power failure.
 #[derive(Clone, Debug, Default)]
 pub struct Durable {
-    /// The steps that were fsynced, and whatever they cannot be without.
+    /// The synced steps and their dependencies.
     pub steps: BTreeSet<usize>,
     /// The journal was committed before this step.
     journal: usize,
@@ -146,7 +146,7 @@ impl Durable {
     }
 }
 
-/// Which steps must survive.
+/// Determines which steps must survive.
 pub fn durable(steps: &[Step], rule: NameRule) -> Durable {
     let mut durable = Durable::default();
     let mut directories = BTreeSet::from([0]);
@@ -190,12 +190,12 @@ pub fn durable(steps: &[Step], rule: NameRule) -> Durable {
     durable
 }
 
-/// Where files have their data, which fdatasync needs the journal for: only overwriting leaves it alone.
+/// Tracks block allocation, because fdatasync commits the journal unless data was only overwritten.
 #[derive(Debug, Default)]
 struct Blocks {
     /// Size and written blocks of each file.
     files: BTreeMap<Id, (usize, BTreeSet<usize>)>,
-    /// Files for which the journal has something new.
+    /// The files with uncommitted metadata.
     uncommitted: BTreeSet<Id>,
 }
 
@@ -226,7 +226,7 @@ impl Blocks {
     }
 }
 
-/// Whether a change of names cannot have happened without an earlier one.
+/// Returns whether a directory change depends on an earlier one.
 fn needs(steps: &[Step], later: usize, earlier: usize) -> bool {
     let (later_step, earlier_step) = (&steps[later], &steps[earlier]);
     let (later_entries, earlier_entries) = (later_step.entries(), earlier_step.entries());
@@ -253,7 +253,7 @@ fn needs(steps: &[Step], later: usize, earlier: usize) -> bool {
         || (moves_a_directory(later) && moves_a_directory(earlier))
 }
 
-/// Whether what was found may be left by this failure.
+/// Returns whether `found` is a possible outcome of `failure`.
 pub fn allowed(failure: PowerFailure, steps: &[Step], durable: &Durable, found: &Tree) -> bool {
     let surviving =
         |until: usize| steps[..].iter().enumerate().filter(move |(at, _)| durable.has(*at) || *at < until);
@@ -271,15 +271,15 @@ pub fn allowed(failure: PowerFailure, steps: &[Step], durable: &Durable, found: 
     }
 }
 
-/// The parts of a write that a disk may have written.
+/// Returns the prefixes of a write that end at a sector boundary.
 fn torn(step: Option<&Step>) -> Vec<Step> {
     let Some(&Step::Write { id, at, length, byte }) = step else { return vec![] };
     let ends = (at / SECTOR + 1..).map(|sector| sector * SECTOR).take_while(|end| *end < at + length);
     ends.map(|end| Step::Write { id, at, length: end - at, byte }).collect()
 }
 
-/// Whether names and sizes are as a journal that ends here has them, and each page of each file is as it was
-/// at some moment.
+/// Returns whether names and sizes match a journal that ends at `end`, and each page matches one of its
+/// past versions.
 fn reordered(steps: &[Step], durable: &Durable, end: usize, found: &Tree) -> bool {
     let end = end.max(durable.journal);
     let survives = |at: usize| durable.has(at) || at < end;
@@ -294,17 +294,17 @@ fn reordered(steps: &[Step], durable: &Durable, end: usize, found: &Tree) -> boo
         })
 }
 
-/// A page as it was at one moment.
+/// One version of a page.
 #[derive(Clone, Debug)]
 struct Page {
     bytes: Vec<u8>,
-    /// With it on the disk, the file has at least this size.
+    /// The minimum file size if this version is on disk.
     reach: usize,
 }
 
 fn content_fits(steps: &[Step], durable: &Durable, end: usize, file: Id, content: &[u8]) -> bool {
     let mut sizes = BTreeSet::from([0]);
-    // All that each page has been since it was fsynced, in order.
+    // The versions of each page since its last fsync, in order.
     let blank = Page { bytes: vec![0; PAGE], reach: 0 };
     let mut pages = vec![vec![blank]; content.len().div_ceil(PAGE)];
     for (moment, step) in steps.iter().enumerate().filter(|(_, step)| step.changes_content_of(file)) {
@@ -319,13 +319,13 @@ fn content_fits(steps: &[Step], durable: &Durable, end: usize, file: Id, content
                     }
                 }
             }
-            // The journal ended before it: nothing later has a place on the disk.
+            // This resize was lost, so later writes have no blocks on disk.
             Step::Resize { .. } => break,
             Step::Write { at, length, byte, .. } => {
                 let least = sizes.first().copied().unwrap_or_default();
                 for number in at / PAGE..(at + length).div_ceil(PAGE) {
                     let (from, to) = (at.max(number * PAGE), (at + length).min((number + 1) * PAGE));
-                    // Later it has a place as far as the file reached, and what is beyond is not looked at.
+                    // After the end of the journal, writes cannot extend the file.
                     if in_journal {
                         sizes.extend((to > least).then_some(to));
                     }

@@ -1,4 +1,4 @@
-//! A server on a disk of ours: what is told of a fault is what the server itself had of it.
+//! Checks that the evidence of a disk fault reflects its effect on the server.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::scenario::wait_until;
 /// How long a shell may take for its next step.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Has something durable, and writes more when the disk has gone bad.
+/// Writes durable data, then writes again once the fault is active.
 const SERVER: &str = "echo kept > data/log && sync data/log && echo > up
 while [ ! -e bad ]; do sleep 0.01; done
 echo lost >> data/log || echo > failed
@@ -44,7 +44,7 @@ async fn inject_faults(directory: &Path) {
 
     done(perform(shell("exec sleep 1000")).await);
     for task in [Task::Disk(fails), Task::PowerFailure(PowerFailure::Torn)] {
-        refused(perform(task).await, "the server has never written anything");
+        refused(perform(task).await, "the server has never written to");
     }
     done(perform(Task::Kill).await);
 
@@ -58,10 +58,10 @@ async fn inject_faults(directory: &Path) {
     assert_eq!(healed["server"]["counts"]["failed_writes"], 1, "{healed}");
 
     let flip = |files: &str| Task::Damage(Damage::Flip { files: files.to_owned(), bits: 1 });
-    refused(perform(flip("*.wal")).await, "no file with anything in it fits `*.wal`");
+    refused(perform(flip("*.wal")).await, "no non-empty file matches `*.wal`");
     let damaged = done(perform(flip("l*")).await);
     assert_eq!(damaged["damaged"]["files"][0], "log", "{damaged}");
-    assert!(damaged["pid"].is_i64(), "whoever was killed is told, to be started again: {damaged}");
+    assert!(damaged["pid"].is_i64(), "the killed process is reported so that it can be restarted: {damaged}");
 }
 
 fn done(answer: Answer) -> Json {

@@ -1,4 +1,4 @@
-//! The doctor's trials, on this machine.
+//! Runs the checks of `stormglass doctor` on this machine.
 
 use std::process::ExitCode;
 
@@ -25,7 +25,7 @@ fn examined(user: User) -> Result<(), Skip> {
     Ok(())
 }
 
-/// Examines, and checks that what can be said on every machine was said.
+/// Runs the checks and asserts the properties that hold on any machine.
 pub fn run() -> ExitCode {
     let findings = doctor::examine();
     let table = doctor::render(&findings);
@@ -36,7 +36,7 @@ pub fn run() -> ExitCode {
         assert!(!finding.detail.is_empty(), "{finding:?}");
     }
     let waits = nix::sys::wait::waitpid(None, None);
-    assert_eq!(waits, Err(nix::errno::Errno::ECHILD), "a trial was left behind");
+    assert_eq!(waits, Err(nix::errno::Errno::ECHILD), "a child process was left behind");
     let json = serde_json::to_string(&findings).expect("plain data");
     assert!(json.starts_with(r#"[{"name":"sandbox","works":"#), "{json}");
     ExitCode::SUCCESS

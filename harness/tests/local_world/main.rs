@@ -1,8 +1,8 @@
-//! The local sandbox and its network, tried on this machine.
+//! Tests of the sandbox and of network, disk and clock faults against the real kernel.
 //!
-//! A test here plays a *scene*: this same program, started again, enters the
-//! sandbox and acts there, and the test watches from outside. What the machine
-//! cannot do is skipped with the reason.
+//! Most tests run a *scenario*: they start this executable again, let it enter the sandbox, and observe
+//! it from outside. A test is skipped with a reason if the kernel lacks a feature. It is also skipped if
+//! a program is missing, unless `STORMGLASS_REQUIRE_SERVERS=1` is set.
 
 mod clock;
 mod clock_programs;
@@ -27,56 +27,56 @@ use scenario::Skip;
 type Test = fn() -> Result<(), Skip>;
 
 const TESTS: &[(&str, Test)] = &[
-    ("the_doctor_leaves_nothing_behind", doctor::leaves_nothing_behind),
-    ("the_doctor_sees_an_ordinary_user", doctor::as_a_user),
-    ("the_exit_code_is_the_controllers", sandbox::exit_code),
-    ("a_late_entry_is_refused", sandbox::late_entry),
-    ("a_signal_arrives_once", sandbox::signals),
-    ("a_terminal_interrupt_arrives_once", sandbox::terminal_interrupt),
-    ("stopping_and_continuing_reaches_the_controller", sandbox::stop_and_continue),
-    ("nothing_survives_the_stub", sandbox::death_of_the_stub),
-    ("nothing_survives_init", sandbox::death_of_init),
-    ("nothing_survives_the_controller", sandbox::death_of_the_controller),
-    ("nothing_survives_for_an_ordinary_user", sandbox::death_as_a_user),
-    ("faults_on_tap_ports", network::tap),
-    ("faults_on_packet_ports", network::packet),
-    ("faults_on_a_bridge", network::bridge),
-    ("one_client_is_cut_off_alone", network::lone_clients),
-    ("what_cannot_be_had_is_replaced_by_the_next_best", network::fall_backs),
-    ("conditions_on_tap_ports", network_conditions::on_tap),
-    ("conditions_on_packet_ports", network_conditions::on_packet),
-    ("no_conditions_on_a_bridge", network_conditions::on_a_bridge),
-    ("faults_for_an_ordinary_user", network::as_a_user),
-    ("the_clock_of_a_rust_program", clock::of_rust),
-    ("the_clock_of_redis", clock::of_redis),
-    ("the_clock_of_etcd", clock::of_etcd),
-    ("the_clock_of_a_java_program", clock::of_java),
-    ("a_clock_at_a_hundred_hertz", clock::at_a_hundred_hertz),
-    ("a_clock_for_an_ordinary_user", clock::as_a_user),
-    ("a_clock_from_the_first_instruction", clock::from_the_first_instruction),
-    ("a_clock_beside_a_runtime", clock::beside_a_runtime),
-    ("the_clock_of_a_stopped_process", clock::of_a_stopped_process),
-    ("a_clock_behind_a_filter", clock::behind_a_filter),
-    ("a_clock_without_an_interruption", clock::without_an_interruption),
-    ("the_clock_of_a_busy_crowd", clock::of_busy_threads),
-    ("the_clock_of_an_interrupted_reader", clock::of_an_interrupted_reader),
-    ("the_clock_of_children", clock::of_children),
-    ("the_clock_of_a_stuck_thread", clock::of_a_stuck_thread),
-    ("the_clock_of_a_server_with_children", clock_servers::all_processes),
-    ("the_clock_of_a_server_behind_a_wrapper", clock_servers::behind_a_wrapper),
-    ("a_pause_of_a_server_that_hangs", clock_servers::paused_while_stuck),
-    ("a_clock_that_is_lost", clock::that_is_lost),
-    ("a_clock_that_is_traced", clock::that_is_traced),
-    ("a_clock_after_the_death_of_its_controller", clock::after_the_death_of_the_controller),
-    ("a_disk_fails_as_told", disk::faults),
-    ("a_server_is_asked_what_it_had_of_its_disk", disk::server),
-    ("a_disk_for_an_ordinary_user", disk::as_a_user),
-    ("a_disk_layer_is_told_from_no_directory", disk::conformance),
-    ("a_power_failure_takes_what_it_may", disk::power_failures),
-    ("nothing_survives_a_disk_that_hangs", disk::death),
-    ("nothing_survives_a_disk_that_is_read", disk::death_while_pages_are_forgotten),
-    ("redis_loses_what_it_did_not_fsync", disk::redis),
-    ("etcd_loses_nothing", disk::etcd),
+    ("doctor_leaves_nothing_behind", doctor::leaves_nothing_behind),
+    ("doctor_works_unprivileged", doctor::as_a_user),
+    ("sandbox_exits_with_controller_code", sandbox::exit_code),
+    ("sandbox_rejects_multithreaded_caller", sandbox::late_entry),
+    ("sandbox_relays_each_signal_once", sandbox::signals),
+    ("sandbox_relays_ctrl_c_once", sandbox::terminal_interrupt),
+    ("sandbox_relays_stop_and_continue", sandbox::stop_and_continue),
+    ("sandbox_ends_when_stub_is_killed", sandbox::death_of_the_stub),
+    ("sandbox_ends_when_init_is_killed", sandbox::death_of_init),
+    ("sandbox_ends_when_controller_is_killed", sandbox::death_of_the_controller),
+    ("sandbox_ends_when_killed_unprivileged", sandbox::death_as_a_user),
+    ("network_partitions_work_on_tap_ports", network::tap),
+    ("network_partitions_work_on_packet_ports", network::packet),
+    ("network_partitions_work_on_a_bridge", network::bridge),
+    ("network_partitions_a_single_client", network::lone_clients),
+    ("network_falls_back_to_next_backend", network::fall_backs),
+    ("network_conditions_work_on_tap_ports", network_conditions::on_tap),
+    ("network_conditions_work_on_packet_ports", network_conditions::on_packet),
+    ("network_bridge_rejects_conditions", network_conditions::on_a_bridge),
+    ("network_partitions_work_unprivileged", network::as_a_user),
+    ("clock_faults_affect_rust", clock::of_rust),
+    ("clock_faults_affect_redis", clock::of_redis),
+    ("clock_faults_affect_etcd", clock::of_etcd),
+    ("clock_faults_affect_java", clock::of_java),
+    ("clock_follows_rapid_changes", clock::at_a_hundred_hertz),
+    ("clock_faults_work_unprivileged", clock::as_a_user),
+    ("clock_attaches_at_exec", clock::from_the_first_instruction),
+    ("clock_does_not_disturb_tokio_wait", clock::beside_a_runtime),
+    ("clock_keeps_stopped_process_stopped", clock::of_a_stopped_process),
+    ("clock_does_not_trigger_seccomp_filter", clock::behind_a_filter),
+    ("clock_does_not_interrupt_epoll_wait", clock::without_an_interruption),
+    ("clock_stays_consistent_for_busy_threads", clock::of_busy_threads),
+    ("clock_patch_waits_for_signal_handler", clock::of_an_interrupted_reader),
+    ("clock_faults_affect_forked_children", clock::of_children),
+    ("clock_attaches_despite_blocked_thread", clock::of_a_stuck_thread),
+    ("clock_faults_affect_all_server_processes", clock_servers::all_processes),
+    ("clock_fault_survives_exec_by_wrapper", clock_servers::behind_a_wrapper),
+    ("pause_works_despite_blocked_thread", clock_servers::paused_while_stuck),
+    ("clock_reports_exec_takeover_and_exit", clock::that_is_lost),
+    ("clock_rejects_traced_process", clock::that_is_traced),
+    ("clock_heals_after_controller_dies", clock::heals_after_controller_dies),
+    ("disk_faults_take_effect", disk::faults),
+    ("disk_evidence_counts_server_requests", disk::server),
+    ("disk_faults_work_unprivileged", disk::as_a_user),
+    ("disk_behaves_like_a_plain_directory", disk::conformance),
+    ("disk_power_failures_match_the_model", disk::power_failures),
+    ("disk_hang_does_not_outlive_sandbox", disk::death),
+    ("disk_invalidation_does_not_outlive_sandbox", disk::death_during_invalidation),
+    ("disk_power_failure_loses_unsynced_redis_writes", disk::redis),
+    ("disk_power_failure_loses_no_etcd_writes", disk::etcd),
 ];
 
 fn main() -> ExitCode {
@@ -89,8 +89,7 @@ fn main() -> ExitCode {
     run_tests(&arguments)
 }
 
-/// Speaks as much of the usual test runner's language as `cargo test` needs:
-/// `--list`, a filter, and flags that change nothing here.
+/// A minimal test runner. It supports `--list` and name filters, and ignores other flags.
 fn run_tests(arguments: &[String]) -> ExitCode {
     let filters: Vec<_> = arguments.iter().filter(|argument| !argument.starts_with('-')).collect();
     let wanted = |name: &str| filters.is_empty() || filters.iter().any(|part| name.contains(*part));

@@ -1,4 +1,4 @@
-//! Grudges put into force and looked at, over each kind of port.
+//! Tests of partitions on each kind of port.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -15,9 +15,9 @@ use nix::mount::{MsFlags, mount};
 
 use crate::scenario::{Scenario, Skip, User};
 
-/// Long against a healthy round trip, short against a test.
+/// Much longer than a healthy round trip, but short enough to keep the tests fast.
 const SILENCE: Duration = Duration::from_millis(300);
-/// After a cut of that length TCP has long tried again.
+/// Ample time for TCP to retransmit after a partition.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub fn tap() -> Result<(), Skip> {
@@ -55,7 +55,7 @@ fn run_scenario(user: User, backend: &str) -> Result<(), Skip> {
     Ok(())
 }
 
-/// Every claim about the network, one after the other, in one sandbox.
+/// Runs all partition checks in one sandbox.
 pub fn run_faults(sandbox: &Sandbox, backend: &str) -> Result<(), Skip> {
     let options = NetworkOptions { backend: backend_named(backend), ..NetworkOptions::default() };
     let network = create_network(5, &options)?;
@@ -65,10 +65,10 @@ pub fn run_faults(sandbox: &Sandbox, backend: &str) -> Result<(), Skip> {
     halves(&network);
     one_way(&network);
     clients(&network);
-    a_wrong_expectation_is_noticed(&network);
+    detects_unexpected_partition(&network);
     single_probes(&network);
-    a_cut_connection_resumes(&network);
-    a_cut_client_connection_resumes(&network);
+    cut_connection_resumes(&network);
+    cut_client_connection_resumes(&network);
     rejects_unknown_nodes(&network);
     all_links_open(&network);
     round_trips(&network);
@@ -78,7 +78,7 @@ pub fn run_faults(sandbox: &Sandbox, backend: &str) -> Result<(), Skip> {
     Ok(())
 }
 
-/// Three clients as any program has them: they connect where they are told to, and know nothing else.
+/// Partitions individual clients that use plain TCP and know only the address to connect to.
 pub fn run_lone_clients() -> Result<(), Skip> {
     let options = NetworkOptions { lone_clients: Some([1, 2].into()), ..NetworkOptions::default() };
     let network = create_network(3, &options)?;
@@ -86,7 +86,7 @@ pub fn run_lone_clients() -> Result<(), Skip> {
         return Err(Skip(reason));
     }
     network.heal().expect("a healed network");
-    // 3 × 2 between nodes, and each way with 3 nodes: clients 1 and 2, and all others.
+    // 3 × 2 links between nodes, plus 2 directions × 3 nodes × 3 lanes (client 1, client 2, the rest).
     assert_eq!(set_and_verify(&network, &Partition::default()).summary().reached, 6 + 2 * 3 * 3);
 
     let listener = |node: usize| {
@@ -123,7 +123,7 @@ pub fn run_lone_clients() -> Result<(), Skip> {
     let (from, to) = connected(2, 0);
     resumes_while(&network, &answers_lost, to, from, || {});
 
-    // All clients are cut off, and the nodes can still be asked how they are.
+    // Control traffic still passes while all clients are partitioned.
     let all = Partition::between(&["clients"], &nodes);
     let (from, to) = connected(1, 0);
     let (from, to) = resumes_while(&network, &all, from, to, || {
@@ -137,7 +137,8 @@ pub fn run_lone_clients() -> Result<(), Skip> {
     let error = network.block(Client(5), Node(0)).expect_err("no lane for it");
     assert_eq!(
         error.to_string(),
-        "client-5 cannot be cut off alone: this network was made without a lane for it"
+        "client-5 cannot be partitioned on its own: the network was created without a dedicated address \
+         for it"
     );
     Ok(())
 }
@@ -149,14 +150,14 @@ fn passes(from: &mut TcpStream, to: &mut TcpStream) {
     to.read_exact(&mut word).expect("the word");
 }
 
-/// What is best is taken, and when it is gone the next.
+/// The backend falls back from TAP to AF_PACKET to a bridge.
 pub fn run_fall_backs() -> Result<(), Skip> {
     let backend =
         || create_network(2, &NetworkOptions::default()).map(|network| network.backend().to_owned());
-    let no_tun = "could not make a TAP device: ENOTTY: Not a typewriter";
+    let no_tun = "could not create a TAP device: ENOTTY: Not a typewriter";
     let is_there = backend()? == "user-space switch, TAP ports";
     if is_there {
-        // In the sandbox alone, as everything here.
+        // This mount affects only the sandbox.
         let nothing = MsFlags::MS_BIND;
         mount(Some("/dev/null"), "/dev/net/tun", None::<&str>, nothing, None::<&str>).expect("a mount");
         assert_eq!(backend()?, format!("user-space switch, AF_PACKET ports ({no_tun})"));
@@ -174,10 +175,10 @@ pub fn run_fall_backs() -> Result<(), Skip> {
 /// Drops CAP_NET_RAW, for this thread and those that it starts.
 fn drop_cap_net_raw() {
     const CAP_NET_RAW: u32 = 13;
-    // Version 3, ourselves; effective, permitted and inheritable, each in two halves.
+    // Version 3, this thread. The sets are effective, permitted and inheritable, in two halves.
     let header = [0x2008_0522_u32, 0];
     let mut sets = [0_u32; 6];
-    // SAFETY: both point to as much as the kernel reads and writes for this version.
+    // SAFETY: both buffers have the size that version 3 requires.
     let got = unsafe { libc::syscall(libc::SYS_capget, header.as_ptr(), sets.as_mut_ptr()) };
     sets[0] &= !(1 << CAP_NET_RAW);
     sets[1] &= !(1 << CAP_NET_RAW);
@@ -195,11 +196,11 @@ pub fn backend_named(name: &str) -> PortBackend {
     }
 }
 
-/// A network, unless this machine has no such ports.
+/// Creates a network, or skips the test if this machine lacks the backend.
 pub fn create_network(nodes: usize, options: &NetworkOptions) -> Result<Network, Skip> {
     match Network::create(nodes, options) {
         Err(error @ NetworkError::Port(_)) => Err(Skip(error.to_string())),
-        // No bridges, or no packet filter, in this kernel.
+        // The kernel lacks bridges or nftables.
         Err(NetworkError::Netlink(error))
             if matches!(error.errno(), Errno::EOPNOTSUPP | Errno::EPROTONOSUPPORT) =>
         {
@@ -240,7 +241,7 @@ fn clients(network: &Network) {
     let partition: Partition = [(Clients, Node(0)), (Node(1), Clients)].into_iter().collect();
     let evidence = set_and_verify(network, &partition);
     assert_eq!(evidence.summary().not_arrived, 2);
-    // From one grudge to the next without healing, overlapping with node links.
+    // Replace the partition without healing, with one that also cuts links between nodes.
     let mut more = Partition::between(&["clients", "n3"], &["n4"]);
     more.cut(Clients, Node(0));
     let evidence = set_and_verify(network, &more);
@@ -249,9 +250,9 @@ fn clients(network: &Network) {
     all_links_open(network);
 }
 
-fn a_wrong_expectation_is_noticed(network: &Network) {
+fn detects_unexpected_partition(network: &Network) {
     let cut: Partition = [(Node(0), Node(1)), (Clients, Node(2))].into_iter().collect();
-    network.set_partition(&cut).expect("a grudge");
+    network.set_partition(&cut).expect("a partition");
     let evidence = network.verify_partition(&Partition::default());
     assert_eq!(mismatches(&evidence), [(Node(0), Node(1)), (Clients, Node(2))]);
     network.heal().expect("a healed network");
@@ -276,13 +277,13 @@ fn single_probes(network: &Network) {
 }
 
 fn set_and_verify(network: &Network, partition: &Partition) -> Evidence {
-    network.set_partition(partition).expect("a grudge");
+    network.set_partition(partition).expect("a partition");
     let evidence = network.verify_partition(partition);
     assert!(evidence.holds(), "{:?}", evidence.summary());
     evidence
 }
 
-fn a_cut_connection_resumes(network: &Network) {
+fn cut_connection_resumes(network: &Network) {
     network.heal().expect("a healed network");
     let (from, to) = connection(
         Some(network.node(0).namespace()),
@@ -293,7 +294,7 @@ fn a_cut_connection_resumes(network: &Network) {
     resumes(network, &partition, from, to);
 }
 
-fn a_cut_client_connection_resumes(network: &Network) {
+fn cut_client_connection_resumes(network: &Network) {
     let (from, to) = connection(None, network.node(0).namespace(), network.node(0).ctl_addr());
     let requests_lost = [(Clients, Node(0))].into_iter().collect();
     let (from, to) = resumes(network, &requests_lost, from, to);
@@ -301,7 +302,7 @@ fn a_cut_client_connection_resumes(network: &Network) {
     resumes(network, &answers_lost, to, from);
 }
 
-/// What is written during a cut does not arrive before it heals, and then does.
+/// Checks that data written during a partition arrives only after healing.
 fn resumes(
     network: &Network,
     partition: &Partition,
@@ -311,7 +312,7 @@ fn resumes(
     resumes_while(network, partition, from, to, || {})
 }
 
-/// The same, with something else that happens during the cut.
+/// Like [`resumes`], and runs `meanwhile` during the partition.
 fn resumes_while(
     network: &Network,
     partition: &Partition,
@@ -324,7 +325,7 @@ fn resumes_while(
     to.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     to.read_exact(&mut word).expect("the first word");
     set_and_verify(network, partition);
-    from.write_all(b"later").expect("room in the buffer");
+    from.write_all(b"later").expect("buffer space");
     to.set_read_timeout(Some(SILENCE)).expect("a timeout");
     let silence = to.read(&mut word).expect_err("nothing arrives");
     assert!(matches!(silence.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut), "{silence}");
@@ -336,7 +337,7 @@ fn resumes_while(
     (from, to)
 }
 
-/// A connection from one namespace (or ours) to another, both ends.
+/// Returns both ends of a TCP connection. `None` connects from the controller's namespace.
 pub fn connection(
     from: Option<&NetNamespace>,
     to: &NetNamespace,
@@ -354,7 +355,7 @@ pub fn connection(
     (near.expect("a connection"), far)
 }
 
-/// Not how fast they are, nor that none is lost: both depend on the machine.
+/// Asserts neither latency nor loss, because both depend on the machine.
 fn round_trips(network: &Network) {
     let trips = bench::round_trips(&bench::Route::between(network, 0, 1), 2000).expect("round trips");
     assert_eq!(trips.returned + trips.lost, 2000);
@@ -369,7 +370,7 @@ fn rejects_unknown_nodes(network: &Network) {
     assert!(matches!(error, NetworkError::Endpoint(_)), "{error}");
     let error = network.block(Node(0), Node(5)).expect_err("no such node");
     let text = error.to_string();
-    assert_eq!(text, "there is no n6 in a network of 5 nodes; name n1 to n5, or clients");
+    assert_eq!(text, "there is no n6 in a network of 5 nodes; use n1 to n5, or clients");
     assert!(network.partition().is_empty(), "nothing has changed");
 }
 

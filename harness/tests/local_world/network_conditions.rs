@@ -1,4 +1,4 @@
-//! Conditions put into force and seen, over each kind of port that has frames.
+//! Tests of link conditions on each kind of port.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -14,10 +14,10 @@ use harness::net::{
 use crate::network::{connection, create_network};
 use crate::scenario::{Scenario, Skip, User, wait_until};
 
-/// After that long nothing more comes.
+/// A datagram that has not arrived after this long counts as lost.
 const SILENCE: Duration = Duration::from_millis(300);
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// Longer than any test: whoever waits for that has failed.
+/// A delay that outlasts any test.
 const NEVER: Delay = Delay { mean_us: 60_000_000, jitter_us: 0, distribution: Distribution::Uniform };
 
 type Links = BTreeMap<(usize, usize), Conditions>;
@@ -41,9 +41,9 @@ fn run_scenario(scenario: &str, backend: &str) -> Result<(), Skip> {
     Ok(())
 }
 
-/// Every claim about conditions, one after the other, in one sandbox.
+/// Runs all checks of link conditions in one sandbox.
 pub fn run_conditions(backend: PortBackend) -> Result<(), Skip> {
-    let directory = tempfile::tempdir().expect("a temporary folder");
+    let directory = tempfile::tempdir().expect("a temporary directory");
     let options = NetworkOptions {
         backend,
         seed: 3,
@@ -53,28 +53,28 @@ pub fn run_conditions(backend: PortBackend) -> Result<(), Skip> {
     };
     let network = create_network(5, &options)?;
 
-    everything_is_seen_and_goes_again(&network);
-    a_wrong_expectation_is_noticed(&network);
-    nothing_comes_before_its_time(&network);
+    all_conditions_are_observed_and_healed(&network);
+    detects_unexpected_partition(&network);
+    delayed_frames_never_arrive_early(&network);
     corrupt_payloads_never_reach_the_program(&network);
     tampered_payloads_reach_the_program(&network);
     tcp_survives_a_lossy_link(&network);
-    a_healed_link_lets_go_of_what_it_held(&network);
-    a_cut_catches_what_is_in_flight(&network);
-    a_slow_link_drops_what_does_not_fit(&network);
+    healing_releases_delayed_frames(&network);
+    partition_drops_delayed_frames(&network);
+    rate_limit_drops_excess_frames(&network);
     jitter_does_not_change_the_order(&network);
-    cuts_are_seen_on_links_that_lose_everything(&network);
-    a_long_packet_is_one_frame(&network);
-    only_the_nodes_own_frames_are_counted(&network);
+    partitions_are_verified_despite_total_loss(&network);
+    long_packet_is_one_frame(&network);
+    totals_exclude_probes(&network);
     impossible_conditions_change_nothing(&network);
 
     drop(network);
     every_node_has_its_capture(&directory.path().join("frames"));
-    the_seed_fixes_who_is_lost(&NetworkOptions { mtu: None, capture: None, ..options });
+    seed_determines_lost_frames(&NetworkOptions { mtu: None, capture: None, ..options });
     Ok(())
 }
 
-fn everything_is_seen_and_goes_again(network: &Network) {
+fn all_conditions_are_observed_and_healed(network: &Network) {
     observed(network, &Links::new());
     let everything = Conditions {
         delay: Some(Delay { mean_us: 4000, jitter_us: 2000, distribution: Distribution::Normal }),
@@ -90,20 +90,20 @@ fn everything_is_seen_and_goes_again(network: &Network) {
     let evidence = observed(network, &links);
     println!("  everything seen: {}", serde_json::to_string(&evidence).expect("JSON"));
     assert_eq!(evidence.seen.len(), Symptom::ALL.len());
-    // One kind alone, and bursts that lose all for a while.
+    // Single conditions, including total loss.
     for alone in [
         Conditions { reorder: 0.2, ..Conditions::default() },
         Conditions { corrupt: 1.0, ..Conditions::default() },
         Conditions { loss: Some(Loss { share: 1.0, burst: 0.0 }), ..everything },
         Conditions { rate_kbit: Some(1000), ..Conditions::default() },
-        // So slow that the queue is full before anybody has waited.
+        // At this rate, the queue overflows before any frame is delayed.
         Conditions { rate_kbit: Some(10), ..Conditions::default() },
     ] {
         let links = Links::from([((3, 0), alone)]);
         network.set_conditions(&links).expect("conditions");
         observed(network, &links);
     }
-    network.set_conditions(&Links::new()).expect("calm");
+    network.set_conditions(&Links::new()).expect("conditions are cleared");
     observed(network, &Links::new());
 }
 
@@ -113,12 +113,12 @@ fn observed(network: &Network, links: &Links) -> harness::net::ConditionSummary 
     evidence.summary()
 }
 
-fn a_wrong_expectation_is_noticed(network: &Network) {
+fn detects_unexpected_partition(network: &Network) {
     let twice = Links::from([((0, 1), Conditions { duplicate: 0.9, ..Conditions::default() })]);
     network.set_conditions(&twice).expect("conditions");
     let evidence = network.observe(&Links::new());
     assert!(!evidence.holds(), "{:?}", evidence.summary());
-    network.set_conditions(&Links::new()).expect("calm");
+    network.set_conditions(&Links::new()).expect("conditions are cleared");
     let summary = network.observe(&twice).summary();
     assert_eq!(summary.unseen, [Symptom::Duplicate]);
 }
@@ -137,8 +137,8 @@ fn sockets(network: &Network, from: usize, to: usize) -> (UdpSocket, UdpSocket) 
     (near, far)
 }
 
-/// Puts conditions on the link from n1 to n2, and sends numbered datagrams over it.
-/// Returns those that arrived, and what the link counted meanwhile.
+/// Sends numbered datagrams from n1 to n2 under `conditions`. Returns those that arrived and the link's
+/// counters.
 fn sent_under(network: &Network, conditions: Conditions, datagrams: u64) -> (Vec<Vec<u8>>, LinkCounts) {
     network.set_conditions(&Links::from([((0, 1), conditions)])).expect("conditions");
     let (near, far) = sockets(network, 0, 1);
@@ -155,7 +155,7 @@ fn sent_under(network: &Network, conditions: Conditions, datagrams: u64) -> (Vec
         arrived.push(buffer[..length].to_vec());
     }
     let counts = network.counts(0, 1);
-    network.set_conditions(&Links::new()).expect("calm");
+    network.set_conditions(&Links::new()).expect("conditions are cleared");
     (arrived, counts)
 }
 
@@ -167,7 +167,7 @@ fn is_intact(datagram: &[u8]) -> bool {
     datagram.len() == 400 && datagram.chunks(8).all(|word| word == &datagram[..8])
 }
 
-fn nothing_comes_before_its_time(network: &Network) {
+fn delayed_frames_never_arrive_early(network: &Network) {
     let delay = Delay { mean_us: 30_000, jitter_us: 0, distribution: Distribution::Uniform };
     let links = Links::from([((0, 1), Conditions { delay: Some(delay), ..Conditions::default() })]);
     network.set_conditions(&links).expect("conditions");
@@ -180,7 +180,7 @@ fn nothing_comes_before_its_time(network: &Network) {
         far.recv(&mut buffer).expect("a late datagram");
         assert!(sent.elapsed() >= Duration::from_micros(delay.mean_us), "{:?}", sent.elapsed());
     }
-    network.set_conditions(&Links::new()).expect("calm");
+    network.set_conditions(&Links::new()).expect("conditions are cleared");
 }
 
 fn corrupt_payloads_never_reach_the_program(network: &Network) {
@@ -206,15 +206,15 @@ fn tampered_payloads_reach_the_program(network: &Network) {
         network.node(1).peer_addr(),
     );
     network.set_conditions(&Links::from([((0, 1), always)])).expect("conditions");
-    from.write_all(&[0x55; 64]).expect("room in the buffer");
+    from.write_all(&[0x55; 64]).expect("buffer space");
     let mut stream = [0; 64];
     to.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     to.read_exact(&mut stream).expect("a changed stream");
     assert_ne!(stream, [0x55; 64]);
-    network.set_conditions(&Links::new()).expect("calm");
+    network.set_conditions(&Links::new()).expect("conditions are cleared");
 }
 
-/// Loss, duplicates, reordering and corruption are what TCP is made for.
+/// TCP must mask loss, duplication, reordering and corruption.
 fn tcp_survives_a_lossy_link(network: &Network) {
     let rough = Conditions {
         loss: Some(Loss { share: 0.02, burst: 1.0 }),
@@ -240,10 +240,10 @@ fn tcp_survives_a_lossy_link(network: &Network) {
     assert!(read == text, "the stream has changed");
     let counts = network.counts(0, 1);
     assert!(counts.lost_frames > 0 && counts.duplicated_frames > 0 && counts.reordered_frames > 0);
-    network.set_conditions(&Links::new()).expect("calm");
+    network.set_conditions(&Links::new()).expect("conditions are cleared");
 }
 
-/// Sends a datagram over a link that will hold it for a minute, and waits until it does.
+/// Sends a datagram with a one-minute delay and waits until the switch has queued it.
 fn held(network: &Network) -> UdpSocket {
     let links = Links::from([((0, 1), Conditions { delay: Some(NEVER), ..Conditions::default() })]);
     network.set_conditions(&links).expect("conditions");
@@ -255,25 +255,25 @@ fn held(network: &Network) -> UdpSocket {
     far
 }
 
-fn a_healed_link_lets_go_of_what_it_held(network: &Network) {
+fn healing_releases_delayed_frames(network: &Network) {
     let far = held(network);
-    network.set_conditions(&Links::new()).expect("calm");
+    network.set_conditions(&Links::new()).expect("conditions are cleared");
     far.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     assert_eq!(far.recv(&mut [0; 9]).expect("the datagram"), 4);
 }
 
-fn a_cut_catches_what_is_in_flight(network: &Network) {
+fn partition_drops_delayed_frames(network: &Network) {
     let far = held(network);
     let before = network.counts(0, 1).dropped_frames;
     network.set_partition(&Partition::from_iter([(Node(0), Node(1))])).expect("a cut");
-    network.set_conditions(&Links::new()).expect("calm");
+    network.set_conditions(&Links::new()).expect("conditions are cleared");
     let is_dropped = || (network.counts(0, 1).dropped_frames > before).then_some(());
     wait_until(TIMEOUT, is_dropped).expect("a dropped frame");
     network.heal().expect("a healed network");
     far.recv(&mut [0; 9]).expect_err("it was dropped");
 }
 
-fn a_slow_link_drops_what_does_not_fit(network: &Network) {
+fn rate_limit_drops_excess_frames(network: &Network) {
     let before = network.counts(0, 1).overflowed_frames;
     let slow = Conditions { rate_kbit: Some(1000), ..Conditions::default() };
     // 400 bytes take 3.5 ms, and no queue is longer than 200 ms.
@@ -287,36 +287,36 @@ fn jitter_does_not_change_the_order(network: &Network) {
     let jittery = Conditions { delay: Some(delay), ..Conditions::default() };
     let (arrived, _) = sent_under(network, jittery, 2000);
     assert!(!arrived.is_empty());
-    // A veth pair may do so by itself, when its queue is served by two processors.
+    // A veth pair can reorder frames itself when two CPUs serve its queue.
     assert!(arrived.is_sorted() || network.backend().contains("AF_PACKET"));
 }
 
-fn cuts_are_seen_on_links_that_lose_everything(network: &Network) {
+fn partitions_are_verified_despite_total_loss(network: &Network) {
     let gone = Conditions { loss: Some(Loss { share: 1.0, burst: 0.0 }), ..Conditions::default() };
     network.set_conditions(&Links::from([((0, 1), gone), ((0, 2), gone)])).expect("conditions");
     let partition = Partition::from_iter([(Node(0), Node(2))]);
     network.set_partition(&partition).expect("a cut");
     let evidence = network.verify_partition(&partition);
     assert!(evidence.holds(), "{:?}", evidence.summary());
-    // What is cut cannot be looked at; the other can.
+    // The cut link is skipped, but the other one is observed.
     let summary = observed(network, &Links::from([((0, 1), gone), ((0, 2), gone)]));
     assert!(summary.seen.contains_key(&Symptom::Loss));
     network.heal().expect("a healed network");
-    network.set_conditions(&Links::new()).expect("calm");
+    network.set_conditions(&Links::new()).expect("conditions are cleared");
 }
 
-fn a_long_packet_is_one_frame(network: &Network) {
+fn long_packet_is_one_frame(network: &Network) {
     let (near, far) = sockets(network, 0, 1);
     let before = network.counts(0, 1);
     near.send(&[7; 8000]).expect("a datagram");
     assert_eq!(far.recv(&mut [0; 9000]).expect("the datagram"), 8000);
-    // What has arrived is counted a moment later.
+    // A frame is counted shortly after it is delivered.
     let passed = || network.counts(0, 1).passed_frames - before.passed_frames;
     wait_until(TIMEOUT, || (passed() > 0).then_some(())).expect("a counted frame");
     assert_eq!(passed(), 1);
 }
 
-fn only_the_nodes_own_frames_are_counted(network: &Network) {
+fn totals_exclude_probes(network: &Network) {
     let before = network.totals();
     let (near, far) = sockets(network, 2, 3);
     for number in 0..10 {
@@ -329,21 +329,19 @@ fn only_the_nodes_own_frames_are_counted(network: &Network) {
         let after = network.totals();
         (after.frames - before.frames, after.bytes - before.bytes)
     };
-    // What has arrived is counted a moment later.
+    // A frame is counted shortly after it is delivered.
     let _ = wait_until(TIMEOUT, || (carried() == (10, 10 * 442)).then_some(()));
     assert_eq!(carried(), (10, 10 * 442));
 }
 
 fn impossible_conditions_change_nothing(network: &Network) {
     let refused = |link, conditions| {
-        let error = network.set_conditions(&Links::from([(link, conditions)])).expect_err("a refusal");
+        let error =
+            network.set_conditions(&Links::from([(link, conditions)])).expect_err("invalid conditions");
         error.to_string()
     };
     let much = Conditions { corrupt: 7.0, ..Conditions::default() };
-    assert_eq!(
-        refused((0, 1), much),
-        "n1 to n2: corrupt 7 is no share of frames; write a number from 0 to 1"
-    );
+    assert_eq!(refused((0, 1), much), "n1 to n2: corrupt 7 is not a probability; use a number from 0 to 1");
     let text = refused((0, 5), Conditions::default());
     assert_eq!(text, "there is no link from n1 to n6 in a network of 5 nodes");
     observed(network, &Links::new());
@@ -363,7 +361,7 @@ fn every_node_has_its_capture(directory: &std::path::Path) {
 }
 
 /// The same datagrams get through, however the two runs are scheduled.
-fn the_seed_fixes_who_is_lost(options: &NetworkOptions) {
+fn seed_determines_lost_frames(options: &NetworkOptions) {
     let survivors = |seed| {
         let network = Network::create(2, &NetworkOptions { seed, ..options.clone() }).expect("a network");
         let half = Conditions { loss: Some(Loss { share: 0.5, burst: 0.0 }), ..Conditions::default() };
@@ -377,19 +375,21 @@ fn the_seed_fixes_who_is_lost(options: &NetworkOptions) {
     assert_ne!(first, survivors(2));
 }
 
-/// A bridge refuses what it cannot do, and says what can.
+/// A bridge rejects link conditions and packet capture, and names the alternatives.
 pub fn run_unsupported() -> Result<(), Skip> {
     let options = NetworkOptions { backend: PortBackend::Bridge, ..NetworkOptions::default() };
     let network = create_network(3, &options)?;
-    network.set_conditions(&Links::from([((0, 1), Conditions::default())])).expect("calm it is already");
+    network
+        .set_conditions(&Links::from([((0, 1), Conditions::default())]))
+        .expect("default conditions are accepted");
     observed(&network, &Links::new());
     let lossy = Links::from([((0, 1), Conditions { duplicate: 0.5, ..Conditions::default() })]);
-    let error = network.set_conditions(&lossy).expect_err("a bridge cannot");
+    let error = network.set_conditions(&lossy).expect_err("unsupported on a bridge");
     assert_eq!(
         error.to_string(),
-        "no conditions such as delay and loss on this network: it is a kernel bridge, partitions only. \
-         For conditions such as delay and loss, frames must go through our own switch: use TAP or AF_PACKET \
-         ports (`stormglass doctor` says what they need)"
+        "this network does not support conditions such as delay and loss: it is a kernel bridge, \
+         partitions only; use the user-space switch with TAP or AF_PACKET ports (`stormglass doctor` \
+         lists their requirements)"
     );
     let (near, far) = sockets(&network, 0, 1);
     let before = network.totals();
@@ -399,11 +399,11 @@ pub fn run_unsupported() -> Result<(), Skip> {
     assert_eq!((after.frames - before.frames, after.bytes - before.bytes), (1, 46));
     drop(network);
 
-    let directory = tempfile::tempdir().expect("a temporary folder");
+    let directory = tempfile::tempdir().expect("a temporary directory");
     let capture = Some(directory.path().to_owned());
     let error = Network::create(2, &NetworkOptions { capture, ..options.clone() }).expect_err("no frames");
     assert!(matches!(error, NetworkError::NoSwitch { wanted: "capture", .. }), "{error}");
     let error = Network::create(2, &NetworkOptions { mtu: Some(100), ..options }).expect_err("too short");
-    assert_eq!(error.to_string(), "an MTU of 100 bytes cannot be had; ask for 576 to 65521");
+    assert_eq!(error.to_string(), "an MTU of 100 bytes is out of range; use 576 to 65521");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Entering, signals, exit codes, and that nothing survives.
+//! Tests of the sandbox: entry, signals, exit codes and cleanup.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 
 use crate::scenario::{Scenario, Skip, User, wait_until};
 
-/// Marks every process of one scene, by its environment.
+/// An environment variable that marks every process of a scenario.
 const MARK: &str = "STORMGLASS_SCENARIO_MARK";
 /// How long anything may outlive the sandbox.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -44,7 +44,7 @@ pub fn run_late_entry() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Writes down each signal it gets, and leaves at SIGTERM.
+/// Prints each signal it receives, and exits on SIGTERM.
 pub fn run_signals() -> ExitCode {
     let mut awaited = SigSet::empty();
     for signal in [Signal::SIGINT, Signal::SIGHUP, Signal::SIGUSR1, Signal::SIGTERM] {
@@ -63,7 +63,7 @@ pub fn run_signals() -> ExitCode {
 
 pub fn signals() -> Result<(), Skip> {
     let mut scenario = Scenario::new(User::Current, "signals", &[]);
-    // A job of its own, as a shell would start it.
+    // Use a separate process group, as a shell would.
     scenario.command.process_group(0);
     let mut running = scenario.start();
     let mut lines = BufReader::new(running.child.stdout.take().expect("a pipe")).lines();
@@ -71,7 +71,7 @@ pub fn signals() -> Result<(), Skip> {
     match next_line().as_deref() {
         Some("ready") => {}
         Some(reason) => return Err(Skip(reason.to_owned())),
-        None => panic!("the scene ended early"),
+        None => panic!("the scenario ended early"),
     }
     let stub = Pid::from_raw(running.child.id() as i32);
     let job = Pid::from_raw(-stub.as_raw());
@@ -82,7 +82,7 @@ pub fn signals() -> Result<(), Skip> {
         (job, Signal::SIGUSR1),
         (stub, Signal::SIGTERM),
     ] {
-        kill(target, signal).expect("a process of ours");
+        kill(target, signal).expect("the signal is sent");
         assert_eq!(next_line().as_deref(), Some(signal.as_str()));
     }
     assert_eq!(next_line(), None, "some signal came twice");
@@ -100,10 +100,10 @@ pub fn stop_and_continue() -> Result<(), Skip> {
     }
     let stub = running.child.id();
     let controller = first_child_of(first_child_of(stub));
-    let signal = |signal| kill(Pid::from_raw(stub as i32), signal).expect("a process of ours");
+    let signal = |signal| kill(Pid::from_raw(stub as i32), signal).expect("the signal is sent");
     let both_stopped = |wanted: bool| {
         let as_wanted = || [stub, controller].iter().all(|&pid| is_stopped(pid) == wanted);
-        wait_until(EXIT_TIMEOUT, || as_wanted().then_some(())).expect("both follow");
+        wait_until(EXIT_TIMEOUT, || as_wanted().then_some(())).expect("both processes change state");
     };
     signal(Signal::SIGTSTP);
     both_stopped(true);
@@ -138,7 +138,7 @@ pub fn terminal_interrupt() -> Result<(), Skip> {
     drop(terminal.slave);
     let mut keyboard = fs::File::from(terminal.master.try_clone().expect("a descriptor"));
     let screen = BufReader::new(fs::File::from(terminal.master));
-    // What was typed is echoed on the screen in front of the answer.
+    // The terminal echoes the input before the output.
     let mut lines = screen.lines().map_while(Result::ok).map(|line| line.replace("^C", ""));
     match lines.next().as_deref() {
         Some("ready") => {}
@@ -148,7 +148,7 @@ pub fn terminal_interrupt() -> Result<(), Skip> {
         keyboard.write_all(b"\x03").expect("a terminal");
         assert_eq!(lines.next().as_deref(), Some("SIGINT"));
     }
-    kill(Pid::from_raw(running.child.id() as i32), Signal::SIGTERM).expect("a process of ours");
+    kill(Pid::from_raw(running.child.id() as i32), Signal::SIGTERM).expect("the signal is sent");
     let rest: Vec<_> = lines.collect();
     assert_eq!(rest, ["SIGTERM"]);
     let (status, text) = running.finish()?;
@@ -156,7 +156,7 @@ pub fn terminal_interrupt() -> Result<(), Skip> {
     Ok(())
 }
 
-/// Makes a network and processes that would rather stay, and waits.
+/// Creates a network, starts daemons that ignore signals, and waits.
 pub fn run_daemons() -> ExitCode {
     let network = Network::create(3, &NetworkOptions::default()).expect("a network");
     for node in network.nodes() {
@@ -218,14 +218,14 @@ fn nothing_survives(user: User, victim: Victim) -> Result<(), Skip> {
     let stub = running.child.id();
     let init = first_child_of(stub);
     let controller = first_child_of(init);
-    // Each node's shell and its child, besides the three.
+    // The stub, init and controller, plus a shell and its child on each node.
     let pids = wait_until(EXIT_TIMEOUT, || {
         let pids = marked(&mark);
         (pids.len() >= 3 + 2 * 3).then_some(pids)
     })
-    .expect("all processes of the scene");
+    .expect("all processes of the scenario");
     let namespaces: BTreeSet<_> = pids.iter().filter_map(|&pid| net_namespace(pid)).collect();
-    assert!(namespaces.len() >= 4, "ours and three nodes': {namespaces:?}");
+    assert!(namespaces.len() >= 4, "expected the controller's and three nodes' namespaces: {namespaces:?}");
 
     let killed = match victim {
         Victim::Stub => stub,
@@ -233,11 +233,11 @@ fn nothing_survives(user: User, victim: Victim) -> Result<(), Skip> {
         Victim::Controller => controller,
     };
     let started = Instant::now();
-    kill(Pid::from_raw(killed as i32), Signal::SIGKILL).expect("a process of ours");
+    kill(Pid::from_raw(killed as i32), Signal::SIGKILL).expect("the signal is sent");
     let empty = wait_until(EXIT_TIMEOUT, || marked(&mark).is_empty().then_some(()));
     let survivors = marked(&mark);
     assert!(empty.is_some(), "{survivors:?} survive the {victim:?} by {:?}", started.elapsed());
-    let ended = wait_until(EXIT_TIMEOUT, || running.child.try_wait().expect("a child of ours"));
+    let ended = wait_until(EXIT_TIMEOUT, || running.child.try_wait().expect("a child process"));
     let status = ended.expect("the stub ends");
     let mut message = String::new();
     let mut stderr = running.child.stderr.take().expect("a pipe");
@@ -255,7 +255,7 @@ fn nothing_survives(user: User, victim: Victim) -> Result<(), Skip> {
     }
 
     let in_use: BTreeSet<_> = processes().filter_map(net_namespace).collect();
-    assert!(in_use.is_disjoint(&namespaces), "a namespace is still inhabited");
+    assert!(in_use.is_disjoint(&namespaces), "a namespace still has processes");
     assert_eq!(self::mounts(), mounts, "a mount was left behind");
     assert_eq!(self::interfaces(), interfaces, "an interface was left behind");
     Ok(())
@@ -265,7 +265,7 @@ fn processes() -> impl Iterator<Item = u32> {
     fs::read_dir("/proc").expect("/proc").filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
 }
 
-/// The processes that carry the mark. A zombie has no environment any more.
+/// Returns the marked processes. Zombies are excluded, because they have no environment.
 fn marked(mark: &str) -> Vec<u32> {
     let line = format!("{MARK}={mark}");
     processes()

@@ -1,4 +1,4 @@
-//! Scenes: what happens inside the sandbox, and how a test starts them.
+//! Starts scenarios, the parts of tests that run in a child process.
 
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
@@ -13,22 +13,21 @@ use crate::{
     clock, clock_programs, clock_servers, disk, doctor, network, network_conditions, sandbox as sandbox_tests,
 };
 
-/// First argument of a program that is to play a scene.
+/// The argument that makes this executable run a scenario.
 pub const FLAG: &str = "--scenario";
 
-/// Exit code of a scene that this machine cannot play.
+/// The exit code of a scenario that this machine cannot run.
 const SKIPPED: u8 = 77;
-/// No scene takes longer, unless it hangs.
+/// Only a hung scenario reaches this limit.
 const TIME_LIMIT: Duration = Duration::from_secs(60);
-/// Nor does it if it has the night.
 const NIGHTLY_TIME_LIMIT: Duration = Duration::from_secs(4 * 60 * 60);
-/// Some user who is not root; needs no entry in /etc/passwd.
+/// An arbitrary user ID. It needs no entry in /etc/passwd.
 const UNPRIVILEGED_UID: u32 = 64_321;
 
 /// Why a test was not run.
 pub struct Skip(pub String);
 
-/// Enters the sandbox and plays. Called in the started program.
+/// Runs a scenario in the child process, entering the sandbox if the scenario needs it.
 pub fn run(name: &str, arguments: &[String]) -> ExitCode {
     match name {
         "late-entry" => return sandbox_tests::run_late_entry(),
@@ -61,7 +60,7 @@ pub fn run(name: &str, arguments: &[String]) -> ExitCode {
         "no-conditions" => exit_code(network_conditions::run_unsupported()),
         "clock-probe-inside" => clock::run_probe(),
         "disk" => exit_code(disk::run(&arguments[0], Path::new(&arguments[1]))),
-        _ => panic!("no scene {name:?}"),
+        _ => panic!("unknown scenario {name:?}"),
     }
 }
 
@@ -75,12 +74,12 @@ fn exit_code(scenario: Result<(), Skip>) -> ExitCode {
     }
 }
 
-/// How many random sequences are tried: what the suite has time for, or what the night has.
+/// Returns the number of random sequences to run.
 pub fn sequences(usual: u32) -> u32 {
     if_nightly(usual, 10_000)
 }
 
-/// How much of something is done: what the suite has time for, or what the night has.
+/// Returns `nightly` if `STORMGLASS_NIGHTLY` is set, and `usual` otherwise.
 pub fn if_nightly<T>(usual: T, nightly: T) -> T {
     if is_nightly() { nightly } else { usual }
 }
@@ -89,23 +88,21 @@ fn is_nightly() -> bool {
     std::env::var_os("STORMGLASS_NIGHTLY").is_some()
 }
 
-/// Who plays.
+/// The user that runs a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum User {
-    /// The user who runs the tests.
     Current,
-    /// Somebody without privileges.
     Unprivileged,
 }
 
-/// A command that plays a scene, with its output in pipes.
+/// A command that runs a scenario with piped output.
 pub struct Scenario {
     pub command: Command,
-    /// Holds a copy of the program where everybody may read it.
+    /// Holds a world-readable copy of the executable.
     _copy: Option<tempfile::TempDir>,
 }
 
-/// A scene that is being played.
+/// A scenario's process, which is killed on drop.
 pub struct RunningScenario {
     pub child: Child,
     _copy: Option<tempfile::TempDir>,
@@ -113,7 +110,7 @@ pub struct RunningScenario {
 
 impl Scenario {
     pub fn new(user: User, name: &str, arguments: &[&str]) -> Self {
-        let program = std::env::current_exe().expect("our own program");
+        let program = std::env::current_exe().expect("the test executable");
         let is_root = nix::unistd::geteuid().is_root();
         let (program, copy) = if user == User::Unprivileged && is_root {
             let (program, copy) = readable_copy(&program);
@@ -136,18 +133,18 @@ impl Scenario {
     }
 
     pub fn start(mut self) -> RunningScenario {
-        let child = self.command.spawn().expect("the scene starts");
+        let child = self.command.spawn().expect("the scenario starts");
         RunningScenario { child, _copy: self._copy }
     }
 
-    /// Plays to the end and returns the exit status and what was written.
+    /// Runs the scenario and returns its exit status and output.
     pub fn finish(self) -> Result<(ExitStatus, String), Skip> {
         self.start().finish()
     }
 }
 
 impl RunningScenario {
-    /// Waits for the end; a scene that hangs is killed, and the test fails.
+    /// Waits for the scenario to exit. If it hangs, kills it and fails the test.
     pub fn finish(mut self) -> Result<(ExitStatus, String), Skip> {
         let mut readers = Vec::new();
         let pipes: [Option<Box<dyn Read + Send>>; 2] = [
@@ -163,13 +160,13 @@ impl RunningScenario {
         }
         let child = &mut self.child;
         let result = wait_until(if is_nightly() { NIGHTLY_TIME_LIMIT } else { TIME_LIMIT }, || {
-            child.try_wait().expect("a child of ours")
+            child.try_wait().expect("a child process")
         });
         if result.is_none() {
             let _ = self.child.kill();
         }
         let text: String = readers.into_iter().map(|reader| reader.join().expect("a reader")).collect();
-        let status = result.unwrap_or_else(|| panic!("the scene hangs; it wrote:\n{text}"));
+        let status = result.unwrap_or_else(|| panic!("the scenario hangs; it wrote:\n{text}"));
         if status.code() == Some(SKIPPED.into()) {
             return Err(Skip(text.trim().to_owned()));
         }
@@ -179,13 +176,13 @@ impl RunningScenario {
 
 impl Drop for RunningScenario {
     fn drop(&mut self) {
-        // Of a test that has failed; the sandbox goes with its stub.
+        // The scenario is still running if the test failed. Killing the stub ends the sandbox.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Asks `condition` until it has an answer, or the limit has passed.
+/// Polls `condition` until it returns a value or `limit` has passed.
 pub fn wait_until<T>(limit: Duration, mut condition: impl FnMut() -> Option<T>) -> Option<T> {
     let started = Instant::now();
     loop {
@@ -200,12 +197,14 @@ pub fn wait_until<T>(limit: Duration, mut condition: impl FnMut() -> Option<T>) 
 }
 
 fn readable_copy(program: &Path) -> (PathBuf, tempfile::TempDir) {
-    let directory =
-        tempfile::Builder::new().prefix("stormglass-test-").tempdir_in("/tmp").expect("a temporary folder");
+    let directory = tempfile::Builder::new()
+        .prefix("stormglass-test-")
+        .tempdir_in("/tmp")
+        .expect("a temporary directory");
     let open_to_all = std::fs::Permissions::from_mode(0o755);
-    std::fs::set_permissions(directory.path(), open_to_all.clone()).expect("our own folder");
+    std::fs::set_permissions(directory.path(), open_to_all.clone()).expect("chmod");
     let copy = directory.path().join("program");
     std::fs::copy(program, &copy).expect("a copy of the program");
-    std::fs::set_permissions(&copy, open_to_all).expect("our own file");
+    std::fs::set_permissions(&copy, open_to_all).expect("chmod");
     (copy, directory)
 }

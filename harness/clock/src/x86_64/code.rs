@@ -1,8 +1,8 @@
-//! The instructions that stand before the vDSO's functions.
+//! The machine code of the vDSO hooks.
 //!
-//! They are position independent and lie in our read-only data, from where they are copied into a
-//! process: one page, followed by the [`control`](super::control) page. A table at their beginning
-//! says where each function is.
+//! The code is position-independent and stored as read-only data. It is copied into one page of the
+//! target process, followed by the [`control`](super::control) page. It starts with a table of function
+//! offsets.
 
 use std::arch::global_asm;
 use std::sync::LazyLock;
@@ -20,7 +20,7 @@ global_asm!(
 
 stormglass_clock_code:
 .Lclock_code:
-    .asciz "stormglass-clock"       # what we know each other by, and the name of the shared memory
+    .asciz "stormglass-clock"       # the signature, and the name of the shared memory
     .balign 8
     .long .Lclock_gettime - .Lclock_code
     .long .Lclock_gettimeofday - .Lclock_code
@@ -41,7 +41,7 @@ stormglass_clock_code:
     je 2f
     cmp edi, 11                     # CLOCK_TAI
     je 3f
-    jmp .Lclock_original            # monotonic ones and the like, as ever
+    jmp .Lclock_original            # all other clocks are unchanged
 2:  push rsi
     call .Lclock_original
     pop rsi
@@ -51,7 +51,7 @@ stormglass_clock_code:
     add rax, qword ptr [rsi + 8]
     call .Lclock_shown
     jmp 5f
-3:  push rsi                        # TAI is as wrong as the wall clock is at this moment
+3:  push rsi                        # TAI gets the current offset of the wall clock
     call .Lclock_original
     pop rsi
     test eax, eax
@@ -96,12 +96,12 @@ stormglass_clock_code:
     pop rdi
     call .Lclock_split
     mov qword ptr [rdi], rax
-    imul rdx, rdx, 0x10624dd3       # a thousandth, exact below 2^32
+    imul rdx, rdx, 0x10624dd3       # divide by 1000, exact below 2^32
     shr rdx, 38
     mov qword ptr [rdi + 8], rdx
 5:  xor eax, eax
     ret
-3:  push rdi                        # the kernel alone knows the time zone
+3:  push rdi                        # only the kernel knows the time zone
     xor edi, edi
     mov eax, 96
     syscall
@@ -129,7 +129,7 @@ stormglass_clock_code:
     mov qword ptr [rdi], rax
 2:  ret
 
-# What is shown for the true time in rax, as `Course::shown_ns`. Keeps rsi.
+# Maps the true time in rax to the faulty time, like `Skew::shown_ns`. Preserves rsi.
     .balign 16
 .Lclock_shown:
     lea r8, [rip + .Lclock_control]
@@ -153,7 +153,7 @@ stormglass_clock_code:
     mul qword ptr [r10 + 16]        # periods_per_ns
     inc rdx
     and rdx, qword ptr [r10 + 24]   # steps_mask
-    cmp rdx, qword ptr [r10 + 32]   # steps_most
+    cmp rdx, qword ptr [r10 + 32]   # max_steps
     cmova rdx, qword ptr [r10 + 32]
     imul rdx, qword ptr [r10 + 40]  # step_ns
     xor ecx, ecx
@@ -164,7 +164,7 @@ stormglass_clock_code:
     jne 2b
 3:  ret
 
-# Seconds in rax and nanoseconds in rdx of the nanoseconds in rax. A multiplication, since a
+# Splits the nanoseconds in rax into seconds (rax) and nanoseconds (rdx). It multiplies, since a
 # division costs more than all the rest. Clobbers rcx.
     .balign 16
 .Lclock_split:
@@ -180,7 +180,7 @@ stormglass_clock_code:
     ret
 
 # Reads both clocks as the process does, each between two readings of the original, and ends with a
-# system call, at which we wait. Never returns.
+# system call, at which the tracer stops it. Never returns.
     .balign 16
 .Lclock_observe:
     lea rbx, [rip + .Lclock_control]
@@ -227,27 +227,25 @@ unsafe extern "C" {
     static stormglass_clock_code_end: u8;
 }
 
-/// The instructions as they lie in this program.
+/// The hook code and the byte offsets of its functions.
 pub struct Code {
     bytes: &'static [u8],
-    /// Where each function begins, bytes from the start.
     pub clock_gettime: usize,
     pub gettimeofday: usize,
     pub time: usize,
-    /// Calculates what is shown; not called from outside but by tests.
+    /// Maps the true time to the faulty time. Only tests call it directly.
     #[cfg_attr(not(test), allow(dead_code))]
     pub shown: usize,
-    /// Reads the clocks in the place of the process, …
+    /// The start of the routine that reads the clocks inside the process.
     pub observe: usize,
-    /// … and gets here.
+    /// The end of that routine.
     pub observed: usize,
     original: usize,
 }
 
-/// What the code begins with: its signature, ending with a 0.
+/// The NUL-terminated signature at the start of the code.
 pub const SIGNATURE: &[u8] = b"stormglass-clock\0";
 
-/// The instructions.
 pub static CODE: LazyLock<Code> = LazyLock::new(|| {
     let (start, end) = (&raw const stormglass_clock_code, &raw const stormglass_clock_code_end);
     // SAFETY: the two symbols enclose read-only data of this program.
@@ -270,8 +268,8 @@ pub static CODE: LazyLock<Code> = LazyLock::new(|| {
 });
 
 impl Code {
-    /// The instructions for a process in which they will lie at `location`, with the way to the
-    /// original `clock_gettime` made by `original` for the address where it must begin.
+    /// Returns the code for loading at `location`. `original` builds the trampoline to the original
+    /// `clock_gettime`, given the trampoline's address.
     pub fn at(&self, location: u64, original: impl FnOnce(u64) -> Vec<u8>) -> Vec<u8> {
         let mut code = self.bytes.to_vec();
         let trampoline = original(location + self.original as u64);
@@ -280,7 +278,7 @@ impl Code {
         code
     }
 
-    /// How much of it is the same in each process.
+    /// Returns the prefix of the code that is identical in every process.
     pub fn constant(&self) -> &'static [u8] {
         &self.bytes[..self.original]
     }

@@ -1,10 +1,11 @@
-//! The page of memory that a process shares with us, and from which its clock is steered.
+//! The shared memory page that controls a process's clock.
 //!
-//! The instructions in the process read it at each call, without a lock and without waiting: there
-//! are two courses, the number of turns says which one holds, and whoever finds that number
-//! changed after the calculation does it again (the latch of the kernel's
-//! `include/linux/seqlock.h`). A clock is wrong only until a moment that we put off again and
-//! again. If nobody does that any more, because the controller was killed, it is right by itself.
+//! The hooks read the page on every call, without locking. It holds two [`Skew`]s and a sequence counter
+//! that selects the active one. A reader retries if the counter changed during its calculation, like the
+//! latch in the kernel's `include/linux/seqlock.h`.
+//!
+//! A fault also has an expiry time that the controller keeps extending. If the controller is killed, the
+//! clock heals itself.
 
 use std::fs::File;
 use std::mem::offset_of;
@@ -17,26 +18,26 @@ use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 
 use super::skew::Skew;
 
-/// Bytes of a page, of which there are two in the process: the instructions, and this one after them.
+/// The page size. The process gets two pages: the hook code, then the control page.
 pub const PAGE: usize = 4096;
 
-/// Readings of a clock: the original's, the shown one, the original's again.
+/// Each measurement reads the true time, the faulty time, and the true time again.
 pub const READS: usize = 3;
 
-/// What the page holds. The instructions know these places.
+/// The layout of the page. The hook code depends on these offsets.
 #[repr(C, align(64))]
 pub struct Layout {
-    /// Until then the clock may be wrong, ns since 1970.
+    /// When the fault expires, in nanoseconds since the Unix epoch.
     until_ns: AtomicI64,
-    /// How often it was given another course; the last bit says which of the two holds.
+    /// Incremented on each update. The lowest bit selects the active skew.
     sequence: AtomicU64,
-    /// Who holds the clock.
+    /// A random ID of the controller that owns the page.
     owner: AtomicU64,
-    /// Where the process enters `clock_gettime`.
+    /// The address of `clock_gettime` in the process's vDSO.
     entry: AtomicU64,
-    /// [`Skew`]s, word by word.
+    /// Two [`Skew`]s, stored as words.
     skews: [[AtomicU64; 8]; 2],
-    /// What a reading found: seconds and nanoseconds of the wall clock, then of the monotonic one.
+    /// The last measurement, as seconds and nanoseconds: first the wall clock, then the monotonic clock.
     seen: [[[AtomicI64; 2]; READS]; 2],
 }
 
@@ -49,11 +50,11 @@ impl Layout {
     pub const SEEN: usize = offset_of!(Layout, seen);
 }
 
-// From one course to the next the instructions shift by 6 bits, and the rest of the page is a stack.
+// The hooks assume that skews are 64 bytes apart, and use the rest of the page as a stack.
 const _: () = assert!(size_of::<[AtomicU64; 8]>() == 1 << 6 && size_of::<Skew>() <= 1 << 6);
 const _: () = assert!(size_of::<Layout>() <= PAGE / 4);
 
-/// Our side of the page.
+/// The controller's mapping of the page.
 pub struct Control {
     page: NonNull<Layout>,
 }
@@ -64,33 +65,33 @@ unsafe impl Send for Control {}
 unsafe impl Sync for Control {}
 
 impl Control {
-    /// Makes the page in an empty file that the process maps as well.
+    /// Initializes the page in an empty file that the process also maps.
     pub fn make(file: &File, entry: u64) -> Result<Control, Errno> {
         nix::unistd::ftruncate(file, PAGE as i64)?;
         let length = NonZeroUsize::new(PAGE).ok_or(Errno::EINVAL)?;
-        // SAFETY: a new mapping at a place that the kernel chooses touches nothing of ours.
+        // SAFETY: the kernel chooses the address, so no existing mapping is affected.
         let page = unsafe {
             mmap(None, length, ProtFlags::PROT_READ | ProtFlags::PROT_WRITE, MapFlags::MAP_SHARED, file, 0)
         }?;
         let control = Control { page: page.cast() };
         control.layout().entry.store(entry, Relaxed);
         control.layout().owner.store(rand::random(), Relaxed);
-        // Not 0, so that whoever was reading the page of a former owner notices the change.
+        // Start at a random value, so that a thread still reading the previous owner's page retries.
         control.layout().sequence.store(rand::random::<u64>() << 1, Release);
         Ok(control)
     }
 
-    /// Tells this page from all others.
+    /// Returns the page's unique ID.
     pub fn owner(&self) -> u64 {
         self.layout().owner.load(Relaxed)
     }
 
-    /// Where the process enters `clock_gettime`.
+    /// Returns the address of `clock_gettime` in the process's vDSO.
     pub fn entry(&self) -> u64 {
         self.layout().entry.load(Relaxed)
     }
 
-    /// Gives the clock another course. One at a time, please.
+    /// Activates `skew` until `until_ns`. Calls must not be concurrent.
     pub fn set_skew(&self, skew: &Skew, until_ns: i64) {
         let layout = self.layout();
         let sequence = layout.sequence.load(Relaxed).wrapping_add(1);
@@ -109,17 +110,17 @@ impl Control {
         layout.until_ns.store(until_ns, Release);
     }
 
-    /// Lets the clock be wrong until then.
+    /// Sets the fault's expiry time.
     pub fn extend(&self, until_ns: i64) {
         self.layout().until_ns.store(until_ns, Release);
     }
 
-    /// Makes the clock right.
+    /// Expires the fault immediately.
     pub fn heal(&self) {
         self.layout().until_ns.store(0, Release);
     }
 
-    /// What is shown at a moment.
+    /// Returns the time that the process sees at `true_ns`.
     pub fn shown_ns(&self, true_ns: i64) -> i64 {
         if true_ns >= self.layout().until_ns.load(Acquire) {
             return true_ns;
@@ -127,7 +128,7 @@ impl Control {
         self.skew().shown_ns(true_ns)
     }
 
-    /// The course that it follows, or followed last.
+    /// Returns the most recent skew, even if it has expired.
     pub fn skew(&self) -> Skew {
         let layout = self.layout();
         loop {
@@ -147,7 +148,7 @@ impl Control {
         }
     }
 
-    /// What the last reading found, ns: of the wall clock, and of the monotonic one.
+    /// Returns the last measurement of the wall clock and the monotonic clock, in nanoseconds.
     pub fn seen(&self) -> [[i64; READS]; 2] {
         let ns = |[seconds, rest]: &[AtomicI64; 2]| {
             seconds.load(Acquire).wrapping_mul(1_000_000_000).wrapping_add(rest.load(Acquire))
@@ -163,7 +164,7 @@ impl Control {
 
 impl Drop for Control {
     fn drop(&mut self) {
-        // SAFETY: the mapping is ours, and no reference into it outlives `self`.
+        // SAFETY: `self` owns the mapping, and no reference into it outlives `self`.
         let _ = unsafe { munmap(self.page.cast(), PAGE) };
     }
 }

@@ -1,4 +1,4 @@
-//! Keeps a clock wrong for as long as somebody wants it so.
+//! Keeps a clock fault active only while the controller is alive.
 
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -11,16 +11,16 @@ use super::control::Control;
 use super::process::Process;
 use super::true_ns;
 
-/// A clock that nobody looks after any more is right again after that time, ns.
+/// A fault expires this long after its last renewal.
 const LEASE_NS: i64 = 4_000_000_000;
 const RENEW_EVERY: Duration = Duration::from_secs(1);
 
-/// Until when a clock that goes wrong now may do so, ns since 1970.
+/// Returns the expiry time of a lease that starts at `now_ns`.
 pub fn expiry_from(now_ns: i64) -> i64 {
     now_ns.saturating_add(LEASE_NS)
 }
 
-/// Puts the end of a fault off, again and again. Ends when dropped, or with the process.
+/// Renews a fault periodically until this is dropped or the process exits.
 pub struct Lease {
     end: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
@@ -28,7 +28,7 @@ pub struct Lease {
 
 impl Lease {
     /// # Errors
-    /// When there can be no further thread.
+    /// Fails if the renewal thread cannot be started.
     pub fn begin(control: Arc<Control>, process: Arc<Process>) -> Result<Lease, Errno> {
         let (end, ended) = channel();
         let thread = std::thread::Builder::new().name("clock-lease".to_owned()).spawn(move || {

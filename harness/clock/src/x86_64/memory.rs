@@ -1,4 +1,4 @@
-//! The memory of another process, as far as one may look at it from outside.
+//! Reads the memory and the memory map of another process.
 
 use std::io::IoSliceMut;
 
@@ -6,27 +6,26 @@ use nix::errno::Errno;
 use nix::sys::uio::{RemoteIoVec, process_vm_readv};
 use nix::unistd::Pid;
 
-/// A mapped part of a process' addresses.
+/// A mapped address range.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Region {
     pub start: u64,
     pub end: u64,
-    /// A file, or what it serves for: `[stack]`, `[vdso]`.
+    /// A file path or a pseudo-path such as `[stack]` or `[vdso]`.
     pub name: String,
 }
 
-/// Memory is mapped in pieces of this size, bytes.
 const PAGE: u64 = 4096;
-/// Where programs end and the kernel begins.
+/// The end of the user address space.
 const TOP: u64 = 0x7fff_ffff_f000;
-/// Nothing is mapped below by default.
+/// The default lowest mappable address.
 const BOTTOM: u64 = 0x1_0000;
-/// Jumps reach 2 GiB; this is a little less.
+/// Slightly less than the 2 GiB range of a relative jump.
 const REACH: u64 = (1 << 31) - (1 << 24);
-/// Room below a stack that is left to it.
+/// The space left free for the stack to grow into.
 const STACK_RESERVE: u64 = 1 << 30;
 
-/// What is mapped, in order.
+/// Returns the mapped regions in address order.
 pub fn map(pid: i32) -> Result<Vec<Region>, Errno> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/maps"))
         .map_err(|error| error.raw_os_error().map_or(Errno::EIO, Errno::from_raw))?;
@@ -42,7 +41,7 @@ fn region(line: &str) -> Option<Region> {
     Some(Region { start: address(start)?, end: address(end)?, name: name.to_owned() })
 }
 
-/// The free place of `size` bytes closest to an address, within reach of a jump.
+/// Finds the free range of `size` bytes closest to `address`, within reach of a relative jump.
 pub fn gap_near(map: &[Region], address: u64, size: u64) -> Option<u64> {
     let starts = map.iter().map(|next| match next.name.as_str() {
         "[stack]" => next.start.saturating_sub(STACK_RESERVE),
@@ -57,7 +56,7 @@ pub fn gap_near(map: &[Region], address: u64, size: u64) -> Option<u64> {
         .filter(|location| location.abs_diff(address) < REACH)
 }
 
-/// So many bytes from there.
+/// Reads exactly `length` bytes.
 pub fn read(pid: i32, address: u64, length: usize) -> Result<Vec<u8>, Errno> {
     let mut bytes = vec![0; length];
     let from = [RemoteIoVec { base: address as usize, len: length }];
@@ -67,10 +66,10 @@ pub fn read(pid: i32, address: u64, length: usize) -> Result<Vec<u8>, Errno> {
     }
 }
 
-/// The numbers of 64 bits from there, in so many bytes or as far as anything is mapped.
+/// Reads up to `length` bytes as 64-bit words, stopping at the first unmapped page.
 pub fn read_words(pid: i32, address: u64, length: usize) -> Vec<u64> {
     let mut bytes = vec![0; length];
-    // Page by page: a read ends before the first part that it cannot read as a whole.
+    // Use one iovec per page, because a partial read stops at an iovec boundary.
     let end = address + length as u64;
     let pages =
         (address / PAGE..=end / PAGE).map(|page| (page * PAGE).max(address)..((page + 1) * PAGE).min(end));
@@ -82,7 +81,6 @@ pub fn read_words(pid: i32, address: u64, length: usize) -> Vec<u64> {
     bytes[..read].chunks_exact(8).filter_map(|word| Some(u64::from_ne_bytes(word.try_into().ok()?))).collect()
 }
 
-/// A number of 64 bits there.
 pub fn read_word(pid: i32, address: u64) -> Result<u64, Errno> {
     let bytes = read(pid, address, 8)?;
     bytes.try_into().map(u64::from_ne_bytes).map_err(|_| Errno::EFAULT)
@@ -97,8 +95,8 @@ mod tests {
     }
 
     #[test]
-    fn the_closest_room_is_taken_and_the_stack_left_alone() {
-        // As older kernels arrange it: the vDSO above the stack.
+    fn picks_closest_gap_and_avoids_the_stack() {
+        // Older kernels map the vDSO above the stack.
         let above = regions(
             "400000-500000 r-xp 00000000 fe:00 12 /bin/redis server\n\
              7ffc00000000-7ffc00021000 rw-p 00000000 00:00 0    [stack]\n\
@@ -108,14 +106,14 @@ mod tests {
         );
         assert_eq!(above[3].name, "[vdso]");
         assert_eq!(gap_near(&above, above[3].start, 0x2000), Some(0x7ffc_0002_7000));
-        // The top of the addresses: only the room far below the stack is left.
+        // At the top of the address space, the only gap is far below the stack.
         let top = regions(
             "7ffffffde000-7ffffffff000 rw-p 00000000 00:00 0    [stack]\n\
              7ffffffff000-7fffffffffff r-xp 00000000 00:00 0    [vdso]",
         );
         let location = gap_near(&top, top[1].start, 0x2000);
         assert_eq!(location, Some(0x7fff_fffd_e000 - STACK_RESERVE - 0x2000));
-        // As newer ones do: among the libraries.
+        // Newer kernels map the vDSO among the libraries.
         let among = regions(
             "7f0c95a00000-7f0c95a18000 r-xp 00000000 fe:00 7    /lib/libc.so\n\
              7f0c95a1a000-7f0c95a1e000 r--p 00000000 00:00 0    [vvar]\n\
@@ -127,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_out_of_reach() {
+    fn rejects_gaps_beyond_jump_range() {
         let full = regions("10000-7fffffffe000 r-xp 00000000 00:00 0    [vdso]");
         assert_eq!(gap_near(&full, 0x10000, 0x2000), None);
         let far = regions("10000-7fff00000000 r-xp 00000000 00:00 0    [vdso]");
@@ -135,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_that_is_not_there_is_an_error() {
+    fn reading_unmapped_memory_fails() {
         let pid = i32::try_from(std::process::id()).expect("a pid");
         let known = 0x1234_5678_9abc_def0_u64;
         assert_eq!(read_word(pid, (&raw const known).addr() as u64), Ok(known));
@@ -144,21 +142,21 @@ mod tests {
     }
 
     #[test]
-    fn words_are_read_as_far_as_there_are_any() {
+    fn read_words_stops_at_unmapped_page() {
         use nix::sys::mman::{MapFlags, ProtFlags, mmap_anonymous, munmap};
         let pid = i32::try_from(std::process::id()).expect("a pid");
         let size = |pages: usize| std::num::NonZeroUsize::new(pages * PAGE as usize).expect("a size");
         let protection = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
-        // SAFETY: new memory that only this test knows, and whose last page nobody needs.
+        // SAFETY: the mapping is private to this test, and nothing refers to its last page.
         let start = unsafe {
             let start = mmap_anonymous(None, size(3), protection, MapFlags::MAP_PRIVATE).expect("memory");
-            munmap(start.byte_add(2 * PAGE as usize), PAGE as usize).expect("our memory");
+            munmap(start.byte_add(2 * PAGE as usize), PAGE as usize).expect("munmap");
             start.cast::<u64>().add(1).write(7);
             start
         };
         let words = read_words(pid, start.addr().get() as u64 + 8, 4 * PAGE as usize);
         assert_eq!((words.len(), words[0]), (2 * PAGE as usize / 8 - 1, 7));
         // SAFETY: as above.
-        unsafe { munmap(start, 2 * PAGE as usize) }.expect("our memory");
+        unsafe { munmap(start, 2 * PAGE as usize) }.expect("munmap");
     }
 }

@@ -1,16 +1,16 @@
-//! How it is done on x86_64.
+//! The x86_64 implementation.
 //!
-//! | module | what it owns |
+//! | module | purpose |
 //! |---|---|
-//! | `skew` | what a clock that goes wrong shows at each moment |
-//! | `control` | the page shared with the process, from which its clock is steered |
-//! | `code` | the instructions put before the vDSO's functions |
-//! | `prologue` | the instructions that stood there, moved elsewhere |
-//! | `vdso` | reads the vDSO |
-//! | `memory`, `process`, `ptrace` | another process, looked at and traced |
-//! | `session` | its threads, stopped for a moment, one of them working for us |
-//! | `patch` | all of these together |
-//! | `lease` | a clock stays wrong only while somebody wants it so |
+//! | `skew` | faults as functions of the true time |
+//! | `control` | the shared page that controls the clock |
+//! | `code` | the machine code of the hooks |
+//! | `prologue` | relocates the instructions that a hook overwrites |
+//! | `vdso` | parses the vDSO |
+//! | `memory`, `process`, `ptrace` | inspect and trace another process |
+//! | `session` | stops threads and runs code on them |
+//! | `patch` | installs the hooks |
+//! | `lease` | expires a fault if the controller dies |
 
 mod code;
 mod control;
@@ -47,50 +47,49 @@ use super::{ClockError, ClockFault, Reading};
 
 pub use self::probe::probe;
 
-/// A reading is taken again if it is less sure than this, ns, …
+/// A reading with a higher uncertainty is repeated.
 const MAX_UNCERTAINTY_NS: i64 = 20_000;
-/// … so many times.
+/// The maximum number of readings per measurement.
 const READINGS: usize = 8;
-/// How long threads run before the next attempt, if one was in the way.
+/// How long to let threads run before retrying if one stopped at an unsafe point.
 const RETRY_DELAY: Duration = Duration::from_micros(200);
 
-/// Whether a clock can go wrong like this.
+/// Validates the parameters of a fault.
 ///
 /// # Errors
-/// A reason, and what would be possible.
+/// Returns the violated limit and a remedy.
 pub fn check(fault: ClockFault) -> Result<(), &'static str> {
     Skew::new(fault, 0).map(drop)
 }
 
-/// The clock of one process, in our hands.
+/// Controls the wall clock of one process.
 ///
-/// It is right until it is told to [go wrong](ProcessClock::inject), and again when this is dropped. If
-/// the controller dies without a word, it is right after four seconds. Children that the process
-/// forks share its clock; a program that it executes has the machine's time, and every call here
-/// says [`ClockError::Replaced`] from then on.
+/// The clock is correct until a fault is [injected](ProcessClock::inject). It heals when this handle is
+/// dropped, or four seconds after the controller dies. Forked children share the clock. After an exec,
+/// the process sees the host's time and calls fail with [`ClockError::Replaced`].
 ///
-/// The calls that stop threads block for about a millisecond, on a loaded machine longer: keep them
-/// off the threads of an async runtime.
+/// Methods that stop threads block for about a millisecond, or longer under load. Do not call them on
+/// the threads of an async runtime.
 pub struct ProcessClock {
     process: Arc<Process>,
     control: Arc<Control>,
-    /// Where our instructions lie in the process.
+    /// The address of the hook code in the process.
     code: u64,
     lease: Mutex<Option<Lease>>,
 }
 
 impl ProcessClock {
-    /// Takes hold of a running process: all its threads stop for about a millisecond.
+    /// Attaches to a running process, stopping all its threads for about a millisecond.
     ///
-    /// A process that was stopped stays so. Whoever held the clock before loses it, and is told so
-    /// when asking for something.
+    /// A paused process stays paused. Any previous handle to the clock fails with
+    /// [`ClockError::TakenOver`] from then on.
     ///
-    /// While this or [`read`](ProcessClock::read) runs, nobody else in this program may call
-    /// `std::process::Child::wait` or `try_wait` on the process: they would take our stopping it for
-    /// its end. The `wait` of `tokio::process::Child` does not.
+    /// Do not call `std::process::Child::wait` or `try_wait` on the process while this or
+    /// [`read`](ProcessClock::read) runs, because they mistake a ptrace stop for an exit.
+    /// `tokio::process::Child::wait` is safe.
     ///
     /// # Errors
-    /// When the process has ended, may not be traced, or has a vDSO that we do not know.
+    /// Fails if the process has exited, cannot be traced, or has an unsupported vDSO.
     pub fn attach(pid: i32) -> Result<ProcessClock, ClockError> {
         let process = Process::open(pid)?;
         let prepared = with_session(&process, PtraceSession::one, |session| {
@@ -109,8 +108,8 @@ impl ProcessClock {
         Ok(ProcessClock { process, control, code, lease: Mutex::new(None) })
     }
 
-    /// Makes `command` stop at its exec, for [`attach_at_exec`](ProcessClock::attach_at_exec) by the same
-    /// thread that spawns it. So the clock is ours before the program's first instruction.
+    /// Makes `command` stop at exec, so that the spawning thread can call
+    /// [`attach_at_exec`](ProcessClock::attach_at_exec) before the program's first instruction.
     pub fn stop_at_exec(command: &mut std::process::Command) {
         // SAFETY: between fork and exec only ptrace(2) is called, which is a bare system call.
         unsafe {
@@ -118,12 +117,12 @@ impl ProcessClock {
         }
     }
 
-    /// The same as [`attach`](ProcessClock::attach) for a process that
-    /// [`stop_at_exec`](ProcessClock::stop_at_exec) has stopped; it runs on afterwards, also on an error.
+    /// Like [`attach`](ProcessClock::attach), for a process stopped by
+    /// [`stop_at_exec`](ProcessClock::stop_at_exec). The process resumes even if attaching fails.
     ///
     /// # Errors
-    /// As for `attach`, and when another thread has spawned the process: that one alone can let it run,
-    /// by calling this or by ending.
+    /// Fails like `attach`, and also if another thread spawned the process. Only that thread can resume
+    /// it, by calling this or by exiting.
     pub fn attach_at_exec(pid: i32) -> Result<ProcessClock, ClockError> {
         if process::tracer(pid) != gettid().as_raw() {
             return Err(ClockError::NotAtExec { pid });
@@ -131,8 +130,8 @@ impl ProcessClock {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             match ptrace::stop(pid) {
-                // The stop at the exec looks like this signal. It is stopped by another one instead,
-                // which does not depend on the tracer, so that `attach` can do the rest.
+                // The exec stop is reported as SIGTRAP. Replace it with SIGSTOP, which needs no tracer,
+                // so that `attach` can take over.
                 Ok(Some(Stop::Signal(libc::SIGTRAP))) => {
                     let _ = ptrace::detach(pid, libc::SIGSTOP);
                     break;
@@ -149,21 +148,21 @@ impl ProcessClock {
         clock
     }
 
-    /// From now on the clock goes wrong so, instead of as before. Never stops the process, and needs
-    /// nobody to drive it: jumps and strobes come on time from 1 ms on, however busy the machine is.
+    /// Replaces the active fault without stopping the process. Jumps and strobes stay on time for
+    /// periods down to 1 ms, even on a busy machine.
     ///
     /// # Errors
-    /// When the clock is no longer in our hands, or cannot go wrong like that.
+    /// Fails if the fault is invalid or this handle no longer controls the clock.
     pub fn inject(&self, fault: ClockFault) -> Result<(), ClockError> {
         let skew = Skew::new(fault, true_ns()).map_err(|reason| ClockError::Fault { reason })?;
         self.take(&skew)
     }
 
-    /// From now on the clock shows what `other` shows, until either is told something else: for the
-    /// processes of one server.
+    /// Copies the fault of `other`, so that the processes of one server see the same time until either
+    /// clock is changed.
     ///
     /// # Errors
-    /// When the clock is no longer in our hands.
+    /// Fails if this handle no longer controls the clock.
     pub fn follow(&self, other: &ProcessClock) -> Result<(), ClockError> {
         self.take(&other.control.skew())
     }
@@ -179,27 +178,27 @@ impl ProcessClock {
         Ok(())
     }
 
-    /// The clock is right again.
+    /// Restores the true time.
     ///
     /// # Errors
-    /// When the process has ended, or its clock is in other hands.
+    /// Fails if the process has exited or another controller has taken over.
     pub fn heal(&self) -> Result<(), ClockError> {
         self.clear_fault();
         match self.ensure_attached() {
-            // The new program has the right time, which is all that was asked for.
+            // After an exec, the process already sees the true time.
             Err(ClockError::Replaced { .. }) => Ok(()),
             result => result,
         }
     }
 
-    /// Reads the clocks in the process' place: through its own (patched) vDSO entries, on one of its
-    /// threads, which stops for about a tenth of a millisecond.
+    /// Reads the clocks through the process's patched vDSO. This stops one of its threads for about 0.1
+    /// ms.
     ///
     /// # Errors
-    /// When the clock is no longer in our hands, or no thread can be stopped.
+    /// Fails if this handle no longer controls the clock or no thread can be stopped.
     pub fn read(&self) -> Result<Reading, ClockError> {
         with_session(&self.process, PtraceSession::one, |session| {
-            // The number may have changed hands before we held it, the program as well.
+            // The PID may have been reused, or the process may have called exec, before it stopped.
             self.ensure_attached()?;
             let Some(mut worker) = session.borrow()? else { return Ok(None) };
             let mut readings = Vec::new();
@@ -212,19 +211,19 @@ impl ProcessClock {
         })
     }
 
-    /// What the process is being shown now minus the machine's time, ns, without touching it: for
-    /// drawing. It is 0 once the clock is out of our hands.
+    /// Computes the current offset from the host's clock without stopping the process, for charts.
+    /// Returns 0 if this handle no longer controls the clock.
     pub fn offset_ns(&self) -> i64 {
         if self.is_attached() { self.ahead_ns(true_ns()) } else { 0 }
     }
 
-    /// Whether the process lives, and is shown this clock.
+    /// Returns whether the process is alive and this handle still controls its clock.
     pub fn is_attached(&self) -> bool {
         self.ensure_attached().is_ok()
     }
 
-    /// Whether this other process is shown the same clock: it was forked by ours since we took hold of
-    /// that, and has executed nothing.
+    /// Returns whether process `pid` shares this clock, because it was forked after attaching and has
+    /// not called exec.
     pub fn applies_to(&self, pid: i32) -> bool {
         let owner = memory::read_word(pid, self.code + (PAGE + Layout::OWNER) as u64);
         owner == Ok(self.control.owner()) && self.is_hooked_in(pid)
@@ -236,7 +235,7 @@ impl ProcessClock {
 
     fn compare(&self) -> Reading {
         let [wall, monotonic] = self.control.seen();
-        // In the middle between its two neighbours is the best guess for the moment of a reading.
+        // The midpoint of the two true readings is the best estimate of when the faulty one was taken.
         let offset = |[before, shown, after]: [i64; 3]| shown - before - (after - before) / 2;
         let uncertainty = |[before, _, after]: [i64; 3]| (after - before) / 2 + 1;
         Reading {
@@ -247,26 +246,26 @@ impl ProcessClock {
         }
     }
 
-    /// Whether the functions of this process' vDSO lead to our instructions.
+    /// Returns whether the vDSO of process `pid` jumps to the hooks.
     fn is_hooked_in(&self, pid: i32) -> bool {
         let entry = self.control.entry();
         let function = memory::read(pid, entry, JUMP).unwrap_or_default();
         destination(entry, &function) == Some(self.code + CODE.clock_gettime as u64)
     }
 
-    /// Whether the process still asks our instructions, and they our page.
+    /// Checks that the process still uses this handle's hooks and control page.
     fn ensure_attached(&self) -> Result<(), ClockError> {
         ensure_page_mapped(&self.process, &self.control, self.code)?;
         if self.is_hooked_in(self.process.pid) {
             return Ok(());
         }
-        // Of two that attached at the same moment, the other one was last.
+        // Two controllers attached concurrently, and the other finished last.
         Err(self.process.gone_or(ClockError::TakenOver { pid: self.process.pid }))
     }
 
     fn clear_fault(&self) {
         let mut lease = self.lease.lock().unwrap_or_else(PoisonError::into_inner);
-        // First: it would put the end off once more.
+        // Stop the lease first, or it could renew the fault again.
         *lease = None;
         self.control.heal();
     }
@@ -282,20 +281,20 @@ fn is_imprecise(reading: &Reading) -> bool {
     reading.uncertainty_ns > MAX_UNCERTAINTY_NS
 }
 
-/// The machine's wall clock, ns since 1970.
+/// Returns the host's wall clock time, in nanoseconds since the Unix epoch.
 fn true_ns() -> i64 {
     clock_gettime(ClockId::CLOCK_REALTIME)
         .map_or(0, |now| now.tv_sec().saturating_mul(1_000_000_000).saturating_add(now.tv_nsec()))
 }
 
-/// Whether the process still has the page that we steer.
+/// Checks that the process still maps this control page.
 fn ensure_page_mapped(process: &Process, control: &Control, code: u64) -> Result<(), ClockError> {
     let pid = process.pid;
     let constant = CODE.constant();
     let error = match memory::read_word(pid, code + (PAGE + Layout::OWNER) as u64) {
         Ok(owner) if owner == control.owner() => return process.ensure_alive(),
         Err(source) if source != Errno::EFAULT => {
-            ClockError::System { action: "look at the memory of the process", source }
+            ClockError::System { action: "read the memory of the process", source }
         }
         _ if memory::read(pid, code, constant.len()).is_ok_and(|found| found == constant) => {
             ClockError::TakenOver { pid }
@@ -305,10 +304,10 @@ fn ensure_page_mapped(process: &Process, control: &Control, code: u64) -> Result
     Err(process.gone_or(error))
 }
 
-/// Takes hold of threads and works on them, again if the moment was bad.
+/// Starts a ptrace session and runs `work` in it, retrying while either step returns `None`.
 ///
-/// It happens on a thread of its own, since tracing belongs to a thread and ends with it: whatever
-/// happens to `work`, no process stays stopped.
+/// This uses a temporary thread. The kernel detaches all tracees when that thread exits, so the process
+/// never stays stopped, even if `work` panics.
 fn with_session<T: Send>(
     process: &Process,
     take: fn(i32) -> Result<Option<PtraceSession>, ClockError>,
@@ -327,7 +326,7 @@ fn with_session<T: Send>(
         }
         Err(ClockError::Unresponsive { pid, seconds: TIMEOUT.as_secs() })
     };
-    let no_thread = ClockError::system("start a thread that traces");
+    let no_thread = ClockError::system("start a tracer thread");
     std::thread::scope(|scope| {
         let tracer = std::thread::Builder::new().name("clock-tracer".to_owned()).spawn_scoped(scope, trace);
         tracer.map_err(|_| no_thread(Errno::EAGAIN))?.join().unwrap_or_else(|_| Err(no_thread(Errno::EIO)))

@@ -1,7 +1,7 @@
-//! Puts our instructions before the functions of a process' vDSO.
+//! Installs the hooks in a process's vDSO.
 //!
-//! In two steps, so that the process stands still for as short as can be: one thread maps what is
-//! needed while the others run, and only for the three jumps all of them are stopped.
+//! Installation has two steps to keep the pause short. One thread maps the pages while the others run.
+//! Then all threads stop while the three jumps are written.
 
 use std::fs::File;
 
@@ -15,17 +15,16 @@ use super::prologue::{JUMP, clock_gettime_trampoline, destination, jump};
 use super::session::{BorrowedThread, PtraceSession};
 use super::vdso::{Function, Vdso};
 
-/// A process that has our instructions, and a page from which they are steered.
+/// The hook code and control page, mapped into a process.
 pub struct Prepared {
-    /// That page.
     pub control: Control,
-    /// Where the instructions lie in the process; the page follows them.
+    /// The address of the hook code. The control page follows it.
     pub code: u64,
-    /// What remains to be written, and where. Nothing if somebody before us has done it.
+    /// The jumps still to write, by address. Empty if the process was already patched.
     jumps: Vec<(u64, [u8; JUMP])>,
 }
 
-/// The functions that tell the wall clock, and where ours begin.
+/// Returns the vDSO's wall clock functions and the offsets of their hooks.
 fn functions() -> [(&'static str, usize); 3] {
     [
         ("__vdso_clock_gettime", CODE.clock_gettime),
@@ -34,27 +33,28 @@ fn functions() -> [(&'static str, usize); 3] {
     ]
 }
 
-/// Has one thread map the instructions and the page. If a controller before us has left
-/// instructions there, only their page is exchanged for one of ours.
+/// Maps the hook code and the control page, using one thread. If an earlier controller installed the
+/// hooks, only the control page is replaced.
 ///
-/// `None` if the moment was bad; try again then.
+/// Returns `None` if the caller should retry.
 ///
 /// # Errors
-/// When the process has another kind of vDSO, or may not do what is needed.
+/// Fails if the vDSO is unsupported or an injected system call fails.
 pub fn prepare(session: &PtraceSession) -> Result<Option<Prepared>, ClockError> {
     let pid = session.pid();
     let unusable = |reason| ClockError::Vdso { pid, reason };
-    let map = memory::map(pid).map_err(ClockError::system("read what the process has mapped"))?;
+    let map = memory::map(pid).map_err(ClockError::system("read the memory map of the process"))?;
     let region = map.iter().find(|region| region.name == "[vdso]");
-    let region = region.ok_or(unusable("it has none (is the machine started with `vdso=0`?)"))?;
+    let region = region.ok_or(unusable("it is missing (was the machine booted with `vdso=0`?)"))?;
     let image = memory::read(pid, region.start, (region.end - region.start) as usize)
         .map_err(ClockError::system("read the vDSO of the process"))?;
     let vdso = Vdso::read(&image).map_err(unusable)?;
-    let instruction = region.start + vdso.system_call().ok_or(unusable("it makes no system call"))? as u64;
+    let instruction =
+        region.start + vdso.system_call().ok_or(unusable("it contains no syscall instruction"))? as u64;
 
     let mut entries = Vec::new();
     for (name, hook) in functions() {
-        let Function { offset, size } = vdso.function(name).ok_or(unusable("it lacks a function"))?;
+        let Function { offset, size } = vdso.function(name).ok_or(unusable("it lacks a time function"))?;
         if size < JUMP {
             return Err(unusable("a function is too short for a jump"));
         }
@@ -68,7 +68,7 @@ pub fn prepare(session: &PtraceSession) -> Result<Option<Prepared>, ClockError> 
         return Ok(Some(Prepared { control, code, jumps: Vec::new() }));
     }
     let code = match map_pages(&mut worker, instruction, &map, region) {
-        // Another thread was faster there.
+        // Another thread mapped that address first.
         Err(ClockError::Refused { source: Errno::EEXIST, .. }) => return Ok(None),
         code => code?,
     };
@@ -76,7 +76,7 @@ pub fn prepare(session: &PtraceSession) -> Result<Option<Prepared>, ClockError> 
         session
             .write(code, &CODE.at(code, |location| clock_gettime_trampoline(location, entry, function)))?;
         let jumps = entries.iter().map(|(entry, hook, _)| Some((*entry, jump(*entry, code + hook)?)));
-        let jumps = jumps.collect::<Option<_>>().ok_or(unusable("there is no room near it"))?;
+        let jumps = jumps.collect::<Option<_>>().ok_or(unusable("there is no free address range near it"))?;
         let control = share_page(&mut worker, instruction, code, entry)?;
         Ok(Prepared { control, code, jumps })
     };
@@ -89,18 +89,18 @@ pub fn prepare(session: &PtraceSession) -> Result<Option<Prepared>, ClockError> 
 }
 
 impl Prepared {
-    /// Whether the jumps still have to be written.
+    /// Returns whether the jumps still have to be written.
     pub fn is_unfinished(&self) -> bool {
         !self.jumps.is_empty()
     }
 
-    /// Writes them into a process of which every thread is stopped. False if one is in the way; let
-    /// them run a little then, and try again.
+    /// Writes the jumps. All threads must be stopped. Returns `false` if one would resume inside a jump;
+    /// the caller should let them run briefly and retry.
     ///
     /// # Errors
-    /// When the process has died, or executed another program meanwhile.
+    /// Fails if the process has exited or called exec.
     pub fn finish(&self, session: &PtraceSession) -> Result<bool, ClockError> {
-        // Whoever goes on at the first byte will take the jump.
+        // A thread that resumes at the first byte is safe, because it takes the jump.
         let insides: Vec<_> = self.jumps.iter().map(|(entry, _)| entry + 1..entry + JUMP as u64).collect();
         if session.would_resume_in(&insides)? {
             return Ok(false);
@@ -112,7 +112,7 @@ impl Prepared {
     }
 }
 
-/// Where the instructions of a controller before us lie, if there was one.
+/// Returns the address of the hooks that an earlier controller installed, if any.
 fn patched_before(pid: i32, entry: u64, function: &[u8]) -> Result<Option<u64>, ClockError> {
     let code = destination(entry, function).map(|to| to.wrapping_sub(CODE.clock_gettime as u64));
     let constant = CODE.constant();
@@ -124,14 +124,14 @@ fn patched_before(pid: i32, entry: u64, function: &[u8]) -> Result<Option<u64>, 
     if found == constant {
         Ok(Some(code))
     } else if found.starts_with(SIGNATURE) {
-        let reason = "another version of stormglass has changed it before; start the process again";
+        let reason = "another version of Stormglass has patched it; restart the process";
         Err(ClockError::Vdso { pid, reason })
     } else {
         Ok(None)
     }
 }
 
-/// Maps two pages near the vDSO, which may be executed and read.
+/// Maps two readable, executable pages near the vDSO.
 fn map_pages(
     worker: &mut BorrowedThread,
     instruction: u64,
@@ -140,16 +140,16 @@ fn map_pages(
 ) -> Result<u64, ClockError> {
     let size = 2 * PAGE as u64;
     let location = memory::gap_near(map, vdso.start, size);
-    let location =
-        location.ok_or(ClockError::Vdso { pid: worker.pid(), reason: "there is no room near it" })?;
-    // Never writable: many a service may not execute what it could write. We can, by tracing.
+    let location = location
+        .ok_or(ClockError::Vdso { pid: worker.pid(), reason: "there is no free address range near it" })?;
+    // Many services forbid memory that is both writable and executable. ptrace can write to it anyway.
     let protection = (libc::PROT_READ | libc::PROT_EXEC) as u64;
     let flags = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE) as u64;
     let arguments = [location, size, protection, flags, u64::MAX, 0];
-    worker.system_call("map memory for instructions", instruction, libc::SYS_mmap, arguments)
+    worker.system_call("map executable memory", instruction, libc::SYS_mmap, arguments)
 }
 
-/// Makes a page that the process and we share, behind the instructions at `code`.
+/// Creates the shared control page after the hook code at `code`.
 fn share_page(
     worker: &mut BorrowedThread,
     instruction: u64,
@@ -158,9 +158,9 @@ fn share_page(
 ) -> Result<Control, ClockError> {
     let mut create = |flags| {
         let arguments = [code, u64::from(flags), 0, 0, 0, 0];
-        worker.system_call("make shared memory", instruction, libc::SYS_memfd_create, arguments)
+        worker.system_call("create shared memory", instruction, libc::SYS_memfd_create, arguments)
     };
-    // Kernels before 6.3 do not know the second flag; later ones complain if it is missing.
+    // Kernels before 6.3 reject MFD_NOEXEC_SEAL. Later ones warn if it is missing.
     let descriptor = match create(libc::MFD_CLOEXEC | libc::MFD_NOEXEC_SEAL) {
         Err(ClockError::Refused { source: Errno::EINVAL, .. }) => create(libc::MFD_CLOEXEC),
         descriptor => descriptor,

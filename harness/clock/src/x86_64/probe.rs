@@ -1,4 +1,4 @@
-//! Whether clocks can be made wrong on this machine, found out by doing it.
+//! Tests whether this machine supports clock faults.
 
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::waitpid;
@@ -10,10 +10,10 @@ use super::ProcessClock;
 const HOUR_MS: i64 = 3_600_000;
 const MS: i64 = 1_000_000;
 
-/// Whether this machine can do it at all: makes the clock of a child of ours wrong, and reads it.
+/// Tests for clock fault support by shifting and reading the clock of a child process.
 ///
 /// # Errors
-/// What is missing, and what helps.
+/// Returns the reason why clock faults are unavailable, with a remedy.
 pub fn probe() -> Result<(), ClockError> {
     let child = Child::start()?;
     let clock = ProcessClock::attach(child.0.as_raw())?;
@@ -26,19 +26,19 @@ pub fn probe() -> Result<(), ClockError> {
     Ok(())
 }
 
-/// A process that does nothing, for as long as this lives.
+/// An idle child process that is killed on drop.
 struct Child(Pid);
 
 impl Child {
     fn start() -> Result<Child, ClockError> {
-        // SAFETY: the child makes bare system calls only, which is allowed whatever other threads did
-        // at the moment of the fork.
-        match unsafe { fork() }.map_err(ClockError::system("start a process for the trial"))? {
+        // SAFETY: the child makes only raw system calls, which is safe after forking a multithreaded
+        // process.
+        match unsafe { fork() }.map_err(ClockError::system("start a test process"))? {
             ForkResult::Parent { child } => Ok(Child(child)),
             ForkResult::Child => {
                 let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
-                // SAFETY: nothing of the child uses a descriptor; those it has are copies that would
-                // keep pipes of ours open.
+                // SAFETY: the child uses no descriptors. Its inherited copies would only keep the
+                // parent's pipes open.
                 unsafe { libc::syscall(libc::SYS_close_range, 0, u32::MAX, 0) };
                 loop {
                     nix::unistd::pause();

@@ -1,4 +1,4 @@
-//! A process that cannot be mistaken for another, and what `/proc` tells about its threads.
+//! Process handles, and thread information from `/proc`.
 
 use std::os::fd::{AsFd, FromRawFd, OwnedFd};
 
@@ -7,69 +7,66 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::super::ClockError;
 
-/// A process. Its number may belong to somebody else one day; this does not.
+/// A process, identified by a pidfd so that PID reuse cannot affect it.
 pub struct Process {
-    /// Its number.
     pub pid: i32,
     handle: OwnedFd,
 }
 
 impl Process {
     /// # Errors
-    /// [`ClockError::Gone`] if there is none of that number.
+    /// Returns [`ClockError::Gone`] if the process does not exist.
     pub fn open(pid: i32) -> Result<Process, ClockError> {
-        // SAFETY: a bare system call with two numbers.
+        // SAFETY: `pidfd_open` takes no pointers.
         let handle = Errno::result(unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) });
         let handle = handle.map_err(|source| match source {
             Errno::ESRCH | Errno::EINVAL => ClockError::Gone { pid },
-            source => ClockError::System { action: "watch a process (Linux 5.3 can)", source },
+            source => ClockError::System { action: "open a pidfd (requires Linux 5.3)", source },
         })?;
-        // SAFETY: a new descriptor that nobody else knows.
+        // SAFETY: the descriptor was just opened and has no other owner.
         let handle = unsafe { OwnedFd::from_raw_fd(handle as i32) };
         let process = Process { pid, handle };
         process.ensure_alive()?;
         Ok(process)
     }
 
-    /// Whether it has not ended.
     pub fn is_alive(&self) -> bool {
         let mut end = [PollFd::new(self.handle.as_fd(), PollFlags::POLLIN)];
         poll(&mut end, PollTimeout::ZERO) == Ok(0)
     }
 
-    /// The true cause of an error: what fails on a process that is about to end fails for that reason.
+    /// Replaces `error` with [`ClockError::Gone`] if the process is exiting, since that is the real
+    /// cause.
     pub fn gone_or(&self, error: ClockError) -> ClockError {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid)).unwrap_or_default();
-        // It gives its memory back some time before it counts as ended.
+        // An exiting process releases its memory before its pidfd becomes readable.
         let has_memory = status.contains("\nVmSize:");
         if self.is_alive() && has_memory { error } else { ClockError::Gone { pid: self.pid } }
     }
 
     /// # Errors
-    /// [`ClockError::Gone`] if it has ended.
+    /// Returns [`ClockError::Gone`] if the process has exited.
     pub fn ensure_alive(&self) -> Result<(), ClockError> {
         if self.is_alive() { Ok(()) } else { Err(ClockError::Gone { pid: self.pid }) }
     }
 }
 
-/// What a thread does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ThreadState {
-    /// It has ended; or it works for the kernel, and never comes back to the program.
+    /// The thread has exited, or is a kernel worker that never returns to user space.
     Gone,
-    /// It runs, waits for a processor or for memory, or is stopped.
+    /// The thread is running, waiting for a CPU or memory, or stopped.
     Running,
-    /// It sleeps in the system call of this number, and can be interrupted.
+    /// The thread is in an interruptible sleep in the system call with this number.
     Sleeping(i64),
-    /// It sleeps in a system call and cannot be interrupted: it will not stop before that is over,
-    /// but will not get out of it either without stopping.
+    /// The thread is in an uninterruptible system call. It stops only when the call ends, but before it
+    /// returns to user space.
     Uninterruptible,
 }
 
-/// What a thread does at this moment.
 pub fn thread_state(pid: i32, tid: i32) -> ThreadState {
     let read = |file| std::fs::read_to_string(format!("/proc/{pid}/task/{tid}/{file}")).unwrap_or_default();
-    // The name in parentheses may hold anything, a parenthesis too; the state follows it.
+    // The state follows the command name, which may itself contain parentheses.
     let stat = read("stat");
     let state = stat.rsplit_once(") ").and_then(|(_, rest)| rest.chars().next());
     let is_stuck = match state {
@@ -78,12 +75,12 @@ pub fn thread_state(pid: i32, tid: i32) -> ThreadState {
         Some('D') => true,
         Some(_) => return ThreadState::Running,
     };
-    // A number, which is -1 outside of system calls, its arguments, the stack, and where it will go
-    // on; or `running`.
+    // The file contains `running`, or the call number (-1 outside a call), the arguments, the stack
+    // pointer and the program counter.
     let call = read("syscall");
     let words: Vec<&str> = call.split_whitespace().collect();
     match (words.first().and_then(|number| number.parse().ok()), words.last()) {
-        // Threads of io_uring look like that.
+        // io_uring workers have a program counter of 0.
         (Some(_), Some(&"0x0")) => ThreadState::Gone,
         (Some(0..), _) if is_stuck => ThreadState::Uninterruptible,
         (Some(number @ 0..), _) => ThreadState::Sleeping(number),
@@ -91,16 +88,15 @@ pub fn thread_state(pid: i32, tid: i32) -> ThreadState {
     }
 }
 
-/// Where the stack of a thread ends that does not run.
+/// Returns the stack pointer of a blocked thread.
 pub fn stack_pointer(pid: i32, tid: i32) -> Option<u64> {
-    // As in `thread_state`: the last but one is the stack.
+    // The stack pointer is the second to last field.
     let call = std::fs::read_to_string(format!("/proc/{pid}/task/{tid}/syscall")).ok()?;
     let stack = call.split_whitespace().rev().nth(1)?.strip_prefix("0x")?;
     u64::from_str_radix(stack, 16).ok()
 }
 
-/// How many filters stand between a thread and its system calls. Kernels before 5.9 do not count them
-/// and say only whether there are any.
+/// Returns the number of seccomp filters on a thread. Before Linux 5.9, this is at most 1.
 pub fn filters(tid: i32) -> u32 {
     let number = |name| status::<u32>(tid, name).unwrap_or(0);
     match number("Seccomp:") {
@@ -109,18 +105,18 @@ pub fn filters(tid: i32) -> u32 {
     }
 }
 
-/// The numbers of its threads; none if it has ended.
+/// Returns the thread IDs of a process, or none if it has exited.
 pub fn threads(pid: i32) -> Vec<i32> {
     let tasks = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     tasks.filter_map(|task| task.file_name().to_str()?.parse().ok()).collect()
 }
 
-/// Who traces a thread; 0 if nobody does.
+/// Returns the ID of the thread's tracer, or 0.
 pub fn tracer(tid: i32) -> i32 {
     status(tid, "TracerPid:").unwrap_or(0)
 }
 
-/// A number that the kernel tells of a thread.
+/// Parses a field of `/proc/TID/status`.
 fn status<T: std::str::FromStr>(tid: i32, name: &str) -> Option<T> {
     let status = std::fs::read_to_string(format!("/proc/{tid}/status")).ok()?;
     status.lines().find_map(|line| line.strip_prefix(name))?.trim().parse().ok()

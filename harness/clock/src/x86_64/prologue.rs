@@ -1,31 +1,30 @@
-//! The first instructions of a function, moved elsewhere.
+//! Relocates a function's prologue into a trampoline.
 //!
-//! Where our jump goes, instructions of the original stood. They are carried out from another
-//! place, and then the original goes on behind the jump. Only instructions that do the same
-//! anywhere can be moved; compilers begin functions with such ones.
+//! The jump to a hook overwrites the function's first instructions. The trampoline executes a copy of
+//! them and then continues in the original. Only position-independent instructions can be relocated, and
+//! compilers start functions with those.
 
-/// Bytes of a jump to anywhere within 2 GiB: `jmp rel32`.
+/// The size of `jmp rel32`, which has a range of 2 GiB.
 pub const JUMP: usize = 5;
 
-/// The jump from one address to another; `None` if they are too far apart.
+/// Encodes a jump. Returns `None` if the target is out of range.
 pub fn jump(from: u64, to: u64) -> Option<[u8; JUMP]> {
     let distance = to.wrapping_sub(from.wrapping_add(JUMP as u64)).cast_signed();
     let [a, b, c, d] = i32::try_from(distance).ok()?.to_le_bytes();
     Some([0xe9, a, b, c, d])
 }
 
-/// Where a jump at `from` leads, if that is what stands there.
+/// Returns the target if `code`, located at `from`, starts with a jump.
 pub fn destination(from: u64, code: &[u8]) -> Option<u64> {
     let &[0xe9, a, b, c, d, ..] = code else { return None };
     let distance = i32::from_le_bytes([a, b, c, d]);
     Some(from.wrapping_add(JUMP as u64).wrapping_add_signed(distance.into()))
 }
 
-/// A way to `clock_gettime` as it was, for instructions that will lie at `location`. `function` is
-/// how it begins at `entry`, without our jump.
+/// Builds a trampoline, to be loaded at `location`, that calls the original `clock_gettime`. `function`
+/// is the unpatched code at `entry`.
 ///
-/// If its beginning cannot be moved, the way leads through the kernel: ten times slower, and as
-/// right.
+/// If the prologue cannot be relocated, the trampoline makes a system call, which is ten times slower.
 pub fn clock_gettime_trampoline(location: u64, entry: u64, function: &[u8]) -> Vec<u8> {
     let moved = movable(function).and_then(|length| {
         let back = jump(location + length as u64, entry + length as u64)?;
@@ -35,7 +34,7 @@ pub fn clock_gettime_trampoline(location: u64, entry: u64, function: &[u8]) -> V
     moved.unwrap_or_else(|| vec![0xb8, 0xe4, 0, 0, 0, 0x0f, 0x05, 0xc3])
 }
 
-/// How many bytes make whole instructions that can be moved and leave room for a jump.
+/// Returns the length of the shortest run of relocatable instructions that can hold a jump.
 fn movable(function: &[u8]) -> Option<usize> {
     let mut length = 0;
     while length < JUMP {
@@ -44,7 +43,7 @@ fn movable(function: &[u8]) -> Option<usize> {
     Some(length)
 }
 
-/// The length of an instruction, if it is one that does the same anywhere.
+/// Returns the length of the first instruction if it is known to be position-independent.
 fn instruction(code: &[u8]) -> Option<usize> {
     // Both operands are registers.
     let registers = |operands: &u8| *operands >= 0xc0;
@@ -65,8 +64,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn beginnings_of_known_kernels_can_be_moved() {
-        // Of Linux 5.10, 6.1, 6.12 and 6.18, as built by Debian and others.
+    fn relocates_prologues_of_known_kernels() {
+        // From Linux 5.10, 6.1, 6.12 and 6.18, as built by Debian and others.
         let plain = [0x55, 0x48, 0x89, 0xe5, 0x41, 0x57, 0x41, 0x56];
         assert_eq!(movable(&plain), Some(6));
         let branch_protected = [0xf3, 0x0f, 0x1e, 0xfa, 0x55, 0x48, 0x89, 0xe5];
@@ -74,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn what_depends_on_its_place_stays() {
+    fn position_dependent_prologue_falls_back_to_syscall() {
         let relative_load = [0x48, 0x8d, 0x05, 0x49, 0xe7, 0xff, 0xff];
         let branch = [0x83, 0xff, 0x17, 0x0f, 0x87, 1, 2, 3, 4];
         for code in [&relative_load[..], &branch, &[0x55], &[]] {
@@ -85,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_arrives() {
+    fn jump_encoding_round_trips() {
         for (from, to) in [(0x7fff_0000_1000, 0x7fff_0000_0ff0), (5, 0x7fff_0000)] {
             let code = jump(from, to).expect("near enough");
             assert_eq!(destination(from, &code), Some(to));

@@ -1,49 +1,48 @@
-//! The system calls of tracing, one to one.
+//! Thin wrappers around ptrace(2).
 //!
-//! They obey the thread that seized, and no other. Waiting is for stops alone, never for ends: the
-//! exit status belongs to whoever started the process.
+//! They work only on the thread that attached. They never wait for the process to exit, because the exit
+//! status belongs to its parent.
 
 use std::ffi::{c_long, c_void};
 
 use nix::errno::Errno;
 
-/// The registers of a thread.
 pub type Registers = libc::user_regs_struct;
 
-/// A thread that was seized has stopped.
+/// Why a traced thread stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stop {
-    /// As we asked, or with its whole process. It will go on as if nothing had been.
+    /// A requested interrupt or a group stop. The thread can resume unaffected.
     Interrupt,
     /// Before or after a system call.
     SystemCall,
-    /// Before a signal is delivered: this one.
+    /// This signal is about to be delivered.
     Signal(i32),
 }
 
-// From linux/ptrace.h; the libraries lack them for some C libraries.
+// From linux/ptrace.h. The `libc` crate lacks them on some targets.
 const EVENT_STOP: i32 = 128;
 const SYSTEM_CALLS_MARKED: usize = 1;
 const FILTER_SUSPENDED: usize = 1 << 21;
 const GET_RSEQ_CONFIGURATION: i32 = 0x420f;
 
 fn ptrace(request: i32, tid: i32, address: usize, data: usize) -> Result<c_long, Errno> {
-    // SAFETY: the callers below pass addresses of ours only where they are valid for what the
-    // request reads or writes; everything else happens to the traced process.
+    // SAFETY: the callers below pass local pointers only if they are valid for the request. All other
+    // addresses refer to the traced process.
     let answer = unsafe { libc::ptrace(request as _, tid, address as *mut c_void, data as *mut c_void) };
     Errno::result(answer)
 }
 
-/// What becomes of the filter that a thread may have for its system calls.
+/// The state of a traced thread's seccomp filter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Filter {
-    /// It is suspended for as long as the thread is traced.
+    /// The filter is suspended while the thread is traced.
     Suspended,
-    /// It stays in force: only root may suspend it.
+    /// The filter stays active, because only root can suspend it.
     Active,
 }
 
-/// Becomes the tracer of a thread, which runs on.
+/// Attaches to a thread without stopping it.
 pub fn seize(tid: i32) -> Result<Filter, Errno> {
     let seize = |options| ptrace(libc::PTRACE_SEIZE as i32, tid, 0, options);
     match seize(SYSTEM_CALLS_MARKED | FILTER_SUSPENDED) {
@@ -57,54 +56,53 @@ pub fn interrupt(tid: i32) -> Result<(), Errno> {
     ptrace(libc::PTRACE_INTERRUPT as i32, tid, 0, 0).map(drop)
 }
 
-/// Lets a stopped thread go on, with a signal if not 0.
+/// Resumes a stopped thread, delivering `signal` unless it is 0.
 pub fn resume(tid: i32, signal: i32) -> Result<(), Errno> {
     ptrace(libc::PTRACE_CONT as i32, tid, 0, signal as usize).map(drop)
 }
 
-/// The same up to the next system call.
+/// Like [`resume`], but stops again at the next system call.
 pub fn resume_until_syscall(tid: i32, signal: i32) -> Result<(), Errno> {
     ptrace(libc::PTRACE_SYSCALL as i32, tid, 0, signal as usize).map(drop)
 }
 
-/// Lets a stopped thread go for good, with a signal if not 0.
+/// Detaches from a stopped thread, delivering `signal` unless it is 0.
 pub fn detach(tid: i32, signal: i32) -> Result<(), Errno> {
     ptrace(libc::PTRACE_DETACH as i32, tid, 0, signal as usize).map(drop)
 }
 
-/// The registers of a stopped thread.
+/// Returns the registers of a stopped thread.
 pub fn registers(tid: i32) -> Result<Registers, Errno> {
-    // SAFETY: plain numbers, for which 0 is valid.
+    // SAFETY: the struct contains only integers, so all zeros is valid.
     let mut registers: Registers = unsafe { std::mem::zeroed() };
     ptrace(libc::PTRACE_GETREGS as i32, tid, 0, (&raw mut registers).addr())?;
     Ok(registers)
 }
 
-/// Sets them.
 pub fn set_registers(tid: i32, registers: &Registers) -> Result<(), Errno> {
     ptrace(libc::PTRACE_SETREGS as i32, tid, 0, std::ptr::from_ref(registers).addr()).map(drop)
 }
 
-/// The signals that a stopped thread blocks, a bit each.
+/// Returns the signal mask of a stopped thread.
 pub fn blocked_signals(tid: i32) -> Result<u64, Errno> {
     let mut mask = 0_u64;
     ptrace(libc::PTRACE_GETSIGMASK as i32, tid, size_of_val(&mask), (&raw mut mask).addr())?;
     Ok(mask)
 }
 
-/// Sets them.
+/// Sets the signal mask of a stopped thread.
 pub fn block_signals(tid: i32, mask: u64) -> Result<(), Errno> {
     ptrace(libc::PTRACE_SETSIGMASK as i32, tid, size_of_val(&mask), (&raw const mask).addr()).map(drop)
 }
 
-/// Writes eight bytes into the memory of a stopped thread, also where it may not write itself.
+/// Writes eight bytes to the memory of a stopped thread, even if it is read-only.
 pub fn poke(tid: i32, address: u64, bytes: [u8; 8]) -> Result<(), Errno> {
     ptrace(libc::PTRACE_POKEDATA as i32, tid, address as usize, usize::from_ne_bytes(bytes)).map(drop)
 }
 
-/// Where a stopped thread registered for restartable sequences; 0 if it did not.
+/// Returns the address of a stopped thread's rseq area, or 0 if it has none.
 pub fn restartable_sequences(tid: i32) -> Result<u64, Errno> {
-    // struct ptrace_rseq_configuration: an address, three halves, and a gap.
+    // struct ptrace_rseq_configuration: an address, three 32-bit fields, and padding.
     let mut configuration = [0_u64; 3];
     let size = size_of_val(&configuration);
     ptrace(GET_RSEQ_CONFIGURATION, tid, size, (&raw mut configuration).addr())?;
@@ -116,15 +114,15 @@ pub fn trace_me() -> Result<(), Errno> {
     ptrace(libc::PTRACE_TRACEME as i32, 0, 0, 0).map(drop)
 }
 
-/// Whether a thread that we trace has stopped since the last time we asked.
+/// Returns the thread's next unreported stop, without blocking.
 pub fn stop(tid: i32) -> Result<Option<Stop>, Errno> {
-    // SAFETY: plain numbers, for which 0 is valid.
+    // SAFETY: all zeros is a valid `siginfo_t`.
     let mut info: libc::siginfo_t = unsafe { std::mem::zeroed() };
-    // Without WEXITED: an end is not for us.
+    // Omit WEXITED to leave the exit status to the parent.
     let options = libc::WSTOPPED | libc::WNOHANG | libc::__WALL | libc::__WNOTHREAD;
-    // SAFETY: `info` is ours to be written.
+    // SAFETY: `info` is valid for writes.
     Errno::result(unsafe { libc::waitid(libc::P_PID, tid as libc::id_t, &raw mut info, options) })?;
-    // SAFETY: waitid fills these fields, or leaves them 0 if there is nothing to tell.
+    // SAFETY: `waitid` fills in these fields, or leaves them 0 if there is no event.
     let (pid, status) = unsafe { (info.si_pid(), info.si_status()) };
     let stop = match (status >> 8, status & 0xff) {
         (EVENT_STOP, _) => Stop::Interrupt,
@@ -134,10 +132,9 @@ pub fn stop(tid: i32) -> Result<Option<Stop>, Errno> {
     Ok((pid != 0).then_some(stop))
 }
 
-/// Takes note of the end of a thread that we trace and that is not the first of its process. Until somebody
-/// does, its whole process cannot end.
+/// Reaps a traced thread other than the main thread. Its process cannot exit until this is done.
 pub fn reap(tid: i32) {
     let options = libc::WEXITED | libc::WNOHANG | libc::__WALL | libc::__WNOTHREAD;
-    // SAFETY: waitid may be given nowhere to write to.
+    // SAFETY: `waitid` accepts a null info pointer.
     unsafe { libc::waitid(libc::P_PID, tid as libc::id_t, std::ptr::null_mut(), options) };
 }

@@ -1,7 +1,8 @@
-//! Threads of another process, stopped for a moment, and one of them borrowed to work for us.
+//! Briefly stops the threads of another process and runs code on one of them.
 //!
-//! All of it happens on one thread of ours, since tracing belongs to a thread. What is stopped here
-//! is let go when the [`PtraceSession`] is dropped, with its registers, signals and waits as they were.
+//! A session stays on one thread, because ptrace ties tracees to the tracing thread. Dropping the
+//! [`PtraceSession`] resumes the tracees with their registers, signal masks and interrupted system calls
+//! restored.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -15,25 +16,25 @@ use super::memory;
 use super::process::{ThreadState, filters, stack_pointer, thread_state, threads, tracer};
 use super::ptrace::{self, Filter, Registers, Stop};
 
-/// No operation takes longer.
+/// The time limit for each operation.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
-/// But a thread that has registers of ours must get its own back, or it will crash. This is for those
-/// that are frozen or starved at that very moment.
+/// The time limit for restoring a borrowed thread, which may be frozen or starved. It is long because
+/// the thread crashes unless it gets its registers back.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(60);
-/// A tracer before us may just be finishing: so often we try again, and so long we wait in between.
+/// How many times to retry while another tracer is attached, since it may be about to detach.
 const TRACER_TRIES: u32 = 500;
 const TRACER_PAUSE: Duration = Duration::from_millis(1);
-/// One that has finished since the last try shows as no tracer at all.
+/// How many times to retry if no tracer is visible, since one may have just detached.
 const MAX_DENIALS: u32 = 3;
-/// Stops come within microseconds, so at first we only offer the processor.
+/// Threads usually stop within microseconds, so the first polls yield rather than sleep.
 const YIELDING_POLLS: u32 = 50;
 const POLL_INTERVAL: Duration = Duration::from_micros(50);
-/// How much of a stack is searched for the places where handlers return to, bytes.
+/// How many bytes of a stack to scan for the return addresses of signal handlers.
 const STACK_SEARCHED: usize = 64 << 10;
-/// A wait that is begun again lasts its whole time again. Longer ones are rather ended early.
+/// A restarted wait gets its full timeout again, so waits longer than this return EINTR instead.
 const MAX_RESTARTED_WAIT_MS: i32 = 1000;
-/// Signals, a bit each, that only a fault of the running code raises. If one were blocked then, the
-/// kernel would take away its handler.
+/// The mask of signals raised by faulting instructions. If one were raised while blocked, the kernel
+/// would reset its handler.
 const FAULTS: u64 = signal_bit(libc::SIGILL)
     | signal_bit(libc::SIGTRAP)
     | signal_bit(libc::SIGBUS)
@@ -44,7 +45,7 @@ const fn signal_bit(signal: i32) -> u64 {
     1 << (signal - 1)
 }
 
-/// Threads that we have stopped.
+/// A set of traced threads of one process.
 pub struct PtraceSession {
     pid: i32,
     threads: Vec<Thread>,
@@ -54,18 +55,18 @@ pub struct PtraceSession {
 #[derive(Debug, Clone, Copy)]
 struct Thread {
     tid: i32,
-    /// If not, it is stuck in the kernel and will stop on its way out.
+    /// If false, the thread is in an uninterruptible wait and will stop when it leaves the kernel.
     is_stopped: bool,
 }
 
 impl PtraceSession {
-    /// Stops every thread. `None` if all are stuck; try again then.
+    /// Stops every thread. Returns `None` if all are in uninterruptible waits; the caller should retry.
     ///
     /// # Errors
-    /// When it cannot be traced, or does not stop.
+    /// Fails if the process cannot be traced or does not stop.
     pub fn all(pid: i32) -> Result<Option<PtraceSession>, ClockError> {
         let mut session = PtraceSession::none(pid);
-        // A thread may start others until it has stopped itself.
+        // A thread can spawn others until it stops, so repeat until no new threads appear.
         loop {
             let known = session.threads.len();
             for tid in threads(pid) {
@@ -82,10 +83,11 @@ impl PtraceSession {
         }
     }
 
-    /// Stops one thread, that which minds least. `None` if all are stuck; try again then.
+    /// Stops the thread that is least disturbed by it. Returns `None` if all are in uninterruptible
+    /// waits; the caller should retry.
     ///
     /// # Errors
-    /// When it cannot be traced, or does not stop.
+    /// Fails if the process cannot be traced or does not stop.
     pub fn one(pid: i32) -> Result<Option<PtraceSession>, ClockError> {
         let mut session = PtraceSession::none(pid);
         let mut others = Vec::new();
@@ -109,7 +111,7 @@ impl PtraceSession {
         PtraceSession { pid, threads: Vec::new(), deadline: Cell::new(Instant::now() + TIMEOUT) }
     }
 
-    /// Stops a further thread; false if it is stuck, or has ended.
+    /// Stops one more thread. Returns `false` if it is uninterruptible or has exited.
     fn stop(&mut self, tid: i32) -> Result<bool, ClockError> {
         if !self.seize(tid)? {
             return Ok(false);
@@ -121,12 +123,11 @@ impl PtraceSession {
         Ok(is_stopped)
     }
 
-    /// Whose threads these are.
     pub fn pid(&self) -> i32 {
         self.pid
     }
 
-    /// Whether some thread would go on at one of these places, now or when the handler of a signal
+    /// Returns whether a thread would resume in one of these ranges, now or after a signal handler
     /// returns.
     pub fn would_resume_in(&self, locations: &[Range<u64>]) -> Result<bool, ClockError> {
         let is_there = |at: u64| locations.iter().any(|location| location.contains(&at));
@@ -140,7 +141,7 @@ impl PtraceSession {
             } else {
                 stack_pointer(self.pid, thread.tid)
             };
-            // Where a handler will return to lies on its stack, wherever in what the kernel put there.
+            // A signal handler's return address is somewhere in the signal frame on the stack.
             let words = stack.map(|stack| memory::read_words(self.pid, stack, STACK_SEARCHED));
             if words.unwrap_or_default().into_iter().any(is_there) {
                 return Ok(true);
@@ -149,10 +150,10 @@ impl PtraceSession {
         Ok(false)
     }
 
-    /// Writes into the memory of the process, also where it may not write itself.
+    /// Writes to the process's memory, even if it is read-only.
     ///
     /// # Errors
-    /// When there is no such memory.
+    /// Fails if the address is not mapped.
     pub fn write(&self, address: u64, bytes: &[u8]) -> Result<(), ClockError> {
         let failed =
             |source| ClockError::Refused { pid: self.pid, action: "have its memory written", source };
@@ -168,13 +169,13 @@ impl PtraceSession {
         Ok(())
     }
 
-    /// A thread to work for us; `None` if all are in the middle of something that cannot wait.
+    /// Borrows a thread to run code on. Returns `None` if no thread can be used safely.
     pub fn borrow(&self) -> Result<Option<BorrowedThread<'_>>, ClockError> {
         for thread in self.threads.iter().filter(|thread| thread.is_stopped) {
             let registers = ptrace::registers(thread.tid).map_err(|source| self.trace_error(source))?;
             if in_system_call(&registers) || !self.in_restartable_sequence(thread.tid, registers.rip) {
                 let mask = ptrace::blocked_signals(thread.tid).map_err(|source| self.trace_error(source))?;
-                // A handler that ran in between would see registers of ours.
+                // Block signals, because a handler would see the modified registers.
                 ptrace::block_signals(thread.tid, !FAULTS).map_err(|source| self.trace_error(source))?;
                 return Ok(Some(BorrowedThread {
                     session: self,
@@ -188,11 +189,11 @@ impl PtraceSession {
         Ok(None)
     }
 
-    /// The kernel restarts such a sequence when it was interrupted, but not if it comes back by way
-    /// of other instructions.
+    /// The kernel restarts an interrupted rseq critical section, but not if the thread runs other code
+    /// before returning to it.
     fn in_restartable_sequence(&self, tid: i32, at: u64) -> bool {
-        // struct rseq: the second word points to struct rseq_cs, whose second and third are where
-        // the sequence begins and how long it is.
+        // The second word of struct rseq points to struct rseq_cs, whose second and third words are the
+        // start and length of the section.
         let sequence = || {
             let registered = ptrace::restartable_sequences(tid).ok().filter(|location| *location != 0)?;
             let current = memory::read_word(self.pid, registered + 8).ok().filter(|at| *at != 0)?;
@@ -203,13 +204,13 @@ impl PtraceSession {
         sequence().unwrap_or(false)
     }
 
-    /// Becomes the tracer of a thread and asks it to stop; false if it has ended.
+    /// Attaches to a thread and asks it to stop. Returns `false` if it has exited.
     fn seize(&self, tid: i32) -> Result<bool, ClockError> {
         let mut denials = 0;
         for attempt in 1.. {
             let error = match ptrace::seize(tid) {
-                // It may kill the process for calls that we make in its place. What we live behind
-                // ourselves, as in a container, does not.
+                // The process's seccomp filter may kill it for injected system calls. Filters that the
+                // harness shares, as in a container, are known to be safe.
                 Ok(Filter::Active) if filters(tid) > filters(gettid().as_raw()) => {
                     return Err(ClockError::Filtered { pid: self.pid });
                 }
@@ -227,7 +228,7 @@ impl PtraceSession {
                 return Ok(false);
             }
             match tracer(tid) {
-                // From an earlier attempt, when it was stuck.
+                // Still attached from an earlier attempt, when the thread was uninterruptible.
                 this_thread if this_thread == gettid().as_raw() => return Ok(ptrace::interrupt(tid).is_ok()),
                 0 if denials == MAX_DENIALS => return Err(not_allowed(self.pid, error)),
                 0 => denials += 1,
@@ -241,12 +242,12 @@ impl PtraceSession {
         Ok(false)
     }
 
-    /// Waits until a thread stops as we asked; false if it is stuck, or has ended.
+    /// Waits for the requested stop. Returns `false` if the thread is uninterruptible or has exited.
     fn await_interrupt(&self, tid: i32) -> Result<bool, ClockError> {
         loop {
             match self.await_stop(tid)? {
                 Some(Stop::Interrupt) => return Ok(true),
-                // What was on its way arrives first, as it would have.
+                // Deliver a pending signal first, as would have happened without tracing.
                 Some(Stop::Signal(signal)) => {
                     let _ = ptrace::interrupt(tid).and_then(|()| ptrace::resume(tid, signal));
                 }
@@ -258,7 +259,7 @@ impl PtraceSession {
         }
     }
 
-    /// Waits until a thread stops for whatever reason; `None` if it is stuck, or has ended.
+    /// Waits for any stop. Returns `None` if the thread is uninterruptible or has exited.
     fn await_stop(&self, tid: i32) -> Result<Option<Stop>, ClockError> {
         for poll in 0.. {
             if let Ok(Some(stop)) = ptrace::stop(tid) {
@@ -270,7 +271,7 @@ impl PtraceSession {
             }
             let thread_state = thread_state(self.pid, tid);
             if matches!(thread_state, ThreadState::Gone | ThreadState::Uninterruptible) {
-                // It may have stopped since we looked.
+                // The thread may have stopped since the last poll.
                 let stop = ptrace::stop(tid).ok().flatten();
                 if thread_state == ThreadState::Gone && stop.is_none() {
                     self.reap(tid);
@@ -285,15 +286,15 @@ impl PtraceSession {
         Err(unresponsive(self.pid))
     }
 
-    /// Lets a thread go that has ended while it was ours, as one may that was stuck. The end of the first
-    /// one is its parent's business.
+    /// Reaps a thread that exited while traced. The main thread is left for the process's parent to
+    /// reap.
     fn reap(&self, tid: i32) {
         if tid != self.pid {
             ptrace::reap(tid);
         }
     }
 
-    /// A thread that had stopped does not obey: it was killed, and the rest with it.
+    /// Converts a ptrace error. For a stopped thread, ESRCH means that the process was killed.
     fn trace_error(&self, source: Errno) -> ClockError {
         match source {
             Errno::ESRCH => ClockError::Gone { pid: self.pid },
@@ -305,8 +306,8 @@ impl PtraceSession {
 impl Drop for PtraceSession {
     fn drop(&mut self) {
         for thread in &self.threads {
-            // One that was stuck may have stopped meanwhile. If not, it stays ours until this thread
-            // of ours ends, which lets it go.
+            // An uninterruptible thread may have stopped by now. If not, the kernel detaches it when the
+            // tracing thread exits.
             let stop = if thread.is_stopped {
                 Some(Stop::Interrupt)
             } else {
@@ -323,10 +324,9 @@ impl Drop for PtraceSession {
     }
 }
 
-/// A stopped thread that works for us. Afterwards it is as it was.
+/// A stopped thread that runs injected code. Dropping this restores its state.
 pub struct BorrowedThread<'a> {
     session: &'a PtraceSession,
-    /// Its number.
     pub tid: i32,
     registers: Registers,
     mask: u64,
@@ -334,10 +334,10 @@ pub struct BorrowedThread<'a> {
 }
 
 impl BorrowedThread<'_> {
-    /// Makes a system call in its place, with the instruction at `instruction`.
+    /// Makes a system call on this thread, using the `syscall` instruction at `instruction`.
     ///
     /// # Errors
-    /// [`ClockError::Refused`] if the kernel refuses to do the `action`.
+    /// Returns [`ClockError::Refused`] with `action` if the call fails.
     pub fn system_call(
         &mut self,
         action: &'static str,
@@ -359,18 +359,18 @@ impl BorrowedThread<'_> {
     /// `end`.
     ///
     /// # Errors
-    /// When the process dies over it.
+    /// Fails if the process dies or the code crashes.
     pub fn run_code(&mut self, start: u64, stack: u64, end: u64) -> Result<(), ClockError> {
-        // The direction flag cleared, as functions expect it.
+        // Clear the direction flag, as the ABI requires.
         let code = Registers { rsp: stack, rbp: 0, eflags: 0x202, ..self.registers };
         self.run(&code, start, end).map(drop)
     }
 
-    /// Runs from `start` through the system call that ends at `end`, and returns its answer.
+    /// Runs from `start` through the system call that ends at `end`, and returns its result.
     fn run(&mut self, registers: &Registers, start: u64, end: u64) -> Result<u64, ClockError> {
         let (tid, session) = (self.tid, self.session);
         let trace_error = |source| session.trace_error(source);
-        // No system call, so that the kernel does not begin the interrupted one again.
+        // Clear `orig_rax` so that the kernel does not restart the interrupted system call.
         let registers = Registers { rip: start, orig_rax: u64::MAX, ..*registers };
         ptrace::set_registers(tid, &registers).map_err(trace_error)?;
         self.is_stopped = false;
@@ -379,10 +379,10 @@ impl BorrowedThread<'_> {
             ptrace::resume_until_syscall(tid, signal).map_err(trace_error)?;
             signal = match session.await_stop(tid)? {
                 Some(Stop::SystemCall) if ptrace::registers(tid).map_err(trace_error)?.rip == end => break,
-                // Another call of the code, or a stop of the whole process, in which we go on.
+                // Continue past other system calls and group stops.
                 Some(Stop::SystemCall | Stop::Interrupt) => 0,
                 Some(Stop::Signal(libc::SIGSTOP)) => libc::SIGSTOP,
-                // All others are blocked.
+                // All signals other than faults are blocked.
                 Some(Stop::Signal(_)) => {
                     return Err(ClockError::Vdso {
                         pid: session.pid,
@@ -392,7 +392,7 @@ impl BorrowedThread<'_> {
                 None => return Err(self.stop_error()),
             };
         }
-        // Through the call and to rest, where the kernel will look at the interrupted one again.
+        // Finish the call and stop at a point where the kernel can restart the interrupted one.
         ptrace::interrupt(tid).and_then(|()| ptrace::resume(tid, 0)).map_err(trace_error)?;
         if !session.await_interrupt(tid)? {
             return Err(self.stop_error());
@@ -408,7 +408,6 @@ impl BorrowedThread<'_> {
         }
     }
 
-    /// Whose thread it is.
     pub fn pid(&self) -> i32 {
         self.session.pid
     }
@@ -416,7 +415,7 @@ impl BorrowedThread<'_> {
 
 impl Drop for BorrowedThread<'_> {
     fn drop(&mut self) {
-        // After a mishap it may still be under way, or have stopped elsewhere.
+        // After an error, the thread may still be running or may have stopped elsewhere.
         if !self.is_stopped && ptrace::interrupt(self.tid).is_ok() {
             let _ = ptrace::resume(self.tid, 0);
             let give_up = Instant::now() + RESTORE_TIMEOUT;
@@ -437,11 +436,11 @@ fn in_system_call(registers: &Registers) -> bool {
     registers.orig_rax.cast_signed() >= 0
 }
 
-/// How much a thread minds being stopped; `None` if it cannot be.
+/// Ranks how much a stop would disturb a thread. Returns `None` if it cannot be stopped.
 fn stop_cost(thread_state: ThreadState) -> Option<u8> {
     match thread_state {
         ThreadState::Gone => None,
-        // The kernel goes on with these waits by itself, for the time that is left.
+        // The kernel restarts these calls with the remaining timeout.
         ThreadState::Sleeping(
             libc::SYS_futex
             | libc::SYS_nanosleep
@@ -461,9 +460,8 @@ fn stop_cost(thread_state: ThreadState) -> Option<u8> {
     }
 }
 
-/// A wait for events ends with EINTR when its thread is stopped, unlike most waits, and not every
-/// program is prepared for that. Has the kernel begin it again, unless a signal with a handler is
-/// due, as it does with the others.
+/// Unlike most blocking calls, `epoll_wait` fails with EINTR after a stop, which some programs do not
+/// handle. This makes the kernel restart it like the others, unless a signal handler is about to run.
 fn restart_epoll_wait(tid: i32) {
     const ERESTARTNOHAND: i64 = 514;
     let Ok(registers) = ptrace::registers(tid) else { return };
@@ -486,13 +484,11 @@ fn not_allowed(pid: i32, source: Errno) -> ClockError {
     let yama = std::fs::read_to_string("/proc/sys/kernel/yama/ptrace_scope").unwrap_or_default();
     let remedy = match yama.trim() {
         "1" => {
-            "this machine lets us trace only what we started ourselves: run as root, or \
-                `sysctl kernel.yama.ptrace_scope=0`"
+            "this machine allows tracing only child processes: run as root, or `sysctl \
+             kernel.yama.ptrace_scope=0`"
         }
-        "2" => "this machine lets only root trace: run as root, or `sysctl kernel.yama.ptrace_scope=1`",
-        "3" => {
-            "this machine forbids all tracing until it is started again without `kernel.yama.ptrace_scope=3`"
-        }
+        "2" => "this machine allows only root to trace: run as root, or `sysctl kernel.yama.ptrace_scope=1`",
+        "3" => "this machine forbids tracing: reboot without `kernel.yama.ptrace_scope=3`",
         _ => "run as root or as the owner of the process; a container needs `--cap-add SYS_PTRACE`",
     };
     ClockError::NotAllowed { pid, source, remedy }

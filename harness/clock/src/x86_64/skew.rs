@@ -1,44 +1,41 @@
-//! What a clock that goes wrong shows at each moment, as plain arithmetic.
+//! Clock faults as functions of the true time.
 //!
-//! The instructions in [`code`](super::code) do the same with the same numbers, so a fault is
-//! written down once and then needs nobody to drive it: it flips and jumps on time however busy
-//! the machine is.
+//! The hooks in [`code`](super::code) evaluate the same formula. A fault is written once and needs no
+//! driver thread, so jumps and strobes stay on time on a busy machine.
 
 use super::super::ClockFault;
 
-/// Farther from the truth than this no clock is led, ns: a hundred years, so that sums stay within
-/// 64 bits.
+/// The maximum offset, 100 years, which keeps sums within 64 bits.
 const MAX_OFFSET_NS: i64 = 100 * 365 * 86_400 * 1_000_000_000;
-/// A hundred times too fast is as fast as it gets; slower than standing still is backwards.
+/// The maximum drift, 100 seconds gained per second.
 const MAX_PPM: i64 = 100_000_000;
 const FROZEN_PPM: i64 = -1_000_000;
 
-/// How a clock goes, as a function of the true time.
+/// A mapping from the true time to the time that the process sees.
 ///
-/// `shown = true + t × rate + step × steps`, where `t` is the time since it began to go wrong, and
-/// `steps` counts periods: it begins with 1, so that the clock is wrong at once.
+/// `shown = true + t × rate + step × steps`, where `t` is the time since injection and `steps` counts
+/// periods. The count starts at 1, so the fault takes effect immediately.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Skew {
-    /// When it began, ns since 1970.
+    /// The time of injection, in nanoseconds since the Unix epoch.
     pub since_ns: i64,
-    /// What it gains per ns, in units of 2⁻³².
+    /// The time gained per nanosecond, in units of 2⁻³² ns.
     pub rate: i64,
     /// Periods per ns, in units of 2⁻⁶⁴; 0 for one period that never ends.
     pub periods_per_ns: u64,
-    /// Which bits of the number of steps count: the last one alone makes the clock flip.
+    /// A mask for the step count. A mask of 1 produces a strobe.
     pub steps_mask: u64,
-    /// No more steps than that.
     pub max_steps: u64,
-    /// How far each step leads, ns.
+    /// The offset added by each step.
     pub step_ns: i64,
 }
 
 impl Skew {
-    /// The course of a clock that goes wrong from `now_ns` on.
+    /// Returns the skew for a fault injected at `now_ns`.
     ///
     /// # Errors
-    /// A reason, for numbers that no clock can follow.
+    /// Returns the reason if a parameter is out of range.
     pub fn new(fault: ClockFault, now_ns: i64) -> Result<Skew, &'static str> {
         let healthy = Skew { since_ns: now_ns, steps_mask: u64::MAX, ..Skew::default() };
         Ok(match fault {
@@ -47,7 +44,7 @@ impl Skew {
             }
             ClockFault::Jump { by_ms, every_ms } => {
                 let step_ns = distance_ns(by_ms)?;
-                // Then it stays where it is, instead of running over.
+                // Stop jumping at the maximum offset to avoid overflow.
                 let max_steps = (MAX_OFFSET_NS / step_ns.abs().max(1)).unsigned_abs();
                 Skew { step_ns, max_steps, periods_per_ns: per_ns(every_ms)?, ..healthy }
             }
@@ -63,7 +60,7 @@ impl Skew {
         })
     }
 
-    /// What is shown at a moment, ns since 1970, and never less than 0.
+    /// Returns the faulty time in nanoseconds since the Unix epoch, clamped at 0.
     pub fn shown_ns(&self, true_ns: i64) -> i64 {
         let elapsed = true_ns.wrapping_sub(self.since_ns).max(0);
         let gained = (i128::from(elapsed) * i128::from(self.rate)) >> 32;
@@ -77,23 +74,25 @@ impl Skew {
 fn distance_ns(ms: i64) -> Result<i64, &'static str> {
     ms.checked_mul(1_000_000)
         .filter(|ns| ns.abs() <= MAX_OFFSET_NS)
-        .ok_or("it would be more than a hundred years away; choose a smaller offset")
+        .ok_or("the offset exceeds 100 years; choose a smaller one")
 }
 
 /// Rounded up, so that the end of a period belongs to the next one.
 fn per_ns(period_ms: u64) -> Result<u64, &'static str> {
     match period_ms.checked_mul(1_000_000) {
-        None => Err("its period is longer than five hundred years; choose a shorter one"),
-        Some(0) => Err("its period is 0; from 1 ms on it can be done"),
+        None => Err("the period exceeds 500 years; choose a shorter one"),
+        Some(0) => Err("the period is 0; choose at least 1 ms"),
         Some(period_ns) => Ok(u64::MAX / period_ns + 1),
     }
 }
 
 fn rate(ppm: i64) -> Result<i64, &'static str> {
     match ppm {
-        ..FROZEN_PPM => Err("below -1000000 ppm it would run backwards; let it jump backwards instead"),
+        ..FROZEN_PPM => {
+            Err("a drift below -1000000 ppm would run the clock backwards; use a negative jump instead")
+        }
         FROZEN_PPM..=MAX_PPM => Ok(((i128::from(ppm) << 32) / 1_000_000) as i64),
-        _ => Err("it would be more than a hundred times too fast; choose at most 100000000 ppm"),
+        _ => Err("the drift is too large; choose at most 100000000 ppm"),
     }
 }
 
@@ -104,9 +103,9 @@ mod tests {
     const BEGAN: i64 = 1_700_000_000_000_000_000;
     const MS: i64 = 1_000_000;
 
-    /// How far ahead the clock is so many ms after it began to go wrong, ms.
+    /// Returns the clock's offset at each of the given times after injection.
     fn ahead_ms(fault: ClockFault, after_ms: &[i64]) -> Vec<i64> {
-        let skew = Skew::new(fault, BEGAN).expect("a fault that makes sense");
+        let skew = Skew::new(fault, BEGAN).expect("a valid fault");
         let ahead = |after: &i64| {
             let now = BEGAN + after * MS;
             (skew.shown_ns(now) - now) / MS
@@ -115,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn each_fault_takes_its_course() {
+    fn each_fault_produces_expected_offsets() {
         let after = [0, 1, 99, 100, 199, 200, 1000, 86_400_000];
         let offset = ClockFault::Offset { offset_ms: -5000 };
         assert_eq!(ahead_ms(offset, &after), [-5000; 8]);
@@ -131,18 +130,18 @@ mod tests {
     }
 
     #[test]
-    fn no_clock_runs_over() {
+    fn offsets_do_not_overflow() {
         let century = 100 * 365 * 86_400_000;
         let years = ClockFault::Jump { by_ms: 86_400_000, every_ms: 1 };
         assert_eq!(ahead_ms(years, &[60_000, 600_000]), [century; 2]);
         let back = ClockFault::Offset { offset_ms: -century };
-        let skew = Skew::new(back, BEGAN).expect("a fault that makes sense");
-        assert_eq!(skew.shown_ns(BEGAN), 0, "there is no time before 1970");
+        let skew = Skew::new(back, BEGAN).expect("a valid fault");
+        assert_eq!(skew.shown_ns(BEGAN), 0, "the time is clamped at the Unix epoch");
         assert_eq!(ahead_ms(ClockFault::Jump { by_ms: 0, every_ms: 1 }, &[5]), [0]);
     }
 
     #[test]
-    fn what_no_clock_can_follow_is_refused() {
+    fn rejects_out_of_range_faults() {
         for fault in [
             ClockFault::Offset { offset_ms: i64::MAX },
             ClockFault::Offset { offset_ms: i64::MIN },

@@ -1,12 +1,12 @@
-//! Reads the vDSO, which is a small ELF library, as far as its functions need it.
+//! A minimal ELF parser that locates the vDSO's functions.
 //!
 //! Source: *Tool Interface Standard, ELF Specification 1.2* and the *System V Application Binary
-//! Interface, AMD64*. Nothing in the image is trusted: whatever leads outside is an error.
+//! Interface, AMD64*. The image is untrusted, so any offset outside it is an error.
 
-/// A vDSO, as it lies in memory.
+/// A parsed in-memory vDSO image.
 pub struct Vdso<'a> {
     image: &'a [u8],
-    /// What the image calls its first byte.
+    /// The virtual address of the image's first byte.
     base: usize,
     symbols: usize,
     names: usize,
@@ -16,9 +16,9 @@ pub struct Vdso<'a> {
 /// A function of the vDSO.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Function {
-    /// Where it begins, bytes from the start of the image.
+    /// The byte offset from the start of the image.
     pub offset: usize,
-    /// How long it is, bytes.
+    /// The size in bytes.
     pub size: usize,
 }
 
@@ -31,19 +31,19 @@ const DT_HASH: u64 = 4;
 const DT_STRTAB: u64 = 5;
 const DT_SYMTAB: u64 = 6;
 const DT_GNU_HASH: u64 = 0x6fff_fef5;
-/// No table of a vDSO has more entries; a broken one may claim anything.
+/// A limit on table sizes, which a corrupt image could overstate.
 const MAX_ENTRIES: usize = 4096;
 
 impl<'a> Vdso<'a> {
     /// # Errors
-    /// What is wrong with the image.
+    /// Returns the reason if the image is not a valid 64-bit ELF file.
     pub fn read(image: &'a [u8]) -> Result<Vdso<'a>, &'static str> {
         match image {
             [0x7f, b'E', b'L', b'F', 2, 1, ..] => {}
-            [0x7f, b'E', b'L', b'F', 1, ..] => return Err("the process is a 32-bit one"),
-            _ => return Err("it is no ELF image"),
+            [0x7f, b'E', b'L', b'F', 1, ..] => return Err("the process is 32-bit"),
+            _ => return Err("it is not an ELF image"),
         }
-        Self::read_headers(image).ok_or("its headers lead nowhere")
+        Self::read_headers(image).ok_or("its ELF headers are invalid")
     }
 
     fn read_headers(image: &'a [u8]) -> Option<Vdso<'a>> {
@@ -77,7 +77,7 @@ impl<'a> Vdso<'a> {
         Some(Vdso { image, base, symbols, names, count: count.min(MAX_ENTRIES) })
     }
 
-    /// The function of that name.
+    /// Looks up a function by name.
     pub fn function(&self, name: &str) -> Option<Function> {
         (1..self.count).map(|n| self.symbols + n * SYMBOL).find_map(|symbol| {
             let called = self.image.get(self.names + u32_at(self.image, symbol)? as usize..)?;
@@ -90,13 +90,13 @@ impl<'a> Vdso<'a> {
         })
     }
 
-    /// Where a `syscall` instruction stands, bytes from the start of the image.
+    /// Returns the offset of a `syscall` instruction in the image.
     pub fn system_call(&self) -> Option<usize> {
         self.image.windows(2).position(|code| code == [0x0f, 0x05])
     }
 }
 
-/// The number of symbols by the newer hash table, which tells it by the end of its last chain only.
+/// Counts the symbols in a GNU hash table by finding the end of its last chain.
 fn count_hashed(image: &[u8], hash: usize) -> Option<usize> {
     let [buckets, first, bloom] = [0, 4, 8].map(|at| u32_at(image, hash + at).unwrap_or(0) as usize);
     if buckets.max(first).max(bloom) > MAX_ENTRIES {
@@ -104,7 +104,7 @@ fn count_hashed(image: &[u8], hash: usize) -> Option<usize> {
     }
     let bucket = |n: usize| hash + 16 + bloom * 8 + n * 4;
     let last = (0..buckets).filter_map(|n| u32_at(image, bucket(n))).max()? as usize;
-    // The last link of a chain is odd.
+    // The lowest bit marks the end of a chain.
     let is_end =
         |n: &usize| u32_at(image, bucket(buckets) + (n - first) * 4).is_none_or(|link| link & 1 == 1);
     (last.max(first)..MAX_ENTRIES).find(is_end).map(|end| end + 1)
@@ -122,7 +122,7 @@ fn usize_at(image: &[u8], at: usize) -> Option<usize> {
     bytes(image, at).map(usize::from_le_bytes)
 }
 
-/// A word that says where something else is in the image.
+/// Reads an offset and checks that it is inside the image.
 fn offset_at(image: &[u8], at: usize) -> Option<usize> {
     usize_at(image, at).filter(|offset_at| *offset_at < image.len())
 }
@@ -131,16 +131,16 @@ fn offset_at(image: &[u8], at: usize) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// The vDSO of this very process.
+    /// Returns the vDSO of the test process.
     fn own_image() -> Vec<u8> {
         let pid = i32::try_from(std::process::id()).expect("a pid");
-        let map = super::super::memory::map(pid).expect("our own memory");
+        let map = super::super::memory::map(pid).expect("the memory map");
         let region = map.into_iter().find(|region| region.name == "[vdso]").expect("a vDSO");
         super::super::memory::read(pid, region.start, (region.end - region.start) as usize).expect("readable")
     }
 
     #[test]
-    fn functions_are_found_where_the_c_library_finds_them() {
+    fn finds_functions_by_exact_name() {
         let image = own_image();
         let vdso = Vdso::read(&image).expect("a vDSO");
         let plain = vdso.function("clock_gettime").expect("a function");
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_image_is_refused_and_never_left() {
+    fn corrupt_image_does_not_panic() {
         let image = own_image();
         for length in (0..image.len()).step_by(7) {
             let _ = Vdso::read(&image[..length]).map(|vdso| vdso.function("clock_gettime"));

@@ -1,4 +1,4 @@
-//! Nodes joined two by two, with nothing between them.
+//! A baseline for benchmarks: nodes connected directly, without a switch.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -9,18 +9,18 @@ use crate::address::Mac;
 use crate::netlink::{Netlink, NetlinkError, VethEnd};
 use crate::network::Network;
 
-/// A veth pair from each node to the next: what the kernel can do at best.
+/// A veth pair from each node to the next, the fastest link that the kernel offers.
 #[derive(Debug)]
 pub struct DirectLinks<'a> {
     network: &'a Network,
 }
 
 impl<'a> DirectLinks<'a> {
-    /// Lays the wires. They go with the nodes.
+    /// Creates the veth pairs. They are deleted with the nodes.
     ///
     /// # Errors
     ///
-    /// When the kernel refuses one.
+    /// Fails if the kernel rejects a pair or its address.
     pub fn create(network: &'a Network) -> io::Result<Self> {
         for node in 0..network.len() {
             let next = (node + 1) % network.len();
@@ -45,7 +45,7 @@ impl<'a> DirectLinks<'a> {
         Ok(Self { network })
     }
 
-    /// The way from a node to the next, or from the last to the first.
+    /// Returns the route from `node` to the next node, wrapping around after the last.
     pub fn from(&self, node: usize) -> Route<'a> {
         let end = |number: usize, host| End {
             namespace: self.network.node(number % self.network.len()).namespace(),
@@ -56,7 +56,7 @@ impl<'a> DirectLinks<'a> {
 }
 
 const PREFIX: u8 = 30;
-/// Any will do on a wire that has two ends.
+/// Any address works on a point-to-point link.
 const MAC: Mac = Mac([0x02, 0, 0, 0, 3, 1]);
 
 fn address(pair: usize, host: u8) -> Ipv4Addr {

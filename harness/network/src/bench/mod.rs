@@ -1,10 +1,10 @@
-//! What a network costs, and how well it keeps to its conditions: measured with
-//! real sockets of real namespaces, in one thread at each end.
+//! Benchmarks of the network's overhead and of the accuracy of its link conditions. They use real
+//! sockets in real namespaces, with one thread at each end.
 //!
 //! * [`round_trips`]: ping-pong of small datagrams
-//! * [`requests`]: many small requests at once, over TCP
-//! * [`one_way`]: how late datagrams come, and how many do not
-//! * [`DirectLinks`]: the same without anything between the nodes, to compare with
+//! * [`requests`]: throughput of small concurrent TCP requests
+//! * [`one_way`]: one-way latency and loss
+//! * [`DirectLinks`]: a baseline without a switch
 
 mod direct_links;
 mod one_way;
@@ -25,14 +25,14 @@ pub use round_trips::{RoundTrips, round_trips};
 #[doc(hidden)]
 pub use crate::compat::bench::*;
 
-/// A way from one node to another.
+/// A route from one node to another.
 #[derive(Debug, Clone, Copy)]
 pub struct Route<'a> {
     from: End<'a>,
     to: End<'a>,
 }
 
-/// A node, by one of its addresses.
+/// A node and one of its addresses.
 #[derive(Debug, Clone, Copy)]
 struct End<'a> {
     namespace: &'a NetNamespace,
@@ -40,11 +40,11 @@ struct End<'a> {
 }
 
 impl<'a> Route<'a> {
-    /// The way from node `source` to node `destination` that servers use.
+    /// Returns the route that servers use from node `source` to node `destination`.
     ///
     /// # Panics
     ///
-    /// When there is no such node.
+    /// Panics if either node does not exist.
     pub fn between(network: &'a Network, source: usize, destination: usize) -> Self {
         let end = |node: usize| {
             let node = network.node(node);
@@ -60,7 +60,7 @@ impl End<'_> {
     }
 }
 
-/// The number below which this share of all is. They are sorted, and there are some.
+/// Returns a quantile of a sorted, non-empty slice.
 fn quantile(sorted: &[f64], share: f64) -> f64 {
     sorted[((sorted.len() - 1) as f64 * share) as usize]
 }

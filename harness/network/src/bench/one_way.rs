@@ -1,4 +1,4 @@
-//! How late datagrams come, and how many do not.
+//! Measures one-way latency and loss.
 
 use std::io::{self, IoSliceMut};
 use std::net::UdpSocket;
@@ -13,37 +13,35 @@ use serde::Serialize;
 
 use super::{Route, quantile};
 
-/// Nothing that is still on its way comes later than that.
+/// A datagram that has not arrived after this long counts as lost.
 const RECEIVE_TIMEOUT: Duration = Duration::from_millis(500);
-/// Room for what arrives while the machine is busy with others: it is not to
-/// count as lost.
+/// Large enough that datagrams are not dropped while the receiver waits for a CPU.
 const RECEIVE_BUFFER_BYTES: usize = 8 << 20;
 
-/// What became of datagrams that went one way.
+/// The latency and loss measured in one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct OneWayLatency {
-    /// How many were sent.
+    /// The number of datagrams sent.
     pub sent: usize,
-    /// The share that did not arrive.
+    /// The fraction that did not arrive.
     pub lost: f64,
-    /// How long they took, from before they were sent until the other end's kernel
-    /// had them: the median.
+    /// The median time from just before the send until the receiver's kernel had the datagram.
     pub p50_ms: f64,
-    /// The 99th percentile of the same.
+    /// The 99th percentile of that time.
     pub p99_ms: f64,
 }
 
-/// Sends datagrams of 64 bytes, one after every `pause`.
+/// Sends 64-byte datagrams, `pause` apart, and measures their latency and loss.
 ///
 /// # Errors
 ///
-/// When a socket is refused, or nothing arrives at all.
+/// Fails if a socket cannot be opened or no datagram arrives.
 pub fn one_way(route: &Route<'_>, datagrams: usize, pause: Duration) -> io::Result<OneWayLatency> {
     let (near, far) = (route.from.datagram_socket()?, route.to.datagram_socket()?);
     near.connect(far.local_addr()?)?;
     far.set_read_timeout(Some(RECEIVE_TIMEOUT))?;
-    // Of an ordinary user the kernel takes less than asked for, and says nothing.
+    // Without privileges, the kernel silently caps the buffer size.
     let _ = setsockopt(&far, sockopt::RcvBufForce, &RECEIVE_BUFFER_BYTES)
         .or_else(|_| setsockopt(&far, sockopt::RcvBuf, &RECEIVE_BUFFER_BYTES));
     setsockopt(&far, sockopt::ReceiveTimestampns, &true)?;
@@ -85,9 +83,9 @@ pub fn one_way(route: &Route<'_>, datagrams: usize, pause: Duration) -> io::Resu
     })
 }
 
-/// When the next datagram was sent and when it arrived, in nanoseconds since 1970.
+/// Returns the send and arrival times of the next datagram, in nanoseconds since the Unix epoch.
 ///
-/// The kernel says the latter: how soon this thread has its turn does not matter.
+/// The arrival time is a kernel timestamp, so the scheduling of this thread does not affect it.
 fn receive(socket: &UdpSocket) -> Option<(i64, i64)> {
     let mut datagram = [0; 64];
     let mut control = cmsg_space!(TimeSpec);

@@ -1,4 +1,4 @@
-//! Many small requests at once, over TCP.
+//! Measures the throughput of small concurrent TCP requests.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -10,29 +10,29 @@ use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTime
 use super::Route;
 
 const REQUEST_BYTES: usize = 64;
-/// Not measured: connections are finding their speed.
+/// Excluded from the measurement, so that connections can reach a steady state.
 const WARM_UP: Duration = Duration::from_millis(300);
 const POLL_TIMEOUT_MS: u8 = 50;
 
-/// How much is asked at once, and for how long.
+/// The concurrency and duration of a throughput benchmark.
 #[derive(Debug, Clone, Copy)]
 pub struct Load {
-    /// On each way.
+    /// The number of connections per route.
     pub connections: usize,
-    /// On each connection: an answer is followed by the next request.
+    /// The number of outstanding requests per connection. Each response triggers the next request.
     pub in_flight: usize,
-    /// How long is measured.
+    /// The duration of the measurement.
     pub time: Duration,
 }
 
-/// Requests of 64 bytes that are answered within a second, over all ways.
+/// Returns the number of 64-byte requests answered per second, summed over all routes.
 ///
-/// One thread asks for all and another answers, so that it is the network that
-/// is measured and not the scheduler.
+/// One thread sends all requests and another answers them, so the result measures the network rather
+/// than the scheduler.
 ///
 /// # Errors
 ///
-/// When a connection is refused or ends.
+/// Fails if a connection is refused or closed.
 pub fn requests(routes: &[Route<'_>], load: Load) -> io::Result<f64> {
     let mut near = Vec::new();
     let mut far = Vec::new();
@@ -53,7 +53,7 @@ pub fn requests(routes: &[Route<'_>], load: Load) -> io::Result<f64> {
     })
 }
 
-/// Keeps requests in flight and counts the answers, per second.
+/// Keeps requests in flight and returns the responses per second.
 fn send_requests(connections: Vec<TcpStream>, load: Load) -> io::Result<f64> {
     let mut pool = EchoPool::new(connections)?;
     for connection in &mut pool.connections {
@@ -73,15 +73,15 @@ fn send_requests(connections: Vec<TcpStream>, load: Load) -> io::Result<f64> {
     }
 }
 
-/// Answers until it is over. Should it fail, the other side sees its connections end.
+/// Answers requests until `is_over` is set. On an error, the peer sees its connections close.
 fn answer(connections: Vec<TcpStream>, is_over: &AtomicBool) {
     if let Ok(mut pool) = EchoPool::new(connections) {
         while !is_over.load(Relaxed) && pool.serve(|_| {}).is_ok() {}
     }
 }
 
-/// Connections that send back whatever they get: as many bytes of requests as
-/// there were of answers, and the other way round.
+/// Connections that echo everything they receive. Both ends use this: an echoed response is the next
+/// request.
 struct EchoPool {
     connections: Vec<TcpStream>,
     epoll: Epoll,
@@ -100,7 +100,7 @@ impl EchoPool {
         Ok(Self { connections, epoll, events: [EpollEvent::empty(); 64], buffer: vec![0; 1 << 16] })
     }
 
-    /// Serves whoever is ready, and says how many bytes each has sent.
+    /// Serves the readable connections and reports the number of bytes read from each.
     fn serve(&mut self, mut note: impl FnMut(usize)) -> io::Result<()> {
         let limit = EpollTimeout::from(POLL_TIMEOUT_MS);
         let ready = self.epoll.wait(&mut self.events, limit)?;

@@ -9,34 +9,34 @@ use serde::Serialize;
 
 use super::{Route, quantile};
 
-/// A round trip that takes longer is lost: a queue was full, or a link is cut.
+/// A round trip that takes longer counts as lost, to a full queue or a cut link.
 const TIMEOUT: Duration = Duration::from_millis(500);
-/// So many lost in a row are no bad luck.
+/// This many consecutive losses mean that the link is down.
 const MAX_CONSECUTIVE_LOSSES: usize = 3;
-/// Not measured: caches are cold and the threads have not met yet.
+/// Rounds excluded from the measurement while caches warm up and both threads start.
 const WARM_UP: usize = 100;
 
 /// Round-trip times between two nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct RoundTrips {
-    /// How many came back.
+    /// The number of datagrams that returned.
     pub returned: usize,
-    /// How many did not.
+    /// The number of datagrams that did not return.
     pub lost: usize,
-    /// The fastest.
+    /// The shortest round-trip time.
     pub min_us: f64,
-    /// The median.
+    /// The median round-trip time.
     pub p50_us: f64,
     /// The 99th percentile.
     pub p99_us: f64,
 }
 
-/// Plays ping-pong with datagrams of 64 bytes from one node to another.
+/// Measures the round-trip times of 64-byte datagrams on a route.
 ///
 /// # Errors
 ///
-/// When a socket is refused, or several datagrams in a row do not come back.
+/// Fails if a socket cannot be opened or several consecutive datagrams are lost.
 pub fn round_trips(route: &Route<'_>, rounds: usize) -> io::Result<RoundTrips> {
     let (ping, pong) = (route.from.datagram_socket()?, route.to.datagram_socket()?);
     for socket in [&ping, &pong] {
@@ -56,7 +56,7 @@ fn echo(socket: &UdpSocket, done: &AtomicBool) {
     let mut datagram = [0; 64];
     while !done.load(Ordering::Relaxed) {
         if let Ok((length, from)) = socket.recv_from(&mut datagram) {
-            // What cannot be sent counts as lost on the other side.
+            // The peer counts a failed send as a loss.
             let _ = socket.send_to(&datagram[..length], from);
         }
     }
@@ -81,10 +81,7 @@ fn measure(socket: &UdpSocket, rounds: usize) -> io::Result<RoundTrips> {
         }
     }
     if times.is_empty() {
-        return Err(io::Error::new(
-            io::ErrorKind::InvalidInput,
-            "no rounds were asked for; ask for one at least",
-        ));
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "the number of rounds must be at least 1"));
     }
     times.sort_by(f64::total_cmp);
     Ok(RoundTrips {
@@ -96,8 +93,7 @@ fn measure(socket: &UdpSocket, rounds: usize) -> io::Result<RoundTrips> {
     })
 }
 
-/// One round trip, or nothing if it is lost. Late answers to earlier rounds are
-/// told by their number.
+/// Times one round trip, or returns `None` if it is lost. The round number filters out late replies.
 fn round_trip(socket: &UdpSocket, round: u64) -> io::Result<Option<Duration>> {
     let mut datagram = [0; 64];
     datagram[..8].copy_from_slice(&round.to_ne_bytes());

@@ -1,48 +1,48 @@
-//! What probes found, as data.
+//! The results of reachability probes.
 
 use serde::Serialize;
 
 use crate::endpoint::Endpoint;
 use crate::partition::LinkState;
 
-/// How many mismatches a summary shows.
+/// The maximum number of mismatches in a summary.
 const EXAMPLES: usize = 8;
 
-/// What became of one probe.
+/// The outcome of one probe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Finding {
-    /// It arrived.
+    /// The probe arrived.
     Reached {
-        /// One way, from before the send until it was read.
+        /// The one-way latency, from just before the send until the probe was read.
         latency_us: u64,
     },
-    /// It did not arrive within the limit.
+    /// The probe did not arrive before the timeout.
     NotArrived {
-        /// Whether it was seen to vanish: the switch dropped this very probe,
-        /// or the receiver's interface ignored a frame meanwhile. `None` where
-        /// the kernel does not count that (client links before Linux 5.19).
+        /// Whether the drop was observed: the switch dropped this probe, or the receiver's interface
+        /// ignored a frame in the meantime. `None` if the kernel has no such counter (client links
+        /// before Linux 5.19).
         seen_dropped: Option<bool>,
     },
-    /// The sender's kernel would not send it, so nothing is known of the link.
+    /// The probe could not be sent, so the state of the link is unknown.
     NotSent {
-        /// The kernel's answer.
+        /// The error from the sender's kernel.
         error: String,
     },
 }
 
-/// One directed link, as it should be and as it was found.
+/// The expected and observed state of one directed link.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct LinkEvidence {
-    /// Who sent.
+    /// The sender of the probe.
     pub source: Endpoint,
-    /// Who was to receive.
+    /// The intended receiver.
     pub destination: Endpoint,
-    /// How the link should be.
+    /// The state that the link should be in.
     pub expected: LinkState,
-    /// How it was found.
+    /// The outcome of the probe.
     pub found: Finding,
 }
 
@@ -52,10 +52,10 @@ impl LinkEvidence {
         Self { source, destination, expected, found }
     }
 
-    /// Whether the link was found as it should be.
+    /// Returns whether the link was in the expected state.
     ///
-    /// A cut needs positive evidence: silence alone may also be a lost datagram
-    /// or a node without its interface.
+    /// A cut needs positive evidence. A missing probe could also mean a lost datagram or a missing
+    /// interface.
     pub fn holds(&self) -> bool {
         match (self.expected, &self.found) {
             (LinkState::Open, Finding::Reached { .. }) => true,
@@ -65,31 +65,31 @@ impl LinkEvidence {
     }
 }
 
-/// What a round of probes found of every directed link.
+/// The results of probing every directed link once.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Evidence {
-    /// The links, by source and destination.
+    /// One entry for each pair of source and destination.
     pub links: Vec<LinkEvidence>,
-    /// How long the round took.
+    /// The time spent probing.
     pub took_us: u64,
 }
 
-/// The same in few words, for the history.
+/// A compact form of [`Evidence`] for the history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct EvidenceSummary {
-    /// Links that were found open.
+    /// The number of probes that arrived.
     pub reached: usize,
-    /// Links that were found cut.
+    /// The number of probes that did not arrive.
     pub not_arrived: usize,
-    /// The slowest probe that arrived.
+    /// The highest latency of a probe that arrived.
     pub slowest_us: Option<u64>,
-    /// Links that were found other than they should be.
+    /// The number of links that were not in the expected state.
     pub mismatches: usize,
-    /// The first few of those.
+    /// The first few mismatches.
     pub examples: Vec<LinkEvidence>,
-    /// How long the round took.
+    /// The time spent probing.
     pub took_us: u64,
 }
 
@@ -99,17 +99,17 @@ impl Evidence {
         Self { links, took_us }
     }
 
-    /// Whether every link was found as it should be.
+    /// Returns whether every link was in the expected state.
     pub fn holds(&self) -> bool {
         self.links.iter().all(LinkEvidence::holds)
     }
 
-    /// The links that were found other than they should be.
+    /// Returns the links that were not in the expected state.
     pub fn mismatches(&self) -> impl Iterator<Item = &LinkEvidence> {
         self.links.iter().filter(|link| !link.holds())
     }
 
-    /// The same in few words: numbers, and the first few mismatches.
+    /// Returns the counts and the first few mismatches.
     pub fn summary(&self) -> EvidenceSummary {
         let latencies = || {
             self.links.iter().filter_map(|link| match link.found {
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_is_no_proof_of_a_cut_where_drops_can_be_seen() {
+    fn cut_requires_observed_drop_if_drops_are_counted() {
         let silence = |seen_dropped| Finding::NotArrived { seen_dropped };
         assert!(link(LinkState::Cut, silence(Some(true))).holds());
         assert!(link(LinkState::Cut, silence(None)).holds());
@@ -150,14 +150,14 @@ mod tests {
     }
 
     #[test]
-    fn a_probe_that_could_not_be_sent_proves_nothing() {
+    fn unsent_probe_proves_nothing() {
         let found = Finding::NotSent { error: "ENETDOWN".to_owned() };
         assert!(!link(LinkState::Cut, found.clone()).holds());
         assert!(!link(LinkState::Open, found).holds());
     }
 
     #[test]
-    fn a_summary_keeps_the_mismatches() {
+    fn summary_includes_mismatches() {
         let evidence = Evidence {
             links: vec![
                 link(LinkState::Open, Finding::Reached { latency_us: 90 }),

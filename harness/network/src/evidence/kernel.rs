@@ -1,4 +1,4 @@
-//! What the kernel counts in a node's namespace.
+//! The kernel's packet counters in a node's namespace.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -10,12 +10,12 @@ pub(crate) struct KernelCounters {
 }
 
 impl KernelCounters {
-    /// Of the network namespace of the calling thread.
+    /// Opens the counters of the calling thread's network namespace.
     pub(crate) fn open() -> Self {
         Self { counters: File::open("/proc/thread-self/net/snmp").ok() }
     }
 
-    /// How many packets were rejected for a wrong checksum.
+    /// Returns the number of packets rejected for a bad checksum.
     pub(super) fn rejected(&self) -> Option<u64> {
         let mut text = [0; 4096];
         let length = self.counters.as_ref()?.read_at(&mut text, 0).ok()?;
@@ -23,7 +23,7 @@ impl KernelCounters {
     }
 }
 
-/// Reads what `/proc/net/snmp` says: a line with names, then a line with numbers.
+/// Parses `/proc/net/snmp`, which has a line of names and a line of values for each protocol.
 fn rejected(text: &str) -> Option<u64> {
     let number = |protocol: &str, name: &str| -> Option<u64> {
         let mut lines = text.lines().filter(|line| line.starts_with(protocol));
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_kernel_rejected_is_found_by_name() {
+    fn finds_error_counters_by_name() {
         let text = "Ip: Forwarding DefaultTTL InReceives InHdrErrors\nIp: 2 64 9 3\n\
                     Udp: InDatagrams NoPorts InErrors OutDatagrams RcvbufErrors SndbufErrors InCsumErrors\n\
                     Udp: 7 0 5 7 0 0 4\nUdpLite: InDatagrams\nUdpLite: 0\n";

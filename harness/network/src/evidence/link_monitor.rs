@@ -1,4 +1,4 @@
-//! One link under observation.
+//! Collects the symptoms of one link.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,39 +11,38 @@ use crate::fabric::Fabric;
 use crate::switch::links::LinkCounts;
 use crate::switch::outcome::{BUCKET_BYTES, transmission_time};
 
-/// Datagrams in a burst: enough to tell lateness from a hiccup.
+/// The number of datagrams in a burst, enough to distinguish a delay from scheduling noise.
 const BURST: usize = 16;
-/// The most in a burst that is to fill the queue of a link with a rate.
+/// The maximum size of a burst that has to fill the queue of a rate-limited link.
 const MAX_BURST: usize = 128;
-/// A rate shows when a datagram must wait that long for its turn.
+/// The queueing time that counts as evidence of a rate limit.
 const MIN_QUEUE_TIME: Duration = Duration::from_millis(1);
-/// So many datagrams must have come late before a link is called slow.
+/// The number of late datagrams that counts as evidence of a delay.
 const MIN_LATE_SAMPLES: usize = 8;
-/// The least time between two bursts on a link: nodes have work to do meanwhile.
+/// The minimum time between bursts on a link, which leaves capacity for the servers.
 const PAUSE: Duration = Duration::from_millis(4);
 
-/// One link under observation, and what it has shown so far.
+/// The symptoms observed on one link so far.
 pub(super) struct LinkMonitor {
     pub(super) source: usize,
     pub(super) destination: usize,
     pub(super) expected: Conditions,
-    /// What the link, and the kernel at its end, had counted before.
+    /// The counters at the start of the observation.
     before: LinkCounts,
     pub(super) rejected_before: Option<u64>,
     pub(super) next_burst: Instant,
     sent: u64,
     latencies_us: Vec<u64>,
-    /// How many of them were about as late as they should be.
+    /// The number of samples that took at least half the expected delay.
     late: usize,
-    /// The last sample that was sent of those that have arrived.
+    /// The highest sample number that has arrived.
     last_arrived: Option<u32>,
     seen: BTreeMap<Symptom, u64>,
-    /// Whether the link was cut meanwhile: it shows nothing then.
+    /// Whether the link was cut during the observation, which excludes it from the result.
     pub(super) is_cut: bool,
 }
 
 impl LinkMonitor {
-    /// Begins to watch a link that is to have these conditions.
     pub(super) fn begin(
         (source, destination): (usize, usize),
         expected: Conditions,
@@ -66,17 +65,17 @@ impl LinkMonitor {
         }
     }
 
-    /// How many datagrams one burst has.
+    /// Returns the number of datagrams per burst.
     pub(super) fn burst(&self) -> usize {
         let Some(rate_kbit) = self.expected.rate_kbit else { return BURST };
-        // The bucket must be empty before anybody waits.
+        // Frames queue only after the token bucket is empty.
         let queued_bytes = u128::from(rate_kbit) * MIN_QUEUE_TIME.as_micros() / 8000;
         let bytes = BUCKET_BYTES as usize + queued_bytes as usize;
         (bytes.div_ceil(SAMPLE_FRAME_BYTES) + 2).min(MAX_BURST)
     }
 
-    /// Takes notice of a burst. The next has to wait until the link has carried
-    /// this one, and longer on a slow link, lest samples pile up.
+    /// Records a burst and schedules the next one. Slow links get longer pauses so that samples do not
+    /// pile up.
     pub(super) fn record_burst(&mut self, samples: usize) {
         self.sent += samples as u64;
         let bytes = (samples * SAMPLE_FRAME_BYTES) as u64;
@@ -85,7 +84,7 @@ impl LinkMonitor {
         self.next_burst = Instant::now() + pause;
     }
 
-    /// Takes notice of a sample that came for the first time.
+    /// Records the first arrival of a sample.
     pub(super) fn record_arrival(
         &mut self,
         number: u32,
@@ -93,8 +92,8 @@ impl LinkMonitor {
         bytes_before: u64,
         fabric: &Fabric,
     ) {
-        // Where order is to be kept, the counters of the switch say whether it is: a
-        // busy kernel sometimes changes it by itself.
+        // A busy kernel sometimes reorders datagrams itself, so unexpected reordering is detected from
+        // the switch's counters instead.
         if self.expected.reorder > 0.0 && self.last_arrived.is_some_and(|last| last > number) {
             self.record(Symptom::Reorder);
         }
@@ -105,7 +104,7 @@ impl LinkMonitor {
         if !shows(Symptom::Delay) && !shows(Symptom::Rate) {
             return;
         }
-        // Lateness alone may as well be the machine's.
+        // Unless the switch delayed a frame, the latency may be due to machine load.
         if fabric.counts(self.source, self.destination).delayed_frames == self.before.delayed_frames {
             return;
         }
@@ -117,14 +116,13 @@ impl LinkMonitor {
         }
         if let Some(delay) = self.expected.delay.filter(|delay| delay.mean_us > 0) {
             self.late += usize::from(latency_us >= delay.mean_us / 2);
-            // Of a distribution with a long tail most are early.
+            // With a heavy-tailed distribution, most samples arrive earlier than the mean.
             if self.late >= MIN_LATE_SAMPLES && self.late * 4 >= self.latencies_us.len() {
                 self.seen.insert(Symptom::Delay, self.late as u64);
             }
         }
     }
 
-    /// Takes notice of what a datagram has shown.
     pub(super) fn record(&mut self, symptom: Symptom) {
         *self.seen.entry(symptom).or_default() += 1;
     }
@@ -133,13 +131,12 @@ impl LinkMonitor {
         self.seen.contains_key(&symptom)
     }
 
-    /// Whether enough has arrived to call a link calm.
+    /// Returns whether enough samples have arrived to confirm a link without conditions.
     pub(super) fn has_enough_samples(&self) -> bool {
         self.latencies_us.len() >= BURST
     }
 
-    /// What the link has shown, with what the switch did to frames that it was to
-    /// leave alone.
+    /// Returns the observed symptoms, plus any unexpected ones in the switch's counters.
     pub(super) fn conclude(mut self, now: LinkCounts) -> LinkSymptoms {
         let (before, expected) = (self.before, self.expected);
         let waits = expected.delay.is_some() || expected.rate_kbit.is_some();
@@ -168,7 +165,7 @@ impl LinkMonitor {
     }
 }
 
-/// How long a link holds a datagram, but for a few.
+/// Returns a delay that few datagrams exceed.
 pub(super) fn longest_delay(conditions: &Conditions) -> Duration {
     let delay = conditions.delay.map_or(0, |delay| delay.mean_us + 2 * delay.jitter_us);
     Duration::from_micros(delay)

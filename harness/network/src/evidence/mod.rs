@@ -1,11 +1,9 @@
-//! What is seen from inside the nodes, by datagrams between sockets of ours.
+//! Verifies network faults by sending datagrams between sockets in the nodes' namespaces.
 //!
-//! The controller holds both ends of every datagram, so a link is judged without
-//! any help of the processes on it, which may be stopped, killed or lying.
-//!
-//! * `socket`: those sockets, and what is sent between them
-//! * `probe`, `cuts`: who reaches whom
-//! * `observer`, `monitor`, `symptoms`: what conditions look like; `kernel`: what it rejects
+//! The controller owns the sockets at both ends, so the result does not depend on the servers, which may
+//! be paused, killed or faulty.
+//! * `probe`, `cuts`: verify partitions
+//! * `observer`, `link_monitor`, `symptoms`, `kernel`: verify link conditions
 
 mod cuts;
 pub(super) mod kernel;

@@ -1,7 +1,7 @@
-//! A look at the conditions of links from inside the nodes.
+//! Verifies link conditions from inside the nodes' namespaces.
 //!
-//! Datagrams go over a few links in small bursts until every condition that was
-//! asked for has shown, or time is up.
+//! The observer sends small bursts of datagrams over a few links until it has seen every expected
+//! condition or times out.
 
 use std::collections::{BTreeMap, HashSet};
 use std::os::fd::{AsFd, OwnedFd};
@@ -20,47 +20,46 @@ use crate::fabric::Fabric;
 use crate::partition::Partition;
 use crate::switch::links::DropReason;
 
-/// How long a look may take beside what the links themselves delay.
+/// The time limit of an observation, in addition to the configured delay.
 const TIME_LIMIT: Duration = Duration::from_secs(1);
-/// Links that are looked at for each symptom.
+/// The number of links sampled for each symptom.
 const LINKS_PER_SYMPTOM: usize = 4;
-/// Links without conditions that are looked at: all of those between five nodes.
+/// The number of links without conditions to sample. This covers all links between five nodes.
 const NORMAL_LINKS: usize = 20;
-/// How often it is looked what has arrived.
 const POLL_INTERVAL_MS: u8 = 1;
 
-/// Sends samples over links and looks at what arrives.
+/// Sends sample datagrams over links and examines what arrives.
 #[derive(Debug)]
 pub(crate) struct Observer {
-    /// By node.
+    /// Indexed by node.
     sockets: Vec<ProbeSocket>,
     kernels: Vec<KernelCounters>,
-    /// Of the next sample.
+    /// The number of the next sample.
     number: u32,
 }
 
-/// One look.
+/// An observation in progress.
 struct Observation<'a> {
     fabric: &'a Fabric,
     monitors: Vec<LinkMonitor>,
     /// The number of the first sample.
     first: u32,
     samples: Vec<Sample>,
-    /// Samples that were seen to vanish, lest they count again.
+    /// The samples already counted as dropped.
     dropped: HashSet<u64>,
 }
 
-/// A datagram on its way.
+/// A datagram that has been sent.
 struct Sample {
     monitor: usize,
     sent: Instant,
-    /// Bytes that its burst has put on the link before it.
+    /// The number of bytes sent before it in the same burst.
     bytes_before: u64,
     arrivals: u32,
 }
 
 impl Observer {
-    /// Binds the sockets, node by node, to the nodes' addresses.
+    /// Binds each socket to its node's address.
     pub(crate) fn new(nodes: Vec<(OwnedFd, KernelCounters)>) -> std::io::Result<Self> {
         let mut observer = Self { sockets: Vec::new(), kernels: Vec::new(), number: 0 };
         for (node, (socket, kernel)) in nodes.into_iter().enumerate() {
@@ -70,7 +69,7 @@ impl Observer {
         Ok(observer)
     }
 
-    /// Looks until everything that was expected has been seen, or time is up.
+    /// Samples links until every expected symptom has been seen or the time limit is reached.
     pub(crate) fn observe(
         &mut self,
         expected: &BTreeMap<(usize, usize), Conditions>,
@@ -116,7 +115,7 @@ impl Observer {
         }
     }
 
-    /// A few links for each symptom, and some that are to be calm, around all nodes.
+    /// Chooses a few links for each symptom and some without conditions, spread over all nodes.
     fn choose(
         &self,
         expected: &BTreeMap<(usize, usize), Conditions>,
@@ -163,7 +162,7 @@ impl Observer {
         let monitor = &mut observation.monitors[at];
         let (from, to) = (&self.sockets[monitor.source], self.sockets[monitor.destination].address);
         let mut sent = 0;
-        // What a full queue does not take is not sent; there will be more.
+        // A full send queue ends this burst early. More bursts will follow.
         while sent < monitor.burst() && from.socket.send_to(&datagram::sample(self.number), to).is_ok() {
             let bytes_before = (sent * SAMPLE_FRAME_BYTES) as u64;
             observation.samples.push(Sample { monitor: at, sent: Instant::now(), bytes_before, arrivals: 0 });
@@ -173,11 +172,11 @@ impl Observer {
         monitor.record_burst(sent);
     }
 
-    /// Waits a little, and takes what has arrived.
+    /// Waits briefly and reads the datagrams that have arrived.
     fn collect(&self, observation: &mut Observation<'_>) {
         let mut sockets: Vec<_> =
             self.sockets.iter().map(|socket| PollFd::new(socket.socket.as_fd(), PollFlags::POLLIN)).collect();
-        // Interrupted or not, everything is looked at afterwards.
+        // An interrupted poll is harmless, because all sockets are read below.
         let _ = poll(&mut sockets, PollTimeout::from(POLL_INTERVAL_MS));
         let mut datagram = [0; SAMPLE_BYTES + 1];
         for socket in &self.sockets {
@@ -194,10 +193,10 @@ impl Observer {
 }
 
 impl Observation<'_> {
-    /// Whether a link has shown all that it can be asked for.
+    /// Returns whether a link needs no more samples.
     fn is_settled(&self, at: usize) -> bool {
         let monitor = &self.monitors[at];
-        // Of what is luck, it is enough that somebody had it.
+        // A probabilistic symptom only has to appear on one link.
         let is_seen = |symptom: Symptom| {
             monitor.has_seen(symptom)
                 || !symptom.is_deterministic() && self.monitors.iter().any(|other| other.has_seen(symptom))
@@ -208,7 +207,7 @@ impl Observation<'_> {
     }
 
     fn arrived(&mut self, number: u32, is_intact: bool) {
-        // Of an earlier look, if it is not there.
+        // An unknown number belongs to an earlier observation.
         let Some(sample) = self.samples.get_mut(number.wrapping_sub(self.first) as usize) else { return };
         let monitor = &mut self.monitors[sample.monitor];
         sample.arrivals += 1;
@@ -222,7 +221,7 @@ impl Observation<'_> {
         monitor.record_arrival(number, sample.sent.elapsed(), sample.bytes_before, self.fabric);
     }
 
-    /// Looks which samples have vanished last on a link, and why.
+    /// Records the samples most recently dropped on a link, by reason.
     fn record_drops(&mut self, at: usize, kernels: &[KernelCounters]) {
         let monitor = &mut self.monitors[at];
         for reason in DropReason::ALL {
@@ -239,7 +238,7 @@ impl Observation<'_> {
                 DropReason::Corrupted => {
                     let rejected = kernels[monitor.destination].rejected();
                     if rejected.is_some() && rejected <= monitor.rejected_before {
-                        // It is still on its way.
+                        // The corrupted sample has not reached the receiver yet.
                         continue;
                     }
                     monitor.record(Symptom::Corrupt);

@@ -1,4 +1,4 @@
-//! Probes that ask whether links are cut.
+//! Probes that test whether links are cut.
 
 use std::collections::HashMap;
 use std::io::ErrorKind;
@@ -16,28 +16,26 @@ use crate::endpoint::Endpoint;
 use crate::fabric::Fabric;
 use crate::partition::LinkState;
 
-/// How long nothing may be found out before the rest is given up: how long a
-/// probe may take, and a cut to show. On a busy machine a big round takes longer
-/// as a whole.
+/// The remaining probes are abandoned after this long without a new result. A large round on a busy
+/// machine may take longer in total.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long a round may take, whatever the news.
+/// The time limit of a whole round.
 const ROUND_LIMIT: Duration = Duration::from_secs(5);
-/// A datagram may be lost to a full queue of a busy node, so it is sent again.
+/// Probes are resent because a busy node may lose one to a full queue.
 const RESEND_INTERVAL: Duration = Duration::from_millis(100);
-/// How long silence must last to count where nothing else can be seen.
+/// If drops cannot be observed, a probe counts as dropped after this long.
 const ASSUME_DROPPED_AFTER: Duration = Duration::from_millis(100);
-/// How often evidence of drops is looked for.
 const POLL_INTERVAL_MS: u8 = 1;
 
 /// Sends probes and collects what arrives.
 #[derive(Debug)]
 pub(crate) struct Prober {
-    /// By node: on the switch.
+    /// The socket on each node's `eth0`.
     peers: Vec<ProbeSocket>,
-    /// By node: its end of the link to the controller.
+    /// The socket on each node's `ctl0`.
     controls: Vec<ProbeSocket>,
-    /// By node: our end of that link. They have no address of their own: the lane by which a probe is
-    /// sent gives it one, as it does for clients.
+    /// The controller's socket for each node. It is bound to the wildcard address, so the lane
+    /// determines the source address, as it does for clients.
     controllers: Vec<ProbeSocket>,
     lanes: Vec<Lane>,
     next_nonce: u64,
@@ -50,7 +48,7 @@ pub(crate) struct NodeSockets {
     pub(crate) controller: OwnedFd,
 }
 
-/// One link under examination.
+/// A probe on one link and its result so far.
 struct LinkProbe {
     source: Endpoint,
     destination: Endpoint,
@@ -68,7 +66,7 @@ impl LinkProbe {
 }
 
 impl Prober {
-    /// Binds the sockets, node by node, to the nodes' addresses.
+    /// Binds each socket to its node's address.
     pub(crate) fn new(nodes: Vec<NodeSockets>, lanes: Vec<Lane>) -> std::io::Result<Self> {
         let (peers, controls, controllers) = (Vec::new(), Vec::new(), Vec::new());
         let mut prober = Self { peers, controls, controllers, lanes, next_nonce: 1 };
@@ -80,7 +78,7 @@ impl Prober {
         Ok(prober)
     }
 
-    /// Probes all `wanted` links at once and says what became of each probe.
+    /// Probes all `wanted` links concurrently and returns the outcome of each probe.
     ///
     /// `ignored_frames` is the number of frames that the receiver of a client
     /// link has ignored so far.
@@ -132,7 +130,7 @@ impl Prober {
             }
             self.wait();
         }
-        // A probe that was thought gone may have come after all.
+        // A probe that was counted as dropped may have arrived after all.
         self.collect(&mut probes, &by_nonce);
         probes.into_iter().map(conclude).collect()
     }
@@ -157,7 +155,7 @@ impl Prober {
         };
         match from.socket.send_to(&datagram::probe(probe.nonce), to) {
             Ok(_) => {}
-            // A full queue; it will be sent again.
+            // The queue is full. The probe will be resent.
             Err(error) if error.kind() == ErrorKind::WouldBlock => {}
             Err(error) => {
                 probe.found = Some(Finding::NotSent { error: error.to_string() });
@@ -183,11 +181,11 @@ impl Prober {
         }
     }
 
-    /// Waits until something arrives or it is time to look for drops.
+    /// Waits until a datagram arrives or the poll interval ends.
     fn wait(&self) {
         let mut sockets: Vec<_> =
             self.sockets().map(|socket| PollFd::new(socket.socket.as_fd(), PollFlags::POLLIN)).collect();
-        // Interrupted or not, everything is looked at afterwards.
+        // An interrupted poll is harmless, because the caller reads all sockets.
         let _ = poll(&mut sockets, PollTimeout::from(POLL_INTERVAL_MS));
     }
 
@@ -196,7 +194,7 @@ impl Prober {
     }
 }
 
-/// Settles the trials whose probe was seen to vanish.
+/// Completes the probes whose drop was observed.
 fn record_drops(
     probes: &mut [LinkProbe],
     fabric: &Fabric,
@@ -207,8 +205,8 @@ fn record_drops(
             (Endpoint::Node(source), Endpoint::Node(destination)) => {
                 fabric.has_dropped(source, destination, probe.nonce).then_some(true)
             }
-            // Frames that are ignored for another reason must not pass for a
-            // cut where none should be, so only the silence counts there.
+            // The counter also includes unrelated frames. It must not make an open link look cut, so
+            // only the timeout applies here.
             _ if probe.expected == LinkState::Open => None,
             (source, destination) => match probe.ignored_before {
                 Some(before) => {

@@ -1,4 +1,4 @@
-//! What was seen of the conditions of links, as data.
+//! The observed effects of link conditions.
 
 use std::collections::BTreeMap;
 
@@ -7,38 +7,38 @@ use serde::Serialize;
 use crate::conditions::Conditions;
 use crate::endpoint::Endpoint;
 
-/// How many links a summary shows that were other than they should be.
+/// The maximum number of mismatches in a summary.
 const EXAMPLES: usize = 4;
 
-/// What conditions look like to whoever is at the end of a link.
+/// An effect of link conditions that the receiver can observe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Symptom {
-    /// Datagrams came late.
+    /// Datagrams arrived late.
     Delay,
-    /// Datagrams did not come, and the switch says that it lost them.
+    /// Datagrams did not arrive, and the switch recorded them as lost.
     Loss,
-    /// Datagrams came twice.
+    /// Datagrams arrived twice.
     Duplicate,
-    /// Datagrams came after others that were sent later.
+    /// Datagrams arrived out of order.
     Reorder,
-    /// Datagrams did not come, since the receiver's kernel found them corrupt.
+    /// The receiver's kernel dropped datagrams as corrupt.
     Corrupt,
-    /// Datagrams came with another content.
+    /// Datagrams arrived with a modified payload.
     Tamper,
-    /// Datagrams came no faster than the rate allows.
+    /// Datagrams arrived no faster than the rate limit allows.
     Rate,
 }
 
 impl Symptom {
-    /// All of them.
+    /// Every symptom, in declaration order.
     pub const ALL: [Self; 7] =
         [Self::Delay, Self::Loss, Self::Duplicate, Self::Reorder, Self::Corrupt, Self::Tamper, Self::Rate];
 
-    /// Whether these conditions show it, sooner or later.
+    /// Returns whether `conditions` eventually cause this symptom.
     pub fn is_caused_by(self, conditions: &Conditions) -> bool {
-        // What never arrives shows nothing but that.
+        // If every frame is dropped, no other symptom can appear.
         let is_lost = conditions.loss.is_some_and(|loss| loss.share >= 1.0);
         let is_corrupt = conditions.corrupt >= 1.0;
         match self {
@@ -54,78 +54,75 @@ impl Symptom {
         }
     }
 
-    /// Whether every link that has it must show it at once: the others are a
-    /// matter of luck, and it is enough that somebody had it.
+    /// Returns whether every affected link must show this symptom. The other symptoms are probabilistic
+    /// and only have to appear on one link.
     pub(super) fn is_deterministic(self) -> bool {
         matches!(self, Self::Delay | Self::Rate)
     }
 }
 
-/// What was seen of one directed link.
+/// The observations on one directed link.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct LinkSymptoms {
-    /// Who sent.
+    /// The sender of the datagrams.
     pub source: Endpoint,
-    /// Who was to receive.
+    /// The intended receiver.
     pub destination: Endpoint,
-    /// What the link was to be like.
+    /// The conditions that the link should have.
     pub expected: Conditions,
-    /// How many datagrams were sent.
+    /// The number of datagrams sent.
     pub sent: u64,
-    /// How many of them arrived.
+    /// The number of datagrams that arrived.
     pub arrived: u64,
-    /// How long they took: the median, until they were read.
+    /// The median time from sending a datagram to reading it.
     pub median_us: Option<u64>,
-    /// How many datagrams showed what.
+    /// The number of datagrams that showed each symptom.
     pub seen: BTreeMap<Symptom, u64>,
 }
 
-/// What a look at links with conditions, and at some without, has shown.
+/// The result of sampling links with and without conditions.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct ConditionEvidence {
-    /// The links that were looked at. Links that are cut show nothing.
+    /// The sampled links. Cut links are excluded.
     pub links: Vec<LinkSymptoms>,
-    /// What was to be seen.
+    /// The symptoms that should appear.
     pub expected: Vec<Symptom>,
-    /// Whether the switch has these orders for all links, also for those that were
-    /// not looked at.
+    /// Whether the switch has the expected configuration for all links, sampled or not.
     pub rules_agree: bool,
-    /// How long it took.
+    /// The time spent sampling.
     pub took_us: u64,
 }
 
-/// The same in few words, for the history.
+/// A compact form of [`ConditionEvidence`] for the history.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct ConditionSummary {
-    /// How many links were looked at.
+    /// The number of links sampled.
     pub links: usize,
-    /// How many datagrams were sent over them.
+    /// The number of datagrams sent.
     pub sent: u64,
-    /// How many of them arrived.
+    /// The number of datagrams that arrived.
     pub arrived: u64,
-    /// How many datagrams showed what.
+    /// The number of datagrams that showed each symptom.
     pub seen: BTreeMap<Symptom, u64>,
-    /// What was to be seen, and was not.
+    /// The expected symptoms that did not appear.
     pub unseen: Vec<Symptom>,
-    /// Whether the switch has these orders for all links, also for those that were
-    /// not looked at.
+    /// Whether the switch has the expected configuration for all links, sampled or not.
     pub rules_agree: bool,
-    /// How long datagrams took where they were to be late: the median of medians.
+    /// The median of the median latencies of the delayed links.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delay_us: Option<u64>,
-    /// The first few links that were other than they should be.
+    /// The first few links that did not behave as expected.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub examples: Vec<LinkSymptoms>,
-    /// How long it took.
+    /// The time spent sampling.
     pub took_us: u64,
 }
 
 impl LinkSymptoms {
-    /// Whether the link showed nothing that it should not, and, where that is
-    /// certain, what it should.
+    /// Returns whether the link showed all its deterministic symptoms and no unexpected ones.
     pub fn holds(&self) -> bool {
         let shows = |symptom| self.seen.contains_key(&symptom);
         let is_silent = self.arrived == 0 && self.expected.is_normal();
@@ -138,12 +135,12 @@ impl LinkSymptoms {
 }
 
 impl ConditionEvidence {
-    /// Whether everything was seen that was to be seen, and nothing else.
+    /// Returns whether exactly the expected symptoms appeared.
     pub fn holds(&self) -> bool {
         self.rules_agree && self.unseen().next().is_none() && self.links.iter().all(LinkSymptoms::holds)
     }
 
-    /// The same in few words.
+    /// Returns the totals and the first few mismatches.
     pub fn summary(&self) -> ConditionSummary {
         let late = self.links.iter().filter(|link| Symptom::Delay.is_caused_by(&link.expected));
         let mut seen = BTreeMap::new();
@@ -169,7 +166,7 @@ impl ConditionEvidence {
     }
 }
 
-/// The middle one, or the later of the two that are.
+/// Returns the upper median.
 pub(crate) fn median(mut numbers: Vec<u64>) -> Option<u64> {
     let middle = numbers.len() / 2;
     (!numbers.is_empty()).then(|| *numbers.select_nth_unstable(middle).1)
@@ -201,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn every_link_shows_what_is_certain_and_some_link_what_is_luck() {
+    fn delay_must_appear_on_every_link_and_loss_on_one() {
         use Symptom::{Delay, Loss, Tamper};
         let asked = [Delay, Loss];
         assert!(evidence(vec![late(0, &[Delay, Loss]), late(1, &[Delay])], &asked).holds());
@@ -212,20 +209,20 @@ mod tests {
     }
 
     #[test]
-    fn a_calm_link_carries_and_shows_nothing() {
+    fn normal_link_must_deliver_datagrams() {
         let normal = LinkSymptoms { expected: Conditions::default(), ..late(0, &[]) };
         assert!(evidence(vec![normal.clone()], &[]).holds());
         assert!(!evidence(vec![LinkSymptoms { arrived: 0, ..normal }], &[]).holds());
     }
 
     #[test]
-    fn what_never_arrives_is_not_expected_to_be_late() {
+    fn total_loss_hides_delay() {
         let gone = Conditions { loss: Some(Loss { share: 1.0, burst: 0.0 }), ..late(0, &[]).expected };
         assert!(Symptom::Loss.is_caused_by(&gone) && !Symptom::Delay.is_caused_by(&gone));
     }
 
     #[test]
-    fn a_summary_names_what_was_not_seen() {
+    fn summary_lists_missing_symptoms() {
         let evidence = evidence(vec![late(0, &[Symptom::Delay])], &[Symptom::Delay, Symptom::Loss]);
         assert_eq!(
             serde_json::to_string(&evidence.summary()).unwrap(),

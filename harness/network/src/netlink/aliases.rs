@@ -1,10 +1,10 @@
-//! A table of nftables that gives nodes further addresses, as the controller's namespace sees them.
+//! An nftables table that gives each node additional addresses in the controller's namespace.
 //!
-//! A server listens on one address and need not know of others: what leaves for one of them gets the
-//! true one, and answers get it back. Which it was is told by the address that is answered to, so no
-//! connection is tracked, and no translation of addresses is asked of the kernel.
+//! A server still listens on one address. Packets to an alias are rewritten to the real address, and
+//! replies are rewritten back. The destination of a reply identifies the alias, so this needs neither
+//! connection tracking nor the kernel's NAT.
 //!
-//! The same in the language of `nft`, which shows it that way too:
+//! In `nft` syntax:
 //!
 //! ```text
 //! table ip stormglass {
@@ -35,10 +35,10 @@ const TABLE: &str = "stormglass";
 const IPV4_FAMILY: u8 = 2;
 const PREROUTING_HOOK: u32 = 0;
 const OUTPUT_HOOK: u32 = 3;
-/// The checksum of the header is at this place in it, and covers it.
+/// The offset of the checksum in the IPv4 header.
 const CHECKSUM_AT: u32 = 10;
 const CHECKSUM_OF_HEADER: u32 = 1;
-/// Those of TCP and UDP cover addresses, too.
+/// Also update the TCP or UDP checksum, which covers the addresses.
 const CHECKSUM_OF_ADDRESSES: u32 = 1;
 
 const SOURCE_AT: u32 = 12;
@@ -46,24 +46,24 @@ const DESTINATION_AT: u32 = 16;
 const LOADED: u32 = 1;
 const CHANGED: u32 = 2;
 
-/// A part of addresses, and what is in the others.
+/// The operands of `address & mask ^ rest`.
 #[derive(Clone, Copy)]
 struct Pattern {
     mask: [u8; 4],
     rest: [u8; 4],
 }
 
-/// The table, for as long as this is there.
+/// Owns the table and deletes it on drop.
 #[derive(Debug)]
 pub(crate) struct Aliases {
     netlink: Netlink,
 }
 
 impl Aliases {
-    /// Makes the table in the network namespace of the calling thread.
+    /// Creates the table in the calling thread's network namespace.
     pub(crate) fn install() -> Result<Self, NetlinkError> {
         let mut aliases = Self { netlink: Netlink::open_netfilter()? };
-        // What somebody left behind who was killed outside the sandbox.
+        // A process that was killed outside the sandbox may have left its table behind.
         aliases.remove();
         let to_node = Pattern { mask: [255, 255, 0, 0], rest: [10, 79, 0, 0] };
         let true_node = Pattern { mask: [0, 0, 255, 0], rest: [10, 78, 0, 2] };
@@ -76,7 +76,7 @@ impl Aliases {
             rule("out", to_node, true_node, DESTINATION_AT),
             rule("in", to_lane, node_on_lane, SOURCE_AT),
         ];
-        commit(&mut aliases.netlink, "give clients lanes of their own by nftables", messages)?;
+        commit(&mut aliases.netlink, "add client addresses with nftables", messages)?;
         Ok(aliases)
     }
 
@@ -87,7 +87,7 @@ impl Aliases {
 
 impl Drop for Aliases {
     fn drop(&mut self) {
-        // It would go with the sandbox; the next network wants the name now.
+        // Free the name now, because the next network may be created in the same sandbox.
         self.remove();
     }
 }
@@ -104,7 +104,8 @@ fn chain(name: &str, hook: u32) -> Message {
     message
 }
 
-/// Of packets to `like`, writes the destination, changed as `into` says, to `at`.
+/// Builds a rule for packets whose destination matches `like`. The rule transforms the destination with
+/// `into` and writes the result at offset `at`.
 fn rule(chain: &str, like: Pattern, into: Pattern, at: u32) -> Message {
     let mut message = named(NEW_RULE, CREATE | APPEND, &[chain]);
     message.nest(4, |list| {
@@ -130,7 +131,7 @@ fn rule(chain: &str, like: Pattern, into: Pattern, at: u32) -> Message {
     message
 }
 
-/// An address in the header of a packet.
+/// Selects the address at offset `at` of the IP header.
 fn header_field(payload: &mut Message, at: u32) {
     number(payload, 2, NETWORK_HEADER);
     number(payload, 3, at);
@@ -147,7 +148,7 @@ fn change(list: &mut Message, Pattern { mask, rest }: Pattern) {
     });
 }
 
-/// A message about the table, or something in it.
+/// Starts a message about the table or an object in it.
 fn named(kind: u16, flags: u16, names: &[&str]) -> Message {
     let mut message = message(IPV4_FAMILY, kind, flags);
     message.text(1, TABLE);

@@ -1,18 +1,18 @@
-//! A table of nftables that cuts a machine off from others, and counts what it
-//! drops. It touches nothing that it did not make.
+//! An nftables table that partitions a host from its peers and counts dropped packets. Other tables are
+//! never modified.
 //!
-//! The same in the language of `nft`, which shows it that way too:
+//! In `nft` syntax:
 //!
 //! ```text
 //! table inet stormglass-5f3a9c01 {
-//!   flags owner                       # gone with the process that made it
+//!   flags owner                       # deleted when its process exits
 //!   counter from-10.0.0.2 {}
 //!   chain in {
 //!     type filter hook input priority -300; policy accept;
 //!     ip saddr 10.0.0.9 tcp sport 51234 tcp dport 22 accept
 //!     ip saddr 10.0.0.2 counter name "from-10.0.0.2" drop
 //!     ip saddr 10.0.0.3 numgen random mod 65536 < 6553 counter name "from-10.0.0.3" drop
-//!     ip saddr 10.0.0.4 queue flags bypass to 7             # slow, see `host_queue`
+//!     ip saddr 10.0.0.4 queue flags bypass to 7             # link conditions; see `host_queue`
 //!   }
 //!   chain out { … }
 //! }
@@ -26,7 +26,7 @@ use super::message::Message;
 use super::nftables::{self, Counter, expression, find, number};
 use super::{Netlink, NetlinkError};
 
-// From linux/netfilter/nf_tables.h; those that other tables need too are there.
+// From linux/netfilter/nf_tables.h. Constants shared with other tables are in `nftables`.
 const NEW_TABLE: u16 = 0;
 const DELETE_TABLE: u16 = 2;
 const NEW_CHAIN: u16 = 3;
@@ -55,10 +55,10 @@ const TO_NETWORK_ORDER: u32 = 1;
 const REGISTER: u32 = 1;
 const CREATE: u16 = libc::NLM_F_CREATE as u16;
 const APPEND: u16 = libc::NLM_F_APPEND as u16;
-/// Shares are told in parts of this.
+/// The denominator of drop probabilities.
 const PARTS: u32 = 1 << 16;
 
-/// What becomes of packets from, or to, one address.
+/// A filter rule for packets from or to one address.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Rule {
     /// Whether the rule matches incoming or outgoing packets.
@@ -69,16 +69,16 @@ pub struct Rule {
     pub action: Action,
 }
 
-/// What can become of a packet.
+/// What a rule does with matching packets.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Action {
-    /// This share of them vanishes, from 0 to 1.
+    /// Drop each packet with this probability, from 0 to 1.
     Drop(f64),
-    /// The queue of this number decides, and without anybody there it passes.
+    /// Send packets to the NFQUEUE with this number. They pass if no process listens on it.
     Queue(u16),
 }
 
-/// Which way a packet goes, as the machine sees it.
+/// The direction of a packet, relative to this host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
     /// Packets that arrive from the peer.
@@ -87,49 +87,50 @@ pub enum Direction {
     To,
 }
 
-/// A connection that passes whatever is cut.
+/// A TCP connection that is exempt from all network faults, such as the controller's SSH session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExemptConnection {
-    /// The end elsewhere.
+    /// The remote address and port.
     pub there: SocketAddr,
-    /// Our port.
+    /// The local port.
     pub port: u16,
 }
 
 impl ExemptConnection {
-    /// Reads what sshd has in `SSH_CONNECTION`: address and port there, address and port here.
+    /// Parses the value of `SSH_CONNECTION`: remote address, remote port, local address, local port.
     pub fn from_ssh(text: &str) -> Option<Self> {
         let words: Vec<&str> = text.split_whitespace().collect();
         let [address, there, _, here] = words.as_slice() else { return None };
-        // A local address of IPv6 names its interface as well.
+        // A link-local IPv6 address has an interface suffix.
         let address: IpAddr = address.split('%').next()?.parse().ok()?;
         Some(Self { there: SocketAddr::new(address, there.parse().ok()?), port: here.parse().ok()? })
     }
 }
 
-/// The table, for as long as this is there.
+/// An nftables table that filters this host's traffic by peer address.
 #[derive(Debug)]
 pub struct HostFilter {
     netlink: Netlink,
     table: String,
     exempt: Option<ExemptConnection>,
-    /// Whether the kernel deletes it with our socket.
+    /// Whether the kernel deletes the table when the socket closes.
     is_owned: bool,
-    /// Whether packets are queued by a target of iptables: some kernels have that and no expression for it.
+    /// Whether to use the iptables NFQUEUE target. Some kernels have it but lack the `queue` expression.
     uses_xt_queue: bool,
 }
 
 impl HostFilter {
-    /// Makes an empty table in the network namespace of the calling thread.
+    /// Creates an empty table in the calling thread's network namespace.
     pub fn install(table: &str, exempt: Option<ExemptConnection>) -> Result<Self, NetlinkError> {
         let netlink = Netlink::open_netfilter()?;
         let mut filter =
             Self { netlink, table: table.to_owned(), exempt, is_owned: true, uses_xt_queue: false };
-        let action = "make a table of nftables";
+        let action = "create an nftables table";
         let chains = |table| [table, filter.chain(Direction::From), filter.chain(Direction::To)];
         let (owned, plain) = (chains(filter.new_table(TABLE_HAS_OWNER)), chains(filter.new_table(0)));
         match nftables::commit(&mut filter.netlink, action, owned) {
-            // Before Linux 5.12 tables had no owner; the agent's guard deletes those.
+            // Tables cannot have an owner before Linux 5.12. The agent's guard process deletes them
+            // instead.
             Err(error) if matches!(error.errno(), Errno::EINVAL | Errno::EOPNOTSUPP) => {
                 nftables::commit(&mut filter.netlink, action, plain)?;
                 filter.is_owned = false;
@@ -139,12 +140,12 @@ impl HostFilter {
         Ok(filter)
     }
 
-    /// Whether nothing of it stays when this process has ended.
+    /// Returns whether the kernel deletes the table when this process exits.
     pub fn is_deleted_on_exit(&self) -> bool {
         self.is_owned
     }
 
-    /// Has exactly these rules hold, all at once.
+    /// Atomically replaces all rules.
     pub fn set(&mut self, rules: &[Rule]) -> Result<(), NetlinkError> {
         let queues = rules.iter().any(|rule| matches!(rule.action, Action::Queue(_)));
         match self.commit(rules) {
@@ -162,7 +163,7 @@ impl HostFilter {
     fn commit(&mut self, rules: &[Rule]) -> Result<(), NetlinkError> {
         let mut messages = Vec::new();
         for direction in [Direction::From, Direction::To] {
-            // A request without a rule means all of them.
+            // A delete request that names no rule flushes the chain.
             messages.push(self.named(DELETE_RULE, 0, direction.chain()));
             messages.extend(self.exempt.map(|exempt| self.exempt_rule(direction, exempt)));
         }
@@ -172,10 +173,10 @@ impl HostFilter {
             counter.nest(4, |_| {});
             messages.extend([counter, self.write(rule)]);
         }
-        nftables::commit(&mut self.netlink, "cut links of this machine", messages)
+        nftables::commit(&mut self.netlink, "update the packet filter", messages)
     }
 
-    /// How many packets were dropped so far; none if there was never a rule for them.
+    /// Returns the number of packets dropped so far, or 0 if there never was such a rule.
     pub fn dropped(&mut self, direction: Direction, peer: IpAddr) -> u64 {
         let mut request = self.named(GET_OBJECT, 0, &counter_name(direction, peer));
         number(&mut request, 3, COUNTER_OBJECT);
@@ -209,8 +210,8 @@ impl HostFilter {
             let share = match rule.action {
                 Action::Drop(share) => share,
                 Action::Queue(queue) if self.uses_xt_queue => {
-                    // `struct xt_NFQ_info_v3`: number, how many, flags; as this machine writes them, in whole
-                    // words.
+                    // `struct xt_NFQ_info_v3`: queue number, queue count and flags, in native byte order
+                    // and padded to a whole word.
                     let info = [queue, 1, QUEUE_BYPASS, 0].map(u16::to_ne_bytes).concat();
                     expression(list, "target", |target| {
                         target.text(1, "NFQUEUE");
@@ -276,12 +277,12 @@ impl Direction {
     }
 }
 
-/// Deletes a table that a dead process may have left. The kernel has deleted most of them already.
+/// Deletes a table that a dead process may have left behind. A missing table is not an error.
 pub fn remove_host_filter(table: &str) -> Result<(), NetlinkError> {
     let mut netlink = Netlink::open_netfilter()?;
     let mut message = nftables::message(ANY_FAMILY, DELETE_TABLE, 0);
     message.text(1, table);
-    match nftables::commit(&mut netlink, "delete a table of nftables", [message]) {
+    match nftables::commit(&mut netlink, "delete an nftables table", [message]) {
         Err(error) if error.errno() == Errno::ENOENT => Ok(()),
         deleted => deleted,
     }
@@ -327,7 +328,7 @@ fn match_probability(list: &mut Message, share: f64) {
         number(random, 3, RANDOM);
         number(random, 4, 0);
     });
-    // Drawn as this machine writes numbers, compared byte by byte.
+    // The random number is in native byte order, but the comparison is bytewise.
     expression(list, "byteorder", |order| {
         number(order, 1, REGISTER);
         number(order, 2, REGISTER);

@@ -1,8 +1,7 @@
-//! Packets that the kernel hands to us before it delivers them (NFQUEUE): what
-//! makes links slow, lossy or deceitful on a machine that is not on our switch.
+//! Applies link conditions with NFQUEUE, for hosts and containers that are not on the switch.
 //!
-//! A packet stays in the kernel and waits for our verdict, so holding one back
-//! costs no more than its number. When nobody listens any more, packets pass.
+//! A queued packet stays in the kernel until it gets a verdict, so delaying one only requires storing
+//! its ID. Packets pass unchanged if this process stops listening.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -36,49 +35,48 @@ const COPY_PACKET: u8 = 2;
 const FAIL_OPEN: u32 = 1;
 const DROP: u32 = 0;
 const ACCEPT: u32 = 1;
-/// Packets that may wait: more than a fast link has on its way in a second.
+/// The queue length, more than a fast link carries in a second.
 const MAX_PACKETS: u32 = 65_536;
-/// The kernel says so much at once; a packet is never longer than 64 KiB.
+/// The size of the buffer for one read. A packet is at most 64 KiB.
 const READ_BUFFER_BYTES: usize = 128 << 10;
-/// What it may say before we have listened.
 const SOCKET_BUFFER_BYTES: usize = 8 << 20;
-/// Queues of others are theirs; so many numbers are tried.
+/// How many queue numbers to try, since other programs may be using some.
 const TRIES: u16 = 32;
 
-/// A queue, and the thread that gives verdicts.
+/// An NFQUEUE and the thread that applies link conditions to its packets.
 pub struct HostQueue {
     number: u16,
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
 }
 
-/// What packets of one sender have suffered.
+/// The counters of a [`HostQueue`] for one sender.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueCounts {
-    /// How many there were.
+    /// The number of packets queued.
     pub packets: u64,
-    /// How many had to wait.
+    /// The number of packets delayed.
     pub late: u64,
-    /// How many vanished.
+    /// The number of packets dropped.
     pub lost: u64,
-    /// How many have another content.
+    /// The number of packets modified.
     pub damaged: u64,
 }
 
 struct Shared {
-    /// By sender; what comes from others passes.
+    /// The conditions for each sender. Packets from other senders pass unchanged.
     conditions: Mutex<BTreeMap<IpAddr, Conditions>>,
     counts: Mutex<BTreeMap<IpAddr, QueueCounts>>,
-    /// Raised after a change, and at the end.
+    /// Signalled when the conditions change and on shutdown.
     wake: EventFd,
     ended: AtomicBool,
 }
 
 impl HostQueue {
-    /// Opens a queue in the network namespace of the calling thread. No packet comes there before a
-    /// rule sends it. What happens by chance follows from `seed`.
+    /// Opens a queue in the calling thread's network namespace. It receives no packets until a rule
+    /// refers to it. `seed` determines all random choices.
     pub fn open(seed: u64) -> Result<Self, NetlinkError> {
-        let failed = |source| NetlinkError::new("open a queue for packets (NFQUEUE)", source);
+        let failed = |source| NetlinkError::new("open a packet queue (NFQUEUE)", source);
         let mut netlink = Netlink::open_netfilter()?;
         let first = seed as u16 | 1;
         let number = (0..TRIES).find_map(|at| {
@@ -89,7 +87,7 @@ impl HostQueue {
             }
         });
         let number = number.unwrap_or(Err(Errno::EBUSY)).map_err(failed)?;
-        // Less room would do; then a burst may be lost that nobody asked to lose.
+        // A smaller buffer still works, but may lose a burst of packets.
         let _ = setsockopt(&netlink, sockopt::RcvBufForce, &SOCKET_BUFFER_BYTES);
         let wake = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK).map_err(failed)?;
         let (conditions, counts, ended) = (Mutex::default(), Mutex::default(), AtomicBool::new(false));
@@ -109,18 +107,18 @@ impl HostQueue {
         Ok(Self { number, shared, thread: Some(thread) })
     }
 
-    /// What rules must say to send packets here.
+    /// Returns the queue number for use in filter rules.
     pub fn number(&self) -> u16 {
         self.number
     }
 
-    /// Has exactly these conditions hold. What former ones hold back is let go.
+    /// Replaces the conditions. Delayed packets from senders that no longer have any are released.
     pub fn set(&self, conditions: BTreeMap<IpAddr, Conditions>) {
         *locked(&self.shared.conditions) = conditions;
         let _ = self.shared.wake.write(1);
     }
 
-    /// What packets have suffered so far, by sender.
+    /// Returns the counters for each sender.
     pub fn counts(&self) -> BTreeMap<IpAddr, QueueCounts> {
         locked(&self.shared.counts).clone()
     }
@@ -149,7 +147,7 @@ fn configure(netlink: &mut Netlink, number: u16) -> Result<(), Errno> {
     };
     // struct nfqnl_msg_config_cmd: command, padding, protocol family.
     netlink.exchange([config(1, &[BIND, 0, 0, 0])])?;
-    // struct nfqnl_msg_config_params: how much of a packet is copied, and that it is.
+    // struct nfqnl_msg_config_params: copy range, copy mode.
     let mut copy = u32::from(u16::MAX).to_be_bytes().to_vec();
     copy.push(COPY_PACKET);
     netlink.exchange([config(2, &copy)])?;
@@ -161,7 +159,7 @@ fn configure(netlink: &mut Netlink, number: u16) -> Result<(), Errno> {
     netlink.exchange([flags]).map(drop)
 }
 
-/// A message about a queue: struct nfgenmsg has its number where others have a resource.
+/// Starts a message about a queue. The queue number goes in the resource ID of struct nfgenmsg.
 fn queue_message(kind: u16, number: u16) -> Message {
     let mut message = Message::new(kind, libc::NLM_F_REQUEST as u16);
     message.body(&[0, 0]);
@@ -169,14 +167,14 @@ fn queue_message(kind: u16, number: u16) -> Message {
     message
 }
 
-/// What the thread works with.
+/// The state of the queue's thread.
 struct Worker {
     netlink: Netlink,
     number: u16,
     shared: Arc<Shared>,
-    /// What is remembered of senders with conditions.
+    /// The state of each sender that has conditions.
     senders: BTreeMap<IpAddr, (Conditions, LinkModel)>,
-    /// Packets that wait: when they are due, in which order they came, and what they are.
+    /// Delayed packets, ordered by due time and then by arrival.
     held: BinaryHeap<Reverse<(Nanos, u64, Held)>>,
     sequence: u64,
     timer: Timer,
@@ -187,7 +185,7 @@ struct Worker {
 struct Held {
     packet: u32,
     sender: IpAddr,
-    /// Its new content, if it was changed.
+    /// The replacement content, if the packet was modified.
     content: Option<Vec<u8>>,
 }
 
@@ -201,7 +199,7 @@ impl Worker {
                 PollFd::new(self.shared.wake.as_fd(), PollFlags::POLLIN),
                 PollFd::new(self.timer.as_fd(), PollFlags::POLLIN),
             ];
-            // Interrupted or not, everything is looked at afterwards.
+            // An interrupted poll only causes another iteration.
             let _ = poll(&mut sources, PollTimeout::NONE);
             let [_, woken, fires] = sources.map(|source| source.any().unwrap_or(false));
             if fires {
@@ -217,10 +215,10 @@ impl Worker {
             self.deliver_due();
             match recv(self.netlink.as_fd().as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT) {
                 Ok(length) => self.handle_messages(&buffer[..length]),
-                // Said too much at once: the kernel let those packets pass.
+                // ENOBUFS means that the socket overflowed and the kernel let those packets pass.
                 Err(Errno::EAGAIN | Errno::EINTR | Errno::ENOBUFS) => {}
                 Err(error) => {
-                    tracing::error!(%error, "the queue for packets is gone; they pass");
+                    tracing::error!(%error, "cannot read the packet queue; packets now pass unchanged");
                     return;
                 }
             }
@@ -234,7 +232,7 @@ impl Worker {
         for (sender, conditions) in conditions {
             self.senders.entry(sender).or_insert_with(|| (conditions, LinkModel::default()));
         }
-        // When a link is healed, it is.
+        // Healing takes effect immediately, even for packets that are already delayed.
         let mut staying = BinaryHeap::new();
         while let Some(Reverse((due, sequence, held))) = self.held.pop() {
             if self.senders.contains_key(&held.sender) {
@@ -246,7 +244,7 @@ impl Worker {
         self.held = staying;
     }
 
-    /// Lets those pass that are due.
+    /// Releases the packets that are due.
     fn deliver_due(&mut self) {
         let now = timer::now();
         while self.held.peek().is_some_and(|Reverse((due, _, _))| *due <= now)
@@ -269,7 +267,7 @@ impl Worker {
         }
     }
 
-    /// `attributes` are those of a packet: its header has the number, in big-endian.
+    /// Handles one packet, given its netlink attributes. The packet ID in the header is big-endian.
     fn handle_packet(&mut self, attributes: &[u8]) {
         let number = attribute(attributes, 1).and_then(|header| header.first_chunk()).copied();
         let Some(packet) = number.map(u32::from_be_bytes) else { return };
@@ -313,12 +311,12 @@ impl Worker {
         if let Some(content) = content {
             message.attribute(10, content);
         }
-        // A packet whose interface has gone is gone too.
+        // If the interface was deleted, the packet no longer exists.
         let _ = self.netlink.send(message);
     }
 }
 
-/// Who sent an IP packet.
+/// Returns the source address of an IP packet.
 fn sender(packet: &[u8]) -> Option<IpAddr> {
     match packet.first()? >> 4 {
         4 => Some(IpAddr::from(*packet.get(12..)?.first_chunk::<4>()?)),
@@ -327,9 +325,9 @@ fn sender(packet: &[u8]) -> Option<IpAddr> {
     }
 }
 
-/// The packet with a bit flipped; `None` if there is none that could be.
+/// Returns a copy of the packet with one bit flipped, or `None` if it has no suitable bit.
 fn damaged(packet: &[u8], damage: Damage) -> Option<Vec<u8>> {
-    // What damages frames wants one; only the type in its header matters.
+    // The `damage` functions expect an Ethernet frame. Only the EtherType matters.
     let mut frame = vec![0; ETHERNET_HEADER];
     frame[12..].copy_from_slice(&(libc::ETH_P_IP as u16).to_be_bytes());
     frame.extend(packet);
@@ -340,11 +338,11 @@ fn damaged(packet: &[u8], damage: Damage) -> Option<Vec<u8>> {
     done.then(|| frame.split_off(ETHERNET_HEADER))
 }
 
-/// Why a queue cannot make these conditions, if it cannot.
+/// Returns why a [`HostQueue`] cannot apply these conditions, or `None` if it can.
 pub fn unsupported_by_queue(sender: IpAddr, conditions: &Conditions) -> Option<&'static str> {
     if conditions.duplicate > 0.0 {
-        return Some("packets cannot be doubled on a node that is not on a switch of ours");
+        return Some("packet duplication requires the local backend");
     }
     let damages = conditions.corrupt > 0.0 || conditions.tamper > 0.0;
-    (damages && sender.is_ipv6()).then_some("packets of IPv6 cannot be damaged")
+    (damages && sender.is_ipv6()).then_some("IPv6 packets cannot be corrupted or tampered with")
 }

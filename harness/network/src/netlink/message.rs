@@ -1,8 +1,8 @@
-//! Netlink messages: written, and taken apart.
+//! Builds and parses netlink messages.
 
 pub(super) const HEADER_BYTES: usize = 16;
 const FLAGS_AT: usize = 6;
-/// The two highest bits say whether it is nested, and in which byte order.
+/// Masks out the two high bits, which flag nesting and byte order.
 const ATTRIBUTE_KIND: u16 = 0x3fff;
 
 /// A request under construction.
@@ -11,7 +11,7 @@ pub(super) struct Message {
 }
 
 impl Message {
-    /// A message with a header and nothing else yet.
+    /// Starts a message that has only a header.
     pub(crate) fn new(kind: u16, flags: u16) -> Self {
         let mut bytes = vec![0; HEADER_BYTES];
         bytes[4..6].copy_from_slice(&kind.to_ne_bytes());
@@ -19,7 +19,7 @@ impl Message {
         Self { bytes }
     }
 
-    /// A message about a link, with the flags given switched on.
+    /// Starts a link message that sets `link_flags`.
     pub(crate) fn link(kind: u16, flags: u16, link_flags: u32) -> Self {
         let mut message = Self::new(kind, flags);
         // struct ifinfomsg: family and type, index, flags, which flags to change.
@@ -34,7 +34,7 @@ impl Message {
         self.bytes.extend(bytes);
     }
 
-    /// Appends an attribute, padded as netlink wants it.
+    /// Appends an attribute with the padding that netlink requires.
     pub(super) fn attribute(&mut self, kind: u16, value: &[u8]) {
         self.bytes.extend((4 + value.len() as u16).to_ne_bytes());
         self.bytes.extend(kind.to_ne_bytes());
@@ -57,7 +57,7 @@ impl Message {
         self.bytes[start..start + 2].copy_from_slice(&length.to_ne_bytes());
     }
 
-    /// Has the kernel answer even if all is well.
+    /// Requests an acknowledgement even on success.
     pub(super) fn request_ack(&mut self) {
         let flags =
             u16::from_ne_bytes([self.bytes[FLAGS_AT], self.bytes[FLAGS_AT + 1]]) | libc::NLM_F_ACK as u16;
@@ -76,7 +76,7 @@ impl Message {
     }
 }
 
-/// The attributes that follow each other in `bytes`, by kind. Flags in the kind are left out.
+/// Iterates over the attributes in `bytes` as (type, value), with the flag bits removed.
 pub(super) fn attributes(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {
         let (length, kind) = (usize::from(u16_at(bytes, 0)?), u16_at(bytes, 2)?);
@@ -86,7 +86,7 @@ pub(super) fn attributes(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])>
     })
 }
 
-/// The value of the first attribute of that kind.
+/// Returns the value of the first attribute of the given type.
 pub(super) fn attribute(bytes: &[u8], wanted: u16) -> Option<&[u8]> {
     attributes(bytes).find(|(kind, _)| *kind == wanted).map(|(_, value)| value)
 }

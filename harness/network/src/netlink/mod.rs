@@ -1,8 +1,7 @@
-//! A small client of the kernel's routing netlink: links, addresses, neighbours.
+//! A minimal rtnetlink client for links, addresses, routes and neighbours.
 //!
-//! One request, one answer, blocking: set-up is sequential anyway, the socket
-//! stays in the namespace it was opened in, and no runtime is needed before
-//! `main` has one.
+//! Requests block. Setup is sequential anyway, the socket stays in the namespace where it was opened,
+//! and the sandbox needs this client before an async runtime exists.
 
 pub(super) mod aliases;
 pub(super) mod host_filter;
@@ -22,13 +21,12 @@ use thiserror::Error;
 use crate::address::Mac;
 use message::{HEADER_BYTES, Message, attribute, u16_at, u32_at};
 
-/// The kernel refused a change to links, addresses or neighbours.
+/// The kernel rejected a netlink request.
 #[derive(Debug, Error)]
 #[error("netlink could not {action}: {source}; this needs the sandbox, or root with CAP_NET_ADMIN")]
 pub struct NetlinkError {
-    /// What was asked.
+    /// The request as a verb phrase, for the error message.
     action: String,
-    /// The kernel's answer.
     source: Errno,
 }
 
@@ -37,7 +35,7 @@ impl NetlinkError {
         Self { action: action.into(), source }
     }
 
-    /// The kernel's answer.
+    /// Returns the kernel's error code.
     pub fn errno(&self) -> Errno {
         self.source
     }
@@ -56,12 +54,12 @@ pub(super) struct VethEnd<'a> {
     pub(super) mac: Mac,
 }
 
-/// What the kernel says of a link.
+/// The kernel's description of an interface.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Link {
     pub(super) index: u32,
-    /// Frames ignored because they were addressed to somebody else; `None`
-    /// where the kernel does not count them (before 5.19).
+    /// The number of frames ignored because they were addressed to another host. `None` before Linux
+    /// 5.19.
     pub(super) ignored_frames: Option<u64>,
 }
 
@@ -74,7 +72,7 @@ const CREATE_OR_REPLACE: u16 = (libc::NLM_F_CREATE | libc::NLM_F_REPLACE) as u16
 const IFLA_INFO_KIND: u16 = 1;
 const IFLA_INFO_DATA: u16 = 2;
 const VETH_INFO_PEER: u16 = 1;
-/// Place of `rx_otherhost_dropped` among the numbers of `rtnl_link_stats64`.
+/// The index of `rx_otherhost_dropped` in `rtnl_link_stats64`.
 const OTHERHOST_DROPPED: usize = 24;
 const LINK_BODY_BYTES: usize = 16;
 /// The description of one link takes about 2 KiB.
@@ -86,7 +84,7 @@ impl Netlink {
         Self::open_protocol(SockProtocol::NetlinkRoute)
     }
 
-    /// The same to the kernel's packet filter.
+    /// Opens a netfilter socket in the calling thread's network namespace.
     fn open_netfilter() -> Result<Self, NetlinkError> {
         Self::open_protocol(SockProtocol::NetlinkNetFilter)
     }
@@ -104,7 +102,6 @@ impl Netlink {
         self.request(message, || format!("bring up {name}"))
     }
 
-    /// Gives a link its hardware address.
     pub(super) fn set_mac(&mut self, name: &str, mac: Mac) -> Result<(), NetlinkError> {
         let mut message = Message::link(libc::RTM_NEWLINK, ACKNOWLEDGE, 0);
         message.text(libc::IFLA_IFNAME, name);
@@ -112,7 +109,6 @@ impl Netlink {
         self.request(message, || format!("set the hardware address of {name}"))
     }
 
-    /// Gives a link the size of the longest packet it takes.
     pub(super) fn set_mtu(&mut self, name: &str, mtu: u32) -> Result<(), NetlinkError> {
         let mut message = Message::link(libc::RTM_NEWLINK, ACKNOWLEDGE, 0);
         message.text(libc::IFLA_IFNAME, name);
@@ -120,15 +116,15 @@ impl Netlink {
         self.request(message, || format!("set the MTU of {name} to {mtu}"))
     }
 
-    /// Makes a bridge and brings it up.
+    /// Creates a bridge and brings it up.
     pub(super) fn create_bridge(&mut self, name: &str) -> Result<(), NetlinkError> {
         let mut message = Message::link(libc::RTM_NEWLINK, ACKNOWLEDGE | CREATE, libc::IFF_UP as u32);
         message.text(libc::IFLA_IFNAME, name);
         message.nest(libc::IFLA_LINKINFO, |message| message.text(IFLA_INFO_KIND, "bridge"));
-        self.request(message, || format!("make the bridge {name}"))
+        self.request(message, || format!("create the bridge {name}"))
     }
 
-    /// Makes a link a port of a bridge, with `mac` behind it for good.
+    /// Adds `port` to a bridge, with a static forwarding entry for `mac`.
     pub(super) fn join_bridge(&mut self, port: &str, bridge: Link, mac: Mac) -> Result<(), NetlinkError> {
         let mut message = Message::link(libc::RTM_NEWLINK, ACKNOWLEDGE, 0);
         message.text(libc::IFLA_IFNAME, port);
@@ -137,17 +133,17 @@ impl Netlink {
 
         let link = self.link(port)?;
         let mut message = Message::new(libc::RTM_NEWNEIGH, ACKNOWLEDGE | CREATE_OR_REPLACE);
-        // struct ndmsg, as in `set_neighbour`. For a bridge, "no ARP" is what it
-        // did not learn and does not forget; "permanent" would be its own address.
+        // struct ndmsg, as in `set_neighbour`. On a bridge, NUD_NOARP means a static entry, while
+        // NUD_PERMANENT would mean the bridge's own address.
         message.body(&[libc::AF_BRIDGE as u8, 0, 0, 0]);
         message.body(&link.index.to_ne_bytes());
         message.body(&libc::NUD_NOARP.to_ne_bytes());
         message.body(&[libc::NTF_MASTER, 0]);
         message.attribute(libc::NDA_LLADDR, &mac.0);
-        self.request(message, || format!("tell the bridge who is behind {port}"))
+        self.request(message, || format!("add a forwarding entry for {port}"))
     }
 
-    /// Makes a pair of links: `near` in our namespace, `far` in another.
+    /// Creates a veth pair with `near` in this socket's namespace and `far` in `namespace`.
     pub(super) fn create_veth(
         &mut self,
         near: &VethEnd<'_>,
@@ -168,10 +164,10 @@ impl Netlink {
                 });
             });
         });
-        self.request(message, || format!("make the veth pair {}", near.name))
+        self.request(message, || format!("create the veth pair {}", near.name))
     }
 
-    /// Deletes a link; of a veth pair both ends go.
+    /// Deletes a link. For a veth pair, this deletes both ends.
     pub(super) fn delete_link(&mut self, name: &str) -> Result<(), NetlinkError> {
         let mut message = Message::link(libc::RTM_DELLINK, ACKNOWLEDGE, 0);
         message.text(libc::IFLA_IFNAME, name);
@@ -194,7 +190,7 @@ impl Netlink {
         self.request(message, || format!("add the address {address}/{prefix}"))
     }
 
-    /// Says for good which hardware address `address` has; replaces what was said before.
+    /// Creates or replaces the permanent neighbour entry for `address`.
     pub(super) fn set_neighbour(
         &mut self,
         link: Link,
@@ -212,10 +208,9 @@ impl Netlink {
         self.request(message, || format!("set the neighbour {address}"))
     }
 
-    /// Sends what is for `destination` over a link, from `source`.
+    /// Adds a route to `destination` over `link`, with `source` as the source address.
     ///
-    /// The destination is named as its own gateway: whatever becomes of the packet's header on the
-    /// way, the neighbour it goes to is this one.
+    /// The destination is also the gateway, so the next hop stays the same if the header is rewritten.
     pub(super) fn add_route(
         &mut self,
         link: Link,
@@ -223,8 +218,8 @@ impl Netlink {
         source: Ipv4Addr,
     ) -> Result<(), NetlinkError> {
         let mut message = Message::new(libc::RTM_NEWROUTE, ACKNOWLEDGE | CREATE);
-        // struct rtmsg: family, lengths of both prefixes, type of service, table, who made it, scope,
-        // type, flags.
+        // struct rtmsg: family, both prefix lengths, type of service, table, protocol, scope, type,
+        // flags.
         message.body(&[libc::AF_INET as u8, 32, 0, 0, libc::RT_TABLE_MAIN]);
         message.body(&[libc::RTPROT_STATIC, libc::RT_SCOPE_UNIVERSE, libc::RTN_UNICAST]);
         message.body(&GATEWAY_IS_ON_LINK.to_ne_bytes());
@@ -244,12 +239,12 @@ impl Netlink {
         Link::parse(&answer).ok_or_else(|| failed(Errno::EBADMSG))
     }
 
-    /// Sends a request and drops the answer, unless it is an error.
+    /// Sends a request and checks the reply for an error.
     fn request(&mut self, message: Message, action: impl FnOnce() -> String) -> Result<(), NetlinkError> {
         self.exchange([message]).map(drop).map_err(|source| NetlinkError { action: action(), source })
     }
 
-    /// Sends a message that nobody answers.
+    /// Sends a message without waiting for a reply.
     fn send(&mut self, message: Message) -> Result<(), Errno> {
         self.sequence = self.sequence.wrapping_add(1);
         let kernel = NetlinkAddr::new(0, 0);
@@ -257,7 +252,7 @@ impl Netlink {
         sendto(self.socket.as_raw_fd(), &message, &kernel, MsgFlags::empty()).map(drop)
     }
 
-    /// Sends messages in one piece and returns the first that answers any of them.
+    /// Sends the messages in one datagram and returns the first reply to any of them.
     fn exchange(&mut self, messages: impl IntoIterator<Item = Message>) -> Result<Vec<u8>, Errno> {
         self.sequence = self.sequence.wrapping_add(1);
         let request: Vec<u8> =

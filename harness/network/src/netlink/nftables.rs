@@ -1,6 +1,6 @@
-//! A table of nftables that cuts links of a bridge, and counts what it sees.
+//! An nftables table that cuts the links of a bridge and counts their traffic.
 //!
-//! The same in the language of `nft`, which shows it that way too:
+//! In `nft` syntax:
 //!
 //! ```text
 //! table bridge stormglass {
@@ -15,13 +15,13 @@
 //!     iifname . oifname @cut  <begins like a probe>  add @nonces { <its nonce> }
 //!     iifname . oifname @cut  iifname . oifname @dropped  drop
 //!     iifname . oifname @passed  counter name carried
-//!     <begins like anything of probes>  counter name probes
+//!     <begins like a probe or sample>  counter name probes
 //!   }
 //! }
 //! ```
 //!
-//! A grudge changes the elements of `cut`, in one transaction. Everything is in
-//! big-endian, unlike the rest of netlink.
+//! Applying a partition replaces the elements of `cut` in one transaction. Unlike the rest of netlink,
+//! nftables uses big-endian numbers.
 
 use nix::errno::Errno;
 
@@ -29,11 +29,11 @@ use super::message::{HEADER_BYTES, Message, attribute};
 use super::{Netlink, NetlinkError};
 use crate::datagram;
 
-/// Names of interfaces are that long in keys, filled up with zeros.
+/// Interface names in keys are zero-padded to this length.
 const NAME_BYTES: usize = 16;
-/// The length of an attribute is a number of 16 bits.
+/// Keeps the length of an attribute within 16 bits.
 const ELEMENTS_PER_MESSAGE: usize = 500;
-/// Probes that the table remembers between two grudges.
+/// The maximum number of dropped probes recorded between two partition changes.
 const MAX_DROPPED_PROBES: u32 = 65_535;
 const TABLE: &str = "stormglass";
 const CARRIED: &str = "carried";
@@ -71,46 +71,44 @@ const VERDICT_REGISTER: u32 = 0;
 const FIRST: u32 = 1;
 const SECOND: u32 = 2;
 const THIRD: u32 = 3;
-/// Only for how `nft` shows them.
+/// Only affects how `nft` prints the keys.
 const INTERFACE_NAME_TYPE: u32 = 41;
 
-/// Frames and bytes.
+/// The value of an nftables counter.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Counter {
     pub(crate) frames: u64,
     pub(crate) bytes: u64,
 }
 
-/// What a counting set counts.
+/// Selects one of the sets that have per-link counters.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum CounterSet {
     Dropped,
     Passed,
 }
 
-/// The table, for as long as this is there.
+/// Owns the table and deletes it on drop.
 #[derive(Debug)]
 pub(crate) struct Filter {
     netlink: Netlink,
 }
 
-/// Two ports of the bridge, by the names of their interfaces.
+/// The interface names of a source port and a destination port.
 pub(crate) type Ports = (String, String);
 
-/// Asks nftables how often its rules have changed: a question that only
-/// nftables can answer.
+/// Queries the ruleset generation, which succeeds only if nftables is available.
 pub(crate) fn generation() -> Result<(), NetlinkError> {
     let message = message(BRIDGE_FAMILY, GET_GENERATION, 0);
     let answer = Netlink::open_netfilter()?.exchange([message]);
-    answer.map(drop).map_err(|source| NetlinkError::new("ask nftables", source))
+    answer.map(drop).map_err(|source| NetlinkError::new("query nftables", source))
 }
 
 impl Filter {
-    /// Makes the table, in the network namespace of the calling thread, with
-    /// nothing cut yet.
+    /// Creates the table in the calling thread's network namespace, with all links open.
     pub(crate) fn install(links: &[Ports]) -> Result<Self, NetlinkError> {
         let mut filter = Self { netlink: Netlink::open_netfilter()? };
-        // What somebody left behind who was killed outside the sandbox.
+        // A process that was killed outside the sandbox may have left its table behind.
         let _ = filter.commit("", vec![named(DELETE_TABLE, 0, &[TABLE])]);
         let mut messages = vec![named(NEW_TABLE, CREATE, &[TABLE]), chain()];
         messages.extend([counter(CARRIED), counter(PROBES)]);
@@ -119,38 +117,38 @@ impl Filter {
         messages.push(link_set("passed", 3, true));
         messages.push(nonce_set());
         messages.extend(rules());
-        filter.commit("make a table of nftables (Linux 5.7 has all it needs)", messages)?;
-        // One after the other: the socket takes only so much at once.
+        filter.commit("create an nftables table (requires Linux 5.7)", messages)?;
+        // One transaction per message, to stay within the socket's send buffer.
         for elements in elements("dropped", links).into_iter().chain(elements("passed", links)) {
-            filter.commit("name links to nftables", vec![elements])?;
+            filter.commit("add links to an nftables set", vec![elements])?;
         }
         Ok(filter)
     }
 
-    /// Cuts exactly these links, all at once.
+    /// Atomically replaces the set of cut links.
     pub(crate) fn cut(&mut self, links: &[Ports]) -> Result<(), NetlinkError> {
-        // A request without elements means all of them.
+        // A delete request that names no elements flushes the set.
         let mut messages =
             vec![named(DELETE_ELEMENTS, 0, &[TABLE, "cut"]), named(DELETE_ELEMENTS, 0, &[TABLE, "nonces"])];
         messages.extend(elements("cut", links));
         self.commit("cut links of the bridge", messages)
     }
 
-    /// What a link has carried, or not carried.
+    /// Returns the traffic that a link has passed or dropped.
     pub(crate) fn counted(&mut self, ports: &Ports, what: CounterSet) -> Result<Counter, NetlinkError> {
         let set = match what {
             CounterSet::Dropped => "dropped",
             CounterSet::Passed => "passed",
         };
         let answer = self.element(set, &key(ports));
-        let answer = answer.map_err(|source| NetlinkError::new("read a counter of nftables", source))?;
-        // Nested: the list, the element, its expression, the data of that.
+        let answer = answer.map_err(|source| NetlinkError::new("read an nftables counter", source))?;
+        // The attribute path is list, element, expression, data.
         Ok(find(&answer, &[3, 1, 7, 2]).map(Counter::parse).unwrap_or_default())
     }
 
-    /// What all links have carried, but for probes of ours.
+    /// Returns the total traffic of all links, excluding probes.
     pub(crate) fn carried(&mut self) -> Result<Counter, NetlinkError> {
-        // Ours first: one that passes meanwhile must not make the difference negative.
+        // Read the probe counter first, so that a concurrent probe cannot make the difference negative.
         let probes = self.total(PROBES)?;
         let all = self.total(CARRIED)?;
         Ok(Counter { frames: all.frames - probes.frames, bytes: all.bytes - probes.bytes })
@@ -160,11 +158,11 @@ impl Filter {
         let mut request = named(GET_OBJECT, 0, &[TABLE, counter]);
         number(&mut request, 3, COUNTER_OBJECT);
         let answer = self.netlink.exchange([request]);
-        let answer = answer.map_err(|source| NetlinkError::new("read a counter of nftables", source))?;
+        let answer = answer.map_err(|source| NetlinkError::new("read an nftables counter", source))?;
         Ok(find(&answer, &[4]).map(Counter::parse).unwrap_or_default())
     }
 
-    /// Whether this very probe was dropped since links were cut last.
+    /// Returns whether this probe was dropped since the last partition change.
     pub(crate) fn has_dropped(&mut self, nonce: u64) -> bool {
         self.element("nonces", &nonce.to_be_bytes()).is_ok()
     }
@@ -181,7 +179,7 @@ impl Filter {
     }
 }
 
-/// Sends a transaction: all of it happens, or nothing.
+/// Sends the messages as one atomic transaction.
 pub(super) fn commit(
     netlink: &mut Netlink,
     action: &str,
@@ -203,7 +201,7 @@ pub(super) fn commit(
 
 impl Drop for Filter {
     fn drop(&mut self) {
-        // It would go with the sandbox; the next network wants the name now.
+        // Free the name now, because the next network may be created in the same sandbox.
         let _ = self.commit("", vec![named(DELETE_TABLE, 0, &[TABLE])]);
     }
 }
@@ -330,7 +328,7 @@ fn rules() -> [Message; 4] {
     ]
 }
 
-/// Goes on only if the link is in the set, and counts it there.
+/// Matches if the link is in the set, and updates the link's counter in that set.
 fn is_in(list: &mut Message, set: &str) {
     expression(list, "lookup", |lookup| {
         lookup.text(1, set);
@@ -338,7 +336,7 @@ fn is_in(list: &mut Message, set: &str) {
     });
 }
 
-/// Goes on only if a datagram begins like this.
+/// Matches if the UDP payload starts with the given bytes.
 fn begins(list: &mut Message, like: &[u8]) {
     load(list, datagram::PROBE_IN_PACKET, like.len());
     expression(list, "cmp", |compare| {
@@ -377,7 +375,7 @@ pub(super) fn number(message: &mut Message, kind: u16, value: u32) {
     message.attribute(kind, &value.to_be_bytes());
 }
 
-/// A message about something in a table: attributes 1 and 2 are mostly names.
+/// Starts a message about an object in a table. `names` become attributes 1, 2 and so on.
 fn named(kind: u16, flags: u16, names: &[&str]) -> Message {
     let mut message = message(BRIDGE_FAMILY, kind, flags);
     for (at, name) in names.iter().enumerate() {
@@ -393,7 +391,7 @@ pub(super) fn message(family: u8, kind: u16, flags: u16) -> Message {
     message
 }
 
-/// Follows nested attributes down into an answer.
+/// Follows a path of nested attributes in a reply.
 pub(super) fn find<'a>(answer: &'a [u8], path: &[u16]) -> Option<&'a [u8]> {
     path.iter().try_fold(answer.get(HEADER_BYTES + 4..)?, |bytes, &kind| attribute(bytes, kind))
 }

@@ -1,8 +1,7 @@
-//! What nodes send and receive, written to a file each.
+//! Packet capture, with one file per node.
 //!
-//! The switch puts frames into a queue; a thread of its own takes them from there
-//! and writes them. When that cannot keep up, frames are missing in the files, and
-//! counted; the switch never waits, not even for a lock.
+//! The switch queues frames for a writer thread. If the writer falls behind, frames are omitted and
+//! counted. The switch never blocks, not even on a lock.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -17,12 +16,12 @@ use super::pcapng::{self, Direction};
 use crate::address::PEER_INTERFACE;
 use crate::endpoint::Endpoint;
 
-/// The most that waits to be written, over all nodes.
+/// The maximum size of the queue, over all nodes.
 const MAX_BYTES: usize = 32 << 20;
-/// For how long frames wait to be written, about: somebody may be reading.
+/// The flush interval. It is short so that the files can be read during a run.
 const WRITE_EVERY: Duration = Duration::from_millis(50);
 
-/// A capture under way. Dropping it writes what is left.
+/// A running capture. Dropping it flushes the remaining frames.
 #[derive(Debug)]
 pub(crate) struct Capture {
     queue: Sender<Record>,
@@ -30,31 +29,30 @@ pub(crate) struct Capture {
     writer: Option<JoinHandle<()>>,
 }
 
-/// What the switch and the writer share.
+/// The state shared by the switch and the writer.
 #[derive(Debug)]
 struct State {
     waiting_bytes: AtomicUsize,
     has_ended: AtomicBool,
-    /// Frames, by node.
+    /// The number of omitted frames for each node.
     missing: Vec<AtomicU64>,
 }
 
-/// A frame as it will stand in the file of a node.
+/// An encoded frame for a node's file.
 #[derive(Debug)]
 struct Record {
     node: usize,
     block: Vec<u8>,
 }
 
-/// The file of a node.
 struct CaptureFile {
-    /// None after it could not be written.
+    /// `None` after a write error.
     file: Option<BufWriter<File>>,
-    /// Frames that may be lost if it fails now.
+    /// The number of frames since the last flush.
     unwritten: u64,
 }
 
-/// What happened to a frame on its way to a node.
+/// A packet comment that says what happened to a frame on one link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct FrameComment {
     pub(crate) destination: usize,
@@ -62,7 +60,7 @@ pub(super) struct FrameComment {
 }
 
 impl Capture {
-    /// Begins a file for each node in `directory`, which is made if it is not there.
+    /// Creates a file for each node, and the directory if necessary.
     pub(crate) fn start(directory: &Path, nodes: usize) -> io::Result<Self> {
         std::fs::create_dir_all(directory)?;
         let mut outputs = Vec::with_capacity(nodes);
@@ -85,7 +83,7 @@ impl Capture {
         Ok(Self { queue, state, writer: Some(writer) })
     }
 
-    /// Notes a frame as `node` has sent it, and what became of it.
+    /// Records a frame sent by `node`, with comments on what happened to it.
     pub(super) fn sent(&self, node: usize, time_ns: u64, frame: &[u8], comments: &[FrameComment]) {
         let comments = comments
             .iter()
@@ -95,14 +93,14 @@ impl Capture {
         });
     }
 
-    /// Notes a frame as it was handed to `node`.
+    /// Records a frame delivered to `node`.
     pub(crate) fn received(&self, node: usize, time_ns: u64, frame: &[u8]) {
         self.enqueue(node, frame, |buffer| {
             pcapng::frame(buffer, time_ns, Direction::Inbound, frame, [""; 0]);
         });
     }
 
-    /// How many frames are missing in the files so far.
+    /// Returns the number of frames omitted so far.
     pub(crate) fn missing_frames(&self) -> u64 {
         self.state.missing.iter().map(|missing| missing.load(Relaxed)).sum()
     }
@@ -115,7 +113,7 @@ impl Capture {
         let mut block = Vec::with_capacity(frame.len() + 128);
         write(&mut block);
         self.state.waiting_bytes.fetch_add(block.len(), Relaxed);
-        // The writer is there for as long as we are.
+        // The writer runs until `self` is dropped.
         let _ = self.queue.send(Record { node, block });
     }
 }
@@ -130,16 +128,16 @@ impl Drop for Capture {
     }
 }
 
-/// The time that captures are told in: nanoseconds since 1970.
+/// Returns a capture timestamp, in nanoseconds since the Unix epoch.
 pub(crate) fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_nanos() as u64)
 }
 
 impl State {
-    /// Writes until the end.
+    /// Writes queued frames until the capture ends.
     fn write(&self, records: &Receiver<Record>, mut outputs: Vec<CaptureFile>) {
         loop {
-            // Asked first, so that what comes before the end is not forgotten.
+            // Read the flag before draining the queue, so that no final frames are missed.
             let has_ended = self.has_ended.load(SeqCst);
             for Record { node, block } in records.try_iter() {
                 self.waiting_bytes.fetch_sub(block.len(), Relaxed);
@@ -162,12 +160,12 @@ impl State {
             if has_ended {
                 return;
             }
-            // Not by waiting for the queue: whoever fills it would have to wake us.
+            // Poll rather than block on the queue, so that the switch never has to wake this thread.
             std::thread::park_timeout(WRITE_EVERY);
         }
     }
 
-    /// Gives a file up that cannot be written.
+    /// Runs `write` and abandons the file if it fails.
     fn try_write(
         &self,
         node: usize,
@@ -178,7 +176,7 @@ impl State {
             && let Err(error) = write(file)
         {
             let node = Endpoint::Node(node);
-            tracing::warn!(%node, %error, "a capture cannot be written; it ends here");
+            tracing::warn!(%node, %error, "cannot write the packet capture; stopping it for this node");
             output.file = None;
         }
     }

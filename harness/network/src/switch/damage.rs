@@ -1,6 +1,6 @@
-//! Frames with a flipped bit, which checksums tell or do not tell.
+//! Flips bits in frames, with or without updating the checksums.
 
-/// Two hardware addresses and the type of what they carry.
+/// The size of an Ethernet header: two hardware addresses and the EtherType.
 pub(crate) const ETHERNET_HEADER: usize = 14;
 
 const TCP: u8 = libc::IPPROTO_TCP as u8;
@@ -8,11 +8,11 @@ const UDP: u8 = libc::IPPROTO_UDP as u8;
 const ICMP: u8 = libc::IPPROTO_ICMP as u8;
 const UDP_HEADER: usize = 8;
 
-/// Flips a bit in what a checksum covers, so that the receiver's kernel drops
-/// the frame. `draw` says which.
+/// Flips a bit that a checksum covers, so that the receiver's kernel drops the frame. `draw` selects the
+/// bit.
 ///
-/// False if no checksum covers anything of it, as with ARP. A real network card
-/// would notice by the checksum of the frame itself, which these have not.
+/// Returns `false` if the frame has no checksum, as with ARP. A real network card would detect the error
+/// by the frame check sequence, which these frames lack.
 pub(crate) fn corrupt(frame: &mut [u8], draw: u64) -> bool {
     let Some(packet) = Packet::parse(frame) else { return false };
     let (from, to) = packet.covered(frame);
@@ -20,11 +20,10 @@ pub(crate) fn corrupt(frame: &mut [u8], draw: u64) -> bool {
     true
 }
 
-/// Flips a bit in the payload and mends the checksum, so that the receiving
-/// program gets it. `draw` says which.
+/// Flips a payload bit and updates the checksum, so that the receiving program sees the change. `draw`
+/// selects the bit.
 ///
-/// False if there is no payload of TCP or UDP, or no checksum at hand: only the
-/// first fragment has it.
+/// Returns `false` if there is no TCP or UDP payload, or if the checksum is in an earlier fragment.
 pub(crate) fn tamper(frame: &mut [u8], draw: u64) -> bool {
     let Some(packet) = Packet::parse(frame).filter(|packet| !packet.is_later_fragment) else { return false };
     let (header, checksum_at) = match packet.protocol {
@@ -41,8 +40,8 @@ pub(crate) fn tamper(frame: &mut [u8], draw: u64) -> bool {
         return false;
     }
     let at = payload + flipped_byte(packet.end - payload, draw);
-    // Checksums add words that are counted from the transport header, whose own
-    // length is even. A last odd byte is the first half of a word.
+    // The checksum adds 16-bit words, starting at the transport header, whose length is even. A trailing
+    // odd byte is the first half of a word.
     let word_at = at - (at - packet.transport) % 2;
     let word = |frame: &[u8]| [frame[word_at], if word_at + 1 < packet.end { frame[word_at + 1] } else { 0 }];
     let before = word(frame);
@@ -54,7 +53,7 @@ pub(crate) fn tamper(frame: &mut [u8], draw: u64) -> bool {
     if sender_checks {
         let mut updated = update_checksum(checksum, before, after);
         if packet.protocol == UDP && updated == [0, 0] {
-            // Zero would say that there is none.
+            // In UDP, zero means that there is no checksum.
             updated = [0xff, 0xff];
         }
         frame[checksum_at..checksum_at + 2].copy_from_slice(&updated);
@@ -62,11 +61,11 @@ pub(crate) fn tamper(frame: &mut [u8], draw: u64) -> bool {
     true
 }
 
-/// Where what is in an IPv4 frame.
+/// The layout of an IPv4 packet within a frame.
 struct Packet {
     protocol: u8,
     transport: usize,
-    /// Short frames may have padding behind it.
+    /// The end of the packet. Short frames may have padding after it.
     end: usize,
     is_fragment: bool,
     is_later_fragment: bool,
@@ -82,7 +81,7 @@ impl Packet {
         if !is_ipv4 || header_bytes < 20 || transport > end || end > frame.len() {
             return None;
         }
-        // 13 bits of offset, and before them whether more follow.
+        // The low 13 bits are the offset, and the next bit is "more fragments".
         let fragment = u16::from_be_bytes([header[6], header[7]]);
         Some(Self {
             protocol: header[9],
@@ -93,15 +92,15 @@ impl Packet {
         })
     }
 
-    /// Where each single bit is covered by a checksum: what the transport carries
-    /// if that has one and it can be told from this frame, else the IP header.
+    /// Returns a range in which a checksum covers every bit: the transport data if this frame alone
+    /// shows that it has a checksum, otherwise the IP header.
     fn covered(&self, frame: &[u8]) -> (usize, usize) {
         let transport = (self.transport, self.end);
         match self.protocol {
             _ if self.is_fragment || self.transport == self.end => (ETHERNET_HEADER, self.transport),
             TCP | ICMP => transport,
-            // Not the header: its length says how far the checksum goes, and a checksum of 0 says
-            // that there is none, as it does of senders that have switched it off.
+            // Skip the UDP header. Changing its length would change what the checksum covers, and a
+            // checksum of 0 disables the check.
             UDP => match frame.get(self.transport + 6..self.transport + UDP_HEADER) {
                 Some(checksum) if checksum != [0, 0] && self.transport + UDP_HEADER < self.end => {
                     (self.transport + UDP_HEADER, self.end)
@@ -122,7 +121,7 @@ fn flipped_byte(bytes: usize, draw: u64) -> usize {
     (draw / 8 % bytes as u64) as usize
 }
 
-/// The checksum after one word has changed, without adding up the others.
+/// Updates a checksum incrementally after one word has changed.
 ///
 /// RFC 1624, equation 3.
 fn update_checksum(checksum: [u8; 2], before: [u8; 2], after: [u8; 2]) -> [u8; 2] {
@@ -138,7 +137,7 @@ fn update_checksum(checksum: [u8; 2], before: [u8; 2], after: [u8; 2]) -> [u8; 2
 mod tests {
     use super::*;
 
-    /// The sum that is 0xffff if a checksum is right: RFC 1071.
+    /// Returns the RFC 1071 sum, which is 0xffff if the checksum is correct.
     fn sum(bytes: &[u8]) -> u16 {
         let mut sum: u32 =
             bytes.chunks(2).map(|word| u32::from(word[0]) << 8 | u32::from(*word.get(1).unwrap_or(&0))).sum();
@@ -185,7 +184,7 @@ mod tests {
         header
     }
 
-    /// What a receiver's kernel says of a frame.
+    /// Verifies the checksums as the receiver's kernel would.
     fn checksums_hold(frame: &[u8]) -> bool {
         let ip = &frame[14..34];
         let packet = [pseudo_header(ip, ip[9], frame.len() - 34), frame[34..].to_vec()].concat();
@@ -193,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn checksums_tell_of_every_bit_that_corruption_may_flip() {
+    fn checksums_detect_every_corruption() {
         for protocol in [TCP, UDP, ICMP] {
             for payload in [&b""[..], b"odd", b"even"] {
                 let whole = frame(protocol, payload);
@@ -208,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn checksums_do_not_tell_of_tampering() {
+    fn checksums_do_not_detect_tampering() {
         for protocol in [TCP, UDP] {
             for payload in [&b"x"[..], b"odd", b"even"] {
                 let whole = frame(protocol, payload);
@@ -227,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_payload_is_not_tampered_with() {
+    fn tamper_skips_frames_without_payload() {
         let mut acknowledgement = frame(TCP, b"");
         let before = acknowledgement.clone();
         // A frame shorter than 60 bytes may be padded on its way.
@@ -238,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_without_checksums_is_corrupted_in_the_header_and_tampered_with_as_it_is() {
+    fn damages_udp_packets_without_checksum() {
         let mut unchecked = frame(UDP, b"word");
         unchecked[40..42].copy_from_slice(&[0, 0]);
         let mut corrupted = unchecked.clone();
@@ -249,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_that_are_no_packets_are_left_alone() {
+    fn non_ip_and_truncated_frames_are_unchanged() {
         let arp = [vec![0xff; 12], vec![0x08, 0x06], vec![1; 28]].concat();
         let torn = frame(TCP, b"torn")[..40].to_vec();
         for frame in [arp, torn, vec![0; 14], Vec::new()] {

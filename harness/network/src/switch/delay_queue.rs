@@ -1,4 +1,4 @@
-//! Frames in flight: what links with conditions deliver later.
+//! The queue of delayed frames.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -6,23 +6,22 @@ use std::collections::BinaryHeap;
 use super::links::Link;
 use super::outcome::Nanos;
 
-/// The most that is in flight over all links, with what holding a frame costs.
+/// The memory limit for delayed frames on all links, including overhead.
 const MAX_BYTES: usize = 64 << 20;
 const OVERHEAD: usize = 128;
 
-/// A frame on its way.
 #[derive(Debug)]
 pub(super) struct DelayedFrame {
     pub(super) due: Nanos,
     pub(crate) link: Link,
-    /// Which edition of conditions it was sent under.
+    /// The generation of the link conditions that delayed the frame.
     pub(super) generation: u64,
     pub(crate) frame: Box<[u8]>,
     /// Frames due at the same time keep the order in which they were sent.
     sequence: u64,
 }
 
-/// All frames on their way, by when they are due.
+/// All delayed frames, ordered by due time.
 #[derive(Debug, Default)]
 pub(super) struct DelayQueue {
     frames: BinaryHeap<DelayedFrame>,
@@ -31,7 +30,7 @@ pub(super) struct DelayQueue {
 }
 
 impl DelayQueue {
-    /// Sends a copy of `frame` on its way; false if there is no room for it.
+    /// Queues a copy of `frame`. Returns `false` if that would exceed the memory limit.
     pub(super) fn push(&mut self, due: Nanos, link: Link, generation: u64, frame: &[u8]) -> bool {
         let size = frame.len() + OVERHEAD;
         if self.bytes + size > MAX_BYTES {
@@ -44,17 +43,15 @@ impl DelayQueue {
         true
     }
 
-    /// Whether nothing is on its way.
     pub(crate) fn is_empty(&self) -> bool {
         self.frames.is_empty()
     }
 
-    /// When the next is due.
     pub(super) fn next_due(&self) -> Option<Nanos> {
         self.frames.peek().map(|delayed| delayed.due)
     }
 
-    /// The next frame, if it is due.
+    /// Removes and returns the next frame if it is due.
     pub(super) fn pop_due(&mut self, now: Nanos) -> Option<DelayedFrame> {
         if self.next_due()? > now {
             return None;
@@ -64,8 +61,7 @@ impl DelayQueue {
         Some(delayed)
     }
 
-    /// Takes out all frames whose conditions are gone, in the order in which they
-    /// would have landed.
+    /// Removes all frames that match the predicate and returns them in delivery order.
     pub(super) fn release(&mut self, is_gone: impl Fn(&DelayedFrame) -> bool) -> Vec<DelayedFrame> {
         let frames = std::mem::take(&mut self.frames).into_sorted_vec().into_iter().rev();
         let (gone, staying): (Vec<_>, Vec<_>) = frames.partition(is_gone);
@@ -75,7 +71,7 @@ impl DelayQueue {
     }
 }
 
-// The greatest of a heap comes first: that is whoever is due first.
+// Reversed, because `BinaryHeap` is a max-heap and the earliest frame must come first.
 impl Ord for DelayedFrame {
     fn cmp(&self, other: &Self) -> Ordering {
         (other.due, other.sequence).cmp(&(self.due, self.sequence))
@@ -109,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_land_when_they_are_due_and_in_order() {
+    fn frames_are_delivered_in_order_when_due() {
         let mut delay_queue = DelayQueue::default();
         for (due, name) in [(30, 3), (10, 1), (20, 20), (20, 21), (20, 22)] {
             assert!(delay_queue.push(due, link(1), 0, &[name]));
@@ -122,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_flight_is_bounded_in_bytes() {
+    fn queue_size_is_bounded_in_bytes() {
         let mut delay_queue = DelayQueue::default();
         let large = vec![0; 1 << 20];
         let queued = (0..100).filter(|_| delay_queue.push(5, link(1), 0, &large)).count();
@@ -132,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn released_frames_keep_the_order_in_which_they_would_have_landed() {
+    fn released_frames_keep_delivery_order() {
         let mut delay_queue = DelayQueue::default();
         for (due, destination, name) in [(300, 1, 4), (100, 1, 1), (200, 2, 9), (200, 1, 2), (200, 1, 3)] {
             delay_queue.push(due, link(destination), 0, &[name]);

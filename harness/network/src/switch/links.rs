@@ -1,5 +1,4 @@
-//! The directed links between nodes: the one place that decides what becomes of
-//! a frame, and what it counted.
+//! The rules and counters of the directed links between nodes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -12,65 +11,64 @@ use crate::datagram;
 use crate::endpoint::Endpoint;
 use crate::partition::{LinkState, Partition};
 
-/// What is to become of one frame on one link.
+/// How to handle one frame on one link.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Decision<'a> {
     Pass,
     Drop,
-    /// It depends on the conditions, and on chance.
+    /// The link's conditions determine the outcome.
     Shape(&'a Conditions),
 }
 
-/// What a link has carried since the network was made.
+/// The counters of a link since the network was created.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct LinkCounts {
-    /// Frames handed to the receiver.
+    /// Frames delivered to the receiver.
     pub passed_frames: u64,
-    /// Bytes of those, with their ethernet headers.
+    /// Bytes delivered, including Ethernet headers.
     pub passed_bytes: u64,
-    /// Frames that vanished because the link was cut.
+    /// Frames dropped because the link was cut.
     pub dropped_frames: u64,
-    /// Of those, probes of ours. A bridge does not tell them apart.
+    /// The probes among the dropped frames. A bridge does not count these separately.
     pub dropped_probes: u64,
-    /// Frames that the receiver's kernel would not take: its interface was
-    /// down, or its queue was full.
+    /// Frames rejected by the receiver's kernel because the interface was down or its queue was full.
     pub refused_frames: u64,
-    /// Frames that had to wait, for a delay, a rate or those before them.
+    /// Frames held by a delay, a rate limit or earlier frames.
     pub delayed_frames: u64,
-    /// Frames that vanished by chance.
+    /// Frames dropped by random loss.
     pub lost_frames: u64,
     /// Frames that were sent twice.
     pub duplicated_frames: u64,
     /// Frames that were held back so that others overtook them.
     pub reordered_frames: u64,
-    /// Frames with a flipped bit that checksums tell.
+    /// Frames with a bit flip that checksums detect.
     pub corrupted_frames: u64,
-    /// Frames whose payload was changed without a trace.
+    /// Frames with a modified payload and valid checksums.
     pub tampered_frames: u64,
-    /// Frames that vanished because too many waited before them.
+    /// Frames dropped because a queue was full.
     pub overflowed_frames: u64,
 }
 
-/// Frames and their bytes.
+/// An amount of network traffic.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Traffic {
-    /// How many frames.
+    /// The number of frames.
     pub frames: u64,
-    /// Their bytes, with their ethernet headers.
+    /// The number of bytes, including Ethernet headers.
     pub bytes: u64,
 }
 
-/// What is counted of each link.
+/// Identifies a per-link counter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Count {
     Passed,
     PassedBytes,
-    /// Of those that passed, probes of ours.
+    /// The probes among the delivered frames.
     Probes,
     ProbeBytes,
     Dropped,
-    /// Of those that were dropped, probes of ours.
+    /// The probes among the dropped frames.
     ProbesDropped,
     Refused,
     Delayed,
@@ -87,7 +85,7 @@ pub(super) enum Count {
 pub(crate) struct Link {
     pub(crate) source: usize,
     pub(crate) destination: usize,
-    /// Where it stands in a table of all links.
+    /// The link's index in per-link tables.
     pub(crate) at: usize,
 }
 
@@ -99,27 +97,26 @@ pub(crate) struct Links {
     counters: Vec<Counters>,
 }
 
-/// How all links treat frames.
 #[derive(Debug)]
 struct Rules {
     links: Vec<Rule>,
-    /// How often conditions have changed.
+    /// Incremented whenever conditions are set.
     generation: u64,
 }
 
-/// How one link treats frames.
+/// The configuration of one link.
 #[derive(Debug, Default)]
 struct Rule {
     state: LinkState,
     conditions: Option<Box<Conditions>>,
-    /// Which edition its conditions are of.
+    /// The generation in which this link's conditions last changed.
     generation: u64,
 }
 
 #[derive(Debug, Default)]
 struct Counters {
     counts: [AtomicU64; Count::Overflowed as usize + 1],
-    /// The nonce of the last probe that vanished on it, by why it did.
+    /// The nonce of the last dropped probe, indexed by `DropReason`.
     dropped: [AtomicU64; DropReason::ALL.len()],
 }
 
@@ -128,11 +125,11 @@ struct Counters {
 pub(crate) enum DropReason {
     /// The link was cut.
     Cut,
-    /// Chance would have it.
+    /// Random loss.
     Lost,
-    /// Too many waited before it.
+    /// The queue was full.
     Overflowed,
-    /// It was sent with a flipped bit, which the receiver must notice.
+    /// A bit was flipped, so the receiver should reject it.
     Corrupted,
 }
 
@@ -140,14 +137,14 @@ impl DropReason {
     pub(crate) const ALL: [Self; 4] = [Self::Cut, Self::Lost, Self::Overflowed, Self::Corrupted];
 }
 
-/// The rules of all links, unchanging for as long as this is held.
+/// A read lock on the rules of all links.
 pub(super) struct Decisions<'a> {
     links: &'a Links,
     rules: RwLockReadGuard<'a, Rules>,
 }
 
 impl Links {
-    /// Links that are all open and calm.
+    /// Creates links that are open and have no conditions.
     pub(crate) fn new(nodes: usize) -> Self {
         Self {
             nodes,
@@ -163,10 +160,10 @@ impl Links {
         self.nodes
     }
 
-    /// Cuts exactly the links between nodes that `partition` cuts, all at once.
+    /// Atomically replaces the set of cut links between nodes.
     ///
-    /// The switch holds [`Decisions`] while it handles a batch of frames, so
-    /// once this has returned no frame is judged by the former states.
+    /// The switch holds [`Decisions`] while it handles a batch of frames, so no frame is subject to the
+    /// previous partition after this returns.
     pub(crate) fn set(&self, partition: &Partition) {
         let mut rules = self.rules.write().unwrap_or_else(PoisonError::into_inner);
         for rule in &mut rules.links {
@@ -179,7 +176,7 @@ impl Links {
         }
     }
 
-    /// Gives exactly these links conditions, all at once, as [`Links::set`] cuts them.
+    /// Atomically replaces the conditions of all links.
     pub(crate) fn set_conditions(&self, conditions: &BTreeMap<(usize, usize), Conditions>) {
         let mut rules = self.rules.write().unwrap_or_else(PoisonError::into_inner);
         rules.generation += 1;
@@ -193,14 +190,14 @@ impl Links {
         }
     }
 
-    /// Whether exactly these links have conditions.
+    /// Returns whether exactly these conditions are configured.
     pub(crate) fn has_conditions(&self, expected: &BTreeMap<(usize, usize), Conditions>) -> bool {
         let rules = self.rules.read().unwrap_or_else(PoisonError::into_inner);
         let mut rules = rules.links.iter().enumerate();
         rules.all(|(at, rule)| rule.conditions.as_deref() == self.wanted(expected, at))
     }
 
-    /// What the link at this place is to have.
+    /// Looks up the conditions for the link with index `at`.
     fn wanted<'a>(
         &self,
         conditions: &'a BTreeMap<(usize, usize), Conditions>,
@@ -232,23 +229,21 @@ impl Links {
         }
     }
 
-    /// What all of them have carried, but for probes of ours.
+    /// Returns the total traffic of all links, excluding probes.
     pub(crate) fn traffic(&self) -> Traffic {
         let sum = |count: Count| -> u64 {
             self.counters.iter().map(|counters| counters.counts[count as usize].load(Relaxed)).sum()
         };
-        // Ours first: one that passes meanwhile must not make the difference negative.
+        // Read the probe counters first, so that a concurrent probe cannot make the difference negative.
         let (probes, probe_bytes) = (sum(Count::Probes), sum(Count::ProbeBytes));
         Traffic { frames: sum(Count::Passed) - probes, bytes: sum(Count::PassedBytes) - probe_bytes }
     }
 
-    /// The nonce of the last probe that vanished on the link for this reason, 0
-    /// before any.
+    /// Returns the nonce of the last probe or sample dropped on the link for this reason, or 0.
     pub(crate) fn last_dropped(&self, source: usize, destination: usize, reason: DropReason) -> u64 {
         self.counters[self.link(source, destination).at].dropped[reason as usize].load(Relaxed)
     }
 
-    /// The link from one node to another.
     pub(crate) fn link(&self, source: usize, destination: usize) -> Link {
         assert!(
             source < self.nodes && destination < self.nodes,
@@ -260,7 +255,7 @@ impl Links {
 }
 
 impl Decisions<'_> {
-    /// Decides about one frame, and counts it if it is to vanish.
+    /// Decides how to handle a frame, and counts it if it is dropped.
     pub(super) fn decide(&self, link: Link, frame: &[u8]) -> Decision<'_> {
         match &self.rules.links[link.at] {
             Rule { state: LinkState::Open, conditions: None, .. } => Decision::Pass,
@@ -272,35 +267,33 @@ impl Decisions<'_> {
                 }
                 Decision::Drop
             }
-            // Probes for cuts ask who reaches whom, and must be answered on slow
-            // and lossy links too.
+            // Reachability probes bypass link conditions, so that partitions can be verified on slow or
+            // lossy links.
             Rule { conditions: Some(_), .. } if datagram::is_reachability_probe(frame) => Decision::Pass,
             Rule { conditions: Some(conditions), .. } => Decision::Shape(conditions),
         }
     }
 
-    /// Whether no link has conditions.
+    /// Returns whether no link has conditions.
     pub(super) fn all_normal(&self) -> bool {
         self.rules.links.iter().all(|rule| rule.conditions.is_none())
     }
 
-    /// How often conditions have changed, on whatever link.
+    /// Returns how many times conditions have been set.
     pub(super) fn generation(&self) -> u64 {
         self.rules.generation
     }
 
-    /// Which edition the conditions of a link are of. Frames that former ones hold
-    /// back are let go.
+    /// Returns the generation of a link's conditions. Frames delayed under an older one are released.
     pub(super) fn generation_of(&self, link: Link) -> u64 {
         self.rules.links[link.at].generation
     }
 
-    /// Counts something that happened to a frame.
     pub(crate) fn count(&self, link: Link, what: Count) {
         self.add(link, what, 1);
     }
 
-    /// Counts a frame that the receiver has, or would not take.
+    /// Counts a frame as delivered, or as rejected by the receiver.
     pub(super) fn count_delivery(&self, link: Link, frame: &[u8], taken: bool) {
         if taken {
             self.add(link, Count::Passed, 1);
@@ -314,7 +307,7 @@ impl Decisions<'_> {
         }
     }
 
-    /// Remembers that a frame has vanished, if it was a probe.
+    /// Records the nonce of a dropped frame if it is a probe or sample.
     pub(super) fn record_drop(&self, link: Link, reason: DropReason, frame: &[u8]) {
         if let Some(nonce) = datagram::nonce_in_frame(frame) {
             self.links.counters[link.at].dropped[reason as usize].store(nonce, Relaxed);
@@ -331,7 +324,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn setting_a_grudge_replaces_the_one_before() {
+    fn new_partition_replaces_the_previous_one() {
         let links = Links::new(3);
         let cut = |source, destination| -> Partition {
             [(Endpoint::Node(source), Endpoint::Node(destination))].into_iter().collect()
@@ -345,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_cut_link_is_given_counts_as_dropped() {
+    fn only_cut_links_count_dropped_frames() {
         let links = Links::new(2);
         assert_eq!(links.decisions().decide(links.link(0, 1), &[0; 60]), Decision::Pass);
         links.set(&[(Endpoint::Node(0), Endpoint::Node(1))].into_iter().collect());
@@ -356,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn exactly_the_links_named_have_conditions_and_a_cut_comes_first() {
+    fn conditions_apply_to_listed_links_unless_cut() {
         let links = Links::new(3);
         let lossy = Conditions { corrupt: 0.5, ..Conditions::default() };
         links.set_conditions(&BTreeMap::from([((0, 1), lossy), ((1, 0), Conditions::default())]));
@@ -366,7 +359,7 @@ mod tests {
         assert_eq!(decisions.decide(links.link(0, 1), &[0; 60]), Decision::Shape(&lossy));
         assert_eq!(decisions.decide(links.link(0, 2), &[0; 60]), Decision::Drop);
         assert_eq!(decisions.decide(links.link(1, 0), &[0; 60]), Decision::Pass);
-        // What was said again has not changed.
+        // Setting the same conditions again keeps the generation.
         let generations =
             [(0, 1), (0, 2), (1, 0)].map(|(from, to)| decisions.generation_of(links.link(from, to)));
         assert_eq!(generations, [1, 2, 0]);

@@ -1,15 +1,14 @@
-//! The user-space ethernet switch: one thread that carries every frame between
-//! nodes.
+//! The user-space Ethernet switch. One thread forwards all frames between nodes.
 //!
-//! There is no learning and no flooding: the receiver is written in the last
-//! byte of the destination address ([`Mac::peer`]), and nodes know each other's
-//! addresses from the start. Frames for a group go to everyone.
+//! The switch neither learns nor floods. The last byte of the destination address identifies the
+//! receiver ([`Mac::peer`]), and nodes have static neighbour entries. Broadcast and multicast frames go
+//! to all other nodes.
 //!
-//! * `links`: what each directed link does to frames, and its counters
-//! * `shaper`: frames on links with conditions, decided about in `outcome`, changed in
-//!   `damage`, held back in `delay_queue` until an `timer`, for which `scheduling` helps
-//! * `ports`, `port`: where frames leave: a TAP, or AF_PACKET on a veth pair
-//! * `capture`, `pcapng`: frames written to files
+//! * `links`: the rules and counters of each directed link
+//! * `shaper`: applies link conditions, using `outcome`, `damage`, `delay_queue`, `timer` and
+//!   `scheduling`
+//! * `port_set`, `port`: the TAP devices or AF_PACKET sockets that lead to the nodes
+//! * `capture`, `pcapng`: packet capture
 
 pub(super) mod capture;
 pub(super) mod damage;
@@ -44,14 +43,14 @@ use shaper::Shaper;
 pub use self::links::{LinkCounts, Traffic};
 pub use self::port::{PortBackend, PortError};
 
-/// Frames read from one port before the others have their turn.
+/// The maximum number of frames read from one port before serving the others.
 const FRAMES_PER_TURN: usize = 64;
 /// Longer than any frame: the MTU of a node may be raised up to 65535.
 const FRAME_BUFFER_BYTES: usize = 65_536 + 64;
 
-/// Wakes the switch to look around; ports are known by their node's number.
+/// The epoll token for wakeups. Ports use their node number as the token.
 const WAKE: u64 = u64::MAX;
-/// Frames in flight are due.
+/// The epoll token for the timer of delayed frames.
 const TIMER: u64 = u64::MAX - 1;
 
 /// A running switch. Dropping it stops the thread and closes the ports.
@@ -67,7 +66,7 @@ struct Signal {
     stop: AtomicBool,
 }
 
-/// What the thread works with.
+/// The state of the switch's thread.
 struct Forwarder {
     ports: PortSet,
     shaper: Shaper,
@@ -77,8 +76,7 @@ struct Forwarder {
 }
 
 impl Switch {
-    /// Starts carrying frames between `ports`, node by node. What happens by
-    /// chance follows from `seed`.
+    /// Starts forwarding frames between `ports`, one per node. `seed` determines all random choices.
     pub(super) fn start(
         ports: Vec<OwnedFd>,
         links: Arc<Links>,
@@ -105,7 +103,7 @@ impl Switch {
 
     /// Makes the switch notice new conditions now, not at the next frame.
     pub(super) fn wake(&self) {
-        // Writing can fail only if the count is at its end, and then it is awake.
+        // The write fails only if the counter is saturated, in which case a wakeup is already pending.
         let _ = self.signal.wake.write(1);
     }
 }
@@ -127,7 +125,8 @@ impl Forwarder {
         let mut buffer = vec![0; FRAME_BUFFER_BYTES];
         let mut is_normal = true;
         loop {
-            // With conditions on links it runs before all others, and nobody could have the processor.
+            // With link conditions the thread has real-time priority, so spinning would starve other
+            // threads.
             let ready = match is_normal {
                 true => spin_then_wait(&self.epoll, &mut events),
                 false => self.epoll.wait(&mut events, EpollTimeout::NONE),
@@ -143,14 +142,14 @@ impl Forwarder {
             // One set of rules for the whole batch: see `Links::set`.
             let decisions = links.decisions();
             is_normal = decisions.all_normal();
-            // Before new frames, so that none overtakes those that are let go.
+            // Deliver delayed frames first, so that new frames do not overtake them.
             self.shaper.change(&decisions, &mut self.ports);
             self.shaper.deliver_due(&decisions, &mut self.ports);
             for event in ready {
                 match event.data() {
                     WAKE => {
-                        // In this order: one reading takes notice of all wakes
-                        // before it, and the last may be the one to stop.
+                        // Read before checking the flag. The read consumes all pending wakeups, which
+                        // may include the one for shutdown.
                         let _ = self.signal.wake.read();
                         if self.signal.stop.load(SeqCst) {
                             return;
@@ -167,7 +166,7 @@ impl Forwarder {
         }
     }
 
-    /// Carries what `source` has sent.
+    /// Forwards the frames that `source` has sent.
     fn serve(&mut self, source: usize, decisions: &Decisions<'_>, buffer: &mut [u8]) {
         for _ in 0..FRAMES_PER_TURN {
             match self.ports.take(source, buffer) {
@@ -176,9 +175,8 @@ impl Forwarder {
                 Err(Errno::EAGAIN | Errno::ENETDOWN) => return,
                 Err(Errno::EINTR) => {}
                 Err(error) => {
-                    // Its interface is gone. Asked again, the kernel would only
-                    // say so again, without end.
-                    tracing::warn!(node = source + 1, %error, "a node's interface is gone from the switch");
+                    // The interface was deleted. Stop polling it, or epoll would report it forever.
+                    tracing::warn!(node = source + 1, %error, "a node's interface has disappeared from the switch");
                     let _ = self.epoll.delete(self.ports.port(source));
                     return;
                 }

@@ -1,74 +1,68 @@
-//! What becomes of one frame on a link with conditions.
+//! Decides the outcome of one frame on a link with conditions.
 //!
-//! Decided in virtual time: the moment and the randomness are arguments, so that
-//! a test sees a million frames in no time, and a seed gives the same again.
+//! Time and randomness are arguments, so tests can simulate many frames quickly and a seed reproduces
+//! the same outcomes.
 
 use rand::Rng;
 
 use crate::conditions::{Conditions, Delay, Distribution, Loss};
 
-/// Nanoseconds on a clock that only goes forward.
+/// Nanoseconds on a monotonic clock.
 pub(crate) type Nanos = u64;
 
-/// How much a link with a rate passes on at once after it was idle.
+/// The token bucket size: the burst that an idle rate-limited link sends at once.
 pub(crate) const BUCKET_BYTES: u64 = 4500;
-/// How long a frame may wait for its turn on a link with a rate; one that would
-/// wait longer finds the queue full.
+/// The maximum queueing time on a rate-limited link. A frame that would wait longer is dropped.
 pub(crate) const MAX_QUEUE_TIME: Nanos = 200 * MILLISECOND;
-/// For how long frames are held back so that others overtake: longer than it
-/// takes to send the next, shorter than it takes to give up.
+/// How long a reordered frame is held: long enough for the next frame to overtake it, but too short to
+/// cause a timeout.
 const HOLD: std::ops::RangeInclusive<Nanos> = MILLISECOND..=10 * MILLISECOND;
 
 const MICROSECOND: Nanos = 1000;
 const MILLISECOND: Nanos = 1_000_000;
 
-/// What a link remembers from one frame to the next.
+/// The state that a link keeps between frames.
 #[derive(Debug, Default)]
 pub(crate) struct LinkModel {
-    /// Whether it is in the middle of a burst of losses.
+    /// Whether a burst of losses is in progress.
     losing: bool,
-    /// When it will have carried all it was given, at its rate.
+    /// When the link will have sent all queued frames at its rate limit.
     idle_at: Nanos,
     /// When the last frame arrives.
     last_due: Nanos,
 }
 
-/// What becomes of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FrameOutcome {
-    /// It vanishes.
+    /// The frame is dropped at random.
     Lost,
-    /// It vanishes because too many wait before it.
+    /// The frame is dropped because the rate limit's queue is full.
     QueueFull,
-    /// It gets there.
     Arrives(Arrival),
 }
 
-/// How a frame gets there.
+/// When and how a frame is delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Arrival {
-    /// When.
     pub(crate) due: Nanos,
-    /// When a second time, if it does.
+    /// The delivery time of the duplicate, if there is one.
     pub(crate) again: Option<Nanos>,
-    /// Whether it was held back so that others overtake it.
+    /// Whether the frame was held back for reordering.
     pub(crate) held_back: bool,
-    /// What happens to its content.
     pub(crate) damage: Option<Damage>,
 }
 
-/// What happens to the content of a frame. The number says where: it is drawn
-/// here, and means what `damage` makes of it.
+/// A change to a frame's content. The `damage` module uses the random number to select a bit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Damage {
-    /// A bit flips, and checksums tell.
+    /// A bit flip that checksums detect.
     Corrupt(u64),
-    /// A bit flips, and checksums do not tell.
+    /// A bit flip that checksums do not detect.
     Tamper(u64),
 }
 
 impl LinkModel {
-    /// Decides about a frame of so many bytes that is sent `now`.
+    /// Decides the outcome of a frame of `bytes` bytes that is sent at `now`.
     pub(crate) fn decide(
         &mut self,
         conditions: &Conditions,
@@ -98,9 +92,8 @@ impl LinkModel {
         FrameOutcome::Arrives(Arrival { due, again, held_back, damage })
     }
 
-    /// Losses after Gilbert: a link is either good or loses everything. It
-    /// leaves either state with a constant chance, so that the lengths of bursts
-    /// are geometric.
+    /// Samples the Gilbert loss model, in which a link either delivers or drops every frame. It leaves
+    /// each state with a constant probability, so burst lengths are geometric.
     ///
     /// E. N. Gilbert, "Capacity of a burst-noise channel", 1960; E. O. Elliott,
     /// "Estimates of error rates for codes on burst-noise channels", 1963, with
@@ -110,19 +103,17 @@ impl LinkModel {
         if independent {
             return happens(loss.share, rng);
         }
-        // In balance as many bursts begin as end: share × ending = (1 - share) × beginning.
-        // Shares that need more than one beginning per frame make the bursts longer.
+        // In the steady state, share × ending = (1 - share) × beginning. If that would make `beginning`
+        // exceed 1, the bursts are lengthened instead.
         let ending = (1.0 / loss.burst).min((1.0 - loss.share) / loss.share);
         let beginning = ending * loss.share / (1.0 - loss.share);
         self.losing = if self.losing { !happens(ending, rng) } else { happens(beginning, rng) };
         self.losing
     }
 
-    /// When a frame leaves the queue before a link with a rate; `None` if the
-    /// queue is full.
+    /// Returns when a frame leaves the rate limit's queue, or `None` if the queue is full.
     ///
-    /// A token bucket, written as the time at which it will be full again: so
-    /// there is nothing to refill.
+    /// The token bucket is stored as the time at which it will be full again, so it needs no refilling.
     fn depart(&mut self, rate_kbit: Option<u32>, bytes: usize, now: Nanos) -> Option<Nanos> {
         let Some(rate_kbit) = rate_kbit else { return Some(now) };
         let takes = |bytes: u64| transmission_time(rate_kbit, bytes);
@@ -135,8 +126,8 @@ impl LinkModel {
         Some(departure)
     }
 
-    /// When a frame that departs now arrives. Not before the one before it,
-    /// unless the order may change.
+    /// Returns the arrival time of a frame. It is never before that of the previous frame unless
+    /// reordering is enabled.
     fn arrive(&mut self, conditions: &Conditions, departure: Nanos, rng: &mut impl Rng) -> Nanos {
         let due = departure + delay(conditions.delay, rng);
         if conditions.reorder > 0.0 {
@@ -147,12 +138,12 @@ impl LinkModel {
     }
 }
 
-/// How long a link with that rate is busy with so many bytes.
+/// Returns the time needed to send `bytes` at the given rate.
 pub(crate) fn transmission_time(rate_kbit: u32, bytes: u64) -> Nanos {
     bytes * 8 * MILLISECOND / u64::from(rate_kbit.max(1))
 }
 
-/// Whether something happens that has this chance.
+/// Returns `true` with the given probability.
 fn happens(probability: f64, rng: &mut impl Rng) -> bool {
     probability > 0.0 && rng.random::<f64>() < probability
 }
@@ -164,23 +155,22 @@ fn delay(delay: Option<Delay>, rng: &mut impl Rng) -> Nanos {
     }
     let jitters = deviation(delay.distribution, rng);
     let us = delay.mean_us as f64 + delay.jitter_us as f64 * jitters;
-    // Below zero it is zero: a cast saturates.
+    // The cast saturates, which clamps negative delays to zero.
     (us * MICROSECOND as f64) as Nanos
 }
 
-/// How many jitters a frame is later than the mean.
+/// Draws a deviation from the mean delay, in multiples of the jitter.
 fn deviation(distribution: Distribution, rng: &mut impl Rng) -> f64 {
     match distribution {
         Distribution::Uniform => rng.random_range(-1.0..=1.0),
-        // Box and Muller, "A note on the generation of random normal deviates", 1958.
-        // 1 minus a number below 1 is above 0, which has a logarithm.
+        // Box and Muller, "A note on the generation of random normal deviates", 1958. Subtracting from 1
+        // keeps the argument of the logarithm positive.
         Distribution::Normal => {
             let radius = (-2.0 * (1.0 - rng.random::<f64>()).ln()).sqrt();
             radius * (std::f64::consts::TAU * rng.random::<f64>()).cos()
         }
-        // Of shape 3, the heaviest tail among whole numbers that still has a
-        // standard deviation; moved to mean 0, scaled to deviation 1. The tail ends
-        // where one frame in 16,384 is: a link is not to hold a frame for ever.
+        // Shape 3 is the smallest integer shape with a finite variance. The result is normalized to mean
+        // 0 and standard deviation 1. The tail is truncated at 1 in 16,384 to bound the delay.
         Distribution::Pareto => {
             let tail: f64 = rng.random_range(1.0 / 16_384.0..=1.0);
             (tail.powf(-1.0 / 3.0) - 1.5) / 0.75_f64.sqrt()
@@ -195,7 +185,7 @@ mod tests {
 
     use super::*;
 
-    /// Sends frames of 1000 bytes, one every `gap`, and returns what became of each.
+    /// Sends 1000-byte frames, `gap` apart, and returns their outcomes.
     fn send(conditions: &Conditions, frames: usize, gap: Nanos) -> Vec<FrameOutcome> {
         let mut rng = ChaCha8Rng::seed_from_u64(7);
         let mut model = LinkModel::default();
@@ -213,9 +203,9 @@ mod tests {
         assert!((found - wanted).abs() <= tolerance, "{found} is not {wanted} ± {tolerance}");
     }
 
-    /// Mean and standard deviation of the delays, in milliseconds, and the least.
+    /// Returns the mean, standard deviation and minimum of the delays, in milliseconds.
     fn delays(delay: Delay) -> (f64, f64, f64) {
-        // So far apart that none waits for the one before it.
+        // Far enough apart that no frame waits for its predecessor.
         let gap = 1000 * MILLISECOND;
         let outcomes = send(&Conditions { delay: Some(delay), ..Conditions::default() }, 100_000, gap);
         let delays: Vec<f64> =
@@ -226,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn delays_are_distributed_as_asked() {
+    fn delays_follow_the_distribution() {
         let ms = |jitter_us, distribution| delays(Delay { mean_us: 10_000, jitter_us, distribution });
         assert_eq!(ms(0, Distribution::Normal), (10.0, 0.0, 10.0));
 
@@ -246,14 +236,14 @@ mod tests {
     }
 
     #[test]
-    fn no_delay_is_below_zero() {
+    fn delays_are_never_negative() {
         let (_, _, least) =
             delays(Delay { mean_us: 100, jitter_us: 5000, distribution: Distribution::Normal });
         near(least, 0.0, f64::EPSILON);
     }
 
     #[test]
-    fn a_link_keeps_the_order_unless_it_is_to_reorder() {
+    fn order_is_preserved_unless_reordering_is_enabled() {
         let jittery = Delay { mean_us: 5000, jitter_us: 5000, distribution: Distribution::Uniform };
         let overtaken = |conditions: &Conditions| {
             let outcomes = send(conditions, 10_000, 100 * MICROSECOND);
@@ -277,7 +267,7 @@ mod tests {
         );
     }
 
-    /// The share of lost frames, and how many are lost in a row.
+    /// Returns the fraction of lost frames and the mean burst length.
     fn losses(share: f64, burst: f64) -> (f64, f64) {
         let loss = Conditions { loss: Some(Loss { share, burst }), ..Conditions::default() };
         let outcomes = send(&loss, 400_000, MICROSECOND);
@@ -290,14 +280,14 @@ mod tests {
     }
 
     #[test]
-    fn losses_keep_their_share_and_come_in_bursts() {
+    fn loss_matches_rate_and_burst_length() {
         let (share, run) = losses(0.1, 1.0);
         near(share, 0.1, 0.003);
         near(run, 1.0 / 0.9, 0.02);
         let (share, run) = losses(0.1, 8.0);
         near(share, 0.1, 0.01);
         near(run, 8.0, 0.5);
-        // So much cannot be lost in bursts that short.
+        // This loss rate requires longer bursts than requested.
         let (share, run) = losses(0.9, 2.0);
         near(share, 0.9, 0.01);
         near(run, 9.0, 0.5);
@@ -306,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_is_kept_and_its_queue_is_bounded() {
+    fn rate_limit_holds_and_queue_is_bounded() {
         let slow = Conditions { rate_kbit: Some(8000), ..Conditions::default() };
         // 1000 bytes take a millisecond at that rate; twice as many are sent.
         let outcomes = send(&slow, 10_000, MILLISECOND / 2);
@@ -316,13 +306,13 @@ mod tests {
         let waits = arrivals(&outcomes).map(|(n, arrival)| arrival.due - n as Nanos * MILLISECOND / 2);
         assert!(waits.max().is_some_and(|longest| longest <= MAX_QUEUE_TIME));
 
-        // At half the rate nobody waits.
+        // At half the rate limit, no frame is queued.
         let outcomes = send(&slow, 1000, 2 * MILLISECOND);
         assert!(arrivals(&outcomes).all(|(n, arrival)| arrival.due == n as Nanos * 2 * MILLISECOND));
     }
 
     #[test]
-    fn the_other_shares_are_kept_too() {
+    fn duplication_and_damage_match_their_probabilities() {
         let all = Conditions { duplicate: 0.2, corrupt: 0.1, tamper: 0.3, ..Conditions::default() };
         let outcomes = send(&all, 100_000, MICROSECOND);
         let share = |is: fn(&Arrival) -> bool| {
@@ -330,7 +320,7 @@ mod tests {
         };
         near(share(|arrival| arrival.again.is_some()), 0.2, 0.01);
         near(share(|arrival| matches!(arrival.damage, Some(Damage::Corrupt(_)))), 0.1, 0.01);
-        // What is corrupt already is not tampered with.
+        // Corrupted frames are not also tampered with.
         near(share(|arrival| matches!(arrival.damage, Some(Damage::Tamper(_)))), 0.27, 0.01);
     }
 }

@@ -1,4 +1,4 @@
-//! The little of the pcapng format that a capture needs.
+//! A minimal pcapng writer.
 //!
 //! <https://www.ietf.org/archive/id/draft-ietf-opsawg-pcapng-03.html>, in
 //! little-endian.
@@ -40,7 +40,7 @@ pub(crate) fn begin(file: &mut Vec<u8>, node: &str, interface: &str) {
     });
     block(file, INTERFACE_DESCRIPTION, |body| {
         body.extend(LINKTYPE_ETHERNET.to_le_bytes());
-        // Reserved, and no limit to what is kept of a frame.
+        // A reserved field, and an unlimited snapshot length.
         body.extend([0; 6]);
         option(body, INTERFACE_NAME, interface.as_bytes());
         option(body, TIME_RESOLUTION, &[9]);
@@ -48,7 +48,7 @@ pub(crate) fn begin(file: &mut Vec<u8>, node: &str, interface: &str) {
     });
 }
 
-/// Adds a frame with what is to be said of it.
+/// Appends a frame and its comments.
 pub(crate) fn frame<C: AsRef<str>>(
     file: &mut Vec<u8>,
     time_ns: u64,
@@ -60,7 +60,7 @@ pub(crate) fn frame<C: AsRef<str>>(
     block(file, ENHANCED_PACKET, |body| {
         body.extend([0; 4]);
         body.extend(time(time_ns));
-        // As much as is kept, as much as there was.
+        // The captured length and the original length.
         body.extend(length);
         body.extend(length);
         body.extend(frame);
@@ -73,7 +73,7 @@ pub(crate) fn frame<C: AsRef<str>>(
     });
 }
 
-/// Ends a file with the number of frames that are missing in it.
+/// Appends the final block, which has the number of omitted frames.
 pub(crate) fn end(file: &mut Vec<u8>, time_ns: u64, missing_frames: u64) {
     block(file, INTERFACE_STATISTICS, |body| {
         body.extend([0; 4]);
@@ -88,7 +88,7 @@ fn time(ns: u64) -> [u8; 8] {
     (ns.rotate_left(32)).to_le_bytes()
 }
 
-/// Appends a block: its length stands at both ends.
+/// Appends a block, with its length at both ends.
 fn block(file: &mut Vec<u8>, kind: u32, fill: impl FnOnce(&mut Vec<u8>)) {
     let start = file.len();
     file.extend(kind.to_le_bytes());
@@ -106,7 +106,7 @@ fn option(body: &mut Vec<u8>, code: u16, value: &[u8]) {
     pad(body);
 }
 
-/// Everything begins at a multiple of four, counted from the beginning of the file.
+/// Pads the file to a multiple of four bytes.
 fn pad(file: &mut Vec<u8>) {
     file.resize(file.len().next_multiple_of(4), 0);
 }
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_block_can_be_walked_from_both_ends() {
+    fn blocks_have_their_length_at_both_ends() {
         let mut file = Vec::new();
         begin(&mut file, "n1", "eth0");
         frame(&mut file, 0x0102_0304_0506_0708, Direction::Outbound, &[7; 61], ["lost"]);

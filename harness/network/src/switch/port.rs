@@ -1,13 +1,11 @@
-//! Where the switch meets a node.
+//! Opens the ports that connect nodes to the switch.
 //!
-//! A port is a descriptor that yields the frames a node sends, one per read,
-//! and delivers a frame to the node, one per write. Either it is a TAP device,
-//! whose interface is the node's `eth0`; or, where the machine does not let us
-//! open `/dev/net/tun`, an AF_PACKET socket on the other end of a veth pair.
+//! A port is a file descriptor. Each read returns one frame sent by the node, and each write delivers
+//! one. It is a TAP device that serves as the node's `eth0` or, if `/dev/net/tun` is unavailable, an
+//! AF_PACKET socket on the other end of a veth pair.
 //!
-//! Both carry plain frames of at most the MTU with complete checksums. Offload
-//! (`IFF_VNET_HDR`) would be faster, but its frames carry no checksum of their
-//! own: a corrupted one would be believed.
+//! Both carry frames no larger than the MTU, with complete checksums. Offloading (`IFF_VNET_HDR`) would
+//! be faster, but offloaded frames have no checksum, so receivers would accept corrupted ones.
 
 use std::ffi::c_char;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
@@ -19,23 +17,22 @@ use nix::sys::stat::Mode;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Which kind of port a network is made of.
+/// How nodes are attached to the network.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PortBackend {
-    /// TAP where the machine allows it, else AF_PACKET, else a bridge.
+    /// Use TAP if available, then AF_PACKET, then a bridge.
     #[default]
     Auto,
     /// TAP devices.
     Tap,
     /// AF_PACKET sockets on veth pairs.
     Packet,
-    /// Veth pairs on a bridge of the kernel, with a packet filter: links can be
-    /// cut, and nothing else.
+    /// Veth pairs on a kernel bridge with a packet filter. Supports only partitions.
     Bridge,
 }
 
-/// A port that could not be opened.
+/// An error from opening a port.
 #[derive(Debug, Error)]
 #[error("{}; {remedy}", self.cause())]
 pub struct PortError {
@@ -45,7 +42,7 @@ pub struct PortError {
 }
 
 impl PortError {
-    /// What failed, without the advice.
+    /// Returns the error message without the remedy.
     pub fn cause(&self) -> String {
         format!("could not {}: {}", self.action, self.source)
     }
@@ -62,13 +59,13 @@ const ETHTOOL_STSO: u32 = 0x1f;
 const ETHTOOL_SGSO: u32 = 0x24;
 
 nix::ioctl_write_ptr_bad!(
-    /// Makes a descriptor of /dev/net/tun an interface.
+    /// Attaches a `/dev/net/tun` descriptor to a new interface.
     tun_set_interface,
     libc::TUNSETIFF,
     libc::ifreq
 );
 nix::ioctl_readwrite_bad!(
-    /// Reads or changes what an interface computes in hardware.
+    /// Reads or changes an interface's offload settings.
     ethtool,
     libc::SIOCETHTOOL,
     libc::ifreq
@@ -76,16 +73,16 @@ nix::ioctl_readwrite_bad!(
 
 /// Opens a TAP device in the network namespace of the calling thread.
 ///
-/// The interface lives there as long as the descriptor, which works from every
-/// namespace.
+/// The interface exists until the descriptor is closed. The descriptor works from any namespace.
 pub(crate) fn open_tap(interface: &str) -> Result<OwnedFd, PortError> {
     let failed = |action| move |source| PortError { action, source, remedy: TUN_REMEDY };
     let tap = open("/dev/net/tun", OFlag::O_RDWR | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC, Mode::empty())
         .map_err(failed("open /dev/net/tun"))?;
     let mut request = interface_request(interface);
     request.ifr_ifru.ifru_flags = (libc::IFF_TAP | libc::IFF_NO_PI) as i16;
-    // SAFETY: the request is an ifreq, as TUNSETIFF wants it.
-    unsafe { tun_set_interface(tap.as_raw_fd(), &raw const request) }.map_err(failed("make a TAP device"))?;
+    // SAFETY: `request` is a valid `ifreq`, as TUNSETIFF requires.
+    unsafe { tun_set_interface(tap.as_raw_fd(), &raw const request) }
+        .map_err(failed("create a TAP device"))?;
     Ok(tap)
 }
 
@@ -94,14 +91,14 @@ pub(crate) fn open_packet(link: u32) -> Result<OwnedFd, PortError> {
     let failed = |action| move |source| PortError { action, source, remedy: PACKET_REMEDY };
     let port = packet_socket()?;
     set_option(&port, libc::SOL_PACKET, PACKET_IGNORE_OUTGOING, 1)
-        .map_err(failed("keep a packet socket from hearing itself"))?;
-    // Of both only speed depends, and the second needs privilege in the machine itself.
+        .map_err(failed("make a packet socket ignore outgoing frames"))?;
+    // These options only affect speed, and SO_RCVBUFFORCE needs privileges on the host.
     let _ = set_option(&port, libc::SOL_PACKET, PACKET_QDISC_BYPASS, 1);
     let size = 8 << 20;
     let _ = set_option(&port, libc::SOL_SOCKET, libc::SO_RCVBUFFORCE, size)
         .or_else(|_| set_option(&port, libc::SOL_SOCKET, libc::SO_RCVBUF, size));
 
-    // SAFETY: sockaddr_ll is plain numbers, for which zero is a value.
+    // SAFETY: `sockaddr_ll` contains only integers, so all zeros is valid.
     let mut address: libc::sockaddr_ll = unsafe { std::mem::zeroed() };
     address.sll_family = libc::AF_PACKET as u16;
     address.sll_protocol = (libc::ETH_P_ALL as u16).to_be();
@@ -114,10 +111,10 @@ pub(crate) fn open_packet(link: u32) -> Result<OwnedFd, PortError> {
     Ok(port)
 }
 
-/// A packet socket that is bound to nothing yet.
+/// Opens an unbound packet socket.
 pub(crate) fn packet_socket() -> Result<OwnedFd, PortError> {
     let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
-    // Protocol 0 receives nothing: bound to one link first, it never sees another's frames.
+    // Protocol 0 receives nothing, so the socket sees no frames from other links before it is bound.
     socket(AddressFamily::Packet, SockType::Raw, flags, None).map_err(|source| PortError {
         action: "open a packet socket",
         source,
@@ -125,8 +122,8 @@ pub(crate) fn packet_socket() -> Result<OwnedFd, PortError> {
     })
 }
 
-/// Makes the kernel finish the frames it sends on `interface`: checksums filled
-/// in, none longer than the MTU. `socket` is any socket of that namespace.
+/// Disables offloading on `interface`, so that its frames have checksums and fit the MTU. `socket` can
+/// be any socket in the interface's namespace.
 pub(crate) fn disable_offload(socket: &impl AsRawFd, interface: &str) -> Result<(), PortError> {
     #[repr(C)]
     struct EthtoolValue {
@@ -139,7 +136,7 @@ pub(crate) fn disable_offload(socket: &impl AsRawFd, interface: &str) -> Result<
         request.ifr_ifru.ifru_data = (&raw mut setting).cast::<c_char>();
         // SAFETY: the request points to an ethtool_value, which outlives the call.
         unsafe { ethtool(socket.as_raw_fd(), &raw mut request) }.map_err(|source| PortError {
-            action: "switch checksum offload off",
+            action: "disable checksum offload",
             source,
             remedy: PACKET_REMEDY,
         })?;
@@ -147,23 +144,23 @@ pub(crate) fn disable_offload(socket: &impl AsRawFd, interface: &str) -> Result<
     Ok(())
 }
 
-/// A datagram socket of the calling thread's namespace, for interface requests.
+/// Opens a socket for interface ioctls in the calling thread's namespace.
 pub(crate) fn request_socket() -> Result<OwnedFd, PortError> {
-    // SAFETY: socket takes any numbers.
+    // SAFETY: `socket` takes no pointers.
     let socket = unsafe { libc::socket(libc::AF_INET, libc::SOCK_DGRAM | libc::SOCK_CLOEXEC, 0) };
     let socket = Errno::result(socket).map_err(|source| PortError {
         action: "open a datagram socket",
         source,
         remedy: PACKET_REMEDY,
     })?;
-    // SAFETY: the descriptor was just opened and is nobody else's.
+    // SAFETY: the descriptor was just opened and has no other owner.
     Ok(unsafe { OwnedFd::from_raw_fd(socket) })
 }
 
 fn interface_request(interface: &str) -> libc::ifreq {
-    // SAFETY: ifreq is plain numbers and pointers, for which zero is a value.
+    // SAFETY: `ifreq` contains only integers and raw pointers, so all zeros is valid.
     let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
-    // The last byte stays 0, as the kernel wants it.
+    // Keep the last byte as the NUL terminator.
     let size = request.ifr_name.len() - 1;
     for (to, from) in request.ifr_name[..size].iter_mut().zip(interface.bytes()) {
         *to = from as c_char;

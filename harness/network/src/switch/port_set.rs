@@ -1,4 +1,4 @@
-//! Where frames leave the switch.
+//! Reads and writes frames on the switch's ports.
 
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use nix::unistd::{read, write};
 use super::capture::{self, Capture, FrameComment};
 use super::links::{Decisions, Link};
 
-/// The ports of the switch, node by node, and who watches them.
+/// The port of each node, and the packet capture if enabled.
 pub(super) struct PortSet {
     ports: Vec<OwnedFd>,
     capture: Option<Arc<Capture>>,
-    /// What happened to the frame that is being carried; for the capture alone.
+    /// Capture comments for the frame being forwarded.
     comments: Vec<FrameComment>,
 }
 
@@ -26,12 +26,12 @@ impl PortSet {
         self.ports[node].as_fd()
     }
 
-    /// Takes a frame that `node` has sent, and says how long it is.
+    /// Reads a frame sent by `node` and returns its length.
     pub(crate) fn take(&self, node: usize, buffer: &mut [u8]) -> Result<usize, Errno> {
         read(&self.ports[node], buffer)
     }
 
-    /// Hands a frame to the node at the end of a link.
+    /// Delivers a frame to the link's destination.
     pub(super) fn deliver(&self, link: Link, frame: &[u8], decisions: &Decisions<'_>) {
         let taken = write(&self.ports[link.destination], frame).is_ok();
         decisions.count_delivery(link, frame, taken);
@@ -42,19 +42,19 @@ impl PortSet {
         }
     }
 
-    /// When the frame that is now carried was sent, if anybody wants to know.
+    /// Returns a timestamp if packet capture is enabled.
     pub(super) fn time_for_capture(&self) -> Option<u64> {
         self.capture.as_ref().map(|_| capture::now())
     }
 
-    /// Says what happened to the frame that is being carried.
+    /// Adds a capture comment to the frame being forwarded.
     pub(super) fn comment(&mut self, link: Link, what: &'static str) {
         if self.capture.is_some() {
             self.comments.push(FrameComment { destination: link.destination, what });
         }
     }
 
-    /// Notes in the capture that `node` has sent a frame, with all remarks on it.
+    /// Captures a frame sent by `node`, together with its comments.
     pub(super) fn capture_sent(&mut self, node: usize, sent_at: Option<u64>, frame: &[u8]) {
         if let (Some(capture), Some(sent_at)) = (&self.capture, sent_at) {
             capture.sent(node, sent_at, frame, &self.comments);

@@ -1,21 +1,19 @@
-//! How soon a thread runs when there is something to do.
+//! Reduces the wakeup latency of the switch's thread.
 
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::sys::epoll::{Epoll, EpollEvent, EpollTimeout};
 
-/// How long a thread looks out for more after it has had something to do: longer than a node on the same
-/// machine takes to answer, and so short that nobody misses it.
+/// How long to poll before sleeping. This exceeds a local node's response time but costs little CPU.
 const SPIN_TIME: Duration = Duration::from_micros(60);
-/// Whoever offers the processor to others and has it back within this time was alone on it.
+/// A yield that returns within this time means that no other thread wants the CPU.
 const UNCONTENDED_YIELD: Duration = Duration::from_micros(4);
 
-/// Waits for events as [`Epoll::wait`] does, but does not sleep at once.
+/// Like [`Epoll::wait`], but polls briefly before sleeping.
 ///
-/// A processor that has gone to sleep takes longer to wake up than a frame takes to be carried, and a
-/// request with its answer wakes the switch twice. So the thread stays awake for a moment, unless
-/// somebody else wants the processor.
+/// Waking an idle CPU takes longer than forwarding a frame, and a request and its response wake the
+/// switch twice. Polling stops as soon as another thread wants the CPU.
 pub(super) fn spin_then_wait(epoll: &Epoll, events: &mut [EpollEvent]) -> Result<usize, Errno> {
     let began = Instant::now();
     loop {
@@ -31,20 +29,18 @@ pub(super) fn spin_then_wait(epoll: &Epoll, events: &mut [EpollEvent]) -> Result
     }
 }
 
-/// Has the calling thread run at once when it is woken, whatever else the machine
-/// is busy with; or in its turn again, as all threads do.
+/// Enables or disables real-time scheduling for the calling thread.
 ///
-/// A frame is to be late by what was asked for, not by what the nodes compute
-/// meanwhile. On two busy cores, an alarm for an ordinary thread is 4 ms late once
-/// in a hundred times, and less than 1 ms for one like this; a higher share of
-/// processor time (`nice`) changes nothing. It takes privilege in the machine
-/// itself; without it, thread and delays are as punctual as the machine is idle.
+/// This keeps delays independent of the servers' CPU load. On two busy cores, 1% of timers fire 4 ms
+/// late for a normal thread, compared with less than 1 ms for a real-time thread; `nice` makes no
+/// difference. It needs privileges on the host. Without them, delays are accurate only on an idle
+/// machine.
 pub(super) fn set_realtime(wanted: bool) {
     let (policy, priority) = if wanted { (libc::SCHED_FIFO, 1) } else { (libc::SCHED_OTHER, 0) };
     let parameters = libc::sched_param { sched_priority: priority };
     // SAFETY: the parameters outlive the call; 0 is the calling thread.
     let answer = unsafe { libc::sched_setscheduler(0, policy, &raw const parameters) };
     if answer != 0 {
-        tracing::debug!(error = %std::io::Error::last_os_error(), "the switch runs in its turn");
+        tracing::debug!(error = %std::io::Error::last_os_error(), "cannot change the switch's scheduling policy");
     }
 }

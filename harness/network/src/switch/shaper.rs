@@ -1,4 +1,4 @@
-//! Frames on links with conditions: decided about, damaged, held back, let go.
+//! Applies link conditions: drops, damages, duplicates and delays frames.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -15,27 +15,27 @@ use super::scheduling::set_realtime;
 use super::timer::{self, Timer};
 use crate::conditions::Conditions;
 
-/// What all links with conditions have in hand.
+/// The state of all links that have conditions.
 pub(super) struct Shaper {
     seed: u64,
-    /// By link, for those that have had conditions.
+    /// Indexed by link, and created when the link first needs it.
     samplers: Vec<Option<Box<LinkSampler>>>,
     delay_queue: DelayQueue,
     timer: Timer,
-    /// The edition of conditions that was last taken notice of.
+    /// The last generation of conditions that was applied.
     generation: u64,
 }
 
-/// What decides about frames on one link.
+/// The random state of one link.
 struct LinkSampler {
-    /// A stream of its own, so that no link's luck depends on another's traffic.
+    /// A separate stream, so that outcomes do not depend on the traffic of other links.
     rng: ChaCha8Rng,
     model: LinkModel,
     generation: u64,
 }
 
 impl Shaper {
-    /// For so many links; what happens by chance follows from `seed`.
+    /// Creates a shaper for `links` links. `seed` determines all random choices.
     pub(crate) fn new(links: usize, seed: u64) -> io::Result<Self> {
         Ok(Self {
             seed,
@@ -55,7 +55,7 @@ impl Shaper {
         decisions: &Decisions<'_>,
         ports: &mut PortSet,
     ) {
-        // What is due before this frame has to leave before it.
+        // Frames that are already due must be delivered before this one.
         self.deliver_due(decisions, ports);
         let now = timer::now();
         match self.sampler(link, decisions.generation_of(link)).decide(conditions, frame.len(), now) {
@@ -86,8 +86,8 @@ impl Shaper {
         let frame = match arrival.damage {
             Some(damage) => {
                 damaged = apply(damage, link, frame, decisions, ports);
-                // No checksum covers any of it but the frame's own, by which a
-                // network card would have dropped it.
+                // Only the frame check sequence covers this frame, so a network card would have dropped
+                // it.
                 let Some(damaged) = &damaged else { return };
                 damaged
             }
@@ -113,8 +113,8 @@ impl Shaper {
         }
     }
 
-    /// Takes notice of new conditions. Frames that former ones hold back are
-    /// delivered: when a link is healed, it is.
+    /// Applies new conditions. Frames delayed by the previous ones are delivered, so that healing takes
+    /// effect immediately.
     pub(crate) fn change(&mut self, decisions: &Decisions<'_>, ports: &mut PortSet) {
         if self.generation == decisions.generation() {
             return;
@@ -139,12 +139,11 @@ impl Shaper {
         }
     }
 
-    /// Sees to it that [`Shaper::as_fd`] is readable when the next frame is due.
+    /// Makes [`Shaper::as_fd`] readable when the next frame is due.
     pub(super) fn arm_timer(&mut self) {
         self.timer.set(self.delay_queue.next_due());
     }
 
-    /// Takes notice of the alarm.
     pub(super) fn acknowledge_timer(&mut self) {
         self.timer.acknowledge();
     }
@@ -157,7 +156,7 @@ impl Shaper {
             Box::new(LinkSampler { rng, model: LinkModel::default(), generation })
         });
         if sampler.generation != generation {
-            // Its queue was let go with the conditions that made it; its luck goes on.
+            // The queue was flushed when the conditions changed. The random stream continues.
             (sampler.model, sampler.generation) = (LinkModel::default(), generation);
         }
         sampler
@@ -176,14 +175,14 @@ impl LinkSampler {
     }
 }
 
-/// Delivers a frame that was in flight, unless its link was cut meanwhile.
+/// Delivers a delayed frame unless its link has been cut since.
 fn deliver_late(link: Link, frame: &[u8], decisions: &Decisions<'_>, ports: &mut PortSet) {
     if decisions.decide(link, frame) != Decision::Drop {
         ports.deliver(link, frame, decisions);
     }
 }
 
-/// The frame with a bit flipped; `None` if only a network card could tell.
+/// Returns the frame with one bit flipped, or `None` if only a network card could detect the damage.
 fn apply(
     damage: Damage,
     link: Link,

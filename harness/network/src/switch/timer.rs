@@ -1,4 +1,4 @@
-//! A clock and an alarm for one moment, as a descriptor to wait for.
+//! A monotonic clock and a pollable one-shot timer.
 
 use std::os::fd::{AsFd, BorrowedFd};
 
@@ -9,10 +9,9 @@ use super::outcome::Nanos;
 
 const SECOND: Nanos = 1_000_000_000;
 
-/// Readable from the moment that was set.
+/// A descriptor that becomes readable at a set time.
 ///
-/// A timer of the kernel's own: the time limit of `epoll_wait` counts whole
-/// milliseconds.
+/// This uses a timerfd because the timeout of `epoll_wait` has only millisecond resolution.
 #[derive(Debug)]
 pub(crate) struct Timer {
     timer: TimerFd,
@@ -25,21 +24,21 @@ impl Timer {
         Ok(Self { timer: TimerFd::new(ClockId::CLOCK_MONOTONIC, flags)?, set_to: None })
     }
 
-    /// Sets the alarm, unless it is set to that moment already. Without a moment
-    /// an alarm that was set stays: waking for nothing does no harm.
+    /// Arms the timer unless it is already set to that time. `None` leaves it unchanged, since a
+    /// spurious wakeup is harmless.
     pub(crate) fn set(&mut self, moment: Option<Nanos>) {
         let Some(moment) = moment.filter(|_| self.set_to != moment) else { return };
-        // Zero would switch it off.
+        // Zero would disarm the timer.
         let time = TimeSpec::new((moment / SECOND) as i64, (moment % SECOND).max(1) as i64);
         let set = self.timer.set(Expiration::OneShot(time), TimerSetTimeFlags::TFD_TIMER_ABSTIME);
-        // Refused only for times that are none, and those are not asked for.
+        // This fails only for an invalid time.
         debug_assert_eq!(set, Ok(()));
         self.set_to = Some(moment);
     }
 
-    /// Takes notice of an alarm, so that it is not readable any more.
+    /// Acknowledges an expiry, so that the descriptor is no longer readable.
     pub(crate) fn acknowledge(&mut self) {
-        // It is non-blocking: asked too early, it says so, and will come again.
+        // The read does not block. If it comes too early, the timer still fires later.
         let _ = self.timer.wait();
         self.set_to = None;
     }
@@ -51,10 +50,10 @@ impl AsFd for Timer {
     }
 }
 
-/// The time by the clock that alarms are set by.
+/// Returns the current time on the timer's clock.
 pub(crate) fn now() -> Nanos {
     let now = nix::time::clock_gettime(nix::time::ClockId::CLOCK_MONOTONIC);
-    // The clock is always there.
+    // The monotonic clock is always available.
     now.map_or(0, |now| now.tv_sec() as Nanos * SECOND + now.tv_nsec() as Nanos)
 }
 
@@ -69,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn an_alarm_rings_when_it_is_time_and_once() {
+    fn timer_fires_once_at_its_deadline() {
         let mut timer = Timer::new().unwrap();
         assert!(!fires(&timer, PollTimeout::ZERO));
         let moment = now() + 5_000_000;
@@ -78,7 +77,7 @@ mod tests {
         assert!(now() >= moment);
         timer.acknowledge();
         assert!(!fires(&timer, PollTimeout::ZERO));
-        // A moment that has passed is now.
+        // A deadline in the past fires immediately.
         timer.set(Some(1));
         assert!(fires(&timer, PollTimeout::NONE));
     }

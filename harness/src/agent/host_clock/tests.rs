@@ -1,4 +1,4 @@
-//! A machine's clock set wrong and right, on a machine that is none.
+//! Tests of host clock faults against a fake machine.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering::SeqCst};
@@ -8,10 +8,9 @@ use clap::Parser;
 use super::*;
 use crate::cli::args::{AgentArgs, AgentCommand, Cli, Command};
 
-/// What its clock shows beyond the time since its start, when it is right.
 const BOOT_TIME_NS: i64 = 1_700_000_000 * 1_000 * MS;
 
-/// A machine that has been up for an hour, always, with a service that keeps its clock right.
+/// A machine with a constant uptime of one hour and an active chrony service.
 struct FakeMachine {
     shown: AtomicI64,
     commands: Mutex<Vec<String>>,
@@ -39,7 +38,7 @@ impl Machine for FakeMachine {
     }
 }
 
-/// The clock of such a machine, on which this process sets it as well.
+/// Returns the clock of a fake machine on which `daemon` is running.
 fn clock(daemon: &'static str) -> (HostClock, Arc<FakeMachine>, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let home = Home::claim(&dir.path().join("n1")).unwrap();
@@ -55,7 +54,7 @@ fn undo_list(dir: &tempfile::TempDir) -> Vec<Vec<String>> {
 }
 
 #[test]
-fn a_clock_goes_wrong_and_right_again_and_what_was_stopped_is_remembered() {
+fn injects_heals_and_records_undo_commands() {
     let (mut clock, machine, dir) = clock("chronyd");
     assert!(matches!(clock.set(None), Ok(Answer::Nothing(_))));
     assert!(machine.commands.lock().unwrap().is_empty(), "nothing is touched before the first fault");
@@ -71,11 +70,11 @@ fn a_clock_goes_wrong_and_right_again_and_what_was_stopped_is_remembered() {
     let commands = machine.commands.lock().unwrap();
     let stops = commands.iter().filter(|command| command.contains(" stop "));
     assert_eq!(stops.collect::<Vec<_>>(), ["systemctl stop chrony.service"]);
-    // Undone from the last line to the first: the clock is right before anybody looks after it again.
+    // Undo runs in reverse, so the clock is restored before chrony restarts.
     let undo = undo_list(&dir);
     assert_eq!(undo.len(), 2);
     assert_eq!(undo[0], ["systemctl", "start", "chrony.service"]);
-    match Cli::try_parse_from(&undo[1]).expect("a command of ours").command {
+    match Cli::try_parse_from(&undo[1]).expect("a valid command").command {
         Command::Agent(AgentArgs { command: Some(AgentCommand::MendClock { ahead_ns, .. }), .. }) => {
             assert_eq!(ahead_ns, BOOT_TIME_NS);
         }
@@ -84,7 +83,7 @@ fn a_clock_goes_wrong_and_right_again_and_what_was_stopped_is_remembered() {
 }
 
 #[test]
-fn whoever_cleans_up_puts_the_clock_right_unless_the_machine_has_started_anew() {
+fn cleanup_restores_clock_unless_rebooted() {
     let (mut clock, machine, _dir) = clock("chronyd");
     clock.set(Some(ClockFault::Strobe { delta_ms: 700, period_ms: 50 })).unwrap();
     drop(clock);
@@ -95,7 +94,7 @@ fn whoever_cleans_up_puts_the_clock_right_unless_the_machine_has_started_anew() 
 }
 
 #[test]
-fn a_clock_that_somebody_else_sets_is_left_alone() {
+fn rejects_fault_if_time_daemon_cannot_be_stopped() {
     let (mut clock, machine, _dir) = clock("ntpd");
     let refused = clock.set(Some(ClockFault::Freeze));
     assert!(matches!(refused, Err(FaultError::Cannot(reason)) if reason.contains("ntpd")));
@@ -103,7 +102,7 @@ fn a_clock_that_somebody_else_sets_is_left_alone() {
 }
 
 #[test]
-fn each_fault_takes_its_course() {
+fn each_fault_produces_expected_offsets() {
     let ahead_ms = |fault| [0, 1, 99, 100, 1000].map(|after| ahead_ns(fault, after * MS) / MS);
     assert_eq!(ahead_ms(ClockFault::Offset { offset_ms: -5 }), [-5; 5]);
     assert_eq!(ahead_ms(ClockFault::Jump { by_ms: 10, every_ms: 100 }), [10, 10, 10, 20, 110]);

@@ -1,5 +1,4 @@
-//! The instructions, carried out in this very process: they are held against the same arithmetic in
-//! Rust, and against the C library.
+//! Runs the hooks in the test process and compares them with the Rust implementation and the C library.
 
 use std::arch::asm;
 use std::ffi::c_void;
@@ -21,25 +20,25 @@ use super::*;
 const BEGAN: i64 = 1_700_000_000_000_000_000;
 const FOREVER: i64 = i64::MAX;
 
-/// The code and its page, in our own memory. They stay until the end; tests have few.
+/// The hooks and the control page, mapped into this process. The few mappings are leaked.
 struct Installed {
     code: u64,
     control: Control,
 }
 
-/// How the code gets at the true time.
+/// How the hooks read the true time.
 #[derive(Clone, Copy, Debug)]
 enum Original {
-    /// By the moved beginning of the vDSO's function.
+    /// Through the relocated prologue of the vDSO function.
     Moved,
-    /// By the kernel.
+    /// Through a system call.
     SystemCall,
 }
 
 impl Installed {
     fn new(original: Original) -> Installed {
         let pid = i32::try_from(std::process::id()).expect("a pid");
-        let map = memory::map(pid).expect("our own memory");
+        let map = memory::map(pid).expect("the memory map");
         let region = map.iter().find(|region| region.name == "[vdso]").expect("a vDSO");
         let image = memory::read(pid, region.start, (region.end - region.start) as usize).expect("readable");
         let function = Vdso::read(&image).expect("a vDSO").function("clock_gettime").expect("a function");
@@ -49,7 +48,7 @@ impl Installed {
         let file = memfd_create(c"test", MFdFlags::MFD_CLOEXEC).expect("shared memory").into();
         let control = Control::make(&file, entry).expect("a page");
         let (two, one) = (NonZeroUsize::new(2 * PAGE), NonZeroUsize::new(PAGE).expect("not 0"));
-        // SAFETY: nothing else is mapped there, and nobody unmaps it.
+        // SAFETY: nothing else is mapped at these addresses, and they are never unmapped.
         unsafe {
             let at = NonZeroUsize::new(location as usize);
             let code =
@@ -77,20 +76,20 @@ impl Installed {
         std::ptr::with_exposed_provenance((self.code + offset as u64) as usize)
     }
 
-    /// What the code makes of a true time.
+    /// Returns the faulty time that the hooks compute for `true_ns`.
     fn shown(&self, true_ns: i64) -> i64 {
         let shown;
-        // SAFETY: the function follows the conventions of C but for its argument, which is in rax.
+        // SAFETY: the function follows the C calling convention, except that its argument is in rax.
         unsafe {
             asm!("call rsi", in("rsi") self.function(CODE.shown), inlateout("rax") true_ns => shown, clobber_abi("C"));
         }
         shown
     }
 
-    /// A clock, ns.
+    /// Calls the `clock_gettime` hook and returns nanoseconds.
     fn clock(&self, clock: libc::clockid_t) -> i64 {
         type Function = extern "C" fn(libc::clockid_t, *mut libc::timespec) -> i32;
-        // SAFETY: this is where the function of that type was put.
+        // SAFETY: a function with this signature was copied to this address.
         let function: Function = unsafe { std::mem::transmute(self.function(CODE.clock_gettime)) };
         let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
         assert_eq!(function(clock, &raw mut time), 0);
@@ -98,10 +97,10 @@ impl Installed {
         time.tv_sec * 1_000_000_000 + time.tv_nsec
     }
 
-    /// What `gettimeofday` says, ns, and the time zone.
+    /// Calls the `gettimeofday` hook and returns nanoseconds and the time zone.
     fn time_of_day(&self) -> (i64, [i32; 2]) {
         type Function = extern "C" fn(*mut libc::timeval, *mut [i32; 2]) -> i32;
-        // SAFETY: this is where the function of that type was put.
+        // SAFETY: a function with this signature was copied to this address.
         let function: Function = unsafe { std::mem::transmute(self.function(CODE.gettimeofday)) };
         let (mut time, mut zone) = (libc::timeval { tv_sec: 0, tv_usec: 0 }, [i32::MIN; 2]);
         assert_eq!(function(std::ptr::null_mut(), std::ptr::null_mut()), 0);
@@ -110,10 +109,10 @@ impl Installed {
         (time.tv_sec * 1_000_000_000 + time.tv_usec * 1000, zone)
     }
 
-    /// What `time` says, s.
+    /// Calls the `time` hook and returns seconds.
     fn time(&self) -> i64 {
         type Function = extern "C" fn(*mut libc::time_t) -> libc::time_t;
-        // SAFETY: this is where the function of that type was put.
+        // SAFETY: a function with this signature was copied to this address.
         let function: Function = unsafe { std::mem::transmute(self.function(CODE.time)) };
         let mut time = 0;
         let answer = function(&raw mut time);
@@ -123,10 +122,10 @@ impl Installed {
     }
 }
 
-/// The same as the C library tells it.
+/// Reads a clock through the C library, in nanoseconds.
 fn true_clock(clock: libc::clockid_t) -> i64 {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: `time` is ours to be written.
+    // SAFETY: `time` is valid for writes.
     assert_eq!(unsafe { libc::clock_gettime(clock, &raw mut time) }, 0);
     time.tv_sec * 1_000_000_000 + time.tv_nsec
 }
@@ -144,35 +143,34 @@ fn any_fault() -> impl Strategy<Value = ClockFault> {
 }
 
 #[test]
-fn the_code_calculates_as_the_course_says() {
+fn assembly_matches_rust_implementation() {
     let installed = Installed::new(Original::SystemCall);
     let moments = prop_oneof![-1_000_000_000_i64..1_000_000_000, 0..1_000_000_000_000_000_i64];
     proptest!(|(fault in any_fault(), elapsed in moments)| {
-        let skew = Skew::new(fault, BEGAN).expect("a fault that makes sense");
+        let skew = Skew::new(fault, BEGAN).expect("a valid fault");
         installed.control.set_skew(&skew, FOREVER);
         let now = BEGAN + elapsed;
         prop_assert_eq!(installed.shown(now), skew.shown_ns(now));
         prop_assert_eq!(installed.control.shown_ns(now), skew.shown_ns(now));
     });
-    let hour =
-        Skew::new(ClockFault::Offset { offset_ms: 3_600_000 }, BEGAN).expect("a fault that makes sense");
+    let hour = Skew::new(ClockFault::Offset { offset_ms: 3_600_000 }, BEGAN).expect("a valid fault");
     installed.control.set_skew(&hour, FOREVER);
     installed.control.heal();
     assert_eq!(installed.shown(BEGAN), BEGAN);
     installed.control.extend(BEGAN + 1);
     assert_ne!(installed.shown(BEGAN), BEGAN);
-    assert_eq!(installed.shown(BEGAN + 1), BEGAN + 1, "nobody put the end off");
+    assert_eq!(installed.shown(BEGAN + 1), BEGAN + 1, "the lease has expired");
 }
 
 #[test]
-fn each_function_is_as_wrong_as_it_should_be() {
+fn hooks_shift_only_wall_clocks() {
     const HOUR: i64 = 3_600_000_000_000;
     const LONGEST_TICK: i64 = 10_000_000;
     for original in [Original::Moved, Original::SystemCall] {
         let installed = Installed::new(original);
         for offset in [0, HOUR, -HOUR] {
             let fault = ClockFault::Offset { offset_ms: offset / 1_000_000 };
-            let skew = Skew::new(fault, BEGAN).expect("a fault that makes sense");
+            let skew = Skew::new(fault, BEGAN).expect("a valid fault");
             installed.control.set_skew(&skew, FOREVER);
             for clock in [libc::CLOCK_REALTIME, libc::CLOCK_REALTIME_COARSE, libc::CLOCK_TAI] {
                 let (before, shown, after) = (true_clock(clock), installed.clock(clock), true_clock(clock));
@@ -191,8 +189,8 @@ fn each_function_is_as_wrong_as_it_should_be() {
             let (shown, zone) = installed.time_of_day();
             let after = true_clock(libc::CLOCK_REALTIME);
             assert!((before - 1000..=after).contains(&(shown - offset)), "{original:?}");
-            assert_ne!(zone, [i32::MIN; 2], "the time zone is told as well");
-            // This one looks at a clock that advances with the kernel's ticks only.
+            assert_ne!(zone, [i32::MIN; 2], "the time zone is filled in");
+            // `time` uses the coarse clock, which advances only on kernel ticks.
             let (before, shown, after) =
                 (before - LONGEST_TICK, installed.time(), true_clock(libc::CLOCK_REALTIME));
             let seconds = |ns: i64| (ns + offset) / 1_000_000_000;
@@ -202,12 +200,12 @@ fn each_function_is_as_wrong_as_it_should_be() {
 }
 
 #[test]
-fn whoever_reads_while_the_course_changes_sees_one_or_the_other() {
+fn concurrent_reads_never_see_a_torn_update() {
     let installed = Installed::new(Original::SystemCall);
-    // Each number of one course in the place of the other would show.
+    // The two faults differ enough that any mix of their fields is detected.
     let faults =
         [ClockFault::Offset { offset_ms: 1_000_000 }, ClockFault::Strobe { delta_ms: -77, period_ms: 3 }];
-    let skews = faults.map(|fault| Skew::new(fault, BEGAN).expect("a fault that makes sense"));
+    let skews = faults.map(|fault| Skew::new(fault, BEGAN).expect("a valid fault"));
     let now = BEGAN + 4_000_000;
     let expected = skews.map(|skew| skew.shown_ns(now));
     installed.control.set_skew(&skews[0], FOREVER);
