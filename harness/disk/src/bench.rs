@@ -5,7 +5,8 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::disk::{Disk, DiskError};
+use super::disk::Disk;
+use super::error::DiskError;
 
 /// How long each measurement takes.
 const LENGTH: Duration = Duration::from_millis(500);

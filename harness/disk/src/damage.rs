@@ -3,20 +3,21 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::PoisonError;
 
-use glob::{MatchOptions, Pattern};
+use glob::Pattern;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
 use super::backing_file::BackingFile;
-use super::disk::{Disk, DiskError};
+use super::disk::Disk;
+use super::error::DiskError;
 use super::fault::Damage;
 use super::mount::Mounted;
 use super::snapshot::Snapshot;
-use super::walk;
+use super::walk::{self, matches};
 
 /// A summary of the damage done to files at rest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -176,10 +177,4 @@ fn flip(file: &File, size: u64, bits: u32, rng: &mut ChaCha8Rng) -> io::Result<u
         file.write_all_at(&byte, bit as u64 / 8)?;
     }
     Ok(chosen.len() as u64)
-}
-
-/// Matches a path relative to the data directory.
-pub(super) fn matches(pattern: &Pattern, path: &Path) -> bool {
-    let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
-    pattern.matches_path_with(path, options)
 }

@@ -1,70 +1,18 @@
 //! The public handle to a node's disk.
 
 use std::fs::File;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
-use thiserror::Error;
-
 use super::conditions::DiskCounts;
+use super::error::DiskError;
 use super::fault::{DiskConditions, NameRule, PowerFailure};
 use super::layer::Device;
 use super::mount::{self, Mounted};
 use super::power::Lost;
-
-/// An error from mounting a disk or injecting a fault.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum DiskError {
-    /// The FUSE device cannot be opened.
-    #[error(
-        "cannot open /dev/fuse: {0}; load the fuse module and `chmod 666 /dev/fuse` as root, or run as \
-         root; a container needs `--device /dev/fuse`"
-    )]
-    Device(#[source] io::Error),
-    /// The kernel rejected the mount.
-    #[error("cannot mount the disk layer: {0}; run inside the sandbox, or as root with CAP_SYS_ADMIN")]
-    Mount(#[source] io::Error),
-    /// The data directory cannot be used.
-    #[error(
-        "cannot mount the disk layer on {path}: {source}; choose a directory that this user can write to"
-    )]
-    Directory {
-        /// The path that could not be used.
-        path: PathBuf,
-        /// The underlying error.
-        source: io::Error,
-    },
-    /// A thread could not be started.
-    #[error("cannot start the disk layer's threads: {0}; free some memory and try again")]
-    Thread(#[source] io::Error),
-    /// An operation on the backing files failed.
-    #[error("cannot {action}: {source}; the data directory may be partly modified")]
-    Files {
-        /// The operation, as a verb phrase.
-        action: &'static str,
-        /// The underlying error.
-        source: io::Error,
-    },
-    /// A glob is invalid.
-    #[error("invalid glob {glob:?}: {source}; use a pattern such as `**/*.wal`")]
-    Glob {
-        /// The rejected pattern.
-        glob: String,
-        /// The syntax error.
-        source: glob::PatternError,
-    },
-    /// A rollback was requested before any snapshot was taken.
-    #[error("there is no snapshot of the data directory to roll back to; take one first")]
-    NoCopy,
-    /// The disk's threads have exited.
-    #[error("the disk layer on {0} no longer responds; mount it again")]
-    Gone(PathBuf),
-}
 
 /// Work for the thread that owns the disk's descriptors.
 type Job = Box<dyn FnOnce(&mut Mounted) + Send>;

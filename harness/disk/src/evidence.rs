@@ -11,7 +11,8 @@ use nix::fcntl::{OFlag, openat};
 use nix::sys::stat::Mode;
 use serde::Serialize;
 
-use super::disk::{Disk, DiskError};
+use super::disk::Disk;
+use super::error::DiskError;
 use super::fault::{DiskConditions, FsyncError};
 use super::scratch::FILLED_BYTES;
 

@@ -22,9 +22,9 @@ use super::content::Journal;
 use super::fault::DiskConditions;
 use super::helper_thread::HelperThread;
 use super::inode::{Inode, Inodes, ROOT};
-use super::mount;
 use super::names::Names;
 use super::pending::{PendingRequests, Release};
+use super::remount;
 
 /// The state of a disk that persists across power failures.
 #[derive(Debug)]
@@ -388,7 +388,7 @@ impl Layer {
         let device = Arc::clone(&self.device);
         self.device.helper_thread.submit(move || {
             // A failure only means that more descriptors stay open, which is harmless below the limit.
-            let _ = device.shared_scratch().map(|directory| mount::evict_unused(&directory));
+            let _ = device.shared_scratch().map(|directory| remount::evict_unused(&directory));
         });
     }
 

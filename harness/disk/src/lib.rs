@@ -51,7 +51,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `disk`, `mount` | the public handle (start here); mounting, on threads with a separate descriptor table |
+//! | `disk`, `mount`, `remount` | the public handle (start here); mounting, on threads with a separate descriptor table |
 //! | `helper_thread` | system calls that may block on this file system |
 //! | `server`, `layer`, `tree` | FUSE requests; file operations; directory operations |
 //! | `inode`, `backing_file`, `attributes` | the inode table and the files underneath the mount |
@@ -69,6 +69,7 @@ mod conditions;
 mod content;
 mod damage;
 mod disk;
+mod error;
 mod evidence;
 mod fault;
 mod helper_thread;
@@ -80,6 +81,7 @@ mod pending;
 mod power;
 mod probe;
 mod ranges;
+mod remount;
 mod scratch;
 mod server;
 mod snapshot;
@@ -90,7 +92,8 @@ mod walk;
 
 pub use conditions::DiskCounts;
 pub use damage::Damaged;
-pub use disk::{Disk, DiskError};
+pub use disk::Disk;
+pub use error::DiskError;
 pub use evidence::{Attempts, DiskEvidence, FsyncSeen};
 pub use fault::{Damage, DiskConditions, FsyncError, NameRule, PowerFailure};
 pub use power::Lost;

@@ -5,7 +5,7 @@
 //! descriptor must therefore not reach a child that is being spawned when the controller dies, or a
 //! thread that uses the disk. Calls that may block run on the [`helper_thread`](super::helper_thread).
 
-use std::fs::{File, OpenOptions};
+use std::fs::OpenOptions;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
@@ -13,20 +13,19 @@ use std::sync::Arc;
 
 use fuser::{BackgroundSession, Config, MountOption, Session, SessionACL};
 use nix::errno::Errno;
-use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use nix::mount::{MntFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{getegid, geteuid};
 
 use super::backing_file::BackingFile;
-use super::disk::DiskError;
+use super::error::DiskError;
 use super::layer::{Device, Layer};
+use super::remount::FLAGS;
 use super::server::Server;
 use super::snapshot::Snapshot;
 
 /// More than one, so that a slow read from the backing disk does not block other requests.
 const THREADS: usize = 2;
-/// Files in a data directory must not grant privileges or access to devices.
-const FLAGS: MsFlags = MsFlags::MS_NOSUID.union(MsFlags::MS_NODEV);
 
 /// A mounted disk.
 pub(super) struct Mounted {
@@ -127,15 +126,6 @@ fn mount_layer(
             Err(DiskError::Mount(error))
         }
     }
-}
-
-/// Makes the kernel evict unused inodes, which it does on any remount. The mount is addressed through
-/// the open `scratch` directory, because the mount point's path would resolve to the backing file system
-/// if the disk had just been unmounted.
-pub(super) fn evict_unused(scratch: &File) -> nix::Result<()> {
-    let root = format!("/proc/thread-self/fd/{}/..", scratch.as_raw_fd());
-    let none = None::<&str>;
-    mount(none, root.as_str(), none, FLAGS | MsFlags::MS_REMOUNT, none)
 }
 
 /// Gives the calling thread, and the threads it spawns, a separate descriptor table that contains only

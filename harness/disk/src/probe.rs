@@ -4,7 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
-use super::disk::{Disk, DiskError};
+use super::disk::Disk;
+use super::error::DiskError;
 use super::fault::PowerFailure;
 
 /// Mounts a disk on a temporary directory and checks that a power failure loses unsynced data. Call this

@@ -15,9 +15,8 @@ use nix::sys::stat::{FileStat, Mode, SFlag};
 use nix::unistd::{Whence, lseek};
 
 use super::backing_file::{BackingFile, kind, permissions};
-use super::damage::matches;
 use super::undelete::restore_metadata;
-use super::walk;
+use super::walk::{self, matches};
 
 const CHUNK_BYTES: u64 = 1 << 20;
 

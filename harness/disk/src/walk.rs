@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use glob::{MatchOptions, Pattern};
 use nix::sys::stat::{FileStat, SFlag};
 
 use super::backing_file::{BackingFile, kind};
@@ -61,4 +62,10 @@ pub(super) fn parent<'a>(
     let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     Ok((root.child(directory.map_or(".".as_ref(), Path::as_os_str))?, name))
+}
+
+/// Matches a path relative to the data directory.
+pub(super) fn matches(pattern: &Pattern, path: &Path) -> bool {
+    let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
+    pattern.matches_path_with(path, options)
 }

@@ -72,6 +72,9 @@ fn lane_number(lane: usize) -> u8 {
     FIRST_LANE + lane as u8
 }
 
+/// The size of an Ethernet header: two hardware addresses and the EtherType.
+pub(crate) const ETHERNET_HEADER: usize = 14;
+
 /// A hardware address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Mac(pub(super) [u8; 6]);

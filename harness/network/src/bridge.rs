@@ -4,14 +4,12 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::address::{self, MAX_NODES};
+use super::address::{self, ETHERNET_HEADER, MAX_NODES};
 use super::endpoint::Endpoint;
 use super::netlink::NetlinkError;
 use super::netlink::nftables::{Counter, CounterSet, Filter, Ports};
 use super::partition::Partition;
 use super::switch::links::{LinkCounts, Traffic};
-
-const ETHERNET_HEADER: u64 = 14;
 
 /// The packet filter of a bridge that joins all nodes.
 #[derive(Debug)]
@@ -71,7 +69,8 @@ impl Bridge {
 
 impl From<Counter> for Traffic {
     fn from(counted: Counter) -> Self {
-        Self { frames: counted.frames, bytes: counted.bytes + counted.frames * ETHERNET_HEADER }
+        // The kernel does not count Ethernet headers.
+        Self { frames: counted.frames, bytes: counted.bytes + counted.frames * ETHERNET_HEADER as u64 }
     }
 }
 

@@ -8,7 +8,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use nix::errno::Errno;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, SockaddrIn, bind, socket};
 
-use crate::switch::damage::ETHERNET_HEADER;
+use crate::address::ETHERNET_HEADER;
 
 /// The common prefix of probes and samples.
 pub(crate) const PROBE_PREFIX: [u8; 4] = *b"sgpr";

@@ -11,7 +11,7 @@
 //! * `fabric`: a common interface to the `switch` and to its fallback, a kernel `bridge`
 //! * `evidence`, `datagram`: probes that verify faults
 //! * [`mod@bench`], [`support`]: benchmarks; tests for kernel features
-//! * `namespace`, `netlink`, `tuning`: kernel interfaces
+//! * `namespace`, `netlink`, `tuning`, `kernel_counters`: kernel interfaces
 //!
 //! ```text
 //!  n1 ┌ eth0 10.77.0.1 ──────┐
@@ -44,8 +44,10 @@ mod compat;
 mod conditions;
 mod datagram;
 mod endpoint;
+mod error;
 mod evidence;
 mod fabric;
+mod kernel_counters;
 mod namespace;
 mod netlink;
 mod network;
@@ -58,6 +60,7 @@ mod wiring;
 
 pub use conditions::{Conditions, ConditionsError, Delay, Distribution, Loss};
 pub use endpoint::{CLIENTS, Endpoint, EndpointError, client_name, client_number};
+pub use error::NetworkError;
 pub use evidence::{
     ConditionEvidence, ConditionSummary, Evidence, EvidenceSummary, Finding, LinkEvidence, LinkSymptoms,
     Symptom,
@@ -67,7 +70,7 @@ pub use netlink::host_filter::ExemptConnection;
 pub use netlink::host_filter::{Action, Direction, HostFilter, Rule, remove_host_filter};
 pub use netlink::host_queue::{HostQueue, QueueCounts, unsupported_by_queue};
 pub use netlink::{NetlinkError, bring_up_loopback};
-pub use network::{Network, NetworkError, Node};
+pub use network::{Network, Node};
 pub use options::{MAX_MTU, MIN_MTU, NetworkOptions};
 pub use partition::{LinkState, Partition, PartitionError};
 pub use switch::{LinkCounts, PortBackend, PortError, Traffic};

@@ -1,117 +1,28 @@
 //! Creates a network and applies partitions and link conditions to it.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, BorrowedFd};
-use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use nix::errno::Errno;
-use thiserror::Error;
-
 use super::address::{self, MAX_NODES, MIN_NODES};
 use super::clients::{self, ControlLink, Lanes};
-use super::conditions::{Conditions, ConditionsError};
-use super::endpoint::{Endpoint, EndpointError};
+use super::conditions::Conditions;
+use super::endpoint::Endpoint;
+use super::error::{NetworkError, probe_error};
 use super::evidence::observer::Observer;
 use super::evidence::probe::{NodeSockets, Prober};
 use super::evidence::{ConditionEvidence, Evidence, Finding, LinkEvidence};
 use super::fabric::Fabric;
 use super::namespace::NetNamespace;
-use super::netlink::{Netlink, NetlinkError};
+use super::netlink::Netlink;
 use super::options::{MAX_MTU, MIN_MTU, NetworkOptions};
 use super::partition::{LinkState, Partition};
-use super::switch::{LinkCounts, PortError, Traffic};
+use super::switch::{LinkCounts, Traffic};
 use super::tuning;
 use super::wiring::{self, Attachment, Interfaces};
 use crate::datagram;
-
-/// An error from creating or changing a network.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum NetworkError {
-    /// The number of nodes is out of range.
-    #[error("cannot create a local network of {0} nodes; use {MIN_NODES} to {MAX_NODES}")]
-    NodeCount(usize),
-    /// A partition names a node that does not exist.
-    #[error("there is no {0} in a network of {1} nodes; use n1 to n{1}, or clients")]
-    NoSuchNode(Endpoint, usize),
-    /// A partition names a client that shares its addresses with other clients.
-    #[error("{client} cannot be partitioned on its own: {reason}")]
-    NoLane {
-        /// The client that the partition names.
-        client: Endpoint,
-        /// Why the client has no dedicated lane.
-        reason: String,
-    },
-    /// The two numbers do not identify a link between nodes.
-    #[error("there is no link from n{} to n{} in a network of {nodes} nodes", .from + 1, .to + 1)]
-    NoSuchLink {
-        /// The source node, numbered from 0.
-        from: usize,
-        /// The destination node.
-        to: usize,
-        /// The number of nodes in the network.
-        nodes: usize,
-    },
-    /// The conditions of a link are invalid.
-    #[error("n{} to n{}: {source}", .from + 1, .to + 1)]
-    Conditions {
-        /// The source node, numbered from 0.
-        from: usize,
-        /// The destination node.
-        to: usize,
-        /// The validation error.
-        source: ConditionsError,
-    },
-    /// A feature requires the user-space switch, but the network uses a bridge.
-    #[error(
-        "this network does not support {wanted}: it is a {backend}; use the user-space switch with TAP \
-         or AF_PACKET ports (`stormglass doctor` lists their requirements)"
-    )]
-    NoSwitch {
-        /// The requested feature.
-        wanted: &'static str,
-        /// The backend in use and why it was chosen.
-        backend: String,
-    },
-    /// The MTU is out of range.
-    #[error("an MTU of {0} bytes is out of range; use {MIN_MTU} to {MAX_MTU}")]
-    Mtu(u32),
-    /// The packet capture files could not be created.
-    #[error("cannot write packet captures to {}: {source}; choose a writable directory", .folder.display())]
-    Capture {
-        /// The capture directory.
-        folder: PathBuf,
-        /// The underlying error.
-        source: io::Error,
-    },
-    /// A network namespace could not be created.
-    #[error("cannot create a network namespace for n{}: {source}; run inside the sandbox", .node + 1)]
-    Namespace {
-        /// The node, numbered from 0.
-        node: usize,
-        /// The underlying error.
-        source: io::Error,
-    },
-    /// The kernel rejected a netlink request.
-    #[error(transparent)]
-    Netlink(#[from] NetlinkError),
-    /// A port of the switch could not be opened.
-    #[error(transparent)]
-    Port(#[from] PortError),
-    /// The switch could not be started.
-    #[error("cannot start the switch: {0}; free some memory and try again")]
-    Switch(#[source] io::Error),
-    /// A probe socket could not be opened.
-    #[error("cannot open a probe socket: {0}; free some memory and try again")]
-    Probe(#[source] io::Error),
-    /// A partition contains an invalid name.
-    #[error(transparent)]
-    Endpoint(#[from] EndpointError),
-}
 
 /// A set of network namespaces, one per node, connected by a switch.
 ///
@@ -453,10 +364,6 @@ impl Wiring {
             clients::ignored_frames(control_links, netlink, source, destination)
         })
     }
-}
-
-pub(super) fn probe_error(source: Errno) -> NetworkError {
-    NetworkError::Probe(source.into())
 }
 
 #[cfg(test)]

@@ -5,10 +5,10 @@ use std::fs::File;
 use std::os::fd::AsFd;
 
 use super::address::Mac;
+use super::error::NetworkError;
 use super::netlink::host_queue::HostQueue;
 use super::netlink::nftables;
 use super::netlink::{Netlink, NetlinkError, VethEnd};
-use super::network::NetworkError;
 use super::switch::port::{self, PortError};
 
 /// Tries to create a TAP device.

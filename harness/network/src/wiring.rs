@@ -3,10 +3,10 @@
 use std::os::fd::{AsFd, OwnedFd};
 
 use super::address::{self, CONTROL_INTERFACE, Mac, PEER_INTERFACE};
-use super::evidence::kernel::KernelCounters;
+use super::error::{NetworkError, probe_error};
+use super::kernel_counters::KernelCounters;
 use super::namespace::NetNamespace;
 use super::netlink::{Link, Netlink, NetlinkError, VethEnd};
-use super::network::{NetworkError, probe_error};
 use super::switch::port::{self, PortBackend, PortError};
 use super::tuning;
 use crate::datagram;

@@ -9,11 +9,9 @@
 //! Without one, the guard inherits and kills them. If the guard dies, the agent cleans up. `agent clean`
 //! is needed only if both are killed at once and there is no namespace.
 
-use std::ffi::CStr;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -25,34 +23,18 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, fork, getpid, getsid, pipe2, setsid};
 
 use super::home::Home;
-use super::host_clock::HostClockPermit;
 use super::processes::kill_all;
 use super::protocol::{AgentMessage, Report, line};
-use super::serve::{ExitReason, serve};
+use super::serve::{AgentOptions, ExitReason, serve};
 use crate::exit::Exit;
-use crate::net::ExemptConnection;
 use crate::output;
+use crate::sandbox::{exit_now, name_process};
 
 /// How long killed servers may take to exit.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 const FINAL_REPORT_TIMEOUT_S: u32 = 5;
 /// The exit code of init if it cannot mount `/proc`. The guard then retries without a namespace.
 const NAMESPACE_SETUP_FAILED: i32 = 99;
-
-/// The configuration of an agent.
-#[derive(Clone, Debug)]
-pub struct AgentOptions {
-    /// The agent's directory, which is created on startup and removed on exit.
-    pub dir: PathBuf,
-    /// The node's name.
-    pub name: String,
-    /// How long the controller may be silent before it is considered dead.
-    pub lease: Duration,
-    /// The controller's connection, which is exempt from network faults.
-    pub spared: Option<ExemptConnection>,
-    /// Permission to change the host's clock.
-    pub host_clock: Option<HostClockPermit>,
-}
 
 /// Runs the agent on standard input and output until the controller disconnects. Call this before
 /// starting any threads.
@@ -226,15 +208,4 @@ fn supervise(child: Pid) -> i32 {
             }
         }
     }
-}
-
-/// Shows up in `ps` under another name than the agent.
-fn name_process(name: &CStr) {
-    let _ = nix::sys::prctl::set_name(name);
-}
-
-/// Ends this process without the buffers that it shares by descent.
-fn exit_now(code: i32) -> ! {
-    // SAFETY: _exit takes any number and does not return.
-    unsafe { libc::_exit(code) }
 }

@@ -28,12 +28,13 @@ mod processes;
 mod protocol;
 mod serve;
 
-pub use guard::{AgentOptions, run};
+pub use guard::run;
 pub use home::{HomeError, clean};
 pub use host_clock::{HostClockPermit, HostClockUse, restore as restore_clock};
 pub use node::{AgentError, AgentNode, Fetched, Pipe};
 pub use prober::PORT as PROBE_PORT;
 pub use protocol::Hello;
+pub use serve::AgentOptions;
 
 #[doc(hidden)]
 pub use crate::compat::agent::functions::*;

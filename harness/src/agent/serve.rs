@@ -3,7 +3,7 @@
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::{AsFd, OwnedFd};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,9 +18,8 @@ use tokio::time::Instant;
 
 use super::files;
 use super::firewall::{FaultError, Firewall};
-use super::guard::AgentOptions;
 use super::home::Home;
-use super::host_clock::{HostClock, HostClockUse, ThisMachine};
+use super::host_clock::{HostClock, HostClockPermit, HostClockUse, ThisMachine};
 use super::prober::{self, Prober};
 use super::protocol::{
     AgentMessage, Changes, ControllerMessage, Hello, Lines, Notification, Outcome, Read, Reply, Report,
@@ -28,9 +27,25 @@ use super::protocol::{
 };
 use super::protocol::{VERSION, heartbeat_interval, line, timeout_in_slices};
 use crate::clock::ClockFault;
+use crate::net::ExemptConnection;
 use crate::nodes::local::Killer;
 use crate::nodes::{Answer, LocalNode, LocalNodeConfig, Node, NodeError, OnCrash, Task};
 use crate::{host_info, output};
+
+/// The configuration of an agent.
+#[derive(Clone, Debug)]
+pub struct AgentOptions {
+    /// The agent's directory, which is created on startup and removed on exit.
+    pub dir: PathBuf,
+    /// The node's name.
+    pub name: String,
+    /// How long the controller may be silent before it is considered dead.
+    pub lease: Duration,
+    /// The controller's connection, which is exempt from network faults.
+    pub spared: Option<ExemptConnection>,
+    /// Permission to change the host's clock.
+    pub host_clock: Option<HostClockPermit>,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ExitReason {

@@ -42,6 +42,8 @@ use thiserror::Error;
 
 use crate::net::NetlinkError;
 
+pub(crate) use processes::{exit_now, name_process};
+
 /// Options for [`enter`].
 #[derive(Debug, Clone, Default)]
 pub struct Options {

@@ -153,12 +153,12 @@ fn exit_code(status: nix::Result<WaitStatus>, process: &str) -> Option<i32> {
 }
 
 /// Sets the name that `ps` shows for this process.
-fn name_process(name: &std::ffi::CStr) {
+pub(crate) fn name_process(name: &std::ffi::CStr) {
     let _ = nix::sys::prctl::set_name(name);
 }
 
 /// Exits without running the exit handlers or flushing the buffers inherited through fork.
-fn exit_now(code: i32) -> ! {
+pub(crate) fn exit_now(code: i32) -> ! {
     // SAFETY: `_exit` has no preconditions.
     unsafe { libc::_exit(code) }
 }

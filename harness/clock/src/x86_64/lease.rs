@@ -6,14 +6,20 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use nix::errno::Errno;
+use nix::time::{ClockId, clock_gettime};
 
 use super::control::Control;
 use super::process::Process;
-use super::true_ns;
 
 /// A fault expires this long after its last renewal.
 const LEASE_NS: i64 = 4_000_000_000;
 const RENEW_EVERY: Duration = Duration::from_secs(1);
+
+/// Returns the host's wall clock time, in nanoseconds since the Unix epoch.
+pub fn true_ns() -> i64 {
+    clock_gettime(ClockId::CLOCK_REALTIME)
+        .map_or(0, |now| now.tv_sec().saturating_mul(1_000_000_000).saturating_add(now.tv_nsec()))
+}
 
 /// Returns the expiry time of a lease that starts at `now_ns`.
 pub fn expiry_from(now_ns: i64) -> i64 {

@@ -31,12 +31,11 @@ use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
-use nix::time::{ClockId, clock_gettime};
 use nix::unistd::{Pid, gettid};
 
 use self::code::CODE;
 use self::control::{Control, Layout, PAGE};
-use self::lease::{Lease, expiry_from};
+use self::lease::{Lease, expiry_from, true_ns};
 use self::patch::{Prepared, prepare};
 use self::process::Process;
 use self::prologue::{JUMP, destination};
@@ -279,12 +278,6 @@ impl Drop for ProcessClock {
 
 fn is_imprecise(reading: &Reading) -> bool {
     reading.uncertainty_ns > MAX_UNCERTAINTY_NS
-}
-
-/// Returns the host's wall clock time, in nanoseconds since the Unix epoch.
-fn true_ns() -> i64 {
-    clock_gettime(ClockId::CLOCK_REALTIME)
-        .map_or(0, |now| now.tv_sec().saturating_mul(1_000_000_000).saturating_add(now.tv_nsec()))
 }
 
 /// Checks that the process still maps this control page.

@@ -3,10 +3,9 @@
 //! The controller owns the sockets at both ends, so the result does not depend on the servers, which may
 //! be paused, killed or faulty.
 //! * `probe`, `cuts`: verify partitions
-//! * `observer`, `link_monitor`, `symptoms`, `kernel`: verify link conditions
+//! * `observer`, `link_monitor`, `symptoms`: verify link conditions
 
 mod cuts;
-pub(super) mod kernel;
 mod link_monitor;
 pub(super) mod observer;
 pub(super) mod probe;

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use super::kernel::KernelCounters;
 use super::link_monitor::{LinkMonitor, longest_delay};
 use super::symptoms::{ConditionEvidence, Symptom};
 use crate::address;
@@ -17,6 +16,7 @@ use crate::conditions::Conditions;
 use crate::datagram::{self, ProbeSocket, SAMPLE_BYTES, SAMPLE_FRAME_BYTES};
 use crate::endpoint::Endpoint;
 use crate::fabric::Fabric;
+use crate::kernel_counters::KernelCounters;
 use crate::partition::Partition;
 use crate::switch::links::DropReason;
 

@@ -24,7 +24,7 @@ use std::net::Ipv4Addr;
 use super::message::Message;
 use super::nftables::{
     ACCEPT, APPEND, BEFORE_OTHERS, CREATE, DELETE_TABLE, EQUAL, NETWORK_HEADER, NEW_CHAIN, NEW_RULE,
-    NEW_TABLE, commit, expression, message, number,
+    NEW_TABLE, OUTPUT_HOOK, commit, expression, message, number,
 };
 use super::{Netlink, NetlinkError};
 use crate::address::FIRST_LANE;
@@ -34,7 +34,6 @@ const TABLE: &str = "stormglass";
 // From linux/netfilter.h and nf_tables.h.
 const IPV4_FAMILY: u8 = 2;
 const PREROUTING_HOOK: u32 = 0;
-const OUTPUT_HOOK: u32 = 3;
 /// The offset of the checksum in the IPv4 header.
 const CHECKSUM_AT: u32 = 10;
 const CHECKSUM_OF_HEADER: u32 = 1;

@@ -23,38 +23,28 @@ use std::net::{IpAddr, SocketAddr};
 use nix::errno::Errno;
 
 use super::message::Message;
-use super::nftables::{self, Counter, expression, find, number};
+use super::nftables::{
+    self, APPEND, BEFORE_OTHERS, COUNTER_OBJECT, CREATE, Counter, DELETE_TABLE, EQUAL, GET_OBJECT,
+    NETWORK_HEADER, NEW_CHAIN, NEW_OBJECT, NEW_RULE, NEW_TABLE, OUTPUT_HOOK, expression, find, number,
+};
 use super::{Netlink, NetlinkError};
 
 // From linux/netfilter/nf_tables.h. Constants shared with other tables are in `nftables`.
-const NEW_TABLE: u16 = 0;
-const DELETE_TABLE: u16 = 2;
-const NEW_CHAIN: u16 = 3;
-const NEW_RULE: u16 = 6;
 const DELETE_RULE: u16 = 8;
-const NEW_OBJECT: u16 = 18;
-const GET_OBJECT: u16 = 19;
 const ANY_FAMILY: u8 = 1;
 const TABLE_HAS_OWNER: u32 = 2;
 const INPUT_HOOK: u32 = 1;
-const OUTPUT_HOOK: u32 = 3;
-const BEFORE_OTHERS: i32 = -300;
-const COUNTER_OBJECT: u32 = 1;
-const NETWORK_HEADER: u32 = 1;
 const TRANSPORT_HEADER: u32 = 2;
 const NETWORK_PROTOCOL: u32 = 15;
 const TRANSPORT_PROTOCOL: u32 = 16;
 const IPV4: u8 = 2;
 const IPV6: u8 = 10;
 const TCP: u8 = 6;
-const EQUAL: u32 = 0;
 const LESS: u32 = 2;
 const RANDOM: u32 = 1;
 const QUEUE_BYPASS: u16 = 1;
 const TO_NETWORK_ORDER: u32 = 1;
 const REGISTER: u32 = 1;
-const CREATE: u16 = libc::NLM_F_CREATE as u16;
-const APPEND: u16 = libc::NLM_F_APPEND as u16;
 /// The denominator of drop probabilities.
 const PARTS: u32 = 1 << 16;
 

@@ -21,8 +21,9 @@ use serde::{Deserialize, Serialize};
 
 use super::message::{HEADER_BYTES, Message, attribute, u32_at};
 use super::{Netlink, NetlinkError};
+use crate::address::ETHERNET_HEADER;
 use crate::conditions::Conditions;
-use crate::switch::damage::{self, ETHERNET_HEADER};
+use crate::switch::damage;
 use crate::switch::outcome::{Arrival, Damage, FrameOutcome, LinkModel, Nanos};
 use crate::switch::timer::{self, Timer};
 

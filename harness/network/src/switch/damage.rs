@@ -1,7 +1,6 @@
 //! Flips bits in frames, with or without updating the checksums.
 
-/// The size of an Ethernet header: two hardware addresses and the EtherType.
-pub(crate) const ETHERNET_HEADER: usize = 14;
+use crate::address::ETHERNET_HEADER;
 
 const TCP: u8 = libc::IPPROTO_TCP as u8;
 const UDP: u8 = libc::IPPROTO_UDP as u8;

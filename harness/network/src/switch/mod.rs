@@ -32,9 +32,8 @@ use nix::errno::Errno;
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 use nix::sys::eventfd::{EfdFlags, EventFd};
 
-use crate::address::Mac;
+use crate::address::{ETHERNET_HEADER, Mac};
 use capture::Capture;
-use damage::ETHERNET_HEADER;
 use links::{Decision, Decisions, Links};
 use port_set::PortSet;
 use scheduling::spin_then_wait;
