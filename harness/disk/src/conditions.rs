@@ -3,16 +3,82 @@
 //! To add a condition, add a field to [`DiskConditions`]. The functions here and in `evidence`
 //! destructure it without `..`, so the compiler reports each one that must handle the field.
 
+use std::io;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use super::fault::{DiskConditions, FsyncError};
 use super::inode::Inode;
+
+/// How a disk behaves while a fault is active. The default is a healthy disk.
+///
+/// Probabilities range from 0 to 1. They are sampled per request, from the seed of the run.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+pub struct DiskConditions {
+    /// The probability that a read fails with EIO.
+    pub read_error: f64,
+    /// The probability that a write fails with EIO.
+    pub write_error: f64,
+    /// Whether and how often fsync fails.
+    pub fsync_error: FsyncError,
+    /// Whether requests that allocate space fail with ENOSPC.
+    pub full: bool,
+    /// The latency added to each fsync.
+    pub fsync_delay_ms: u64,
+    /// Whether fsync blocks until the fault is healed.
+    pub fsync_hangs: bool,
+    /// The probability that a read returns one flipped bit. The stored data is unchanged.
+    pub flip_on_read: f64,
+}
+
+impl DiskConditions {
+    /// Returns whether fsync can fail or be delayed.
+    pub(super) fn affects_fsync(&self) -> bool {
+        let Self {
+            read_error: _,
+            write_error: _,
+            fsync_error,
+            full: _,
+            fsync_delay_ms,
+            fsync_hangs,
+            flip_on_read: _,
+        } = *self;
+        fsync_error != FsyncError::None || fsync_hangs || fsync_delay_ms > 0
+    }
+
+    /// Returns whether reads are affected, in which case the page cache would hide the fault.
+    pub(super) fn affects_reads(&self) -> bool {
+        let Self {
+            read_error,
+            write_error: _,
+            fsync_error: _,
+            full: _,
+            fsync_delay_ms: _,
+            fsync_hangs: _,
+            flip_on_read,
+        } = *self;
+        read_error > 0.0 || flip_on_read > 0.0
+    }
+}
+
+/// How fsync fails.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FsyncError {
+    /// Every fsync succeeds.
+    #[default]
+    None,
+    /// The first fsync of each file fails with EIO and discards the unsynced data. The next one
+    /// succeeds, as on Linux ("fsyncgate"; Rebello et al., ATC 2020).
+    Once,
+    /// Every fsync fails with EIO.
+    Always,
+}
 
 /// The counts of requests and injected failures since the disk was first mounted, excluding probes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -134,7 +200,7 @@ impl DiskState {
     }
 
     /// Returns `true` with probability `share`.
-    pub(super) fn draw(&self, share: f64) -> bool {
+    fn draw(&self, share: f64) -> bool {
         // Draw nothing for probability 0, so that healthy I/O does not change what later faults draw.
         share > 0.0 && self.with_rng(|rng| rng.random_bool(share.min(1.0)))
     }
@@ -143,16 +209,73 @@ impl DiskState {
         draw(&mut self.rng.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
+    /// Performs a read under the active conditions. `read` returns the stored data.
+    pub(super) fn read(
+        &self,
+        inode: &Inode,
+        read: impl FnOnce() -> io::Result<Vec<u8>>,
+    ) -> io::Result<Vec<u8>> {
+        let DiskConditions {
+            read_error,
+            write_error: _,
+            fsync_error: _,
+            full: _,
+            fsync_delay_ms: _,
+            fsync_hangs: _,
+            flip_on_read,
+        } = self.conditions();
+        self.count(inode, Event::Read);
+        if self.draw(read_error) {
+            self.count(inode, Event::ReadFailed);
+            return Err(io::Error::from_raw_os_error(libc::EIO));
+        }
+        let mut data = read()?;
+        if !data.is_empty() && self.draw(flip_on_read) {
+            self.count(inode, Event::ReadFlipped);
+            let bit = self.with_rng(|rng| rng.random_range(0..data.len() * 8));
+            data[bit / 8] ^= 1 << (bit % 8);
+        }
+        Ok(data)
+    }
+
+    /// Applies `conditions` before a write. The caller handles `full`, which depends on the file's blocks.
+    pub(super) fn before_write(&self, inode: &Inode, conditions: DiskConditions) -> io::Result<()> {
+        let DiskConditions {
+            read_error: _,
+            write_error,
+            fsync_error: _,
+            full: _,
+            fsync_delay_ms: _,
+            fsync_hangs: _,
+            flip_on_read: _,
+        } = conditions;
+        self.count(inode, Event::Write);
+        if self.draw(write_error) {
+            self.count(inode, Event::WriteFailed);
+            return Err(io::Error::from_raw_os_error(libc::EIO));
+        }
+        Ok(())
+    }
+
     /// Decides the outcome of an fsync of this file.
     pub(super) fn fsync(&self, inode: &Inode) -> FsyncOutcome {
         let active = self.active.read().unwrap_or_else(PoisonError::into_inner);
-        let fails = match active.conditions.fsync_error {
+        let DiskConditions {
+            read_error: _,
+            write_error: _,
+            fsync_error,
+            full: _,
+            fsync_delay_ms,
+            fsync_hangs,
+            flip_on_read: _,
+        } = active.conditions;
+        let fails = match fsync_error {
             FsyncError::None => false,
             FsyncError::Once => inode.failed_generation.swap(active.generation, Relaxed) != active.generation,
             FsyncError::Always => true,
         };
-        let completion = match active.conditions.fsync_delay_ms {
-            _ if active.conditions.fsync_hangs => Completion::OnHeal,
+        let completion = match fsync_delay_ms {
+            _ if fsync_hangs => Completion::OnHeal,
             0 => Completion::Immediate,
             delay_ms => Completion::At(Instant::now() + Duration::from_millis(delay_ms)),
         };

@@ -7,9 +7,9 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
-use super::conditions::DiskCounts;
+use super::conditions::{DiskConditions, DiskCounts};
 use super::error::DiskError;
-use super::fault::{DiskConditions, NameRule, PowerFailure};
+use super::fault::{NameRule, PowerFailure};
 use super::layer::Device;
 use super::mount::{self, Mounted};
 use super::power::Lost;

@@ -11,9 +11,9 @@ use nix::fcntl::{OFlag, openat};
 use nix::sys::stat::Mode;
 use serde::Serialize;
 
+use super::conditions::{DiskConditions, FsyncError};
 use super::disk::Disk;
 use super::error::DiskError;
-use super::fault::{DiskConditions, FsyncError};
 use super::scratch::FILLED_BYTES;
 
 /// The number of attempts for an operation that should never fail.
@@ -77,11 +77,20 @@ impl DiskEvidence {
     /// Returns whether the disk behaved as expected. A fault with a probability below 1 in 1,000 may go
     /// undetected.
     pub fn holds(&self) -> bool {
-        let expected = &self.expected;
-        self.reads.matches(expected.read_error)
-            && self.flips.matches(expected.flip_on_read)
-            && self.writes.matches(expected.write_error)
-            && self.full.is_none_or(|full| full == expected.full)
+        // `fsyncs_hold` checks the ignored fields.
+        let DiskConditions {
+            read_error,
+            write_error,
+            fsync_error: _,
+            full,
+            fsync_delay_ms: _,
+            fsync_hangs: _,
+            flip_on_read,
+        } = self.expected;
+        self.reads.matches(read_error)
+            && self.flips.matches(flip_on_read)
+            && self.writes.matches(write_error)
+            && self.full.is_none_or(|observed| observed == full)
             && self.fsyncs_hold()
     }
 

@@ -2,49 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// How a disk behaves while a fault is active. The default is a healthy disk.
-///
-/// Probabilities range from 0 to 1. They are sampled per request, from the seed of the run.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
-pub struct DiskConditions {
-    /// The probability that a read fails with EIO.
-    pub read_error: f64,
-    /// The probability that a write fails with EIO.
-    pub write_error: f64,
-    /// Whether and how often fsync fails.
-    pub fsync_error: FsyncError,
-    /// Whether requests that allocate space fail with ENOSPC.
-    pub full: bool,
-    /// The latency added to each fsync.
-    pub fsync_delay_ms: u64,
-    /// Whether fsync blocks until the fault is healed.
-    pub fsync_hangs: bool,
-    /// The probability that a read returns one flipped bit. The stored data is unchanged.
-    pub flip_on_read: f64,
-}
-
-impl DiskConditions {
-    /// Returns whether fsync can fail or be delayed.
-    pub(super) fn affects_fsync(&self) -> bool {
-        self.fsync_error != FsyncError::None || self.fsync_hangs || self.fsync_delay_ms > 0
-    }
-}
-
-/// How fsync fails.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum FsyncError {
-    /// Every fsync succeeds.
-    #[default]
-    None,
-    /// The first fsync of each file fails with EIO and discards the unsynced data. The next one
-    /// succeeds, as on Linux ("fsyncgate"; Rebello et al., ATC 2020).
-    Once,
-    /// Every fsync fails with EIO.
-    Always,
-}
-
 /// Which unsynced changes survive a power failure. Synced changes always survive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -17,9 +17,8 @@ use nix::unistd::{Whence, lseek};
 use rand::Rng;
 
 use super::backing_file::{BackingFile, DirEntry, permissions};
-use super::conditions::{Completion, DiskState, Event, FsyncOutcome};
+use super::conditions::{Completion, DiskConditions, DiskState, Event, FsyncOutcome};
 use super::content::Journal;
-use super::fault::DiskConditions;
 use super::helper_thread::HelperThread;
 use super::inode::{Inode, Inodes, ROOT};
 use super::names::Names;
@@ -188,22 +187,12 @@ impl Layer {
 
     pub(super) fn read(&self, handle: u64, at: u64, length: usize) -> io::Result<Vec<u8>> {
         let open = self.handle(handle)?;
-        let state = &self.device.state;
-        let conditions = state.conditions();
-        state.count(&open.inode, Event::Read);
-        if state.draw(conditions.read_error) {
-            state.count(&open.inode, Event::ReadFailed);
-            return Err(errno(libc::EIO));
-        }
-        let mut data = vec![0; length];
-        let length = read_fully(open.file()?, &mut data, at)?;
-        data.truncate(length);
-        if !data.is_empty() && state.draw(conditions.flip_on_read) {
-            state.count(&open.inode, Event::ReadFlipped);
-            let bit = state.with_rng(|rng| rng.random_range(0..data.len() * 8));
-            data[bit / 8] ^= 1 << (bit % 8);
-        }
-        Ok(data)
+        self.device.state.read(&open.inode, || {
+            let mut data = vec![0; length];
+            let length = read_fully(open.file()?, &mut data, at)?;
+            data.truncate(length);
+            Ok(data)
+        })
     }
 
     /// Writes data, and makes it durable if the file was opened with `O_SYNC` or `O_DSYNC`.
@@ -216,13 +205,8 @@ impl Layer {
     ) -> io::Result<()> {
         let open = self.handle(handle)?;
         let _guard = self.begin_mutation()?;
-        let state = &self.device.state;
-        let conditions = state.conditions();
-        state.count(&open.inode, Event::Write);
-        if state.draw(conditions.write_error) {
-            state.count(&open.inode, Event::WriteFailed);
-            return Err(errno(libc::EIO));
-        }
+        let conditions = self.device.state.conditions();
+        self.device.state.before_write(&open.inode, conditions)?;
         let file = open.file()?;
         let mut content = open.inode.content();
         if conditions.full && !content.is_allocated(file, &(at..at + data.len() as u64))? {
@@ -416,7 +400,7 @@ impl Layer {
             self.pending.release_all();
         }
         // Cached pages would hide a new read fault or prolong a healed one.
-        if [before, conditions].iter().any(|some| some.read_error > 0.0 || some.flip_on_read > 0.0) {
+        if before.affects_reads() || conditions.affects_reads() {
             self.invalidate_all_pages();
         }
     }

@@ -90,12 +90,12 @@ mod tree;
 mod undelete;
 mod walk;
 
-pub use conditions::DiskCounts;
+pub use conditions::{DiskConditions, DiskCounts, FsyncError};
 pub use damage::Damaged;
 pub use disk::Disk;
 pub use error::DiskError;
 pub use evidence::{Attempts, DiskEvidence, FsyncSeen};
-pub use fault::{Damage, DiskConditions, FsyncError, NameRule, PowerFailure};
+pub use fault::{Damage, NameRule, PowerFailure};
 pub use power::Lost;
 pub use probe::probe;
 
