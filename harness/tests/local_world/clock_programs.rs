@@ -80,7 +80,9 @@ impl Program {
         let mut command = Command::new(program);
         command.args(arguments(address.port(), dir.path())).current_dir(dir.path());
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        let child = command.spawn().map_err(|error| Skip(format!("{program} does not start: {error}")))?;
+        let child = command
+            .spawn()
+            .map_err(|error| Skip::missing_program(format!("{program} does not start: {error}")))?;
         let once = move || {
             let stream = TcpStream::connect(address).ok()?;
             stream.set_read_timeout(Some(ANSWER_LIMIT)).ok()?;
@@ -190,7 +192,7 @@ pub fn java() -> Result<Program, Skip> {
     let source = dir.path().join("Printer.java");
     std::fs::write(&source, SOURCE).expect("a file");
     let version = Command::new("java").arg("-version").stderr(Stdio::null()).status();
-    version.map_err(|error| Skip(format!("java does not start: {error}")))?;
+    version.map_err(|error| Skip::missing_program(format!("java does not start: {error}")))?;
     let mut command = Command::new("java");
     // Disabling the optimizing compiler speeds up startup.
     command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]).arg(source);
@@ -204,7 +206,9 @@ pub fn java() -> Result<Program, Skip> {
 pub fn zookeeper() -> Result<Program, Skip> {
     const JARS: &str = "/usr/share/java";
     if !Path::new(JARS).join("zookeeper.jar").exists() {
-        return Err(Skip(format!("there is no {JARS}/zookeeper.jar (Debian's libzookeeper-java)")));
+        return Err(Skip::missing_program(format!(
+            "there is no {JARS}/zookeeper.jar (Debian's libzookeeper-java)"
+        )));
     }
     let arguments = |port: u16, dir: &Path| {
         let file = dir.join("zoo.cfg");

@@ -34,7 +34,7 @@ impl Database {
         let disk = Disk::mount(data, 3).expect("a disk");
         let running = match spawn(program, &arguments, &log) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                return Err(Skip(format!("{program} is not installed")));
+                return Err(Skip::missing_program(format!("{program} is not installed")));
             }
             running => running.expect("a process"),
         };

@@ -27,6 +27,16 @@ const UNPRIVILEGED_UID: u32 = 64_321;
 /// Why a test was not run.
 pub struct Skip(pub String);
 
+impl Skip {
+    /// Skips a test that needs a missing program, or fails it if `STORMGLASS_REQUIRE_SERVERS=1` is set.
+    #[track_caller]
+    pub fn missing_program(reason: String) -> Self {
+        let is_required = std::env::var_os("STORMGLASS_REQUIRE_SERVERS").is_some_and(|value| value == "1");
+        assert!(!is_required, "{reason}; run ci/setup.sh or unset STORMGLASS_REQUIRE_SERVERS");
+        Self(reason)
+    }
+}
+
 /// Runs a scenario in the child process, entering the sandbox if the scenario needs it.
 pub fn run(name: &str, arguments: &[String]) -> ExitCode {
     match name {
