@@ -449,9 +449,9 @@ mod tests {
     }
 
     fn create(layer: &Layer, name: &str) -> (Arc<Inode>, u64) {
-        let us = Owner { uid: nix::unistd::getuid().as_raw(), gid: nix::unistd::getgid().as_raw() };
+        let owner = Owner { uid: nix::unistd::getuid().as_raw(), gid: nix::unistd::getgid().as_raw() };
         let (found, handle) =
-            layer.create(ROOT, name.as_ref(), NewAttributes { mode: 0o600, owner: us }).unwrap();
+            layer.create(ROOT, name.as_ref(), NewAttributes { mode: 0o600, owner }).unwrap();
         (found.inode, handle)
     }
 

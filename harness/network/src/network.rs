@@ -182,7 +182,7 @@ impl Network {
     ///
     /// # Errors
     ///
-    /// As [`Network::set_partition`].
+    /// See [`Network::set_partition`].
     pub fn block(&self, source: Endpoint, destination: Endpoint) -> Result<(), NetworkError> {
         let mut wiring = self.wiring();
         let mut partition = wiring.partition.clone();
@@ -194,7 +194,7 @@ impl Network {
     ///
     /// # Errors
     ///
-    /// As [`Network::set_partition`].
+    /// See [`Network::set_partition`].
     pub fn heal(&self) -> Result<(), NetworkError> {
         self.set_partition(&Partition::default())
     }

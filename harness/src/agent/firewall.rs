@@ -53,7 +53,7 @@ impl Firewall {
             Err(nftables) => match Iptables::install(home, exempt) {
                 Ok(chain) => PacketFilter::Iptables(chain),
                 Err(iptables) => PacketFilter::None(format!(
-                    "no packet filter is available (it requires root or CAP_NET_ADMIN, and nftables or \
+                    "no packet filter is available (it needs root or CAP_NET_ADMIN, and nftables or \
                      iptables): {nftables}; {iptables}"
                 )),
             },

@@ -54,7 +54,7 @@ pub fn run_conditions(backend: PortBackend) -> Result<(), Skip> {
     let network = create_network(5, &options)?;
 
     all_conditions_are_observed_and_healed(&network);
-    detects_unexpected_partition(&network);
+    detects_unexpected_conditions(&network);
     delayed_frames_never_arrive_early(&network);
     corrupt_payloads_never_reach_the_program(&network);
     tampered_payloads_reach_the_program(&network);
@@ -113,7 +113,7 @@ fn observed(network: &Network, links: &Links) -> harness::net::ConditionSummary 
     evidence.summary()
 }
 
-fn detects_unexpected_partition(network: &Network) {
+fn detects_unexpected_conditions(network: &Network) {
     let twice = Links::from([((0, 1), Conditions { duplicate: 0.9, ..Conditions::default() })]);
     network.set_conditions(&twice).expect("conditions");
     let evidence = network.observe(&Links::new());

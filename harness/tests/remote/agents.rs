@@ -114,7 +114,7 @@ async fn link_conditions(links: &AgentLinks) {
 
     let twice = Conditions { duplicate: 0.5, ..Conditions::default() };
     let refused = links.change_weather(&[link("n1", "n2", twice)].into()).await;
-    assert!(matches!(refused, Err(LinkError::Cannot(reason)) if reason.contains("doubled")));
+    assert!(matches!(refused, Err(LinkError::Cannot(reason)) if reason.contains("duplication")));
     let healed = links.change_weather(&Default::default()).await.expect("healed links");
     assert!(healed.holds && healed.evidence["reached"] == 12, "{}", healed.evidence);
 }

@@ -145,14 +145,14 @@ pub fn cleaning() -> Result<(), Skip> {
     let mut living = start_agent(&machines, "living", "60s");
     let taken = machines.agent(0, "living", "60s").wait_with_output().expect("a second agent");
     let output = String::from_utf8_lossy(&taken.stdout).into_owned();
-    assert!(output.contains("an agent lives in") && output.contains("agent clean"), "{output}");
-    assert!(clean(&machines, "living", 0).contains("a living agent"));
+    assert!(output.contains("an agent is already running in") && output.contains("agent clean"), "{output}");
+    assert!(clean(&machines, "living", 0).contains("a running agent"));
     living.assert_gone(&machines, "living", false);
-    assert!(clean(&machines, "living", 0).contains("no folder"));
+    assert!(clean(&machines, "living", 0).contains("no directory"));
     // A directory that does not belong to an agent.
     std::fs::create_dir_all(machines.agent_dir("thesis")).unwrap();
     std::fs::write(machines.agent_dir("thesis").join("chapter"), "one").unwrap();
-    assert!(clean(&machines, "thesis", 255).contains("not an agent's"));
+    assert!(clean(&machines, "thesis", 255).contains("do not belong to an agent"));
     assert!(machines.agent_dir("thesis").join("chapter").exists());
     Ok(())
 }

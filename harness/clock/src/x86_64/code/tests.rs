@@ -43,7 +43,7 @@ impl Installed {
         let image = memory::read(pid, region.start, (region.end - region.start) as usize).expect("readable");
         let function = Vdso::read(&image).expect("a vDSO").function("clock_gettime").expect("a function");
         let entry = region.start + function.offset as u64;
-        let location = memory::gap_near(&map, region.start, 2 * PAGE as u64).expect("room");
+        let location = memory::gap_near(&map, region.start, 2 * PAGE as u64).expect("a free range");
         let writable = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
         let file = memfd_create(c"test", MFdFlags::MFD_CLOEXEC).expect("shared memory").into();
         let control = Control::make(&file, entry).expect("a page");
