@@ -8,7 +8,8 @@ use std::collections::HashMap;
 use crate::encoding::ValueRef;
 use crate::hash::FastHash;
 
-use super::history::NONE;
+/// Marks an array slot whose integer has no number yet.
+const VACANT: u32 = u32::MAX;
 
 /// The maximum number of array slots per value in the group.
 const SLOTS_PER_VALUE: usize = 8;
@@ -27,7 +28,7 @@ pub(super) struct Numbering<'h> {
 
 #[derive(Debug, Default)]
 struct Group {
-    /// The number of each small integer, or [`NONE`].
+    /// The number of each small integer, or [`VACANT`].
     direct: Vec<u32>,
     /// The number of values in the group.
     count: u32,
@@ -48,8 +49,8 @@ impl<'h> Numbering<'h> {
             return self.counted(group, number);
         };
         let table = &mut self.groups[group as usize];
-        let known = table.direct.get(integer as usize).copied().unwrap_or(NONE);
-        if known != NONE {
+        let known = table.direct.get(integer as usize).copied().unwrap_or(VACANT);
+        if known != VACANT {
             return (known, false);
         }
         if integer as usize >= table.count as usize * SLOTS_PER_VALUE + MIN_SLOTS {
@@ -63,7 +64,7 @@ impl<'h> Numbering<'h> {
             return (*number, false);
         }
         if table.direct.len() <= integer as usize {
-            table.direct.resize(integer as usize + 1, NONE);
+            table.direct.resize(integer as usize + 1, VACANT);
         }
         table.direct[integer as usize] = self.count;
         self.counted(group, self.count)
