@@ -440,6 +440,8 @@ fn tracks(faults: &[FaultSpec]) -> Vec<(u64, Vec<&FaultSpec>)> {
 }
 
 #[cfg(test)]
+mod pinned;
+#[cfg(test)]
 mod tests {
     use super::*;
 
