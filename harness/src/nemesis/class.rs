@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+pub use super::kinds::variety::{Unit, Variety};
 use super::kinds::{clock, disk, limit, membership, network};
 
 /// A class of faults, as named in `--faults`.
@@ -34,35 +35,6 @@ pub enum FaultClass {
     Failpoint,
     /// Nodes leave and rejoin the cluster.
     Membership,
-}
-
-/// A variety of a fault class, such as `strobe` in `clock:strobe`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Variety {
-    /// The name after the colon.
-    pub name: &'static str,
-    /// A short description for `stormglass list faults`.
-    pub summary: &'static str,
-    /// The unit of the amount after `=`, if the variety takes one.
-    pub amount: Option<Unit>,
-    /// Whether the variety may be drawn when only its class was requested. This requires that a correct
-    /// system tolerates it and that it needs no special setup.
-    pub fair: bool,
-}
-
-/// The unit of a fault's amount.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unit {
-    /// Milliseconds; written `200ms`, `-5s`, `1h`.
-    Time,
-    /// A fraction between 0 and 1; written `10%`.
-    Share,
-    /// Kilobits per second; written `500kbit`, `2mbit`.
-    Rate,
-    /// Parts per million; written `50000ppm`.
-    PartsPerMillion,
-    /// A plain number.
-    Count,
 }
 
 impl FaultClass {
@@ -133,7 +105,13 @@ impl FaultClass {
             FaultClass::Disk => disk::VARIETIES,
             FaultClass::Limit => limit::VARIETIES,
             FaultClass::Membership => membership::VARIETIES,
-            _ => &[],
+            FaultClass::Partition
+            | FaultClass::Kill
+            | FaultClass::Pause
+            | FaultClass::Slow
+            | FaultClass::Terminate
+            | FaultClass::CrashLoop
+            | FaultClass::Failpoint => &[],
         }
     }
 
@@ -142,7 +120,15 @@ impl FaultClass {
         match self {
             FaultClass::Slow => Some(Unit::Share),
             FaultClass::Terminate | FaultClass::CrashLoop => Some(Unit::Time),
-            _ => None,
+            FaultClass::Partition
+            | FaultClass::Kill
+            | FaultClass::Pause
+            | FaultClass::Network
+            | FaultClass::Limit
+            | FaultClass::Clock
+            | FaultClass::Disk
+            | FaultClass::Failpoint
+            | FaultClass::Membership => None,
         }
     }
 }
@@ -153,71 +139,9 @@ impl fmt::Display for FaultClass {
     }
 }
 
-impl Unit {
-    /// Parses an amount with its unit suffix.
-    pub fn parse(self, text: &str) -> Option<f64> {
-        let split = text.find(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | '-' | '+'));
-        let (number, unit) = text.split_at(split.unwrap_or(text.len()));
-        let number: f64 = number.parse().ok().filter(|number: &f64| number.is_finite())?;
-        let factor = match (self, unit) {
-            (Unit::Time, "ms")
-            | (Unit::Rate, "kbit")
-            | (Unit::PartsPerMillion, "ppm")
-            | (Unit::Count, "") => 1.0,
-            (Unit::Time, "s") | (Unit::Rate, "mbit") => 1000.0,
-            (Unit::Time, "m") => 60_000.0,
-            (Unit::Time, "h") => 3_600_000.0,
-            (Unit::Share, "%") => 0.01,
-            _ => return None,
-        };
-        Some(number * factor)
-    }
-
-    /// Returns an example of the syntax, for error messages.
-    pub const fn example(self) -> &'static str {
-        match self {
-            Unit::Time => "`200ms` or `5s`",
-            Unit::Share => "`10%`",
-            Unit::Rate => "`500kbit` or `2mbit`",
-            Unit::PartsPerMillion => "`50000ppm`",
-            Unit::Count => "a number",
-        }
-    }
-
-    /// Returns whether `amount` is in the valid range.
-    pub fn allows(self, amount: f64) -> bool {
-        const DAY_MS: f64 = 86_400_000.0;
-        match self {
-            Unit::Time => amount != 0.0 && amount.abs() <= 36_500.0 * DAY_MS,
-            Unit::Share => amount > 0.0 && amount <= 1.0,
-            Unit::Rate => (1.0..=10_000_000.0).contains(&amount),
-            Unit::PartsPerMillion => amount != 0.0 && amount.abs() <= 10_000_000.0,
-            Unit::Count => (1.0..=1_000_000_000.0).contains(&amount),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn parses_amounts_with_units() {
-        for (unit, text, amount) in [
-            (Unit::Time, "200ms", Some(200.0)),
-            (Unit::Time, "-5s", Some(-5000.0)),
-            (Unit::Time, "5", None),
-            (Unit::Share, "12.5%", Some(0.125)),
-            (Unit::Share, "0.1", None),
-            (Unit::Rate, "2mbit", Some(2000.0)),
-            (Unit::PartsPerMillion, "-100ppm", Some(-100.0)),
-            (Unit::Count, "64", Some(64.0)),
-            (Unit::Count, "", None),
-            (Unit::Time, "1e9s", None),
-        ] {
-            assert_eq!(unit.parse(text), amount, "{text}");
-        }
-    }
 
     #[test]
     fn class_and_variety_names_are_unique() {

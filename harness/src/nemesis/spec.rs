@@ -11,6 +11,7 @@ use super::class::{FaultClass, Variety};
 use super::fault::Fault;
 use super::kinds::disk::DiskFault;
 use super::kinds::membership::Change;
+use super::kinds::variety::current_name;
 use super::kinds::{clock, disk, limit, membership, network};
 use super::selector::NodeSelector;
 use super::shape::PartitionKind;
@@ -68,7 +69,7 @@ impl Pattern {
     /// Returns the name used on the command line.
     pub const fn name(self) -> &'static str {
         match self {
-            Pattern::Coup => "coup",
+            Pattern::Coup => "isolate-leader-kill-rest",
             Pattern::HalfOpen => "half-open",
         }
     }
@@ -132,7 +133,7 @@ impl FromStr for FaultSpec {
     type Err = FaultError;
 
     fn from_str(text: &str) -> Result<Self, FaultError> {
-        if let Some(pattern) = Pattern::ALL.into_iter().find(|pattern| pattern.name() == text) {
+        if let Some(pattern) = Pattern::ALL.into_iter().find(|pattern| pattern.name() == current_name(text)) {
             return Ok(FaultSpec::Pattern(pattern));
         }
         let (rest, files) = disk::split_files(text);
@@ -205,8 +206,12 @@ impl NodeFaultSpec {
         }
         let varieties = self.class.varieties();
         // Failpoint names depend on the target, so the plan validates them.
-        if self.class == FaultClass::Failpoint || varieties.iter().any(|variety| variety.name == word) {
+        if self.class == FaultClass::Failpoint {
             self.kind = Some(word.to_owned());
+            return Ok(());
+        }
+        if let Some(variety) = varieties.iter().find(|variety| variety.name == current_name(word)) {
+            self.kind = Some(variety.name.to_owned());
             return Ok(());
         }
         let names = varieties.iter().map(|variety| variety.name);
@@ -302,7 +307,7 @@ impl NodeFaultSpec {
                 let any = match &disk {
                     // No system tolerates lost or damaged data on a majority.
                     DiskFault::Damage(_) => NodeSelector::any_minority,
-                    _ => NodeSelector::any,
+                    DiskFault::PowerFailure(_) | DiskFault::Conditions(_) => NodeSelector::any,
                 };
                 let aim = self.aim.unwrap_or_else(|| any(rng));
                 Fault::Disk { kind, aim, nodes: aim.draw(nodes, rng), disk }
@@ -442,6 +447,15 @@ mod tests {
     }
 
     #[test]
+    fn accepts_former_names() {
+        let parse = |text: &str| text.parse::<FaultSpec>().unwrap();
+        assert_eq!(parse("coup"), parse("isolate-leader-kill-rest"));
+        assert_eq!(parse("network:foul@one"), parse("network:mixed@one"));
+        assert_eq!(parse("disk:restore(*.log)"), parse("disk:rollback(*.log)"));
+        assert_eq!(parse("failpoint:restore").narrowed().unwrap().1, "restore");
+    }
+
+    #[test]
     fn explains_invalid_specs() {
         for (text, expected) in [
             ("clok", "unknown fault `clok` (did you mean `clock`?)"),
@@ -451,7 +465,7 @@ mod tests {
             ("clock:strobe=200", "write the amount as `200ms` or `5s`"),
             ("network:loss=120%", "`120%` is out of range"),
             ("disk:full=3", "takes no amount; these do: `disk:slow-fsync=…`"),
-            ("disk:full(*.log)", "files can be chosen for `disk:flip`"),
+            ("disk:full(*.log)", "only `disk:flip`, `disk:truncate`, `disk:rollback` take a glob"),
             ("disk:flip(a**)", "invalid glob `a**`"),
             ("kill=3s", "this fault takes no amount"),
             ("partition:one@all", "a partition takes only a shape"),

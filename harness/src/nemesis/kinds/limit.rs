@@ -2,31 +2,42 @@
 
 use rand_chacha::ChaCha8Rng;
 
-use super::log_uniform;
-use crate::nemesis::class::{Unit, Variety};
+use super::variety::{Definition, Draw, Unit, Variety, effect, log_uniform, varieties};
 use crate::nodes::Limits;
 
 /// The varieties of `limit`.
-pub const VARIETIES: &[Variety] = &[
-    Variety {
-        name: "memory",
-        summary: "allows only the given number of additional megabytes of address space",
-        amount: Some(Unit::Count),
-        fair: true,
-    },
-    Variety {
-        name: "files",
-        summary: "allows only the given number of additional open files and connections",
-        amount: Some(Unit::Count),
-        fair: true,
-    },
+pub const VARIETIES: &[Variety] = &varieties::<_, { TABLE.len() }>(TABLE);
+
+const TABLE: &[Definition<Draw<Limits>>] = &[
+    Definition::fair(
+        "memory",
+        "allows only the given number of additional megabytes of address space",
+        Some(Unit::Count),
+        |amount, rng| Limits { more_memory_mb: Some(count(amount, rng)), ..Limits::default() },
+    ),
+    Definition::fair(
+        "files",
+        "allows only the given number of additional open files and connections",
+        Some(Unit::Count),
+        |amount, rng| Limits { more_files: Some(count(amount, rng)), ..Limits::default() },
+    ),
 ];
 
 /// Draws limits of the given variety, with a random amount if `amount` is `None`.
+///
+/// # Panics
+/// Panics if `variety` is not in [`VARIETIES`].
 pub fn draw(variety: &str, amount: Option<f64>, rng: &mut ChaCha8Rng) -> Limits {
-    let count = amount.unwrap_or_else(|| log_uniform(rng, 1.0, 64.0)) as u64;
-    match variety {
-        "memory" => Limits { more_memory_mb: Some(count), more_files: None },
-        _ => Limits { more_memory_mb: None, more_files: Some(count) },
-    }
+    effect(TABLE, variety)(amount, rng)
+}
+
+/// Returns whether a correct server may crash under these limits.
+pub(crate) fn may_crash(limits: &Limits) -> bool {
+    // No `..` here, so that a new limit does not compile until it is classified.
+    let Limits { more_memory_mb, more_files } = limits;
+    more_memory_mb.is_some() || more_files.is_some()
+}
+
+fn count(amount: Option<f64>, rng: &mut ChaCha8Rng) -> u64 {
+    amount.unwrap_or_else(|| log_uniform(rng, 1.0, 64.0)) as u64
 }

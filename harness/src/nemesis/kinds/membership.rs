@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::nemesis::class::Variety;
+use super::variety::{Definition, Variety, effect, varieties};
 
 /// A membership change. Each of its steps waits until the cluster confirms it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,32 +29,34 @@ impl Change {
 }
 
 /// The varieties of `membership`.
-pub const VARIETIES: &[Variety] = &[
-    Variety {
-        name: "remove",
-        summary: "removes a member, which later rejoins without data",
-        amount: None,
-        fair: true,
-    },
-    Variety {
-        name: "replace",
-        summary: "replaces a member with an empty node of the same name",
-        amount: None,
-        fair: true,
-    },
-    Variety {
-        name: "add",
-        summary: "adds the last node, which starts outside the cluster, and later removes it",
-        amount: None,
-        // The rest of the run would have one node less.
-        fair: false,
-    },
+pub const VARIETIES: &[Variety] = &varieties::<_, { TABLE.len() }>(TABLE);
+
+const TABLE: &[Definition<Change>] = &[
+    Definition::fair(
+        Change::Remove.name(),
+        "removes a member, which later rejoins without data",
+        None,
+        Change::Remove,
+    ),
+    Definition::fair(
+        Change::Replace.name(),
+        "replaces a member with an empty node of the same name",
+        None,
+        Change::Replace,
+    ),
+    // Opt-in because the rest of the run has one node less.
+    Definition::opt_in(
+        Change::Add.name(),
+        "adds the last node, which starts outside the cluster, and later removes it",
+        None,
+        Change::Add,
+    ),
 ];
 
 /// Looks up a change by the name of its variety.
+///
+/// # Panics
+/// Panics if `variety` is not in [`VARIETIES`].
 pub fn named(variety: &str) -> Change {
-    [Change::Remove, Change::Add]
-        .into_iter()
-        .find(|change| change.name() == variety)
-        .unwrap_or(Change::Replace)
+    *effect(TABLE, variety)
 }

@@ -3,65 +3,87 @@
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
-use super::log_uniform;
-use crate::nemesis::class::{Unit, Variety};
+use super::variety::{Definition, Draw, Unit, Variety, effect, log_uniform, varieties};
 use crate::net::{Conditions, Delay, Distribution, Loss};
 
-const fn variety(name: &'static str, summary: &'static str, amount: Option<Unit>) -> Variety {
-    Variety { name, summary, amount, fair: true }
-}
-
 /// The varieties of `network`.
-pub const VARIETIES: &[Variety] = &[
-    variety("delay", "delays packets by the amount on average, with jitter", Some(Unit::Time)),
-    variety("lag", "delays every packet by exactly the amount", Some(Unit::Time)),
-    variety("loss", "drops the given share of packets independently", Some(Unit::Share)),
-    variety("burst-loss", "drops the given share of packets in bursts", Some(Unit::Share)),
-    variety("duplicate", "duplicates the given share of packets", Some(Unit::Share)),
-    variety("reorder", "reorders the given share of packets", Some(Unit::Share)),
-    variety("corrupt", "corrupts the given share of packets, which checksums detect", Some(Unit::Share)),
-    Variety {
-        name: "tamper",
-        summary: "modifies the given share of packets and fixes their checksums (Byzantine)",
-        amount: Some(Unit::Share),
-        fair: false,
-    },
-    variety("rate", "limits the bandwidth to the amount", Some(Unit::Rate)),
-    variety("foul", "combines delay, loss, duplication and reordering", None),
+pub const VARIETIES: &[Variety] = &varieties::<_, { TABLE.len() }>(TABLE);
+
+const TABLE: &[Definition<Draw<Conditions>>] = &[
+    Definition::fair(
+        "delay",
+        "delays packets by the amount on average, with jitter",
+        Some(Unit::Time),
+        |amount, rng| Conditions { delay: Some(delay(amount, rng)), ..Conditions::default() },
+    ),
+    Definition::fair("lag", "delays every packet by exactly the amount", Some(Unit::Time), |amount, rng| {
+        let constant = Delay { jitter_us: 0, distribution: Distribution::default(), ..delay(amount, rng) };
+        Conditions { delay: Some(constant), ..Conditions::default() }
+    }),
+    Definition::fair(
+        "loss",
+        "drops the given share of packets independently",
+        Some(Unit::Share),
+        |amount, rng| Conditions {
+            loss: Some(Loss { share: share(amount, 0.3, rng), burst: 1.0 }),
+            ..Conditions::default()
+        },
+    ),
+    Definition::fair(
+        "burst-loss",
+        "drops the given share of packets in bursts",
+        Some(Unit::Share),
+        |amount, rng| {
+            let burst = rng.random_range(3.0..=20.0);
+            Conditions { loss: Some(Loss { share: share(amount, 0.3, rng), burst }), ..Conditions::default() }
+        },
+    ),
+    Definition::fair(
+        "duplicate",
+        "duplicates the given share of packets",
+        Some(Unit::Share),
+        |amount, rng| Conditions { duplicate: share(amount, 0.5, rng), ..Conditions::default() },
+    ),
+    Definition::fair("reorder", "reorders the given share of packets", Some(Unit::Share), |amount, rng| {
+        Conditions { reorder: share(amount, 0.5, rng), ..Conditions::default() }
+    }),
+    Definition::fair(
+        "corrupt",
+        "corrupts the given share of packets, which checksums detect",
+        Some(Unit::Share),
+        |amount, rng| Conditions { corrupt: share(amount, 0.2, rng), ..Conditions::default() },
+    ),
+    Definition::opt_in(
+        "tamper",
+        "modifies the given share of packets and fixes their checksums (Byzantine)",
+        Some(Unit::Share),
+        |amount, rng| Conditions { tamper: share(amount, 0.05, rng), ..Conditions::default() },
+    ),
+    Definition::fair("rate", "limits the bandwidth to the amount", Some(Unit::Rate), |amount, rng| {
+        let rate = amount.unwrap_or_else(|| log_uniform(rng, 200.0, 5000.0));
+        Conditions { rate_kbit: Some(rate as u32), ..Conditions::default() }
+    }),
+    Definition::fair("mixed", "combines delay, loss, duplication and reordering", None, |amount, rng| {
+        Conditions {
+            delay: Some(delay(None, rng)),
+            loss: Some(Loss { share: share(amount, 0.1, rng), burst: 1.0 }),
+            duplicate: share(amount, 0.1, rng),
+            reorder: share(amount, 0.2, rng),
+            ..Conditions::default()
+        }
+    }),
 ];
 
 /// Draws conditions of the given variety, with a random amount if `amount` is `None`.
+///
+/// # Panics
+/// Panics if `variety` is not in [`VARIETIES`].
 pub fn draw(variety: &str, amount: Option<f64>, rng: &mut ChaCha8Rng) -> Conditions {
-    let calm = Conditions::default();
-    let share = |rng: &mut ChaCha8Rng, max: f64| amount.unwrap_or_else(|| log_uniform(rng, 0.02, max));
-    match variety {
-        "delay" => Conditions { delay: Some(delay(amount, rng)), ..calm },
-        "lag" => {
-            let Delay { mean_us, .. } = delay(amount, rng);
-            let constant = Delay { mean_us, jitter_us: 0, distribution: Distribution::default() };
-            Conditions { delay: Some(constant), ..calm }
-        }
-        "loss" => Conditions { loss: Some(Loss { share: share(rng, 0.3), burst: 1.0 }), ..calm },
-        "burst-loss" => {
-            let burst = rng.random_range(3.0..=20.0);
-            Conditions { loss: Some(Loss { share: share(rng, 0.3), burst }), ..calm }
-        }
-        "duplicate" => Conditions { duplicate: share(rng, 0.5), ..calm },
-        "reorder" => Conditions { reorder: share(rng, 0.5), ..calm },
-        "corrupt" => Conditions { corrupt: share(rng, 0.2), ..calm },
-        "tamper" => Conditions { tamper: share(rng, 0.05), ..calm },
-        "rate" => {
-            let rate = amount.unwrap_or_else(|| log_uniform(rng, 200.0, 5000.0));
-            Conditions { rate_kbit: Some(rate as u32), ..calm }
-        }
-        _ => Conditions {
-            delay: Some(delay(None, rng)),
-            loss: Some(Loss { share: share(rng, 0.1), burst: 1.0 }),
-            duplicate: share(rng, 0.1),
-            reorder: share(rng, 0.2),
-            ..calm
-        },
-    }
+    effect(TABLE, variety)(amount, rng)
+}
+
+fn share(amount: Option<f64>, max: f64, rng: &mut ChaCha8Rng) -> f64 {
+    amount.unwrap_or_else(|| log_uniform(rng, 0.02, max))
 }
 
 fn delay(amount_ms: Option<f64>, rng: &mut ChaCha8Rng) -> Delay {
