@@ -9,6 +9,8 @@ mod controller;
 mod engine;
 mod errors;
 mod faults;
+#[path = "../remote/programs.rs"]
+mod programs;
 mod runs;
 #[path = "../suite/mod.rs"]
 mod suite;
@@ -60,6 +62,13 @@ fn main() -> ExitCode {
 }
 
 fn start_engine(arguments: &[String]) -> ExitCode {
+    // Other users cannot start an engine, and may not have `dockerd` in their PATH.
+    if nix::unistd::geteuid().is_root()
+        && let Err(reason) = programs::require("dockerd")
+    {
+        println!("skipped: {reason}");
+        return ExitCode::SUCCESS;
+    }
     let mut command = Process::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../ci/docker"));
     command.arg(std::env::current_exe().expect("the test process")).arg(BESIDE_ENGINE).args(arguments);
     // SAFETY: between fork and exec only prctl(2) is called, which is a bare system call.

@@ -6,6 +6,7 @@
 mod agents;
 mod cleanup;
 mod machines;
+mod programs;
 mod runs;
 mod ssh;
 mod sshd;

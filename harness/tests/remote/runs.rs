@@ -9,6 +9,7 @@ use nix::unistd::Pid;
 use crate::Skip;
 use crate::cleanup::tables;
 use crate::machines::{processes, wait_until};
+use crate::programs::require;
 use crate::ssh::{install_dir, node_dirs};
 use crate::sshd::Servers;
 use crate::suite::{InMidStorm, weathers_the_storm};
@@ -73,6 +74,7 @@ pub fn behind_nat() -> Result<(), Skip> {
     let translate =
         ["iptables", "-t", "nat", "-A", "OUTPUT", "-d", OUTSIDE, "-j", "DNAT", "--to-destination", &inside];
     for command in [&route[..], &translate[..]] {
+        require(command[0]).map_err(Skip)?;
         let output = Command::new(command[0]).args(&command[1..]).output();
         if !output.is_ok_and(|output| output.status.success()) {
             return Err(Skip(format!("NAT is not available: `{}` failed", command.join(" "))));
@@ -85,13 +87,10 @@ pub fn behind_nat() -> Result<(), Skip> {
     assert_no_leftovers(&servers);
 
     // An uploaded server works too: Redis must bind the host's local address.
-    let Ok(redis) = Command::new("sh").args(["-c", "command -v redis-server"]).output() else {
-        return Ok(());
-    };
+    require("redis-server").map_err(Skip)?;
+    let redis = Command::new("sh").args(["-c", "command -v redis-server"]).output().expect("a shell");
     let (program, file) = (servers.dir().join("store"), servers.dir().join("store.toml"));
-    if fs::copy(String::from_utf8_lossy(&redis.stdout).trim(), program).is_err() {
-        return Err(Skip("there is no redis-server".to_owned()));
-    }
+    fs::copy(String::from_utf8_lossy(&redis.stdout).trim(), program).expect("a copy");
     fs::write(&file, STORE).expect("a file");
     let file = file.to_str().expect("a path");
     let mut command =
@@ -175,9 +174,7 @@ pub fn killed_during_faults() -> Result<(), Skip> {
 /// Two unreplicated servers violate the counter at once. Losing a host then ends the ten-minute load
 /// early.
 pub fn lost() -> Result<(), Skip> {
-    if !targets::target::is_installed("redis-server") {
-        return Err(Skip("there is no redis-server".to_owned()));
-    }
+    require("redis-server").map_err(Skip)?;
     let servers = Servers::start(2)?;
     let dir = servers.dir();
     let target = "node = { command = 'redis-server', args = ['--protected-mode', 'no'] }\n\
@@ -215,7 +212,5 @@ fn assert_no_leftovers(servers: &Servers) {
     wait_until("the servers are gone", || processes(" node raft-kv ").is_empty());
     wait_until("the agents are gone", || processes(" agent --dir ").is_empty());
     wait_until("the directories are gone", || node_dirs(&install_dir(servers, "root")).is_empty());
-    wait_until("the tables are gone", || {
-        tables(&servers.machines) == 0 || Command::new("nft").output().is_err()
-    });
+    wait_until("the tables are gone", || tables(&servers.machines) == 0 || require("nft").is_err());
 }

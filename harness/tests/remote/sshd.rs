@@ -10,6 +10,7 @@ use nix::mount::{MsFlags, mount};
 
 use crate::Skip;
 use crate::machines::{Machines, program, wait_until};
+use crate::programs::require;
 
 const SSHD: &str = "/usr/sbin/sshd";
 /// The password of `guest`, followed by its hash for `/etc/shadow`.
@@ -29,9 +30,7 @@ impl Servers {
     /// Starts `count` machines with an SSH server each. Keys, home directories and the user database are
     /// in one temporary directory. The user database is mounted over the real one inside the sandbox.
     pub fn start(count: usize) -> Result<Self, Skip> {
-        if !Path::new(SSHD).exists() {
-            return Err(Skip(format!("there is no {SSHD}; install openssh-server")));
-        }
+        require(SSHD).map_err(Skip)?;
         if fs::read_to_string("/proc/self/uid_map").is_ok_and(|map| !map.contains("4294967295")) {
             return Err(Skip("sshd needs real root to switch users".to_owned()));
         }
