@@ -15,10 +15,10 @@ use super::docker::{self, CleanupProcess};
 use super::endpoints;
 use super::local::{self, LocalOptions};
 use super::ssh::{self, SshHost, SshNode, SshOptions};
+use crate::interrupt::Interrupt;
 use crate::nemesis::FaultClass;
 use crate::nodes::OnCrash;
 use crate::nodes::cluster::futures_all;
-use crate::run::Interrupt;
 use crate::sandbox::{self, Sandbox};
 
 #[doc(hidden)]

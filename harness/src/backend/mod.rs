@@ -5,7 +5,6 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`links`] | the interface for changing the network |
 //! | [`config`] | selects and prepares a backend |
 //! | [`local`] | sandboxed processes on the built-in switch |
 //! | [`docker`] | containers |
@@ -20,7 +19,6 @@ pub mod config;
 pub mod docker;
 pub mod endpoints;
 mod libraries;
-pub mod links;
 pub mod local;
 pub mod ssh;
 
@@ -29,9 +27,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use thiserror::Error;
 
+pub use crate::nodes::links::{LinkCheck, LinkConditions, LinkError, Links};
 pub use agent_links::{AgentHost, AgentLinks};
 pub use config::{Backend, BackendKind, PreparedBackend};
-pub use links::{LinkCheck, LinkConditions, LinkError, Links};
 
 use crate::nodes::cluster::NodeHandle;
 

@@ -10,7 +10,7 @@ use clap::{Args, Parser, Subcommand};
 
 use crate::agent::HostClockUse;
 use crate::backend::BackendKind;
-use crate::backend::ssh::SshHost;
+use crate::backend::ssh::{SshHost, SshOptions};
 use crate::nemesis::profile::Profile;
 use crate::nemesis::{Grudge, Trigger};
 
@@ -318,6 +318,19 @@ pub struct LoginArgs {
     /// Directory on the hosts for the binary and the node data [default: ~/.cache/stormglass]
     #[arg(long, value_name = "DIR", requires = "hosts", help_heading = "SSH")]
     pub remote_dir: Option<String>,
+}
+
+impl From<&LoginArgs> for SshOptions {
+    fn from(args: &LoginArgs) -> Self {
+        SshOptions {
+            accept_new: args.accept_new_hosts,
+            identities: args.identity.clone(),
+            sudo: args.sudo,
+            program: args.agent_binary.clone(),
+            folder: args.remote_dir.clone(),
+            ..SshOptions::default()
+        }
+    }
 }
 
 /// The arguments of `stormglass clean`.

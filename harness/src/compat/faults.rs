@@ -11,12 +11,12 @@ use tokio::task::JoinError;
 use crate::backend::docker::leftovers::RunResources;
 use crate::backend::docker::owner::ControllerState;
 use crate::backend::{Environment, PreparedBackend};
+use crate::interrupt::Interrupt;
 use crate::nemesis::profile::Profile;
 use crate::nemesis::runner::expected_crashes::ExpectedCrashes;
 use crate::nemesis::{Fault, FaultRunner, FaultSpec, NodeSelector, PartitionKind, Schedule};
 use crate::nodes::process_tree::Threads;
 use crate::nodes::{Cluster, NodeError, OnCrash, ServerState, UnexpectedExit};
-use crate::run::Interrupt;
 
 pub(crate) mod root {
     #[deprecated(note = "use `backend`")]
@@ -98,6 +98,8 @@ pub(crate) mod backend {
     pub use crate::backend::TeardownError as LeftBehind;
     #[deprecated(note = "use `config`")]
     pub use crate::backend::config as ground;
+    #[deprecated(note = "use `nodes::links`")]
+    pub use crate::nodes::links;
     #[deprecated(note = "use `Environment`")]
     pub type World = crate::backend::Environment;
 }

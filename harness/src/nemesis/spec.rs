@@ -15,7 +15,7 @@ use super::kinds::variety::current_name;
 use super::kinds::{clock, disk, limit, membership, network};
 use super::selector::NodeSelector;
 use super::shape::PartitionKind;
-use crate::cli::nearest::did_you_mean;
+use crate::nearest::did_you_mean;
 use crate::net::Partition;
 
 #[doc(hidden)]

@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`node`] | the tasks that a node performs on any backend |
+//! | [`links`] | the interface for changing the network between nodes |
 //! | [`local`] | a node on this machine |
 //! | [`cluster`] | all nodes of a run, with the system that runs on them |
 //! | [`process`] | starts, signals and inspects a server process |
@@ -19,6 +20,7 @@ mod disk;
 #[cfg(test)]
 pub(crate) mod fake;
 mod limits;
+pub mod links;
 pub mod local;
 pub mod node;
 pub mod process;

@@ -32,7 +32,6 @@ pub use host::{HostError, SshHost};
 use super::agents::{AgentHandle, Agents};
 use super::{AgentHost, AgentLinks, Environment, Teardown, TeardownError};
 use crate::agent::{AgentNode, HostClockUse};
-use crate::cli::args::LoginArgs;
 use crate::nodes::OnCrash;
 use crate::nodes::cluster::{NodeHandle, futures_all};
 use crate::nodes::local::{DATA, LOG};
@@ -79,19 +78,6 @@ impl Default for SshOptions {
             libraries: false,
             host_clock: None,
             lease: Duration::from_secs(5),
-        }
-    }
-}
-
-impl From<&LoginArgs> for SshOptions {
-    fn from(args: &LoginArgs) -> Self {
-        SshOptions {
-            accept_new: args.accept_new_hosts,
-            identities: args.identity.clone(),
-            sudo: args.sudo,
-            program: args.agent_binary.clone(),
-            folder: args.remote_dir.clone(),
-            ..SshOptions::default()
         }
     }
 }

@@ -8,9 +8,10 @@ use targets::NodeAddress;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::FaultRunner;
 use super::expected_crashes::CrashScope;
 use super::outcome::Injection;
-use super::{FaultRunner, futures_all};
+use crate::nodes::cluster::futures_all;
 use crate::nodes::process::describe_signal;
 use crate::nodes::{ServerState, Task};
 

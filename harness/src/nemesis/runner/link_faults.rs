@@ -8,8 +8,8 @@ use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
 
 use super::outcome::{Healing, Injection};
-use crate::backend::{LinkCheck, LinkConditions, LinkError, Links};
 use crate::net::Conditions;
+use crate::nodes::links::{LinkCheck, LinkConditions, LinkError, Links};
 
 const PROBE_MISMATCH: &str = "the probe results do not match the link conditions";
 

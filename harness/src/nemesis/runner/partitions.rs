@@ -8,10 +8,10 @@ use serde_json::{Value as Json, json};
 
 use tokio::sync::Mutex;
 
-use super::{Healing, Injection};
-use crate::backend::{LinkCheck, LinkError, Links};
+use super::outcome::{Healing, Injection};
 use crate::nemesis::spec::CUSTOM;
 use crate::net::{CLIENTS, Partition, client_name, client_number};
+use crate::nodes::links::{LinkCheck, LinkError, Links};
 
 const PROBE_MISMATCH: &str = "the probe results do not match the partition";
 /// The reason why an installed partition counts as skipped.

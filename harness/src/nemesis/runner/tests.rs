@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use async_trait::async_trait;
 
 use super::*;
-use crate::backend::{LinkCheck, LinkConditions};
 use crate::nemesis::NodeSelector;
 use crate::nodes::fake::{FakeTarget, cluster_of, done};
+use crate::nodes::links::{LinkCheck, LinkConditions};
 use crate::nodes::{LocalNode, Node, NodeError};
 
 /// Links that record every change.
