@@ -12,6 +12,8 @@ use crate::nemesis::FaultClass;
 pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
     (FaultClass::Partition, "one-client"),
     (FaultClass::Network, "duplicate"),
+    (FaultClass::Network, "mixed"),
+    // The name of `mixed` in older schedule files.
     (FaultClass::Network, "foul"),
 ];
 

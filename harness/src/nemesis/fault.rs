@@ -26,19 +26,19 @@ pub enum Fault {
         kind: String,
         /// The links to cut. `None` for shapes that depend on the primaries, which are resolved at
         /// injection.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         grudge: Option<Partition>,
     },
     /// Kills servers with SIGKILL and restarts them.
     Kill {
         aim: NodeSelector,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
     },
     /// Pauses servers with SIGSTOP and resumes them with SIGCONT.
     Pause {
         aim: NodeSelector,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
     },
     /// Degrades all links from and to the nodes.
@@ -46,7 +46,7 @@ pub enum Fault {
         /// The name of the variety.
         kind: String,
         aim: NodeSelector,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// The conditions to apply to each link.
         conditions: Conditions,
@@ -54,7 +54,7 @@ pub enum Fault {
     /// Lets servers run for only a fraction of the time.
     Slow {
         aim: NodeSelector,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// The fraction of time that a server runs, strictly between 0 and 1.
         share: f64,
@@ -62,7 +62,7 @@ pub enum Fault {
     /// Stops servers with SIGTERM and restarts them.
     Terminate {
         aim: NodeSelector,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// The time that a server has to exit before it receives SIGKILL.
         grace_ms: u64,
@@ -70,7 +70,7 @@ pub enum Fault {
     /// Kills and restarts servers repeatedly.
     CrashLoop {
         aim: NodeSelector,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// The time from each start to the next kill.
         up_ms: u64,
@@ -80,7 +80,7 @@ pub enum Fault {
         /// The name of the variety.
         kind: String,
         aim: NodeSelector,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// The limits, relative to current usage.
         limits: Limits,
@@ -88,7 +88,7 @@ pub enum Fault {
     /// Skews the wall clock of servers.
     Clock {
         aim: NodeSelector,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// How the clock deviates from real time.
         clock: ClockFault,
@@ -98,7 +98,7 @@ pub enum Fault {
         /// The name of the variety.
         kind: String,
         aim: NodeSelector,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// The effect on each disk.
         disk: DiskFault,
@@ -106,7 +106,7 @@ pub enum Fault {
     /// Crashes servers at a named point in their code and restarts them.
     Failpoint {
         aim: NodeSelector,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// The name of the failpoint, as defined by the target.
         point: String,
@@ -114,7 +114,7 @@ pub enum Fault {
     /// Changes the membership of the cluster.
     Membership {
         aim: NodeSelector,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// The change to apply to each node.
         change: Change,
@@ -213,39 +213,6 @@ impl Fault {
         }
     }
 
-    /// Returns whether servers are down while the fault is active and restarted when it is healed.
-    pub fn brings_down(&self) -> bool {
-        match self {
-            Fault::Membership { change: Change::Add, .. } => false,
-            Fault::Kill { .. }
-            | Fault::Terminate { .. }
-            | Fault::CrashLoop { .. }
-            | Fault::Failpoint { .. }
-            | Fault::Membership { .. }
-            | Fault::Disk { disk: DiskFault::PowerFailure(_) | DiskFault::Damage(_), .. } => true,
-            Fault::Partition { .. }
-            | Fault::Pause { .. }
-            | Fault::Network { .. }
-            | Fault::Slow { .. }
-            | Fault::Limit { .. }
-            | Fault::Clock { .. }
-            | Fault::Disk { disk: DiskFault::Conditions(_), .. } => false,
-        }
-    }
-
-    /// Returns whether the fault affects only nodes with a running server.
-    pub fn needs_servers(&self) -> bool {
-        let acts_on_machine = matches!(
-            self,
-            Fault::Partition { .. }
-                | Fault::Network { .. }
-                | Fault::Disk { disk: DiskFault::Conditions(_) | DiskFault::Damage(_), .. }
-                // The node to add is down until the fault starts it.
-                | Fault::Membership { change: Change::Add, .. }
-        );
-        !acts_on_machine
-    }
-
     /// Validates the parameters. A rounded amount or a hand-written schedule can yield a fault with no
     /// effect.
     ///
@@ -277,7 +244,14 @@ impl Fault {
                 }
                 (*conditions != DiskConditions::default(), "no disk condition is set")
             }
-            _ => (true, ""),
+            Fault::Partition { .. }
+            | Fault::Kill { .. }
+            | Fault::Pause { .. }
+            | Fault::Terminate { .. }
+            | Fault::CrashLoop { .. }
+            | Fault::Failpoint { .. }
+            | Fault::Membership { .. }
+            | Fault::Disk { disk: DiskFault::PowerFailure(_), .. } => (true, ""),
         };
         if has_effect {
             Ok(())

@@ -5,6 +5,7 @@
 //! | [`spec`] | the syntax of `--faults` |
 //! | [`class`], [`kinds`] | fault classes and their varieties |
 //! | [`fault`] | a fault with its target and parameters |
+//! | `mechanism` | how each fault is injected and healed |
 //! | [`selector`] | which nodes a fault affects |
 //! | [`shape`] | the shapes of partitions |
 //! | [`schedule`] | when each fault starts and how long it lasts, drawn from the seed |
@@ -14,6 +15,7 @@
 pub mod class;
 pub mod fault;
 pub mod kinds;
+mod mechanism;
 pub mod profile;
 pub mod runner;
 pub mod schedule;

@@ -45,20 +45,20 @@ use tokio::time::Instant;
 
 use super::class::FaultClass;
 use super::fault::Fault;
-use super::kinds::disk::DiskFault;
+use super::mechanism::Mechanism;
 use super::schedule::{Schedule, Step};
+use super::selector::NodeSelector;
 use super::shape::{PartitionKind, moves};
-use crate::disk::{Damage, DiskConditions};
 use crate::net::Partition;
 use crate::nodes::cluster::{StartError, futures_all};
 use crate::nodes::links::{LinkCheck, LinkError, Links};
-use crate::nodes::{Answer, Cluster, Limits, Task};
+use crate::nodes::{Answer, Cluster, Task};
 use crate::recorder::Recorder;
 pub(crate) use dispatch::{Delays, LoadStatus};
 use expected_crashes::{CrashScope, ExpectedCrashes};
 use link_faults::LinkFaults;
 use membership::Members;
-use node_faults::{NodeFault, NodeFaults};
+use node_faults::NodeFaults;
 use outcome::{Healing, Injection};
 pub(crate) use pacer::{MAX_EXTENSION, Pacing};
 use partitions::Partitions;
@@ -76,6 +76,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How often clock offsets are sampled for the report.
 const CLOCK_SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+
+const NO_PRIMARY: &str = "no node reports being primary";
 
 /// The problems that remain after [`FaultRunner::heal_all`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -413,110 +415,77 @@ impl FaultRunner {
         stop: &watch::Receiver<bool>,
     ) -> Injection {
         let id = step.id;
-        if let Fault::Partition { kind, grudge: partition } = fault {
-            let whole = partition.clone().unwrap_or_default();
-            let first = Self::moves(step, kind, &whole).into_iter().next().map(|(_, partition)| partition);
-            return match first.filter(|partition| !partition.is_empty()) {
-                Some(first) => self.partitions.begin(id, self.partitions.with_clients(kind, &first)).await,
-                None => Injection::Skipped("no node reports being primary".to_owned()),
-            };
-        }
-        let nodes = match fault.nodes().unwrap_or_default() {
-            [] if fault.selector() == Some(super::NodeSelector::Recovering) => {
-                return Injection::Skipped("no server was started recently".to_owned());
-            }
-            [] => return Injection::Skipped("no node reports being primary".to_owned()),
-            nodes => nodes,
+        let nodes = &match self.eligible_nodes(fault) {
+            Ok(nodes) => nodes,
+            Err(reason) => return Injection::Skipped(reason.to_owned()),
         };
-        // Stopping a server while it joins would block every later membership change.
-        let absent = if fault.class() == FaultClass::Membership { [].into() } else { self.members.absent() };
-        let nodes: &Vec<String> = &nodes.iter().filter(|name| !absent.contains(*name)).cloned().collect();
-        if nodes.is_empty() {
-            return Injection::Skipped("its nodes are leaving or joining the cluster".to_owned());
-        }
-        let kill = &Task::Kill;
-        match fault {
-            Fault::Kill { .. } | Fault::CrashLoop { .. } => self.processes.bring_down(id, nodes, kill).await,
-            Fault::Terminate { grace_ms, .. } => {
-                // A server that ignores the signal must not delay the run.
-                let grace_ms = (*grace_ms).min(step.for_ms);
-                self.processes.bring_down(id, nodes, &Task::Terminate { grace_ms }).await
+        match fault.mechanism() {
+            Mechanism::Partition(whole) => {
+                let (kind, whole) = (fault.kind(), whole.cloned().unwrap_or_default());
+                match Self::moves(step, kind, &whole).first().filter(|(_, first)| !first.is_empty()) {
+                    Some((_, first)) => {
+                        self.partitions.begin(id, self.partitions.with_clients(kind, first)).await
+                    }
+                    None => Injection::Skipped(NO_PRIMARY.to_owned()),
+                }
             }
-            Fault::Disk { disk: DiskFault::PowerFailure(failure), .. } => {
-                self.processes.bring_down(id, nodes, &Task::PowerFailure(*failure)).await
+            Mechanism::Links(conditions) => {
+                self.link_faults.begin(id, nodes, self.cluster.names(), conditions).await
             }
-            Fault::Disk { disk: DiskFault::Damage(damage), .. } => {
-                let injection = self.processes.bring_down(id, nodes, &Task::Damage(damage.clone())).await;
-                if !matches!(damage, Damage::Restore { .. }) {
+            Mechanism::Stop(mut task) => {
+                if let Task::Terminate { grace_ms } = &mut task {
+                    // A server that ignores the signal must not delay the run.
+                    *grace_ms = step.for_ms.min(*grace_ms);
+                }
+                self.processes.bring_down(id, nodes, &task).await
+            }
+            Mechanism::StopAndAlterFiles { task, may_crash, .. } => {
+                let injection = self.processes.bring_down(id, nodes, &task).await;
+                if may_crash {
                     let affected = self.processes.brought_down_by(id);
                     self.expected_crashes.begin(id, &affected, "its files were damaged", &CrashScope::Damage);
                 }
                 injection
             }
-            Fault::Pause { .. } => self.processes.pause(id, nodes).await,
-            Fault::Network { conditions, .. } => {
-                self.link_faults.begin(id, nodes, self.cluster.names(), *conditions).await
-            }
-            Fault::Slow { share, .. } => {
-                let (task, undo) = (Task::Throttle { share: *share }, Task::Throttle { share: 1.0 });
-                let slowness = NodeFault { task, undo, crash_reason: None, ends_with_server: false };
-                self.node_faults.begin(id, nodes, slowness).await
-            }
-            Fault::Limit { kind, limits, .. } => {
-                let limit = NodeFault {
-                    task: Task::Limit(*limits),
-                    undo: Task::Limit(Limits::default()),
-                    crash_reason: Some(format!("it was short of resources (limit:{kind})")),
-                    ends_with_server: true,
-                };
-                self.node_faults.begin(id, nodes, limit).await
-            }
-            Fault::Clock { clock, .. } => {
-                let (task, undo) = (Task::Clock(Some(*clock)), Task::Clock(None));
-                let error = NodeFault { task, undo, crash_reason: None, ends_with_server: false };
-                self.node_faults.begin(id, nodes, error).await
-            }
-            Fault::Disk { kind, disk: DiskFault::Conditions(conditions), .. } => {
-                // A slow disk is no reason to crash.
-                let slow =
-                    DiskConditions { fsync_delay_ms: conditions.fsync_delay_ms, ..DiskConditions::default() };
-                let disk_fault = NodeFault {
-                    task: Task::Disk(*conditions),
-                    undo: Task::Disk(DiskConditions::default()),
-                    crash_reason: (*conditions != slow).then(|| format!("its disk was faulty ({kind})")),
-                    ends_with_server: false,
-                };
-                self.node_faults.begin(id, nodes, disk_fault).await
-            }
-            Fault::Failpoint { point, .. } => self.arm(id, nodes, point, deadline, stop).await,
-            Fault::Membership { change, .. } => self.members.begin(id, nodes, *change).await,
-            Fault::Partition { .. } => unreachable!("returned above"),
+            Mechanism::Pause => self.processes.pause(id, nodes).await,
+            Mechanism::Node(fault) => self.node_faults.begin(id, nodes, fault).await,
+            Mechanism::Failpoint(point) => self.arm(id, nodes, point, deadline, stop).await,
+            Mechanism::Membership(change) => self.members.begin(id, nodes, change).await,
         }
     }
 
+    /// Returns the selected nodes that can take the fault now, or the reason to skip it. A partition selects
+    /// links instead of nodes.
+    fn eligible_nodes(&self, fault: &Fault) -> Result<Vec<String>, &'static str> {
+        let mut nodes = match (fault.selector(), fault.nodes().unwrap_or_default()) {
+            (None, _) => return Ok(Vec::new()),
+            (Some(NodeSelector::Recovering), []) => return Err("no server was started recently"),
+            (Some(_), []) => return Err(NO_PRIMARY),
+            (Some(_), nodes) => nodes.to_vec(),
+        };
+        // Stopping a server while it joins would block every later membership change.
+        if fault.class() != FaultClass::Membership {
+            let absent = self.members.absent();
+            nodes.retain(|name| !absent.contains(name));
+        }
+        if nodes.is_empty() { Err("its nodes are leaving or joining the cluster") } else { Ok(nodes) }
+    }
+
     async fn heal(&self, id: u64, fault: &Fault) -> Healing {
-        match fault {
-            Fault::Partition { .. } => self.partitions.end(id).await,
-            Fault::Network { .. } => self.link_faults.end(id).await,
-            Fault::Pause { .. } => self.processes.resume(id).await,
-            Fault::Membership { change, nodes, .. } => {
-                self.members.end(id, nodes.as_deref().unwrap_or_default(), *change).await
-            }
-            Fault::Slow { .. }
-            | Fault::Limit { .. }
-            | Fault::Clock { .. }
-            | Fault::Disk { disk: DiskFault::Conditions(_), .. } => self.node_faults.end(id).await,
-            Fault::Kill { .. }
-            | Fault::CrashLoop { .. }
-            | Fault::Terminate { .. }
-            | Fault::Failpoint { .. }
-            | Fault::Disk { .. } => {
+        match fault.mechanism() {
+            Mechanism::Partition(_) => self.partitions.end(id).await,
+            Mechanism::Links(_) => self.link_faults.end(id).await,
+            // Crashes stay expected after damage: a server may reject its files for as long as it has them.
+            Mechanism::Stop(_) | Mechanism::StopAndAlterFiles { .. } => self.processes.restart(id).await,
+            Mechanism::Pause => self.processes.resume(id).await,
+            Mechanism::Node(_) => self.node_faults.end(id).await,
+            Mechanism::Failpoint(_) => {
                 let healing = self.processes.restart(id).await;
-                // A server may reject damaged files for as long as it has them.
-                if !matches!(fault, Fault::Disk { .. }) {
-                    self.expected_crashes.end(id);
-                }
+                self.expected_crashes.end(id);
                 healing
+            }
+            Mechanism::Membership(change) => {
+                self.members.end(id, fault.nodes().unwrap_or_default(), change).await
             }
         }
     }

@@ -10,9 +10,10 @@ use serde_json::json;
 use super::expected_crashes::{CrashScope, ExpectedCrashes};
 use super::outcome::{Answers, Healing, Injection};
 use super::processes::Processes;
+use crate::nemesis::mechanism::NodeFault;
 use crate::nodes::cluster::futures_all;
 use crate::nodes::local::NO_SERVER;
-use crate::nodes::{Answer, Cluster, Task};
+use crate::nodes::{Answer, Cluster};
 
 /// How long after healing a server may still crash because of the fault.
 const CRASH_DELAY: Duration = Duration::from_millis(200);
@@ -25,18 +26,6 @@ pub(super) struct NodeFaults {
     processes: Arc<Processes>,
     expected_crashes: Arc<ExpectedCrashes>,
     affected: Mutex<BTreeMap<u64, ActiveNodeFault>>,
-}
-
-/// Describes how to inject and heal a fault on one node.
-#[derive(Clone)]
-pub(super) struct NodeFault {
-    pub(super) task: Task,
-    /// The task that heals the fault.
-    pub(super) undo: Task,
-    /// The reason to record if the fault crashes the server, or `None` if it should not.
-    pub(super) crash_reason: Option<String>,
-    /// Whether a restart of the server ends the fault.
-    pub(super) ends_with_server: bool,
 }
 
 #[derive(Clone)]

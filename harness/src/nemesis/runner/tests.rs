@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use async_trait::async_trait;
 
 use super::*;
-use crate::nemesis::NodeSelector;
+use crate::nemesis::mechanism::NodeFault;
 use crate::nodes::fake::{FakeTarget, cluster_of, done};
 use crate::nodes::links::{LinkCheck, LinkConditions};
-use crate::nodes::{LocalNode, Node, NodeError};
+use crate::nodes::{Limits, LocalNode, Node, NodeError};
 
 /// Links that record every change.
 #[derive(Default)]
@@ -299,12 +299,7 @@ async fn injects_and_heals_node_and_link_faults() {
 async fn restart_ends_limits_but_not_throttling() {
     let fixture = Fixture::new().await;
     let (runner, n1) = (&fixture.runner, ["n1".to_owned()]);
-    let slow = |share| NodeFault {
-        task: Task::Throttle { share },
-        undo: Task::Throttle { share: 1.0 },
-        crash_reason: None,
-        ends_with_server: false,
-    };
+    let slow = |share| NodeFault::new(Task::Throttle { share }, Task::Throttle { share: 1.0 });
     assert!(matches!(runner.node_faults.begin(1, &n1, slow(0.5)).await, Injection::Installed(_)));
     let second = runner.node_faults.begin(2, &n1, slow(0.1)).await;
     assert!(matches!(second, Injection::Skipped(_)), "healing one would heal both: {second:?}");
@@ -315,6 +310,7 @@ async fn restart_ends_limits_but_not_throttling() {
         undo: Task::Limit(Limits::default()),
         crash_reason: Some("limited".to_owned()),
         ends_with_server: true,
+        needs_server: true,
     };
     runner.processes.bring_down(2, &n1, &Task::Kill).await;
     let without_server = runner.node_faults.begin(3, &n1, limit.clone()).await;
