@@ -17,6 +17,7 @@ use checkers::{CheckResult, Checker, Evidence, History, Verdict};
 use results::compose::Trouble;
 use results::coverage::{Coverage, Demands};
 use results::headline::Headline;
+use results::nemesis::events::{FromValue, Replica, ReplicasEvent, SettleEvent, StrictString, phase};
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::{CheckerResult, CheckerResults, Recovery, RunResults};
 use results::service::{SERVICE, Service};
@@ -85,7 +86,7 @@ pub fn check_history(input: CheckInput<'_>) -> CheckOutput {
 
 pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> CheckOutput {
     let log = NemesisLog::of(input.history);
-    let is_finished = log.phases.iter().any(|phase| phase.name == "done");
+    let is_finished = log.phases.iter().any(|phase| phase.name == phase::DONE);
     let history = input.history;
     let before_loss = input.is_run.then(|| unfinished::before_loss(history, &log)).flatten();
     let trouble = match unfinished::recorded_failure(&log) {
@@ -153,7 +154,7 @@ fn incomplete_reason(log: &NemesisLog, plan: &Json) -> Option<String> {
     if plan.is_null() {
         return Some("there is no plan.json, so the requested faults are unknown".to_owned());
     }
-    if !log.phases.iter().any(|phase| phase.name == "done") {
+    if !log.phases.iter().any(|phase| phase.name == phase::DONE) {
         let last = log.phases.last().map_or("before its first phase", |phase| phase.name.as_str());
         return Some(format!("the run did not finish; it ended in the phase `{last}`"));
     }
@@ -166,8 +167,7 @@ fn incomplete_reason(log: &NemesisLog, plan: &Json) -> Option<String> {
 
 /// Returns what a finished run failed to test, if anything.
 fn untested_reason(history: &History, log: &NemesisLog, plan: &Json) -> Option<String> {
-    let settling = log.marks.iter().find(|mark| mark.f == crate::run::execute::SETTLE_EVENT);
-    if let Some(missing) = settling.and_then(|mark| mark.value.get("missing")?.as_str()) {
+    if let Some(StrictString(missing)) = log.first::<SettleEvent>().and_then(|settle| settle.missing) {
         return Some(format!(
             "the system did not settle, so the final reads may hide lost writes: {missing}"
         ));
@@ -188,7 +188,7 @@ fn untested_reason(history: &History, log: &NemesisLog, plan: &Json) -> Option<S
 
 /// Returns whether a final read succeeded, or `None` if the run had no such phase.
 fn has_final_read(history: &History, log: &NemesisLog) -> Option<bool> {
-    let finals = log.phases.iter().find(|phase| phase.name == "final-reads")?;
+    let finals = log.phases.iter().find(|phase| phase.name == phase::FINAL_READS)?;
     let read = history
         .events()
         .skip(finals.position)
@@ -198,10 +198,9 @@ fn has_final_read(history: &History, log: &NemesisLog) -> Option<bool> {
 
 /// Checks that all replicas ended with the same data, if the system reports digests.
 fn check_replicas(history: &History, log: &NemesisLog) -> Option<CheckResult> {
-    let mark = log.marks.iter().rev().find(|mark| mark.f == "replicas")?;
-    let replicas = serde_json::json!(mark.value);
-    let replicas = replicas.as_object()?;
-    let digest = |replica: &Json| replica["digest"].as_str().map(str::to_owned);
+    let mark = log.marks_of::<ReplicasEvent>().next_back()?;
+    let ReplicasEvent(replicas) = ReplicasEvent::from_value(&mark.value)?;
+    let digest = |replica: &Replica| replica.digest.clone().map(|digest| digest.0);
     let digests: Vec<(&String, String)> =
         replicas.iter().filter_map(|(node, replica)| Some((node, digest(replica)?))).collect();
     let first = digests.first();
@@ -215,13 +214,13 @@ fn check_replicas(history: &History, log: &NemesisLog) -> Option<CheckResult> {
         }
         _ => match replicas.iter().find(|(_, replica)| digest(replica).is_none()) {
             Some((node, replica)) => {
-                let why = replica["missing"].as_str().unwrap_or("it reported no digest");
+                let why = replica.missing.as_deref().unwrap_or("it reported no digest");
                 CheckResult::unknown("digests", format!("cannot compare the data of {node}: {why}"))
             }
             None => CheckResult::valid("digests"),
         },
     };
-    Some(result.with("replicas", replicas))
+    Some(result.with("replicas", &mark.value))
 }
 
 /// Returns `unknown` if a server crashed unexpectedly. A crash violates no consistency guarantee, but
@@ -243,7 +242,7 @@ fn check_servers(log: &NemesisLog) -> Option<CheckResult> {
 
 /// Reads the result of the recovery phase from the history.
 fn recovery(log: &NemesisLog) -> Recovery {
-    let Some(mark) = log.marks.iter().rev().find(|mark| mark.f == "recovery") else {
+    let Some(mark) = log.marks_of::<Recovery>().next_back() else {
         return Recovery::default();
     };
     // Stormglass always records the event in this shape.

@@ -8,6 +8,8 @@ use checkers::{CheckResult, Evidence, Verdict};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
+use crate::nemesis::events::Payload;
+
 /// The stored form of a [`CheckResult`].
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct CheckerResult {
@@ -115,4 +117,8 @@ pub struct Recovery {
     /// One sentence with details.
     #[serde(default)]
     pub reason: String,
+}
+
+impl Payload for Recovery {
+    const NAME: &'static str = "recovery";
 }

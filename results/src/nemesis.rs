@@ -1,23 +1,20 @@
 //! Reads faults, phases and crashes from the nemesis events of a history.
 //!
-//! Nemesis events have `process: "nemesis"` and `type: "info"`:
-//!
-//! | `f` | `value` | other fields |
-//! |---|---|---|
-//! | a fault class | `{"id":3,"action":"install","kind":"majority","nodes":["n1"]}` | `outcome` `installed`, `skipped` or `indeterminate`; `evidence` |
-//! | the same class | `{"id":3,"action":"heal"}` | `outcome` `healed` or `indeterminate`; `evidence` |
-//! | `phase` | `{"phase":"load"}` | |
-//! | `crash` | `{"node":"n2","status":"signal 6","log_tail":"…"}` | |
-//! | `primaries` | `{"n2":5}`: each node that claims to be primary, with its term or `null` | |
-//! | `clock-offsets` | `{"offset_ms":{"n2":-500.0}}` | |
-//! | `traffic` | `{"frames":31184,"bytes":2617865}` | |
-//! | `effort` | `{"cpu_seconds":8.1,"seconds":30.0,"cores":2}` | |
+//! [`events`] defines the values of the events that Stormglass writes.
 //!
 //! The reason for a skipped or indeterminate fault is in `evidence.reason`, or else in `error`. Events
-//! of any other shape, such as those from other tools, are kept as [`Mark`]s.
+//! without their own list in [`NemesisLog`], including those from other tools, are kept as [`Mark`]s.
+
+pub mod events;
 
 use checkers::{Event, History, Value};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+use self::events::{
+    Action, ClockOffsetsEvent, CrashEvent, EventOutcome, FailureEvidence, FaultEvent, FromValue, Payload,
+    PhaseEvent, PrimariesEvent,
+};
 
 #[doc(hidden)]
 pub use crate::compat::nemesis::*;
@@ -139,6 +136,10 @@ pub struct Traffic {
     pub bytes: u64,
 }
 
+impl Payload for Traffic {
+    const NAME: &'static str = "traffic";
+}
+
 /// The CPU usage of the harness during the load. It shows whether the harness was the bottleneck.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct HarnessCpu {
@@ -148,6 +149,10 @@ pub struct HarnessCpu {
     pub seconds: f64,
     /// The number of available cores, which local servers share with the harness.
     pub cores: u32,
+}
+
+impl Payload for HarnessCpu {
+    const NAME: &'static str = "effort";
 }
 
 impl HarnessCpu {
@@ -214,61 +219,64 @@ impl NemesisLog {
         log
     }
 
+    /// Returns the marks that are events of type `T`, in order.
+    pub fn marks_of<T: Payload>(&self) -> impl DoubleEndedIterator<Item = &Mark> {
+        self.marks.iter().filter(|mark| mark.f == T::NAME)
+    }
+
+    /// Reads the first mark that is an event of type `T`.
+    pub fn first<T: Payload + FromValue>(&self) -> Option<T> {
+        T::from_value(&self.marks_of::<T>().next()?.value)
+    }
+
     fn take(&mut self, position: usize, event: &Event) {
         let value = &event.value;
         let time = event.time;
-        match (event.f.as_str(), text(value, "action").as_deref()) {
-            ("phase", _) => {
-                let name = text(value, "phase").unwrap_or_else(|| value.to_string());
+        let fault = FaultEvent::read(value);
+        match (event.f.as_str(), fault.action) {
+            (PhaseEvent::NAME, _) => {
+                let name = PhaseEvent::read(value).phase.unwrap_or_else(|| value.to_string());
                 self.phases.push(Phase { position, time, name });
             }
-            ("crash", None) => self.crashes.push(Crash {
-                position,
-                time,
-                node: text(value, "node").unwrap_or_default(),
-                status: text(value, "status").unwrap_or_default(),
-                log_tail: text(value, "log_tail").unwrap_or_default(),
-                excuse: text(value, "excuse"),
-            }),
-            ("primaries", None) => {
-                let json = serde_json::json!(value);
-                let claims = json.as_object().into_iter().flatten();
-                let claims = claims.map(|(node, term)| (node.clone(), term.as_i64())).collect();
+            (CrashEvent::NAME, None) => {
+                let CrashEvent { node, status, log_tail, excuse, .. } = CrashEvent::read(value);
+                self.crashes.push(Crash { position, time, node, status, log_tail, excuse });
+            }
+            (PrimariesEvent::NAME, None) => {
+                let claims =
+                    PrimariesEvent::from_value(value).into_iter().flat_map(|event| event.0).collect();
                 self.primaries.push(Primaries { position, time, claims });
             }
-            ("clock-offsets", None) => {
-                self.clocks.push(ClockOffsets { position, time, offset_ms: offsets(value) });
+            (ClockOffsetsEvent::NAME, None) => {
+                let offset_ms = ClockOffsetsEvent::read(value).offset_ms.into_iter().collect();
+                self.clocks.push(ClockOffsets { position, time, offset_ms });
             }
-            ("traffic", None) => {
-                let counted =
-                    |name| value.get(name).and_then(Value::as_int).and_then(|n| u64::try_from(n).ok());
-                self.traffic =
-                    counted("frames").zip(counted("bytes")).map(|(frames, bytes)| Traffic { frames, bytes });
-            }
-            ("effort", None) => {
-                self.effort = serde_json::to_value(value).and_then(serde_json::from_value).ok();
-            }
-            (class, Some("install")) => self.attempts.push(Attempt {
+            (Traffic::NAME, None) => self.traffic = read_complete(value),
+            (HarnessCpu::NAME, None) => self.effort = read_complete(value),
+            (class, Some(Action::Install)) => self.attempts.push(Attempt {
                 position,
                 time,
-                id: value.get("id").and_then(Value::as_int),
+                id: fault.id,
                 class: class.to_owned(),
-                kind: text(value, "kind"),
-                nodes: Some(nodes(value)).filter(|nodes| !nodes.is_empty()).unwrap_or_else(|| cut_off(value)),
+                kind: fault.kind,
+                nodes: fault
+                    .nodes
+                    .flatten()
+                    .filter(|nodes| !nodes.is_empty())
+                    .unwrap_or_else(|| cut_off(&fault.grudge.unwrap_or_default())),
                 value: value.clone(),
                 outcome: outcome(event),
                 reason: reason(event),
                 evidence: evidence(event),
                 heal: None,
             }),
-            (class, Some("heal")) if self.heal(class, position, event) => {}
+            (class, Some(Action::Heal)) if self.heal(class, fault.id, position, event) => {}
             (f, _) => self.marks.push(Mark { position, time, f: f.to_owned(), value: value.clone() }),
         }
     }
 
     /// Applies a heal event to the matching fault. Returns `false` if there is none.
-    fn heal(&mut self, class: &str, position: usize, event: &Event) -> bool {
-        let id = event.value.get("id").and_then(Value::as_int);
+    fn heal(&mut self, class: &str, id: Option<i64>, position: usize, event: &Event) -> bool {
         let open = |attempt: &&mut Attempt| {
             attempt.class == class
                 && attempt.id == id
@@ -282,7 +290,7 @@ impl NemesisLog {
         attempt.heal = Some(Heal {
             position,
             time: event.time,
-            healed: outcome_name(event) == Some("healed"),
+            healed: EventOutcome::of(event) == EventOutcome::Healed,
             reason: reason(event),
             evidence: evidence(event),
         });
@@ -290,15 +298,17 @@ impl NemesisLog {
     }
 }
 
-fn outcome_name(event: &Event) -> Option<&str> {
-    event.extra.as_ref()?.outcome.as_deref()
+/// Reads a measurement, which is usable only if it has all of its fields.
+fn read_complete<T: DeserializeOwned>(value: &Value) -> Option<T> {
+    let Value::Map(_) = value else { return None };
+    serde_json::to_value(value).and_then(serde_json::from_value).ok()
 }
 
 fn outcome(event: &Event) -> Outcome {
-    match outcome_name(event) {
-        Some("installed") => Outcome::Installed,
-        Some("skipped") => Outcome::Skipped,
-        _ => Outcome::Indeterminate,
+    match EventOutcome::of(event) {
+        EventOutcome::Installed => Outcome::Installed,
+        EventOutcome::Skipped => Outcome::Skipped,
+        EventOutcome::Healed | EventOutcome::Indeterminate => Outcome::Indeterminate,
     }
 }
 
@@ -309,36 +319,17 @@ fn evidence(event: &Event) -> Option<serde_json::Value> {
 
 fn reason(event: &Event) -> Option<String> {
     let extra = event.extra.as_ref()?;
-    let stated = extra.evidence.as_ref().and_then(|evidence| evidence.get("reason")?.as_str());
-    stated.map(str::to_owned).or_else(|| extra.error.as_ref().map(plain))
+    let stated = extra.evidence.as_ref().and_then(|evidence| FailureEvidence::read(evidence).reason);
+    stated.map(|reason| reason.0).or_else(|| extra.error.as_ref().map(plain))
 }
 
 /// Formats a string without quotes and any other value as JSON.
 pub(crate) fn plain(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
-}
-
-fn text(value: &Value, name: &str) -> Option<String> {
-    value.get(name).filter(|found| !found.is_nil()).map(plain)
-}
-
-fn offsets(value: &Value) -> Vec<(String, f64)> {
-    let json = value.get("offset_ms").map(|offsets| serde_json::json!(offsets)).unwrap_or_default();
-    let offsets = json.as_object().into_iter().flatten();
-    offsets.filter_map(|(node, offset)| Some((node.clone(), offset.as_f64()?))).collect()
-}
-
-fn nodes(value: &Value) -> Vec<String> {
-    match value.get("nodes") {
-        Some(Value::List(nodes)) => nodes.iter().map(plain).collect(),
-        Some(Value::Nil) | None => Vec::new(),
-        Some(one) => vec![plain(one)],
-    }
+    String::from_value(value).unwrap_or_default()
 }
 
 /// Returns the nodes with the most cut links in a partition, or none if all nodes have equally many.
-fn cut_off(value: &Value) -> Vec<String> {
-    let partition = value.get("grudge").map(|partition| serde_json::json!(partition)).unwrap_or_default();
+fn cut_off(partition: &serde_json::Value) -> Vec<String> {
     let cut_links = |others: &serde_json::Value| others.as_array().map_or(0, Vec::len);
     let sides: Vec<(&String, usize)> =
         partition.as_object().into_iter().flatten().map(|(node, others)| (node, cut_links(others))).collect();

@@ -5,17 +5,15 @@ use std::time::Duration;
 use checkers::{CheckResult, History, Verdict};
 use results::headline::anomaly;
 use results::nemesis::NemesisLog;
+use results::nemesis::events::{HarnessFailureEvent, NodeLostEvent};
 use results::run_results::{CheckerResult, CheckerResults};
-
-use crate::run::execute::{FAILURE_EVENT, LOSS_EVENT};
 
 /// Checkers that allow an element to be missing for a while. Only final reads can prove it `lost`.
 const NEED_FINAL_READS: [&str; 2] = ["set-full", "total-queue"];
 
 /// Returns the harness failure recorded in the history, if any.
 pub(super) fn recorded_failure(log: &NemesisLog) -> Option<String> {
-    let mark = log.marks.iter().find(|mark| mark.f == FAILURE_EVENT)?;
-    Some(mark.value.get("reason")?.as_str()?.to_owned())
+    Some(log.first::<HarnessFailureEvent>()?.reason?.0)
 }
 
 /// Returns the history up to the last contact with a lost node, or `None` if no node was lost.
@@ -23,8 +21,7 @@ pub(super) fn recorded_failure(log: &NemesisLog) -> Option<String> {
 /// Losing a node loses its server and data. That fault was not requested, so the system need not
 /// tolerate it.
 pub(super) fn before_loss(history: &History, log: &NemesisLog) -> Option<History> {
-    let mark = log.marks.iter().find(|mark| mark.f == LOSS_EVENT)?;
-    let last_seen = u64::try_from(mark.value.get("last_seen")?.as_int()?).ok()?;
+    let last_seen = log.first::<NodeLostEvent>()?.last_seen?;
     let events = history.events().take_while(|event| event.time <= last_seen);
     Some(History::new(events.map(|event| event.to_event())).unwrap_or_default())
 }

@@ -8,11 +8,13 @@ use std::time::SystemTime;
 
 use results::compose::Trouble;
 use results::coverage::Demands;
+use results::nemesis::events::{HarnessFailureEvent, StrictString};
 use results::run_results::RunResults;
 use results::store::{RunDir, RunName};
 use results::summary::{Color, Summary};
 use serde_json::Value as Json;
 
+use crate::backend::PreparedBackend;
 use crate::check::{CheckInput, Options, check_history_with};
 use crate::cli::args::RunArgs;
 use crate::cli::options::RunOptions;
@@ -20,13 +22,12 @@ use crate::commands::result_files::write_results;
 use crate::commands::{print_error, print_json};
 use crate::exit::Exit;
 use crate::interrupt::{Interrupt, Interrupted};
-use crate::nemesis::storm::{self, excuses::Excuses};
+use crate::nemesis::runner::{self, expected_crashes::ExpectedCrashes};
 use crate::output;
 use crate::plan::Plan;
 use crate::recorder::Recorder;
-use crate::run::execute::{FAILURE_EVENT, crash_recorder};
+use crate::run::execute::crash_recorder;
 use crate::run::{Progress, Verbosity, execute};
-use crate::world::Ground;
 
 /// The message for the first Ctrl-C.
 const INTERRUPTED: &str =
@@ -73,7 +74,7 @@ fn program() -> String {
 
 type AnyError = Box<dyn std::error::Error>;
 
-fn run_on(backend: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunResults), AnyError> {
+fn run_on(backend: PreparedBackend, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunResults), AnyError> {
     let name = RunName {
         target: plan.target.name(),
         workload: plan.workload.name(),
@@ -97,21 +98,24 @@ fn run_on(backend: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunRe
 
     let recorder = Arc::new(Recorder::create(&dir.join(results::store::file::HISTORY))?);
     let runtime = nemesis_runtime()?;
-    let excuses = Arc::new(Excuses::default());
+    let expected_crashes = Arc::new(ExpectedCrashes::default());
     let sandbox = backend.record();
-    let on_crash = crash_recorder(&recorder, &excuses);
-    let world =
-        node_dirs(plan, &dir).and_then(|nodes| backend.make_world(&nodes, &on_crash, &runtime, &interrupt));
-    let record = plan.record(world.as_ref().map_or("", |world| &world.description), &sandbox);
+    let on_crash = crash_recorder(&recorder, &expected_crashes);
+    let environment = node_dirs(plan, &dir)
+        .and_then(|nodes| backend.create_environment(&nodes, &on_crash, &runtime, &interrupt));
+    let record =
+        plan.record(environment.as_ref().map_or("", |environment| &environment.description), &sandbox);
     // Write the plan even if the environment could not be set up.
     let mut cleanup = Ok(());
     let ran = write_plan(&dir, plan, &record).and_then(|()| {
         let ran;
-        (ran, cleanup) = execute(plan, world?, &runtime, &recorder, excuses, &progress, &interrupt);
+        (ran, cleanup) =
+            execute(plan, environment?, &runtime, &recorder, expected_crashes, &progress, &interrupt);
         ran.map_err(AnyError::from)
     });
     if let Some(error) = ran.as_ref().err().filter(|error| !error.is::<Interrupted>()) {
-        storm::record(&recorder, FAILURE_EVENT, serde_json::json!({"reason": error.to_string()}), None, None);
+        let reason = Some(StrictString(error.to_string()));
+        runner::record_event(&recorder, &HarnessFailureEvent { reason });
     }
     let closed = recorder.close();
 

@@ -14,9 +14,10 @@
 //! | `membership` | removes and adds cluster members |
 //! | `failpoints` | crashes servers at named points |
 //! | [`expected_crashes`] | which crashes a fault explains |
-//! | `outcome` | the results of injecting and healing |
+//! | `outcome`, `events` | the results of injecting and healing, and their history events |
 
 mod dispatch;
+mod events;
 pub mod expected_crashes;
 mod failpoints;
 mod link_faults;
@@ -34,10 +35,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use checkers::{Event, EventType, Extra, Process, Value};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use results::nemesis::NO_EFFECT;
+use results::nemesis::events::{
+    Action, ClockOffsetsEvent, EventOutcome, FaultEvent, NodeExcludedEvent, Payload,
+};
+use serde::Serialize;
 use serde_json::{Value as Json, json};
 use tokio::sync::watch;
 use tokio::task::JoinError;
@@ -55,11 +59,14 @@ use crate::nodes::links::{LinkCheck, LinkError, Links};
 use crate::nodes::{Answer, Cluster, Task};
 use crate::recorder::Recorder;
 pub(crate) use dispatch::{Delays, LoadStatus};
+pub use events::record;
+pub(crate) use events::record_event;
+use events::{describe, narrow_to_affected};
 use expected_crashes::{CrashScope, ExpectedCrashes};
 use link_faults::LinkFaults;
 use membership::Members;
 use node_faults::NodeFaults;
-use outcome::{Healing, Injection};
+use outcome::{Healing, Injection, failure};
 pub(crate) use pacer::{MAX_EXTENSION, Pacing};
 use partitions::Partitions;
 use processes::Processes;
@@ -154,7 +161,12 @@ impl FaultRunner {
     pub async fn prepare(&self, schedule: &Schedule) {
         if let Some(left_out) = schedule.left_out() {
             let (outcome, evidence) = self.members.leave_out(left_out).await.into_record();
-            self.note("left-out", json!({"node": left_out}), Some(outcome), Some(evidence));
+            self.note(
+                NodeExcludedEvent::NAME,
+                &NodeExcludedEvent { node: left_out.to_owned() },
+                outcome,
+                evidence,
+            );
         }
     }
 
@@ -201,15 +213,15 @@ impl FaultRunner {
     }
 
     /// Records the clock offsets if they differ from `last`.
-    async fn record_clock_offsets(&self, last: &mut BTreeMap<String, Json>) {
+    async fn record_clock_offsets(&self, last: &mut BTreeMap<String, f64>) {
         let mut offsets = BTreeMap::new();
         for name in self.cluster.names() {
             if let Ok(Answer::Done(seen)) = self.cluster.perform(name, Task::ClockOffset).await {
-                offsets.insert(name.clone(), seen["offset_ms"].clone());
+                offsets.extend(seen["offset_ms"].as_f64().map(|offset| (name.clone(), offset)));
             }
         }
         if offsets != *last {
-            self.note("clock-offsets", json!({"offset_ms": offsets}), None, None);
+            record_event(&self.recorder, &ClockOffsetsEvent { offset_ms: offsets.clone() });
             *last = offsets;
         }
     }
@@ -240,7 +252,7 @@ impl FaultRunner {
             match started {
                 Ok(evidence) => running.push(evidence),
                 Err(StartError::Ours(error)) => unhealed.ours.push(error.to_string()),
-                Err(StartError::Server(error)) => match self.expected_crashes.for_good(name) {
+                Err(StartError::Server(error)) => match self.expected_crashes.damage_reason(name) {
                     Some(why) => {
                         running.push(json!({"node": name, "stays_down": error.reason, "because": why}));
                         unhealed.lost.push(name.clone());
@@ -251,12 +263,14 @@ impl FaultRunner {
         }
         self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).clear();
         let healed = unhealed.ours.is_empty() && unhealed.servers.is_empty();
-        let outcome = if healed { "healed" } else { "indeterminate" };
+        let outcome = if healed { EventOutcome::Healed } else { EventOutcome::Indeterminate };
         let errors: Vec<&String> = unhealed.ours.iter().chain(&unhealed.servers).collect();
         let evidence = json!({
             "links": links, "weather": link_conditions, "processes": running, "troubles": errors
         });
-        self.note("heal", json!({"action": "heal", "kind": "everything"}), Some(outcome), Some(evidence));
+        let kind = Some("everything".to_owned());
+        let event = FaultEvent { action: Some(Action::Heal), kind, ..FaultEvent::default() };
+        self.note("heal", &event, outcome, evidence);
         unhealed
     }
 
@@ -314,12 +328,11 @@ impl FaultRunner {
         self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).remove(&step.id);
         let took_effect = is_installed && healing.evidence[NO_EFFECT].is_null();
         let (outcome, evidence) = match healing.error {
-            None => ("healed", healing.evidence),
-            Some(error) => ("indeterminate", json!({"reason": error, "found": healing.evidence})),
+            None => (EventOutcome::Healed, healing.evidence),
+            Some(error) => (EventOutcome::Indeterminate, failure(error, Some(healing.evidence))),
         };
-        let mut value = describe(step.id, "heal", &fault);
-        value["began"] = json!(healing_began);
-        self.note(fault.class().name(), value, Some(outcome), Some(evidence));
+        let event = FaultEvent { began: Some(healing_began), ..describe(step.id, Action::Heal, &fault) };
+        self.note(fault.class().name(), &event, outcome, evidence);
         took_effect
     }
 
@@ -395,16 +408,17 @@ impl FaultRunner {
     }
 
     async fn shift(&self, id: u64, kind: &str, partition: Partition) {
-        let value = json!({"id": id, "action": "move", "kind": kind, "grudge": partition});
+        let moved = Fault::Partition { kind: kind.to_owned(), grudge: Some(partition.clone()) };
+        let event = describe(id, Action::Move, &moved);
         let (outcome, evidence) =
             match self.partitions.shift(id, self.partitions.with_clients(kind, &partition)).await {
-                Ok(check) if check.holds => ("installed", check.evidence),
-                Ok(check) => ("indeterminate", check.evidence),
+                Ok(check) if check.holds => (EventOutcome::Installed, check.evidence),
+                Ok(check) => (EventOutcome::Indeterminate, check.evidence),
                 Err(LinkError::Cannot(reason) | LinkError::Failed(reason)) => {
-                    ("indeterminate", json!({"reason": reason}))
+                    (EventOutcome::Indeterminate, failure(reason, None))
                 }
             };
-        self.note("partition-move", value, Some(outcome), Some(evidence));
+        self.note("partition-move", &event, outcome, evidence);
     }
 
     async fn inject(
@@ -492,31 +506,16 @@ impl FaultRunner {
 
     fn report_install(&self, step: &Step, fault: &Fault, injection: Injection) {
         let (outcome, evidence) = injection.into_record();
-        let mut value = describe(step.id, "install", fault);
-        if outcome == "installed" {
-            narrow_to_affected(&mut value, &evidence);
+        let mut event = describe(step.id, Action::Install, fault);
+        if outcome == EventOutcome::Installed {
+            narrow_to_affected(&mut event, &evidence);
         }
-        self.note(fault.class().name(), value, Some(outcome), Some(evidence));
+        self.note(fault.class().name(), &event, outcome, evidence);
     }
 
-    fn note(&self, f: &str, value: Json, outcome: Option<&str>, evidence: Option<Json>) {
-        record(&self.recorder, f, value, outcome, evidence);
+    fn note(&self, f: &str, value: &impl Serialize, outcome: EventOutcome, evidence: Json) {
+        record(&self.recorder, f, json!(value), Some(outcome.name()), Some(evidence));
     }
-}
-
-/// Records a nemesis event in the history.
-pub fn record(recorder: &Recorder, f: &str, value: Json, outcome: Option<&str>, evidence: Option<Json>) {
-    let value: Value = serde_json::from_value(value).unwrap_or_default();
-    let mut event = Event::new(0, Process::NEMESIS, EventType::Info, f, value);
-    if outcome.is_some() || evidence.is_some() {
-        let outcome = outcome.map(str::to_owned);
-        event.extra = Some(Box::new(Extra {
-            outcome,
-            evidence: evidence.as_ref().map(checkers::value::to_value),
-            ..Extra::default()
-        }));
-    }
-    recorder.record(event);
 }
 
 /// Returns the evidence of restoring all links, and adds any failure to `unhealed`.
@@ -532,37 +531,6 @@ fn all_open(found: Result<LinkCheck, LinkError>, how: &str, unhealed: &mut Unhea
             unhealed.ours.push(format!("cannot restore the links: {reason}"));
             json!({"error": reason})
         }
-    }
-}
-
-fn describe(id: u64, action: &str, fault: &Fault) -> Json {
-    let mut value = json!({"id": id, "action": action, "kind": fault.kind()});
-    match fault {
-        Fault::Partition { grudge: partition, .. } => value["grudge"] = json!(partition),
-        _ => value["nodes"] = json!(fault.nodes()),
-    }
-    match fault {
-        Fault::Network { conditions, .. } => value["conditions"] = json!(conditions),
-        Fault::Slow { share, .. } => value["share"] = json!(share),
-        Fault::CrashLoop { up_ms, .. } => value["up_ms"] = json!(up_ms),
-        Fault::Limit { limits, .. } => value["limits"] = json!(limits),
-        Fault::Clock { clock, .. } => value["clock"] = json!(clock),
-        Fault::Disk { disk, .. } => value["disk"] = json!(disk),
-        _ => {}
-    }
-    value
-}
-
-/// Restricts `nodes` to those in the evidence. The others were already down or affected by an earlier
-/// fault.
-fn narrow_to_affected(value: &mut Json, evidence: &Json) {
-    let Some(selected) = value["nodes"].as_array().cloned() else { return };
-    let seen = evidence["nodes"].as_array().into_iter().flatten().chain([evidence]);
-    let affected: Vec<&Json> = seen.map(|seen| &seen["node"]).filter(|node| node.is_string()).collect();
-    let unaffected: Vec<&Json> = selected.iter().filter(|node| !affected.contains(node)).collect();
-    if !affected.is_empty() && !unaffected.is_empty() {
-        value["passed_over"] = json!(unaffected);
-        value["nodes"] = json!(affected);
     }
 }
 

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeVal;
+use results::nemesis::HarnessCpu;
 use serde_json::{Value as Json, json};
 
 /// Measures the CPU time of all threads of this process, excluding the servers.
@@ -23,10 +24,10 @@ impl Stopwatch {
     pub fn stop(self) -> Json {
         let Some((before, after)) = self.used.zip(used()) else { return Json::Null };
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        json!({
-            "cpu_seconds": after.saturating_sub(before).as_secs_f64(),
-            "seconds": self.began.elapsed().as_secs_f64(),
-            "cores": cores,
+        json!(HarnessCpu {
+            cpu_seconds: after.saturating_sub(before).as_secs_f64(),
+            seconds: self.began.elapsed().as_secs_f64(),
+            cores: cores as u32,
         })
     }
 }

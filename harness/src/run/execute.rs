@@ -6,7 +6,12 @@ use std::time::Duration;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use serde_json::json;
+use results::nemesis::events::{
+    CrashEvent, NodeLostEvent, Payload, PhaseEvent, Replica, ReplicasEvent, SettleEvent, StrictString,
+    TeardownFailureEvent, phase,
+};
+use results::nemesis::{HarnessCpu, Traffic};
+use results::run_results::Recovery;
 use thiserror::Error;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
@@ -22,26 +27,19 @@ use super::pacing::{self, UnderFaults};
 use super::progress::Progress;
 use super::recovery::UntilServing;
 use super::settle::Settled;
+use crate::backend::{Environment, Links, TeardownError};
 use crate::interrupt::Interrupt;
-use crate::nemesis::storm::excuses::Excuses;
-use crate::nemesis::storm::{LoadStatus, MAX_EXTENSION};
-use crate::nemesis::{Storm, storm};
-use crate::nodes::{Cluster, ClusterError, Loss, OnCrash};
+use crate::nemesis::runner::expected_crashes::ExpectedCrashes;
+use crate::nemesis::runner::{LoadStatus, MAX_EXTENSION, record_event};
+use crate::nemesis::{FaultRunner, runner};
+use crate::nodes::{Cluster, ClusterError, NodeLoss, OnCrash};
 use crate::plan::Plan;
 use crate::recorder::{Recorder, RecorderError};
-use crate::world::{LeftBehind, Links, World};
 
 /// The time limit for the final reads.
 const FINAL_LIMIT: Duration = Duration::from_secs(30);
 /// The random stream for the workload. The schedule uses other streams of the same seed.
 const LOAD_STREAM: u64 = 100;
-
-/// The history event that says why the harness failed.
-pub(crate) const FAILURE_EVENT: &str = "harness-failure";
-/// The history event that names a lost node and its last sign of life.
-pub(crate) const LOSS_EVENT: &str = "node-lost";
-/// The history event that says whether the system settled before the final reads.
-pub(crate) const SETTLE_EVENT: &str = "settle";
 
 /// A harness failure that ended a run. It says nothing about the correctness of the system under test.
 #[derive(Debug, Error)]
@@ -91,32 +89,36 @@ pub enum ExecuteError {
 /// torn down.
 pub fn execute(
     plan: &Plan,
-    world: World,
+    environment: Environment,
     fault_runtime: &Runtime,
     recorder: &Arc<Recorder>,
-    excuses: Arc<Excuses>,
+    expected_crashes: Arc<ExpectedCrashes>,
     progress: &Progress,
     interrupt: &Interrupt,
-) -> (Result<(), ExecuteError>, Result<(), LeftBehind>) {
+) -> (Result<(), ExecuteError>, Result<(), TeardownError>) {
     // Faults and server processes use a different runtime than the load, so that neither delays the
     // other.
     let load_runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
 
-    let World { seats, links, keeper, description: _ } = world;
+    let Environment { seats, links, keeper, description: _ } = environment;
     let cluster = Arc::new(Cluster::new(Arc::clone(&plan.target), plan.options.clone(), seats));
-    let storm =
-        Storm::new(Arc::clone(&cluster), Arc::clone(&links), Arc::clone(recorder), Arc::clone(&excuses));
-    let storm = Arc::new(storm.with_partitioned_clients(plan.partitioned_clients));
-    progress.watch(Arc::clone(recorder), Arc::clone(&storm));
+    let runner = FaultRunner::new(
+        Arc::clone(&cluster),
+        Arc::clone(&links),
+        Arc::clone(recorder),
+        Arc::clone(&expected_crashes),
+    );
+    let runner = Arc::new(runner.with_partitioned_clients(plan.partitioned_clients));
+    progress.watch(Arc::clone(recorder), Arc::clone(&runner));
 
     let phases = Phases {
         plan,
         cluster: &cluster,
         links: &links,
-        storm: &storm,
+        runner: &runner,
         recorder,
         progress,
-        excuses: &excuses,
+        expected_crashes: &expected_crashes,
         interrupt: &Interrupt::default(),
         clients_started: Cell::default(),
     };
@@ -126,7 +128,7 @@ pub fn execute(
     });
     monitor.abort();
     if let Some(traffic) = links.traffic() {
-        storm::record(recorder, "traffic", traffic, None, None);
+        runner::record(recorder, Traffic::NAME, traffic, None, None);
     }
     // Delete keys only if the client test confirmed that none existed before. Otherwise they may be the
     // user's.
@@ -139,26 +141,29 @@ pub fn execute(
     let closed = fault_runtime.block_on(keeper.close());
     let closed = match (closed, cleaned) {
         (closed, Ok(())) => closed,
-        (Ok(()), Err(left)) => Err(LeftBehind(vec![left])),
-        (Err(LeftBehind(all)), Err(left)) => Err(LeftBehind(all.into_iter().chain([left]).collect())),
+        (Ok(()), Err(left)) => Err(TeardownError(vec![left])),
+        (Err(TeardownError(all)), Err(left)) => Err(TeardownError(all.into_iter().chain([left]).collect())),
     };
     if let Err(left) = &closed {
-        storm::record(recorder, "left-behind", json!({"what": left.0}), None, None);
+        record_event(recorder, &TeardownFailureEvent { what: left.0.clone() });
     }
     (result, closed)
 }
 
 /// Returns a callback that records server crashes, including the reason if a fault made the crash
 /// expected.
-pub fn crash_recorder(recorder: &Arc<Recorder>, excuses: &Arc<Excuses>) -> OnCrash {
-    let (recorder, excuses) = (Arc::clone(recorder), Arc::clone(excuses));
+pub fn crash_recorder(recorder: &Arc<Recorder>, expected_crashes: &Arc<ExpectedCrashes>) -> OnCrash {
+    let (recorder, expected_crashes) = (Arc::clone(recorder), Arc::clone(expected_crashes));
     Arc::new(move |node, end, tail| {
         tracing::warn!(node, pid = end.pid, status = end.status, "a server crashed");
-        let mut value = json!({"node": node, "pid": end.pid, "status": end.status, "log_tail": tail});
-        if let Some(why) = excuses.of(node, Some(end)) {
-            value["excuse"] = json!(why);
-        }
-        storm::record(&recorder, "crash", value, None, None);
+        let crash = CrashEvent {
+            node: node.to_owned(),
+            pid: end.pid.into(),
+            status: end.status.clone(),
+            log_tail: tail.to_owned(),
+            excuse: expected_crashes.reason(node, Some(end)),
+        };
+        record_event(&recorder, &crash);
     })
 }
 
@@ -166,10 +171,10 @@ struct Phases<'a> {
     plan: &'a Plan,
     cluster: &'a Arc<Cluster>,
     links: &'a Arc<dyn Links>,
-    storm: &'a Arc<Storm>,
+    runner: &'a Arc<FaultRunner>,
     recorder: &'a Arc<Recorder>,
     progress: &'a Progress,
-    excuses: &'a Excuses,
+    expected_crashes: &'a ExpectedCrashes,
     /// Raised by Ctrl-C and by the loss of a node.
     interrupt: &'a Interrupt,
     /// Whether clients may have written data to the servers.
@@ -197,10 +202,11 @@ impl Phases<'_> {
         }
     }
 
-    fn note_loss(&self, node: &str, Loss { reason, last_seen }: Loss) -> ExecuteError {
+    fn note_loss(&self, node: &str, NodeLoss { reason, last_seen }: NodeLoss) -> ExecuteError {
         let last_seen = self.recorder.now().saturating_sub(last_seen.elapsed().as_nanos() as u64);
-        let value = json!({"node": node, "reason": reason, "last_seen": last_seen});
-        storm::record(self.recorder, LOSS_EVENT, value, None, None);
+        let event =
+            NodeLostEvent { node: node.to_owned(), reason: reason.clone(), last_seen: Some(last_seen) };
+        record_event(self.recorder, &event);
         tracing::error!(node, reason, "a node was lost");
         let error = ExecuteError::Lost { node: node.to_owned(), reason };
         self.progress.println(&format!("{error}; ending the run and checking the history up to that point"));
@@ -208,7 +214,7 @@ impl Phases<'_> {
     }
 
     async fn run(&self, fault_runtime: &tokio::runtime::Handle) -> Result<(), ExecuteError> {
-        self.phase("deploy");
+        self.phase(phase::DEPLOY);
         let mut deploy = {
             let cluster = Arc::clone(self.cluster);
             fault_runtime.spawn(async move { cluster.deploy().await })
@@ -236,8 +242,8 @@ impl Phases<'_> {
 
         let settled = Settled::from_healthy(self.cluster).await;
         let mut prepare = {
-            let (storm, schedule) = (Arc::clone(self.storm), self.plan.schedule.clone());
-            fault_runtime.spawn(async move { storm.prepare(&schedule).await })
+            let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
+            fault_runtime.spawn(async move { runner.prepare(&schedule).await })
         };
         tokio::select! {
             prepared = &mut prepare => prepared?,
@@ -252,7 +258,7 @@ impl Phases<'_> {
         let workload_options = self.plan.workload_options();
         let workload = &self.plan.workload;
 
-        self.phase("load");
+        self.phase(phase::LOAD);
         let mut generator: Box<dyn Generator> = workload.generator(&workload_options);
         if self.plan.rate > 0.0 {
             let at_rate = (&mut generator).stagger(per_second(self.plan.rate));
@@ -261,9 +267,9 @@ impl Phases<'_> {
             self.load_under_faults(&mut load, &mut generator, fault_runtime).await?;
         }
 
-        self.phase("heal");
-        let storm = Arc::clone(self.storm);
-        let unhealed = fault_runtime.spawn(async move { storm.heal_all().await }).await?;
+        self.phase(phase::HEAL);
+        let runner = Arc::clone(self.runner);
+        let unhealed = fault_runtime.spawn(async move { runner.heal_all().await }).await?;
         for error in &unhealed.servers {
             self.progress.println(&format!("healing: {error}"));
         }
@@ -275,7 +281,7 @@ impl Phases<'_> {
             return Ok(());
         }
 
-        self.phase("recovery");
+        self.phase(phase::RECOVERY);
         let recovered = self.recover(&mut load, generator, &unhealed.lost).await?;
         if recovered && workload.stores_data() {
             self.settle(&settled, &unhealed.lost).await;
@@ -285,7 +291,7 @@ impl Phases<'_> {
             && !self.interrupt.is_raised()
             && unhealed.lost.len() < self.cluster.names().len()
         {
-            self.phase("final-reads");
+            self.phase(phase::FINAL_READS);
             let end = self.recorder.now() + FINAL_LIMIT.as_nanos() as u64;
             load.run(&mut reads, Some(end), self.interrupt).await?;
         }
@@ -295,15 +301,16 @@ impl Phases<'_> {
             && let Some(digests) = target.digests(cluster).await
         {
             let replicas = digests.into_iter().map(|(node, digest)| match digest {
-                Ok(digest) => (node.to_string(), json!({"digest": digest})),
-                Err(reason) => (node.to_string(), json!({"missing": reason})),
+                Ok(digest) => {
+                    (node.to_string(), Replica { digest: Some(StrictString(digest)), missing: None })
+                }
+                Err(reason) => (node.to_string(), Replica { digest: None, missing: Some(reason) }),
             });
-            let replicas: serde_json::Map<_, _> = replicas.collect();
-            storm::record(self.recorder, "replicas", json!(replicas), None, None);
+            record_event(self.recorder, &ReplicasEvent(replicas.collect()));
         }
         // An interrupted run has no `done` phase, so that a later check sees that it is incomplete.
         if !self.interrupt.is_raised() {
-            self.phase("done");
+            self.phase(phase::DONE);
         }
         Ok(())
     }
@@ -318,13 +325,13 @@ impl Phases<'_> {
         let began = self.recorder.now();
         let status = Arc::new(LoadStatus::new(pacing::of(self.plan), began));
         let (stop, stopped) = watch::channel(false);
-        let (storm, schedule) = (Arc::clone(self.storm), self.plan.schedule.clone());
-        let faults = fault_runtime.spawn(storm.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
+        let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
+        let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
         let end = began + self.plan.time_limit.as_nanos() as u64;
         let mut generator = UnderFaults::new(generator, status, end);
         let loaded =
             load.run(&mut generator, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
-        storm::record(self.recorder, "effort", stopwatch.stop(), None, None);
+        runner::record(self.recorder, HarnessCpu::NAME, stopwatch.stop(), None, None);
         let _ = stop.send(true);
         let delays = faults.await??;
         let notes = pacing::notes(&delays, generator.extension(), self.plan.fault_timing.interval);
@@ -384,8 +391,9 @@ impl Phases<'_> {
             return Ok(false);
         }
         let now = self.recorder.now();
-        let down =
-            |node: &String| Some(format!("{node} does not start because {}", self.excuses.for_good(node)?));
+        let down = |node: &String| {
+            Some(format!("{node} does not start because {}", self.expected_crashes.damage_reason(node)?))
+        };
         let down = lost.iter().filter_map(down).collect::<Vec<_>>().join("; ");
         let (recovered, at, reason) = match until_serving.served_at() {
             Some(at) if lost.is_empty() => (Some(true), at, "every client was served again".to_owned()),
@@ -401,8 +409,7 @@ impl Phases<'_> {
             },
         };
         let seconds = at.saturating_sub(began) as f64 / 1e9;
-        let value = json!({"recovered": recovered, "seconds": seconds, "reason": reason});
-        storm::record(self.recorder, "recovery", value, None, None);
+        record_event(self.recorder, &Recovery { recovered, seconds: Some(seconds), reason });
         Ok(recovered == Some(true))
     }
 
@@ -413,17 +420,11 @@ impl Phases<'_> {
             () = self.interrupt.raised() => return,
         };
         let seconds = self.recorder.now().saturating_sub(began) as f64 / 1e9;
-        storm::record(
-            self.recorder,
-            SETTLE_EVENT,
-            json!({"seconds": seconds, "missing": missing}),
-            None,
-            None,
-        );
+        record_event(self.recorder, &SettleEvent { seconds, missing: missing.map(StrictString) });
     }
 
     fn phase(&self, name: &str) {
-        storm::record(self.recorder, "phase", json!({"phase": name}), None, None);
+        record_event(self.recorder, &PhaseEvent { phase: Some(name.to_owned()) });
         self.progress.phase(name);
         tracing::info!(phase = name, "phase");
     }

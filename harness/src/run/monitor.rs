@@ -9,10 +9,11 @@ use std::io::{LineWriter, Write};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use results::nemesis::events::PrimariesEvent;
 use results::store::file::LOG_TIMES;
 use serde_json::json;
 
-use crate::nemesis::storm;
+use crate::nemesis::runner;
 use crate::nodes::cluster::futures_all;
 use crate::nodes::{Answer, Cluster, Task};
 use crate::recorder::Recorder;
@@ -65,7 +66,8 @@ fn note(claims: &Mutex<Claims>, name: &str, claim: Option<Option<u64>>, recorder
         Some(term) => drop(claims.insert(name.to_owned(), term)),
         None => drop(claims.remove(name)),
     }
-    storm::record(recorder, "primaries", json!(*claims), None, None);
+    let terms = claims.iter().map(|(node, term)| (node.clone(), term.and_then(|term| term.try_into().ok())));
+    runner::record_event(recorder, &PrimariesEvent(terms.collect()));
 }
 
 /// Records the size of each log whenever it changes.

@@ -8,7 +8,7 @@ use targets::{NodeAddress, Target, TargetOptions};
 use workloads::Client;
 
 use super::load::OpenClient;
-use crate::world::Links;
+use crate::backend::Links;
 
 /// Opens the target's clients on a cluster.
 pub struct TargetClients {

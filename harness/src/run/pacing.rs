@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use checkers::{Event, EventType};
+use results::nemesis::events::PacingEvent;
 use results::service::Measure;
 use serde_json::json;
 use workloads::{Context, Generator, Next, Thread};
 
 use crate::nemesis::Schedule;
-use crate::nemesis::storm::{self, Delays, LoadStatus, Pacing};
+use crate::nemesis::runner::{self, Delays, LoadStatus, Pacing};
 use crate::plan::Plan;
 use crate::recorder::Recorder;
 
@@ -135,15 +136,15 @@ pub(super) fn record(recorder: &Recorder, delays: Delays, extension: Duration, n
     if delays.steps_planned == 0 {
         return;
     }
-    let value = json!({
-        "steps_planned": delays.steps_planned,
-        "steps_begun": delays.begun.len(),
-        "waited_seconds": delays.waited_seconds,
-        "slowest_recovery_seconds": delays.slowest_recovery_seconds,
-        "extended_seconds": extension.as_secs_f64(),
-        "notes": notes,
-    });
-    storm::record(recorder, "pacing", value, None, None);
+    let event = PacingEvent {
+        steps_planned: delays.steps_planned as u64,
+        steps_begun: delays.begun.len() as u64,
+        waited_seconds: delays.waited_seconds,
+        slowest_recovery_seconds: delays.slowest_recovery_seconds,
+        extended_seconds: extension.as_secs_f64(),
+        notes: notes.to_vec(),
+    };
+    runner::record_event(recorder, &event);
     let actual = json!(Schedule { steps: delays.begun, ..Schedule::empty() });
     // The history has the same facts, so the verdict does not depend on this file.
     if let Err(error) = std::fs::write(recorder.beside(ACTUAL_SCHEDULE), format!("{actual:#}\n")) {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use crate::nemesis::Storm;
+use crate::nemesis::FaultRunner;
 use crate::output;
 use crate::recorder::Recorder;
 
@@ -38,7 +38,7 @@ pub struct Progress {
 struct Shared {
     began: Instant,
     phase: Mutex<String>,
-    watched: Mutex<Option<(Arc<Recorder>, Arc<Storm>)>>,
+    watched: Mutex<Option<(Arc<Recorder>, Arc<FaultRunner>)>>,
     stop: AtomicBool,
     bar: Option<ProgressBar>,
     verbosity: Verbosity,
@@ -81,8 +81,8 @@ impl Progress {
     }
 
     /// Adds operation counts and active faults to the status line.
-    pub fn watch(&self, recorder: Arc<Recorder>, storm: Arc<Storm>) {
-        *self.shared.watched.lock().unwrap_or_else(PoisonError::into_inner) = Some((recorder, storm));
+    pub fn watch(&self, recorder: Arc<Recorder>, runner: Arc<FaultRunner>) {
+        *self.shared.watched.lock().unwrap_or_else(PoisonError::into_inner) = Some((recorder, runner));
     }
 
     /// Stops showing counts and faults, and releases the recorder and the fault runner.
@@ -143,16 +143,16 @@ fn tick(shared: &Shared) {
         let watched = shared.watched.lock().unwrap_or_else(PoisonError::into_inner);
         let line = match &*watched {
             None => format!("{:6.1}s  {phase}", shared.began.elapsed().as_secs_f64()),
-            Some((recorder, storm)) => {
+            Some((recorder, runner)) => {
                 let counts = recorder.counts();
                 let (ok, fail, info) =
                     (counts.ok.load(Relaxed), counts.fail.load(Relaxed), counts.info.load(Relaxed));
                 let all = ok + fail + info;
                 let rate = (all - last_count) as f64 / last_time.elapsed().as_secs_f64().max(0.001);
                 (last_count, last_time) = (all, now);
-                let faults = storm.in_force();
+                let faults = runner.active_faults();
                 let faults = if faults.is_empty() { "no faults".to_owned() } else { faults.join(", ") };
-                let waiting = storm.waiting_for().map(|what| format!("; next fault waits for {what}"));
+                let waiting = runner.waiting_for().map(|what| format!("; next fault waits for {what}"));
                 let faults = faults + &waiting.unwrap_or_default();
                 format!(
                     "{:6.1}s  {phase:<12} {rate:>7.0} ops/s   ok {ok}  fail {fail}  info {info}   {faults}",

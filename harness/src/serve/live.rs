@@ -11,6 +11,7 @@ use axum::response::Sse;
 use axum::response::sse::{Event, KeepAlive};
 use checkers::stats::Latency;
 use futures_util::{Stream, stream};
+use results::nemesis::events::{Action, EventOutcome, FaultEvent, FromValue, Payload, PhaseEvent};
 use results::store::file as stored;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -163,14 +164,17 @@ impl Reader {
     }
 
     fn nemesis(&mut self, line: &Line) {
-        let text = |field: &str| line.value[field].as_str().unwrap_or_default().to_owned();
-        let name = || format!("{}-{}", line.f, line.value["id"]);
-        match (line.f.as_str(), text("action").as_str(), line.outcome.as_deref()) {
-            ("phase", ..) => self.phase = text("phase"),
-            (class, "install", Some("installed")) => {
-                self.active_faults.insert(name(), format!("{class} {}", text("kind")).trim().to_owned());
+        let value = checkers::Value::deserialize(&line.value).unwrap_or_default();
+        let FaultEvent { id, action, kind, .. } = FaultEvent::read(&value);
+        let name = || format!("{}-{}", line.f, json!(id));
+        let is_installed = line.outcome.as_deref() == Some(EventOutcome::Installed.name());
+        match (line.f.as_str(), action) {
+            (PhaseEvent::NAME, _) => self.phase = PhaseEvent::read(&value).phase.unwrap_or_default(),
+            (class, Some(Action::Install)) if is_installed => {
+                let label = format!("{class} {}", kind.unwrap_or_default());
+                self.active_faults.insert(name(), label.trim().to_owned());
             }
-            (_, "heal", _) => drop(self.active_faults.remove(&name())),
+            (_, Some(Action::Heal)) => drop(self.active_faults.remove(&name())),
             _ => {}
         }
     }

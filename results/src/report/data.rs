@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::ReportInput;
 use super::operations::{TimeScale, table};
 use super::trim::{Limits, last_lines, trimmed, trimmed_text};
+use crate::nemesis::events::PacingEvent;
 use crate::nemesis::{Attempt, NemesisLog};
 use crate::page::script_json;
 use crate::run_results::RunResults;
@@ -136,8 +137,7 @@ fn value(input: &ReportInput<'_>) -> Value {
             })
         })
         .collect();
-    let pacing =
-        log.marks.iter().find(|mark| mark.f == "pacing").and_then(|mark| mark.value.get("notes")?.as_list());
+    let pacing = log.first::<PacingEvent>().map(|pacing| pacing.notes);
     data["pacing"] = trimmed(&json!(pacing.unwrap_or_default()), SMALL);
     data["logs"] = input.logs.iter().map(|log| log.json(scale)).collect();
     data["files"] = input.files.iter().map(|file| json!(file)).collect();

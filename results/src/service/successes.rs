@@ -6,6 +6,7 @@ use std::ops::Range;
 use checkers::{History, OpStatus, Operation};
 
 use super::ProgressMeasure;
+use crate::nemesis::events::phase;
 use crate::nemesis::{NemesisLog, plain};
 use crate::text::shorten;
 
@@ -39,7 +40,7 @@ pub(super) struct Load {
 
 impl Load {
     pub(super) fn of(history: &History, log: &NemesisLog) -> Option<Self> {
-        let mut phases = log.phases.iter().skip_while(|phase| phase.name != "load");
+        let mut phases = log.phases.iter().skip_while(|phase| phase.name != phase::LOAD);
         let begin = phases.next()?;
         let positions = begin.position..phases.next().map_or(history.len(), |phase| phase.position);
         let measure = ProgressMeasure::of(history);

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use checkers::History;
 
+use crate::nemesis::events::{FaultEvent, FromValue};
 use crate::nemesis::{Attempt, NemesisLog, Outcome};
 
 /// An installed or indeterminate fault. Times are in ns.
@@ -24,8 +25,7 @@ impl<'a> Window<'a> {
         let window = |attempt: &'a Attempt| {
             let heal = attempt.heal.as_ref();
             let end = heal.map_or(limit, |heal| {
-                let began = history.event(heal.position).value.get("began").and_then(|time| time.as_int());
-                began.and_then(|time| u64::try_from(time).ok()).unwrap_or(heal.time)
+                FaultEvent::read(&history.event(heal.position).to_event().value).began.unwrap_or(heal.time)
             });
             Window {
                 attempt,

@@ -5,11 +5,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use serde_json::json;
+use results::nemesis::events::StepPanicEvent;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 
 use super::FaultRunner;
+use super::events::record_event;
 use super::outcome::Injection;
 use super::pacer::{Pacer, Pacing};
 use crate::nemesis::schedule::Step;
@@ -160,7 +161,7 @@ impl RunningSteps {
     async fn next_ended(&mut self, runner: &FaultRunner) -> Option<(u64, bool)> {
         let (task, took_effect) = self.tasks.join_next_with_id().await?.unwrap_or_else(|error| {
             tracing::error!(%error, "a step of the schedule failed");
-            runner.note("nemesis-error", json!({"error": error.to_string()}), None, None);
+            record_event(&runner.recorder, &StepPanicEvent { error: error.to_string() });
             let task = error.id();
             self.panic.get_or_insert(error);
             (task, false)

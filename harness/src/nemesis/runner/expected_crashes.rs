@@ -130,7 +130,7 @@ impl ExpectedCrashes {
     }
 
     /// Returns why the server may stay down permanently, if its files were damaged.
-    pub(crate) fn for_good(&self, node: &str) -> Option<String> {
+    pub(crate) fn damage_reason(&self, node: &str) -> Option<String> {
         let all = self.lock();
         let damage =
             all.iter().find(|expected| expected.node == node && expected.scope.lasts_with_the_files());
@@ -156,7 +156,9 @@ mod tests {
         let seen =
             |node, failed| serde_json::json!({"node": node, "server": {"counts": {"failed_fsyncs": failed}}});
         expected_crashes.note_failed_fsyncs(1, &serde_json::json!({"nodes": [seen("n1", 1), seen("n2", 0)]}));
-        assert!(expected_crashes.for_good("n1").is_some() && expected_crashes.for_good("n2").is_none());
+        assert!(
+            expected_crashes.damage_reason("n1").is_some() && expected_crashes.damage_reason("n2").is_none()
+        );
         let end = UnexpectedExit { pid: 7, status: "exit code 1".to_owned() };
         for start in [Err(()), Ok(Json::Null)] {
             let failed = expected_crashes.during_start("n1", async { start }).await.is_err();
@@ -185,10 +187,10 @@ mod tests {
 
         expected_crashes.begin(2, &nodes[..1], "full", &CrashScope::Everything);
         assert_eq!(expected_crashes.reason("n1", None).as_deref(), Some("full"));
-        assert_eq!(expected_crashes.for_good("n1"), None);
+        assert_eq!(expected_crashes.damage_reason("n1"), None);
         expected_crashes.begin(3, &nodes[1..], "damaged", &CrashScope::Damage);
-        assert_eq!(expected_crashes.for_good("n2").as_deref(), Some("damaged"));
+        assert_eq!(expected_crashes.damage_reason("n2").as_deref(), Some("damaged"));
         expected_crashes.wiped("n2");
-        assert_eq!((expected_crashes.for_good("n2"), expected_crashes.reason("n2", None)), (None, None));
+        assert_eq!((expected_crashes.damage_reason("n2"), expected_crashes.reason("n2", None)), (None, None));
     }
 }

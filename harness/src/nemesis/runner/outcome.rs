@@ -1,5 +1,6 @@
 //! The outcomes of injecting and healing a fault.
 
+use results::nemesis::events::{EventOutcome, FailureEvidence, StrictString};
 use serde_json::{Value as Json, json};
 
 use crate::nodes::{Answer, NodeError};
@@ -15,15 +16,20 @@ pub(super) enum Injection {
 
 impl Injection {
     /// Returns the outcome and the evidence to record.
-    pub(super) fn into_record(self) -> (&'static str, Json) {
+    pub(super) fn into_record(self) -> (EventOutcome, Json) {
         match self {
-            Injection::Installed(evidence) => ("installed", evidence),
-            Injection::Skipped(reason) => ("skipped", json!({"reason": reason})),
+            Injection::Installed(evidence) => (EventOutcome::Installed, evidence),
+            Injection::Skipped(reason) => (EventOutcome::Skipped, failure(reason, None)),
             Injection::Indeterminate(reason, found) => {
-                ("indeterminate", json!({"reason": reason, "found": found}))
+                (EventOutcome::Indeterminate, failure(reason, Some(found)))
             }
         }
     }
+}
+
+/// Returns the evidence for a skipped or indeterminate outcome.
+pub(super) fn failure(reason: String, found: Option<Json>) -> Json {
+    json!(FailureEvidence { reason: Some(StrictString(reason)), found })
 }
 
 /// The outcome of healing a fault.
