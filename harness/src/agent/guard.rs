@@ -95,8 +95,9 @@ fn run_agent(options: &AgentOptions, home: &Home, guard: OwnedFd) -> Exit {
         Ok(ExitReason::Normal) => Exit::Valid,
         Ok(ExitReason::GuardDied) => {
             let (own_pid, session) = (getpid().as_raw(), getsid(None).map_or(0, Pid::as_raw));
-            let in_session =
-                |seen: &crate::nodes::census::Seen| seen.session == session && seen.identity.pid != own_pid;
+            let in_session = |seen: &crate::nodes::proc_scan::ProcessInfo| {
+                seen.session == session && seen.identity.pid != own_pid
+            };
             let mut left = Vec::new();
             if let Err(pid) = kill_all(in_session, KILL_TIMEOUT) {
                 left.push(format!("process {pid} (could not be killed)"));

@@ -17,7 +17,7 @@ use targets::RESERVED;
 use thiserror::Error;
 
 use super::processes::kill_all;
-use crate::nodes::census::{Identity, Seen};
+use crate::nodes::proc_scan::{ProcessId, ProcessInfo};
 
 /// Lists the agent's processes and marks the directory as an agent's.
 const PID_FILE: &str = ".stormglass/agent.json";
@@ -73,11 +73,11 @@ pub(super) struct Home {
 struct PidFile {
     /// The boot ID, because process IDs are meaningless after a reboot.
     boot: String,
-    guard: Identity,
+    guard: ProcessId,
     /// The guard's child. This is either the agent, whose session contains all servers, or the init of
     /// the PID namespace, whose exit kills them.
     #[serde(rename = "ward")]
-    child: Identity,
+    child: ProcessId,
 }
 
 impl Home {
@@ -87,7 +87,7 @@ impl Home {
         let dir = std::path::absolute(dir).map_err(io_error)?;
         if dir.join(PID_FILE).exists() {
             let before = Home { dir: dir.clone() };
-            if before.pid_file().is_some_and(|pid_file| pid_file.guard.lives()) {
+            if before.pid_file().is_some_and(|pid_file| pid_file.guard.is_alive()) {
                 return Err(HomeError::Taken(dir));
             }
             clean(&dir)?;
@@ -114,7 +114,7 @@ impl Home {
     }
 
     pub(super) fn write_pid_file(&self, guard: Pid, child: Pid) -> io::Result<()> {
-        let identity = |pid: Pid| Seen::now(pid.as_raw()).map(|seen| seen.identity);
+        let identity = |pid: Pid| ProcessInfo::now(pid.as_raw()).map(|seen| seen.identity);
         // A process that has already exited needs no cleanup.
         let (Some(guard), Some(child)) = (identity(guard), identity(child)) else { return Ok(()) };
         let pid_file = PidFile { boot: boot(), guard, child };
@@ -198,7 +198,7 @@ pub fn clean(dir: &Path) -> Result<String, HomeError> {
     let mut found = String::new();
     let mut left = Vec::new();
     if let Some(pid_file) = home.pid_file() {
-        if pid_file.guard.lives() {
+        if pid_file.guard.is_alive() {
             found.push_str("a running agent, ");
             terminate(pid_file.guard);
         }
@@ -215,19 +215,19 @@ pub fn clean(dir: &Path) -> Result<String, HomeError> {
 }
 
 impl PidFile {
-    fn include(&self, seen: &Seen) -> bool {
+    fn include(&self, seen: &ProcessInfo) -> bool {
         // A PID is not reused while a session has that ID. So this is the agent's session unless a
         // different process now leads it.
         let same_session = seen.session == self.child.pid
-            && Seen::now(self.child.pid).is_none_or(|leader| leader.identity == self.child);
+            && ProcessInfo::now(self.child.pid).is_none_or(|leader| leader.identity == self.child);
         seen.identity == self.guard || seen.identity == self.child || same_session
     }
 }
 
-fn terminate(guard: Identity) {
+fn terminate(guard: ProcessId) {
     let asked = Instant::now();
     let _ = kill(Pid::from_raw(guard.pid), Signal::SIGTERM);
-    while guard.lives() && asked.elapsed() < SHUTDOWN_TIMEOUT {
+    while guard.is_alive() && asked.elapsed() < SHUTDOWN_TIMEOUT {
         std::thread::sleep(Duration::from_millis(5));
     }
 }

@@ -6,7 +6,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
-use crate::nodes::census::Seen;
+use crate::nodes::proc_scan::ProcessInfo;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 ///
 /// # Errors
 /// Returns the ID of a process that is still running after `limit`.
-pub(super) fn kill_all(which: impl Fn(&Seen) -> bool, limit: Duration) -> Result<usize, i32> {
+pub(super) fn kill_all(which: impl Fn(&ProcessInfo) -> bool, limit: Duration) -> Result<usize, i32> {
     let began = Instant::now();
     let mut killed = std::collections::BTreeSet::new();
     loop {
@@ -23,7 +23,7 @@ pub(super) fn kill_all(which: impl Fn(&Seen) -> bool, limit: Duration) -> Result
         while matches!(waitpid(None, Some(WaitPidFlag::WNOHANG)), Ok(status) if status != WaitStatus::StillAlive)
         {
         }
-        let left: Vec<Seen> = Seen::all().into_iter().filter(|seen| which(seen)).collect();
+        let left: Vec<ProcessInfo> = ProcessInfo::all().into_iter().filter(|seen| which(seen)).collect();
         let Some(one) = left.first() else { return Ok(killed.len()) };
         if began.elapsed() > limit {
             return Err(one.identity.pid);

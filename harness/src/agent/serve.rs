@@ -28,7 +28,7 @@ use super::protocol::{
 use super::protocol::{VERSION, heartbeat_interval, line, timeout_in_slices};
 use crate::clock::ClockFault;
 use crate::net::ExemptConnection;
-use crate::nodes::local::Killer;
+use crate::nodes::local::PendingKill;
 use crate::nodes::{Answer, LocalNode, LocalNodeConfig, Node, NodeError, OnCrash, Task};
 use crate::{host_info, output};
 
@@ -227,7 +227,7 @@ impl Agent {
 
     /// Starts a queue that runs requests in order. The controller may send the next change after timing
     /// out on the previous one.
-    fn queue(self: Arc<Self>) -> mpsc::UnboundedSender<(Request, Option<Killer>)> {
+    fn queue(self: Arc<Self>) -> mpsc::UnboundedSender<(Request, Option<PendingKill>)> {
         let (sender, mut requests) = mpsc::unbounded_channel();
         tokio::spawn(async move {
             while let Some((request, killer)) = requests.recv().await {

@@ -282,7 +282,7 @@ impl FaultRunner {
         let mut seen_at = None;
         if let Some(trigger) = &step.after {
             let seen = tokio::select! {
-                seen = tokio::time::timeout_at(end, triggers::seen(&self.cluster, trigger)) => seen.is_ok(),
+                seen = tokio::time::timeout_at(end, triggers::wait_for(&self.cluster, trigger)) => seen.is_ok(),
                 _ = stop.wait_for(|stop| *stop) => false,
             };
             if !seen {

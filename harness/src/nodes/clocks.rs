@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use nix::errno::Errno;
 use serde_json::{Value as Json, json};
 
-use super::census::Identity;
+use super::proc_scan::ProcessId;
 use super::process::ProcessHandle;
 use crate::clock::{Clock, ClockError, ClockFault, Reading};
 
@@ -89,9 +89,9 @@ impl ServerClock {
                 result = self.shared.inject(fault);
             }
         }
-        let seen = result?;
+        let evidence = result?;
         self.start_monitor()?;
-        Ok(seen)
+        Ok(evidence)
     }
 
     /// Restores real time in all processes and blocks until it is read back.
@@ -155,8 +155,8 @@ impl Shared {
         leader.go_wrong(fault)?;
         self.clocks().leader = Some(Arc::clone(leader));
         attached[1..].iter().map(|other| other.follow(leader)).try_for_each(ignore_exited)?;
-        let seen = self.read_all(|reading| reading.is_as_expected() && reading.tells_from_right())?;
-        if self.is_shown_to(pid) { Ok(seen) } else { Err(ClockError::Replaced { pid }) }
+        let evidence = self.read_all(|reading| reading.is_as_expected() && reading.tells_from_right())?;
+        if self.is_shown_to(pid) { Ok(evidence) } else { Err(ClockError::Replaced { pid }) }
     }
 
     fn monitor(&self) {
@@ -180,7 +180,7 @@ impl Shared {
     }
 
     /// Returns the processes that see the machine's time or the clock of an earlier fault.
-    fn unattached(&self) -> Vec<Identity> {
+    fn unattached(&self) -> Vec<ProcessId> {
         let mut processes = self.server.processes();
         processes.retain(|member| !self.is_shown_to(member.pid));
         processes
@@ -242,15 +242,15 @@ impl Shared {
         let processes = self.server.processes();
         let processes = processes.iter().filter(|member| self.is_shown_to(member.pid)).count();
         let ms = |ns: i64| ns as f64 / 1e6;
-        let mut seen = json!({"pid": pid, "processes": processes});
+        let mut evidence = json!({"pid": pid, "processes": processes});
         // There is no reading if every process has executed another program, and so sees real time.
         let offset = first.map_or(0, |reading| reading.offset_ns);
-        seen["offset_ms"] = json!(ms(offset));
+        evidence["offset_ms"] = json!(ms(offset));
         if let Some(reading) = first {
-            seen["expected_ms"] = json!(ms(reading.expected_ns[0]));
-            seen["monotonic_offset_ms"] = json!(ms(reading.monotonic_offset_ns));
+            evidence["expected_ms"] = json!(ms(reading.expected_ns[0]));
+            evidence["monotonic_offset_ms"] = json!(ms(reading.monotonic_offset_ns));
         }
-        Ok(seen)
+        Ok(evidence)
     }
 }
 

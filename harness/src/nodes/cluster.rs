@@ -119,9 +119,9 @@ impl Cluster {
     pub async fn perform(&self, name: &str, task: Task) -> Result<Answer, NodeError> {
         let answer = self.handle(name)?.node.perform(task).await?;
         Ok(match answer {
-            Answer::Done(Json::Object(mut seen)) => {
-                seen.insert("node".to_owned(), name.into());
-                Answer::Done(Json::Object(seen))
+            Answer::Done(Json::Object(mut evidence)) => {
+                evidence.insert("node".to_owned(), name.into());
+                Answer::Done(Json::Object(evidence))
             }
             other => other,
         })

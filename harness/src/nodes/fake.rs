@@ -125,7 +125,7 @@ pub(crate) fn cluster_of(
 /// Performs a task and returns its evidence, or `None` if there was nothing to do.
 pub(crate) async fn done(cluster: &Cluster, node: &str, task: Task) -> Option<Json> {
     match cluster.perform(node, task).await.expect("a node that answers") {
-        Answer::Done(seen) => Some(seen),
+        Answer::Done(evidence) => Some(evidence),
         Answer::Nothing(_) => None,
         Answer::Cannot(reason) => panic!("unsupported on a local node: {reason}"),
     }

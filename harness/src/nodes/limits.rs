@@ -5,8 +5,8 @@ use std::io;
 
 use serde_json::{Value as Json, json};
 
-use super::census::Identity;
 use super::node::{Answer, Limits};
+use super::proc_scan::ProcessId;
 
 type Resource = libc::__rlimit_resource_t;
 
@@ -26,12 +26,12 @@ impl OriginalLimits {
     ///
     /// # Errors
     /// Fails if the kernel rejects a limit or reports a different one afterwards.
-    pub(super) fn set(&mut self, processes: &[Identity], wanted: Limits) -> io::Result<Answer> {
+    pub(super) fn set(&mut self, processes: &[ProcessId], wanted: Limits) -> io::Result<Answer> {
         let Some(first) = processes.first() else { return Err(io::ErrorKind::NotFound.into()) };
         if wanted == Limits::default() {
             return self.restore(processes);
         }
-        let mut seen = json!({"pid": first.pid, "processes": processes.len()});
+        let mut evidence = json!({"pid": first.pid, "processes": processes.len()});
         let wanted = [(MEMORY, wanted.more_memory_mb.map(|more| more << 20)), (FILES, wanted.more_files)];
         for ((name, resource, usage), more) in wanted {
             let Some(more) = more else { continue };
@@ -51,35 +51,35 @@ impl OriginalLimits {
                         self.restore(processes)?;
                         return Ok(Answer::Cannot(reason));
                     }
-                    Ok(limit) if at == 0 => seen[name] = as_json(limit),
-                    Err(error) if at == 0 || member.lives() => return Err(error),
+                    Ok(limit) if at == 0 => evidence[name] = as_json(limit),
+                    Err(error) if at == 0 || member.is_alive() => return Err(error),
                     _ => {}
                 }
             }
         }
-        Ok(Answer::Done(seen))
+        Ok(Answer::Done(evidence))
     }
 
-    fn restore(&mut self, processes: &[Identity]) -> io::Result<Answer> {
+    fn restore(&mut self, processes: &[ProcessId]) -> io::Result<Answer> {
         if self.0.is_empty() {
             return Ok(Answer::Nothing("the server's limits were not changed".to_owned()));
         }
         let first = processes[0].pid;
-        let mut seen = json!({"pid": first, "processes": processes.len()});
+        let mut evidence = json!({"pid": first, "processes": processes.len()});
         for (name, resource, _) in [MEMORY, FILES] {
             let Some(before) = self.0.get(&resource) else { continue };
             for member in processes {
                 // Processes forked during the fault inherited the lowered limit.
                 let Some(original) = before.get(&member.pid).or_else(|| before.get(&first)) else { continue };
                 match set_soft(member.pid, resource, *original) {
-                    Ok(limit) if member.pid == first => seen[name] = as_json(limit),
-                    Err(error) if member.lives() => return Err(error),
+                    Ok(limit) if member.pid == first => evidence[name] = as_json(limit),
+                    Err(error) if member.is_alive() => return Err(error),
                     _ => {}
                 }
             }
         }
         self.0.clear();
-        Ok(Answer::Done(seen))
+        Ok(Answer::Done(evidence))
     }
 }
 

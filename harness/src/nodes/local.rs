@@ -89,8 +89,8 @@ impl LocalNode {
 
     /// Announces a task that is queued for [`Node::perform`]. If it kills the server, any current grace
     /// period ends.
-    pub(crate) fn announce(&self, task: &Task) -> Option<Killer> {
-        task.kills().then(|| Killer::new(Arc::clone(&self.pending_kills)))
+    pub(crate) fn announce(&self, task: &Task) -> Option<PendingKill> {
+        task.kills().then(|| PendingKill::new(Arc::clone(&self.pending_kills)))
     }
 
     fn log(&self) -> PathBuf {
@@ -211,10 +211,10 @@ impl LocalNode {
             Err(_) if !process.is_running() => return Ok(Answer::Nothing(NO_SERVER.to_owned())),
             resumed => resumed.map_err(|error| self.error(error))?,
         };
-        let seen = thread_evidence(process, threads, "running");
+        let evidence = thread_evidence(process, threads, "running");
         state.suspend_throttle(false);
         state.paused = false;
-        Ok(Answer::Done(seen))
+        Ok(Answer::Done(evidence))
     }
 
     async fn throttle(&self, state: &mut State, share: f64) -> Result<Answer, NodeError> {
@@ -229,10 +229,10 @@ impl LocalNode {
             return Ok(Answer::Done(thread_evidence(process, threads, "running")));
         }
         let throttle = Throttle::start(process.handle(), share).map_err(|error| self.error(error))?;
-        let seen = throttle.observe().await;
-        let evidence = json!({"pid": process.pid(), "share": share, "seen_running": seen});
+        let running = throttle.observe().await;
+        let evidence = json!({"pid": process.pid(), "share": share, "seen_running": running});
         state.throttle = Some(throttle);
-        if seen >= 1.0 {
+        if running >= 1.0 {
             return Err(self.error("throttling had no effect: the server was running in every sample"));
         }
         state.share = Some(share);
@@ -258,14 +258,14 @@ impl LocalNode {
         let set = tokio::task::spawn_blocking(move || -> Result<_, ClockError> {
             let mut clock = clock.unwrap_or_else(|| ServerClock::new(server, attach_lock));
             match fault {
-                Some(fault) => clock.inject(fault).map(|seen| (Some(clock), seen)),
-                None => clock.heal().map(|seen| (None, seen)),
+                Some(fault) => clock.inject(fault).map(|evidence| (Some(clock), evidence)),
+                None => clock.heal().map(|evidence| (None, evidence)),
             }
         });
         match set.await.map_err(|error| self.error(error))? {
-            Ok((clock, seen)) => {
+            Ok((clock, evidence)) => {
                 (state.clock, state.clock_fault) = (clock, fault);
-                Ok(Answer::Done(seen))
+                Ok(Answer::Done(evidence))
             }
             Err(error @ ClockError::Gone { .. }) => {
                 state.clock_fault = before.and(fault);
@@ -285,12 +285,12 @@ impl LocalNode {
         let Some(disk) = state.disk.mounted() else { return Ok(Answer::Cannot(NO_DISK.to_owned())) };
         let killed = self.kill(state).await?;
         let done = tokio::task::spawn_blocking(move || work(&disk)).await;
-        let mut seen = done.map_err(|error| self.error(error))?.map_err(|error| self.error(error))?;
+        let mut evidence = done.map_err(|error| self.error(error))?.map_err(|error| self.error(error))?;
         if let Answer::Done(killed) = killed {
-            seen["pid"] = killed["pid"].clone();
-            seen["reaped"] = killed["reaped"].clone();
+            evidence["pid"] = killed["pid"].clone();
+            evidence["reaped"] = killed["reaped"].clone();
         }
-        Ok(Answer::Done(seen))
+        Ok(Answer::Done(evidence))
     }
 
     /// Runs `work` on the data directory. Fails if the server is running.
@@ -410,16 +410,16 @@ impl Node for LocalNode {
 }
 
 /// Counts as a queued kill until it is dropped.
-pub(crate) struct Killer(Arc<watch::Sender<usize>>);
+pub(crate) struct PendingKill(Arc<watch::Sender<usize>>);
 
-impl Killer {
+impl PendingKill {
     fn new(pending_kills: Arc<watch::Sender<usize>>) -> Self {
         pending_kills.send_modify(|pending_kills| *pending_kills += 1);
-        Killer(pending_kills)
+        PendingKill(pending_kills)
     }
 }
 
-impl Drop for Killer {
+impl Drop for PendingKill {
     fn drop(&mut self) {
         self.0.send_modify(|pending_kills| *pending_kills -= 1);
     }
@@ -428,12 +428,12 @@ impl Drop for Killer {
 /// Returns the evidence for a pause or resume.
 fn thread_evidence(process: &ServerProcess, threads: Threads, state: &str) -> Json {
     let Threads { processes, all, in_kernel, .. } = threads;
-    let mut seen = json!({"pid": process.pid(), "processes": processes, "threads": all, "state": state});
+    let mut evidence = json!({"pid": process.pid(), "processes": processes, "threads": all, "state": state});
     if state == "stopped" && in_kernel > 0 {
         // These threads stop before they return to user space.
-        seen["still_in_kernel"] = json!(in_kernel);
+        evidence["still_in_kernel"] = json!(in_kernel);
     }
-    seen
+    evidence
 }
 
 #[cfg(test)]

@@ -13,7 +13,6 @@
 //! | `clocks` | skews the wall clock of all processes of a server |
 //! | `disk` | the simulated disk under a node's data |
 
-pub(crate) mod census;
 mod clocks;
 pub mod cluster;
 mod disk;
@@ -23,6 +22,7 @@ mod limits;
 pub mod links;
 pub mod local;
 pub mod node;
+pub(crate) mod proc_scan;
 pub mod process;
 pub(crate) mod process_tree;
 mod throttle;

@@ -21,7 +21,7 @@ use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::census::Identity;
+use super::proc_scan::ProcessId;
 use super::process_tree::{self, Threads};
 use crate::clock::{Clock, ClockError, ClockFault};
 
@@ -301,7 +301,7 @@ impl ServerProcess {
     }
 
     /// Returns all processes of the server, starting with the main one.
-    pub(super) fn processes(&self) -> Vec<Identity> {
+    pub(super) fn processes(&self) -> Vec<ProcessId> {
         self.handle.processes()
     }
 
@@ -327,7 +327,7 @@ impl ProcessHandle {
     }
 
     /// Returns all processes of the server, or none if the main process has exited.
-    pub(super) fn processes(&self) -> Vec<Identity> {
+    pub(super) fn processes(&self) -> Vec<ProcessId> {
         // After the exit, the pid may have been reused.
         if self.is_running() { process_tree::find(self.pid.as_raw()) } else { Vec::new() }
     }
@@ -366,7 +366,7 @@ impl ProcessHandle {
         signal: Signal,
         limit: Duration,
         reached: impl Fn(&Threads) -> bool,
-    ) -> (BTreeSet<Identity>, Option<Threads>) {
+    ) -> (BTreeSet<ProcessId>, Option<Threads>) {
         let mut signalled = BTreeSet::new();
         let deadline = Instant::now() + limit;
         // Signal the whole group at once. The loop below notices if it has exited.
@@ -374,7 +374,7 @@ impl ProcessHandle {
         let mut settled = false;
         while self.is_running() && Instant::now() < deadline {
             let processes = self.processes();
-            let new: Vec<&Identity> =
+            let new: Vec<&ProcessId> =
                 processes.iter().filter(|member| !signalled.contains(*member)).collect();
             let is_complete = new.is_empty();
             new.iter().for_each(|member| member.signal(signal));
@@ -398,13 +398,13 @@ impl ProcessHandle {
     /// Kills the remaining processes of a server and waits until they are gone.
     async fn kill_remaining(
         &self,
-        processes: impl IntoIterator<Item = &Identity>,
+        processes: impl IntoIterator<Item = &ProcessId>,
     ) -> Result<(), ProcessError> {
-        let mut left: Vec<&Identity> = processes.into_iter().filter(|member| member.lives()).collect();
+        let mut left: Vec<&ProcessId> = processes.into_iter().filter(|member| member.is_alive()).collect();
         left.iter().for_each(|member| member.signal(Signal::SIGKILL));
         let deadline = Instant::now() + SIGNAL_LIMIT;
         loop {
-            left.retain(|member| member.lives());
+            left.retain(|member| member.is_alive());
             let Some(one) = left.first() else { return Ok(()) };
             if Instant::now() >= deadline {
                 let (seconds, state) = (SIGNAL_LIMIT.as_secs(), describe_states(&[**one]));
@@ -424,7 +424,7 @@ impl ProcessHandle {
     }
 }
 
-fn describe_states(processes: &[Identity]) -> String {
+fn describe_states(processes: &[ProcessId]) -> String {
     let states: String = processes.iter().flat_map(|member| process_tree::states(member.pid)).collect();
     if states.is_empty() {
         return "in a state that cannot be read from /proc (too many open files? see `ulimit -n`)".to_owned();

@@ -5,26 +5,27 @@
 
 use std::collections::BTreeSet;
 
-use super::census::{Identity, Seen};
+use super::proc_scan::{ProcessId, ProcessInfo};
 
 /// Returns the processes of the server whose main process is `first`, starting with that one.
-pub(super) fn find(first: i32) -> Vec<Identity> {
-    belonging_to(first, Seen::all())
+pub(super) fn find(first: i32) -> Vec<ProcessId> {
+    belonging_to(first, ProcessInfo::all())
 }
 
-fn belonging_to(first: i32, mut others: Vec<Seen>) -> Vec<Identity> {
+fn belonging_to(first: i32, mut others: Vec<ProcessInfo>) -> Vec<ProcessId> {
     let mut pids = BTreeSet::new();
     let mut processes = Vec::new();
     loop {
-        let belongs =
-            |seen: &Seen| seen.identity.pid == first || seen.group == first || pids.contains(&seen.parent);
-        let (new, rest): (Vec<Seen>, Vec<Seen>) = others.into_iter().partition(belongs);
+        let belongs = |process: &ProcessInfo| {
+            process.identity.pid == first || process.group == first || pids.contains(&process.parent)
+        };
+        let (new, rest): (Vec<ProcessInfo>, Vec<ProcessInfo>) = others.into_iter().partition(belongs);
         if new.is_empty() {
-            processes.sort_by_key(|member: &Identity| member.pid != first);
+            processes.sort_by_key(|member: &ProcessId| member.pid != first);
             return processes;
         }
-        pids.extend(new.iter().map(|seen| seen.identity.pid));
-        processes.extend(new.iter().map(|seen| seen.identity));
+        pids.extend(new.iter().map(|process| process.identity.pid));
+        processes.extend(new.iter().map(|process| process.identity));
         others = rest;
     }
 }
@@ -81,23 +82,23 @@ pub(super) fn states(pid: i32) -> Vec<char> {
 mod tests {
     use super::*;
 
-    fn seen(pid: i32, parent: i32, group: i32) -> Seen {
-        Seen { identity: Identity { pid, began: 0 }, parent, group, session: group }
+    fn process(pid: i32, parent: i32, group: i32) -> ProcessInfo {
+        ProcessInfo { identity: ProcessId { pid, began: 0 }, parent, group, session: group }
     }
 
     #[test]
     fn finds_process_group_and_all_descendants() {
         let all = vec![
-            seen(1, 0, 1),
+            process(1, 0, 1),
             // Pids wrap around, so a child can have a lower pid than its parent.
-            seen(5, 31, 5),
-            seen(20, 1, 20),
-            seen(21, 20, 20),
-            seen(30, 1, 30),
-            seen(31, 30, 31),
+            process(5, 31, 5),
+            process(20, 1, 20),
+            process(21, 20, 20),
+            process(30, 1, 30),
+            process(31, 30, 31),
             // This orphan can only be identified by its group.
-            seen(40, 1, 30),
-            seen(41, 40, 41),
+            process(40, 1, 30),
+            process(41, 40, 41),
         ];
         let processes = belonging_to(30, all.clone());
         assert_eq!(processes[0].pid, 30);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
-use super::census::Identity;
+use super::proc_scan::ProcessId;
 use super::process::ProcessHandle;
 
 /// The length of one stop-and-run cycle. It is short enough that the server appears slow rather than
@@ -54,7 +54,7 @@ impl Shared {
 struct ProcessSet {
     first: ProcessHandle,
     /// The processes outside the main process group.
-    others: Vec<Identity>,
+    others: Vec<ProcessId>,
     next_scan: Instant,
 }
 

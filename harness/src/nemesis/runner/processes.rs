@@ -132,7 +132,7 @@ impl Processes {
         let affected = self.down.lock().unwrap_or_else(PoisonError::into_inner).get(&id).cloned();
         let affected: Vec<String> = affected.unwrap_or_default().into_keys().collect();
         loop {
-            let lives = affected.iter().map(async |name| {
+            let restarts = affected.iter().map(async |name| {
                 if self.is_held_down_by_others(id, name) {
                     tokio::time::sleep(up.max(MIN_UPTIME)).await;
                     return false;
@@ -153,7 +153,7 @@ impl Processes {
                 let (_, killed) = futures_util::future::join(self.start_once(name), killed).await;
                 matches!(killed, Ok(Ok(Answer::Done(_))))
             });
-            *count += futures_all(lives).await.into_iter().filter(|killed| *killed).count() as u64;
+            *count += futures_all(restarts).await.into_iter().filter(|killed| *killed).count() as u64;
         }
     }
 

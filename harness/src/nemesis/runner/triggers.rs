@@ -11,7 +11,7 @@ use crate::nodes::{Answer, Cluster, Task};
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Waits until `trigger` occurs.
-pub(super) async fn seen(cluster: &Cluster, trigger: &Trigger) {
+pub(super) async fn wait_for(cluster: &Cluster, trigger: &Trigger) {
     match trigger {
         Trigger::NewPrimary => {
             let before = selection::claims(cluster).await;

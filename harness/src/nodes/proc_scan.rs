@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// Identifies a process even if its pid is reused later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Identity {
+pub(crate) struct ProcessId {
     pub(crate) pid: i32,
     /// The start time, in kernel clock ticks.
     pub(crate) began: u64,
@@ -14,14 +14,14 @@ pub(crate) struct Identity {
 
 /// A snapshot of a live process.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seen {
-    pub(crate) identity: Identity,
+pub(crate) struct ProcessInfo {
+    pub(crate) identity: ProcessId,
     pub(crate) parent: i32,
     pub(crate) group: i32,
     pub(crate) session: i32,
 }
 
-impl Seen {
+impl ProcessInfo {
     /// Reads the process that currently has this pid.
     pub(crate) fn now(pid: i32) -> Option<Self> {
         Self::parse(pid, &std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
@@ -39,21 +39,21 @@ impl Seen {
         let number = |at: usize| fields.get(at)?.parse::<i32>().ok();
         // The main thread can be a zombie while other threads still run.
         let has_ended = matches!(*fields.first()?, "Z" | "X") && number(17)? <= 1;
-        let identity = Identity { pid, began: fields.get(19)?.parse().ok()? };
-        let seen = Seen { identity, parent: number(1)?, group: number(2)?, session: number(3)? };
-        (!has_ended).then_some(seen)
+        let identity = ProcessId { pid, began: fields.get(19)?.parse().ok()? };
+        let process = ProcessInfo { identity, parent: number(1)?, group: number(2)?, session: number(3)? };
+        (!has_ended).then_some(process)
     }
 }
 
-impl Identity {
+impl ProcessId {
     /// Returns whether this process is still alive.
-    pub(crate) fn lives(self) -> bool {
-        Seen::now(self.pid).is_some_and(|seen| seen.identity == self)
+    pub(crate) fn is_alive(self) -> bool {
+        ProcessInfo::now(self.pid).is_some_and(|process| process.identity == self)
     }
 
     /// Sends a signal if the process is still alive.
     pub(crate) fn signal(self, signal: Signal) {
-        if self.lives() {
+        if self.is_alive() {
             // The process may have just exited, which is harmless.
             let _ = kill(Pid::from_raw(self.pid), signal);
         }
@@ -71,12 +71,12 @@ mod tests {
 
     #[test]
     fn reads_own_parent_group_and_session() {
-        let us = Seen::now(std::process::id().try_into().unwrap()).expect("the test process");
-        assert_eq!(us.parent, nix::unistd::getppid().as_raw());
-        assert_eq!(us.group, nix::unistd::getpgrp().as_raw());
-        assert_eq!(us.session, nix::unistd::getsid(None).unwrap().as_raw());
-        assert!(us.identity.lives());
-        assert!(!Identity { began: us.identity.began + 1, ..us.identity }.lives());
+        let current = ProcessInfo::now(std::process::id().try_into().unwrap()).expect("the test process");
+        assert_eq!(current.parent, nix::unistd::getppid().as_raw());
+        assert_eq!(current.group, nix::unistd::getpgrp().as_raw());
+        assert_eq!(current.session, nix::unistd::getsid(None).unwrap().as_raw());
+        assert!(current.identity.is_alive());
+        assert!(!ProcessId { began: current.identity.began + 1, ..current.identity }.is_alive());
     }
 
     #[test]
@@ -84,9 +84,9 @@ mod tests {
         let stat = |state, threads| {
             format!("7 (a) Z (b) {state} 3 7 5 0 -1 0 0 0 0 0 0 0 0 0 20 0 {threads} 0 4711 0 0")
         };
-        let seen = Seen::parse(7, &stat("S", 1)).expect("a process");
-        assert_eq!((seen.parent, seen.group, seen.session, seen.identity.began), (3, 7, 5, 4711));
-        assert!(Seen::parse(7, &stat("Z", 1)).is_none());
-        assert!(Seen::parse(7, &stat("Z", 2)).is_some(), "other threads are still running");
+        let process = ProcessInfo::parse(7, &stat("S", 1)).expect("a process");
+        assert_eq!((process.parent, process.group, process.session, process.identity.began), (3, 7, 5, 4711));
+        assert!(ProcessInfo::parse(7, &stat("Z", 1)).is_none());
+        assert!(ProcessInfo::parse(7, &stat("Z", 2)).is_some(), "other threads are still running");
     }
 }
