@@ -74,8 +74,8 @@ impl serving::bugs::Bug for Bug {
             summary: "a restarted server resets its epoch, so old changes are mistaken for newer ones",
             precedent: "Viewstamped Replication Revisited §4.3 (a recovering replica must not forget its view); camunda/zeebe #1068",
             workload: "register",
-            faults: "coup",
-            run: "--workload register --faults coup --fault-interval 1s --time-limit 25s",
+            faults: "isolate-leader-kill-rest",
+            run: "--workload register --faults isolate-leader-kill-rest --fault-interval 1s --time-limit 25s",
             anomaly: "lost-write|stale-read: two servers have different changes at the same log position",
         },
         BugInfo {

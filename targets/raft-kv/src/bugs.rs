@@ -39,8 +39,8 @@ impl serving::bugs::Bug for Bug {
                  twice in one term",
             precedent: "Raft §5.2 and figure 2 (persistent state); camunda/zeebe #1068 (two votes in one term)",
             workload: "set",
-            faults: "coup",
-            run: "--workload set --faults coup --fault-interval 1s --time-limit 25s",
+            faults: "isolate-leader-kill-rest",
+            run: "--workload set --faults isolate-leader-kill-rest --fault-interval 1s --time-limit 25s",
             anomaly: "lost: logs have different entries with the same index and term, and acknowledged \
                  elements disappear",
         },
