@@ -37,7 +37,7 @@ fn unknown_name_lists_valid_names_and_suggests_the_closest() {
     assert_rejected(
         &["raft-kv", "--faults", "kill:primries"],
         &[
-            "node selector `primries`",
+            "node selector of kill `primries`",
             "did you mean `primaries`?",
             "expected one of: one, minority, majority",
         ],

@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Value as Json, json};
 
 use crate::program::{LIMIT, Running, TestDir, finish, is_installed, schedule, stormglass};
-use crate::suite::weathers_the_storm;
+use crate::suite::assert_valid_under_faults;
 
 /// Three nodes under the default faults. This seed draws at least two faults of each class that do not
 /// depend on the primary, so every class takes effect.
@@ -76,7 +76,7 @@ fn assert_recheck_agrees(dir: &TestDir) {
 #[test]
 fn local_backend_passes_the_shared_scenario() {
     let dir = TestDir::new();
-    weathers_the_storm(stormglass(["run", "raft-kv", "--nodes", "3"]), &dir.out());
+    assert_valid_under_faults(stormglass(["run", "raft-kv", "--nodes", "3"]), &dir.out());
     dir.assert_nothing_is_left();
 }
 

@@ -7,7 +7,7 @@ use bollard::query_parameters::KillContainerOptions;
 
 use crate::controller::wait_until;
 use crate::engine::{block_on, resources};
-use crate::suite::{InMidStorm, weathers_the_storm};
+use crate::suite::{RunWithActiveFaults, assert_valid_under_faults};
 
 fn run() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_stormglass"));
@@ -17,13 +17,13 @@ fn run() -> Command {
 
 pub fn full_run() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    weathers_the_storm(run(), dir.path());
+    assert_valid_under_faults(run(), dir.path());
     assert_eq!(leftovers(), [""; 0]);
 }
 
 pub fn killed_during_faults() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut running = InMidStorm::start(run(), dir.path());
+    let mut running = RunWithActiveFaults::start(run(), dir.path());
     let controller = running.0.id();
     let found = resources(controller).expect("a run");
     assert_eq!((found.containers.len(), found.networks.len()), (3, 1));
@@ -37,7 +37,7 @@ pub fn killed_during_faults() {
 /// Losing a container ends a run that would otherwise last ten minutes.
 pub fn lost() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut running = InMidStorm::start(run(), dir.path());
+    let mut running = RunWithActiveFaults::start(run(), dir.path());
     let container = resources(running.0.id()).expect("a run").containers.remove(0);
     block_on(async {
         let docker = Docker::connect_with_defaults().expect("an engine");

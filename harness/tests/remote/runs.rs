@@ -12,7 +12,7 @@ use crate::machines::{processes, wait_until};
 use crate::programs::require;
 use crate::ssh::{install_dir, node_dirs};
 use crate::sshd::Servers;
-use crate::suite::{InMidStorm, weathers_the_storm};
+use crate::suite::{RunWithActiveFaults, assert_valid_under_faults};
 
 /// Returns the command for a run on three known hosts.
 fn run(servers: &Servers) -> Command {
@@ -39,7 +39,7 @@ fn command_for(servers: &Servers, words: &[&str], hosts: &[String]) -> Command {
 
 pub fn full_run() -> Result<(), Skip> {
     let servers = Servers::start(3)?;
-    weathers_the_storm(run(&servers), &servers.dir().join("runs"));
+    assert_valid_under_faults(run(&servers), &servers.dir().join("runs"));
     assert_no_leftovers(&servers);
     Ok(())
 }
@@ -162,7 +162,7 @@ pub fn doctor() -> Result<(), Skip> {
 
 pub fn killed_during_faults() -> Result<(), Skip> {
     let servers = Servers::start(3)?;
-    let mut running = InMidStorm::start(run(&servers), &servers.dir().join("runs"));
+    let mut running = RunWithActiveFaults::start(run(&servers), &servers.dir().join("runs"));
     assert_eq!(node_dirs(&install_dir(&servers, "root")).len(), 3);
     running.kill();
     let killed = std::time::Instant::now();
@@ -191,7 +191,7 @@ pub fn lost() -> Result<(), Skip> {
     let mut command = Command::new(case.get_program());
     command.args(["suite", "suite.toml", "--json", "--out", "out"]).env("HOME", dir.join("user"));
     command.current_dir(dir).stdout(fs::File::create(dir.join("printed")).expect("a file"));
-    let mut suite = InMidStorm(command.spawn().expect("the program starts"));
+    let mut suite = RunWithActiveFaults(command.spawn().expect("the program starts"));
     // The checkers see the history up to the host's last heartbeat.
     wait_until("operations that span several heartbeats", || {
         let history = fs::read_to_string(dir.join("out/suite-suite/runs/latest/history.jsonl"));

@@ -28,7 +28,7 @@ const FAULT_ARGS: [&str; 8] = [
 /// Runs `command`, a `stormglass run raft-kv` on three nodes, under faults. Asserts that the run is
 /// valid and that every fault was injected and healed.
 #[track_caller]
-pub fn weathers_the_storm(mut command: Command, out: &Path) {
+pub fn assert_valid_under_faults(mut command: Command, out: &Path) {
     command.args(FAULT_ARGS).args(["--rate", "300", "--json", "--out"]).arg(out).stdin(Stdio::null());
     let output = command.output().expect("the program starts");
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -56,9 +56,9 @@ pub fn weathers_the_storm(mut command: Command, out: &Path) {
 }
 
 /// A run with faults that stay active, killed on drop.
-pub struct InMidStorm(pub Child);
+pub struct RunWithActiveFaults(pub Child);
 
-impl InMidStorm {
+impl RunWithActiveFaults {
     /// Starts `command` and waits until one fault of each lasting class is active. The network fault
     /// only has to be attempted, because some machines do not support it.
     #[track_caller]
@@ -80,7 +80,7 @@ impl InMidStorm {
         fs::write(&file, schedule.to_string()).expect("a file");
         command.args(["--time-limit", "10m", "--rate", "300", "--quiet", "--schedule"]).arg(file);
         command.arg("--out").arg(out).stdin(Stdio::null()).stdout(Stdio::null());
-        let mut run = InMidStorm(command.spawn().expect("the program starts"));
+        let mut run = RunWithActiveFaults(command.spawn().expect("the program starts"));
         let began = Instant::now();
         loop {
             let history = history(&out.join("latest"));
@@ -102,7 +102,7 @@ impl InMidStorm {
     }
 }
 
-impl Drop for InMidStorm {
+impl Drop for RunWithActiveFaults {
     fn drop(&mut self) {
         // The process is still running only if the test failed.
         let _ = self.0.kill();
