@@ -4,8 +4,6 @@
 //! did. [`Checker::understands`] rejects such a history, and [`Checker::check`] returns `unknown`. A
 //! recorder can call [`compare`] on each response and record a mismatch as `info`.
 
-use std::fmt;
-
 use crate::abbreviate::shorten;
 use crate::checker::Checker;
 use crate::encoding::{ValueRef, ValueWriter};
@@ -14,16 +12,9 @@ use crate::history::OpStatus;
 use crate::model::{DecodeError, Model, Recorded};
 use crate::value::Value;
 
-/// A one-sentence explanation of why a response does not match its request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mismatch(Box<str>);
+pub use crate::mismatch::Mismatch;
 
 impl Mismatch {
-    /// Creates a mismatch with the given explanation.
-    pub fn new(sentence: impl Into<String>) -> Self {
-        Mismatch(sentence.into().into())
-    }
-
     /// Reports a response that breaks `rule`, which completes the phrase "an `ok` must".
     #[cold]
     pub(crate) fn breaks(rule: &str, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Self {
@@ -32,19 +23,7 @@ impl Mismatch {
             "`{f}` was invoked with {request}, and its `ok` has {answer}; an `ok` must {rule}"
         ))
     }
-
-    /// Converts the mismatch to an error about the completion at `position`.
-    pub(crate) fn at(self, position: usize) -> DecodeError {
-        DecodeError { position, problem: self.0.into() }
-    }
 }
-
-impl fmt::Display for Mismatch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-impl std::error::Error for Mismatch {}
 
 /// Compares the value of an `ok` with the value of its invocation, by the rules of all `checkers`.
 ///

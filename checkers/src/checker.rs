@@ -2,10 +2,10 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::answers::Mismatch;
 use crate::encoding::ValueRef;
 use crate::history::{History, Operation};
-use crate::initial::State;
+use crate::initial::state::State;
+use crate::mismatch::Mismatch;
 use crate::model::{DecodeError, Footprint};
 use crate::verdict::CheckResult;
 

@@ -57,6 +57,7 @@ pub mod invariants;
 pub mod jsonl;
 pub mod linearizability;
 mod meter;
+mod mismatch;
 pub mod model;
 pub mod models;
 pub mod registry;

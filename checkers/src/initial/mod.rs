@@ -39,7 +39,7 @@ use crate::verdict::CheckResult;
 mod prepared;
 mod reads;
 mod setup;
-mod state;
+pub(crate) mod state;
 
 pub use prepared::Prepared;
 pub use state::State;

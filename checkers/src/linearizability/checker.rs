@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::combine::{ObjectResult, Outcome, combine};
-use super::explain::fails;
+use super::explain::{Answer, fails};
 use super::interned_register::InternedRegister;
+use super::parallel::map;
 use super::registers::{self, OneRegister, Registers};
-use super::rounds::{Searched, StopPoller, WhenHard, map, solve_all};
+use super::rounds::{Searched, StopPoller, WhenHard, solve_all};
 use super::search::Limits;
-use super::solve::{Answer, SEARCH};
+use super::solve::SEARCH;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;

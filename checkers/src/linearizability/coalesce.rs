@@ -13,10 +13,9 @@
 use std::collections::{HashMap, HashSet};
 
 use super::bits::Bits;
-use super::explain::explain;
+use super::explain::{Answer, explain};
 use super::problem::{Cursor, Problem};
 use super::search::{Configuration, Frontier, Limits, Search};
-use super::solve::Answer;
 use super::sweep::{Reached, Step, Sweep};
 use crate::hash::FastHash;
 use crate::model::{Effect, Model};

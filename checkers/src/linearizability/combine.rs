@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
+use super::explain::Answer;
 use super::report::{report, report_contradiction};
-use super::solve::Answer;
 use crate::evidence::{Evidence, LinearizabilityEvidence};
 use crate::history::History;
 use crate::model::Model;

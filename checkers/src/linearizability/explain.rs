@@ -28,6 +28,25 @@ const NEIGHBOURS: usize = 4;
 /// The largest window from which reads are removed one by one.
 const MAX_SHRUNK_WINDOW: usize = 256;
 
+/// The result of [`check_operations`](super::check_operations).
+#[derive(Clone, Debug)]
+#[must_use = "the calls may not be linearizable"]
+pub enum Answer<M: Model> {
+    /// A valid order exists.
+    Linearizable,
+    /// No valid order exists.
+    NotLinearizable(Box<Refutation<M>>),
+    /// The search ended without a verdict.
+    Unknown {
+        /// The cause, such as the limit that was reached.
+        reason: String,
+        /// The number of operations in the longest linearizable prefix found.
+        longest_prefix: usize,
+        /// Whether more steps would help.
+        out_of_steps: bool,
+    },
+}
+
 /// An explanation of why calls are not linearizable.
 #[derive(Clone, Debug)]
 pub struct Refutation<M: Model> {

@@ -31,7 +31,7 @@
 // |---|---|
 // | `checker.rs` | entry points; **start here** |
 // | `registers.rs`, `interned_register.rs` | fast decoding of register histories |
-// | `rounds.rs` | checks objects in parallel under one budget |
+// | `rounds.rs`, `parallel.rs` | check objects in parallel under one budget |
 // | `parts.rs` | splits one object's long history into independent parts |
 // | `solve.rs` | chooses the algorithm for one object or part |
 // | `problem.rs`, `bits.rs` | lays out calls as events and slots |
@@ -54,6 +54,7 @@ mod eviction;
 mod explain;
 mod interned_register;
 mod lookahead;
+mod parallel;
 mod parts;
 mod problem;
 mod registers;
@@ -69,9 +70,8 @@ mod unwritten;
 
 pub use answers::possible_answers;
 pub use checker::{Linearizability, Object, check_operations, fails_from};
-pub use explain::{Refutation, Transition};
+pub use explain::{Answer, Refutation, Transition};
 pub use shrink::{Counterexample, shrink};
-pub use solve::Answer;
 pub use symptoms::{Symptom, register_symptoms};
 pub use unwritten::never_written;
 

@@ -12,13 +12,14 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::bits::Bits;
+use super::bits::{Bits, Wide};
 use super::coalesce::{CandidateStates, Window, same};
+use super::explain::{Answer, add_nearby_calls};
 use super::lookahead::Lookahead;
+use super::parallel::map;
 use super::problem::{Cursor, Problem};
-use super::rounds::map;
 use super::search::{Configuration, Frontier, Limits};
-use super::solve::{Answer, Part, SEARCH, Solved, solve_part};
+use super::solve::{Part, SEARCH, Solved, solve_part};
 use super::sweep::{Reached, Step, Sweep};
 use crate::hash::FastHash;
 use crate::model::Model;
@@ -41,13 +42,38 @@ const BYTES: usize = 4 << 20;
 const MAX_FAILED_CUTS: usize = 3;
 
 /// The starting frontier of each part.
-pub(super) type Cuts<B, S> = Vec<Frontier<B, S>>;
+type Cuts<B, S> = Vec<Frontier<B, S>>;
+
+/// Checks one object, searching its parts on up to `threads` threads.
+pub(super) fn solve<M: Model>(problem: &Problem<'_, M>, limits: &Limits<'_>, threads: usize) -> Solved<M> {
+    let mut solved = match problem.bits_needed() {
+        0..=64 => solve_with::<M, u64>(problem, limits, threads),
+        _ => solve_with::<M, Wide>(problem, limits, threads),
+    };
+    if let Answer::NotLinearizable(refutation) = &mut solved.answer {
+        add_nearby_calls(problem, refutation);
+    }
+    solved
+}
+
+fn solve_with<M: Model, B: Bits>(problem: &Problem<'_, M>, limits: &Limits<'_>, threads: usize) -> Solved<M> {
+    let lookahead = Lookahead::of(problem);
+    let (cuts, cutting) = cuts::<M, B>(problem, limits);
+    let rest = Limits { steps: limits.steps.saturating_sub(cutting), ..*limits };
+    let steps = match solve_parts(problem, lookahead.as_ref(), &cuts, &rest, threads) {
+        Ok(solved) => return Solved { steps: solved.steps + cutting, ..solved },
+        Err(steps) => steps + cutting,
+    };
+    let begin: Frontier<B, M::State> = Frontier::first(problem);
+    let whole = Part { known: &[begin], end: problem.events.len() };
+    let rest = Limits { steps: limits.steps.saturating_sub(steps), ..*limits };
+    let mut solved = solve_part(problem, lookahead.as_ref(), &whole, &rest);
+    solved.steps += steps;
+    solved
+}
 
 /// Returns the cuts and the steps taken. A history that is short or cannot be cut has one part.
-pub(super) fn cuts<M: Model, B: Bits>(
-    problem: &Problem<'_, M>,
-    limits: &Limits<'_>,
-) -> (Cuts<B, M::State>, u64) {
+fn cuts<M: Model, B: Bits>(problem: &Problem<'_, M>, limits: &Limits<'_>) -> (Cuts<B, M::State>, u64) {
     let events = problem.events.len();
     let parts = (problem.calls.len() / CALLS).min(PARTS);
     let mut cuts = vec![Frontier::first(problem)];
@@ -172,7 +198,7 @@ fn fingerprint<B: Bits, S: Clone + Eq + Hash>(reached: &[Reached<B, S>]) -> u64 
 
 /// Searches the parts between the cuts. If the result is undecided, returns the steps taken as the
 /// error.
-pub(super) fn solve_parts<M: Model, B: Bits>(
+fn solve_parts<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
     lookahead: Option<&Lookahead<M>>,
     cuts: &Cuts<B, M::State>,

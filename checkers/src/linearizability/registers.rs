@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
-use super::rounds::map;
+use super::parallel::map;
 use crate::encoding::ValueRef;
 use crate::event::EventType;
 use crate::hash::FastHash;

@@ -1,12 +1,11 @@
-//! Checks one object: runs the search, tries shortcuts, falls back to the sweep if memory runs out, and
+//! Checks one part: runs the search, tries shortcuts, falls back to the sweep if memory runs out, and
 //! explains violations.
 
 use super::bits::{Bits, Wide};
 use super::coalesce::coalesce;
 use super::eviction::catch_up;
-use super::explain::{Refutation, add_nearby_calls, bare, explain, unlocated};
+use super::explain::{Answer, Refutation, bare, explain, unlocated};
 use super::lookahead::Lookahead;
-use super::parts;
 use super::problem::Problem;
 use super::search::{CHECKPOINT, Frontier, Limits, PauseAt, Search, SearchOutcome, StopReason};
 use super::sweep::{Step, Sweep};
@@ -31,25 +30,6 @@ pub(super) struct Solved<M: Model> {
     pub(super) by: &'static str,
 }
 
-/// The result of [`check_operations`](super::check_operations).
-#[derive(Clone, Debug)]
-#[must_use = "the calls may not be linearizable"]
-pub enum Answer<M: Model> {
-    /// A valid order exists.
-    Linearizable,
-    /// No valid order exists.
-    NotLinearizable(Box<Refutation<M>>),
-    /// The search ended without a verdict.
-    Unknown {
-        /// The cause, such as the limit that was reached.
-        reason: String,
-        /// The number of operations in the longest linearizable prefix found.
-        longest_prefix: usize,
-        /// Whether more steps would help.
-        out_of_steps: bool,
-    },
-}
-
 /// The number of events that the search backtracks before it tries to coalesce. It grows eightfold after
 /// each failed attempt.
 const BACKTRACK_LIMIT: usize = if cfg!(test) { 6 } else { 2048 };
@@ -59,34 +39,6 @@ const EVICTION_BYTES: usize = if cfg!(test) { 4 << 10 } else { 16 << 20 };
 /// Returns the result for a search that was cancelled before it started.
 pub(super) fn not_started<M: Model>(problem: &Problem<'_, M>, reason: String) -> Solved<M> {
     Solved { answer: unknown(problem, StopReason::Stopped(reason), 0), steps: 0, by: SEARCH }
-}
-
-/// Checks one object, searching its parts on up to `threads` threads.
-pub(super) fn solve<M: Model>(problem: &Problem<'_, M>, limits: &Limits<'_>, threads: usize) -> Solved<M> {
-    let mut solved = match problem.bits_needed() {
-        0..=64 => solve_with::<M, u64>(problem, limits, threads),
-        _ => solve_with::<M, Wide>(problem, limits, threads),
-    };
-    if let Answer::NotLinearizable(refutation) = &mut solved.answer {
-        add_nearby_calls(problem, refutation);
-    }
-    solved
-}
-
-fn solve_with<M: Model, B: Bits>(problem: &Problem<'_, M>, limits: &Limits<'_>, threads: usize) -> Solved<M> {
-    let lookahead = Lookahead::of(problem);
-    let (cuts, cutting) = parts::cuts::<M, B>(problem, limits);
-    let rest = Limits { steps: limits.steps.saturating_sub(cutting), ..*limits };
-    let steps = match parts::solve_parts(problem, lookahead.as_ref(), &cuts, &rest, threads) {
-        Ok(solved) => return Solved { steps: solved.steps + cutting, ..solved },
-        Err(steps) => steps + cutting,
-    };
-    let begin: Frontier<B, M::State> = Frontier::first(problem);
-    let whole = Part { known: &[begin], end: problem.events.len() };
-    let rest = Limits { steps: limits.steps.saturating_sub(steps), ..*limits };
-    let mut solved = solve_part(problem, lookahead.as_ref(), &whole, &rest);
-    solved.steps += steps;
-    solved
 }
 
 /// A part of a history.

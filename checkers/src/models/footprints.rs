@@ -2,7 +2,7 @@
 
 use super::{
     Access, KvInput, KvOutput, KvValue, LogInput, LogOutput, MultisetInput, MultisetOutput, QueueInput,
-    QueueOutput, RegisterInput, RegisterOutput, SetInput, SetOutput, ValuesRead, register,
+    QueueOutput, RegisterInput, RegisterOutput, SetInput, SetOutput, ValuesRead, register_ops,
 };
 use crate::model::{Footprint, Item};
 use crate::value::Value;
@@ -45,7 +45,7 @@ pub(crate) fn register(input: &RegisterInput, output: Option<&RegisterOutput>) -
         (RegisterInput::Read, _) => Footprint::default(),
         (RegisterInput::Write(value), _) => overwrites(value),
         (_, Some(RegisterOutput::Mismatch)) => Footprint { depends_on_all: true, ..Footprint::default() },
-        (RegisterInput::Cas { from, .. }, _) if register::is_read_only(input, output) => finds([from]),
+        (RegisterInput::Cas { from, .. }, _) if register_ops::is_read_only(input, output) => finds([from]),
         (RegisterInput::Cas { from, to }, _) => swaps(from, to),
     }
 }

@@ -7,36 +7,11 @@ use crate::models::footprints;
 use crate::models::register_hints;
 use crate::value::Value;
 
+pub(crate) use super::register_ops::{RegisterInput, RegisterOutput, is_read_only};
+
 /// A register with `read` and `write v`. It holds [`Value::Nil`] until it is written.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Register;
-
-/// An operation on a register with values of type `V`.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum RegisterInput<V = Value> {
-    /// Reads the value.
-    Read,
-    /// Replaces the value.
-    Write(V),
-    /// Writes `to` if the current value is `from`. Requires a [`CasRegister`](super::CasRegister).
-    Cas {
-        /// The expected value.
-        from: V,
-        /// The new value.
-        to: V,
-    },
-}
-
-/// The result of a [`RegisterInput`].
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum RegisterOutput<V = Value> {
-    /// The value that a read returned.
-    Holds(V),
-    /// A write or cas succeeded.
-    Done,
-    /// A cas observed a value other than the expected one.
-    Mismatch,
-}
 
 impl Model for Register {
     type State = Value;
@@ -198,14 +173,6 @@ pub(crate) fn accepts<V: Eq>(
         // An indeterminate cas also takes effect only if the comparison holds.
         (RegisterInput::Cas { from, .. }, _) => from == state,
         (RegisterInput::Read | RegisterInput::Write(_), _) => true,
-    }
-}
-
-pub(crate) fn is_read_only<V: Eq>(input: &RegisterInput<V>, output: Option<&RegisterOutput<V>>) -> bool {
-    match (input, output) {
-        (RegisterInput::Read, _) | (RegisterInput::Cas { .. }, Some(RegisterOutput::Mismatch)) => true,
-        (RegisterInput::Cas { from, to }, _) => from == to,
-        (RegisterInput::Write(_), _) => false,
     }
 }
 

@@ -21,7 +21,7 @@ use std::hash::Hash;
 
 use crate::hash::FastHash;
 use crate::model::{Call, Effect, StateDependence};
-use crate::models::register::{RegisterInput, RegisterOutput, is_read_only};
+use crate::models::register_ops::{RegisterInput, RegisterOutput, is_read_only};
 
 type RegisterCall<V> = Call<RegisterInput<V>, RegisterOutput<V>>;
 
