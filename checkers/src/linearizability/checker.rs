@@ -23,7 +23,8 @@ use crate::verdict::CheckResult;
 
 const NO_INVOCATIONS: &str = "the history has no invocations, so its real-time order is unknown";
 pub(super) const UNANSWERED: &str = "no client operation completed with ok; there is nothing to check";
-pub(super) const UNOBSERVED: &str = "nothing was observed: no read, cas or other state-dependent operation succeeded, so any order \
+pub(super) const UNOBSERVED: &str = "nothing was observed: no read, cas or other state-dependent \
+                                     operation succeeded, so any order \
      would pass";
 /// The name of the specialized algorithm for registers.
 const ZONES: &str = "zones";
