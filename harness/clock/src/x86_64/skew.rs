@@ -88,9 +88,7 @@ fn per_ns(period_ms: u64) -> Result<u64, &'static str> {
 
 fn rate(ppm: i64) -> Result<i64, &'static str> {
     match ppm {
-        ..FROZEN_PPM => {
-            Err("a drift below -1000000 ppm would run the clock backwards; use a negative jump instead")
-        }
+        ..FROZEN_PPM => Err("below -1000000 ppm, the clock would run backwards; use a negative jump instead"),
         FROZEN_PPM..=MAX_PPM => Ok(((i128::from(ppm) << 32) / 1_000_000) as i64),
         _ => Err("the drift is too large; choose at most 100000000 ppm"),
     }
