@@ -36,7 +36,7 @@ impl AgentHandle {
 
     /// Fetches the node's files and makes the agent clean up. Returns the errors of both steps.
     async fn shut_down(&self) -> Vec<AgentError> {
-        [self.fetch_files().await.err(), self.node.leave().await.err()].into_iter().flatten().collect()
+        [self.fetch_files().await.err(), self.node.shut_down().await.err()].into_iter().flatten().collect()
     }
 }
 

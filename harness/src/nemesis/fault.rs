@@ -222,7 +222,7 @@ impl Fault {
         let (has_effect, why) = match self {
             Fault::Network { conditions, .. } => {
                 conditions.check().map_err(|error| error.to_string())?;
-                (!conditions.is_calm(), "no link condition is set")
+                (!conditions.is_normal(), "no link condition is set")
             }
             Fault::Slow { share, .. } => {
                 (*share > 0.0 && *share < 1.0, "the share of running time must be above 0% and below 100%")

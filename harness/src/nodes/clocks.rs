@@ -14,7 +14,7 @@ use serde_json::{Value as Json, json};
 
 use super::proc_scan::ProcessId;
 use super::process::ProcessHandle;
-use crate::clock::{Clock, ClockError, ClockFault, Reading};
+use crate::clock::{ClockError, ClockFault, ProcessClock, Reading};
 
 /// How often the monitor checks whether the main process has executed another program.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -48,9 +48,9 @@ struct Shared {
 
 #[derive(Default)]
 struct Clocks {
-    attached: Vec<Arc<Clock>>,
+    attached: Vec<Arc<ProcessClock>>,
     /// The clock that the others follow while a fault is active.
-    leader: Option<Arc<Clock>>,
+    leader: Option<Arc<ProcessClock>>,
 }
 
 impl ServerClock {
@@ -67,7 +67,7 @@ impl ServerClock {
     pub(super) fn with_faulty_clock(
         server: ProcessHandle,
         attach_lock: AttachLock,
-        clock: Clock,
+        clock: ProcessClock,
     ) -> Result<Self, ClockError> {
         let mut all = ServerClock::new(server, attach_lock);
         let clock = Arc::new(clock);
@@ -104,7 +104,7 @@ impl ServerClock {
         let _guard = lock(&self.shared.attach_lock.0);
         let attached = self.shared.clocks().attached.clone();
         // Restore all clocks before returning any error.
-        let restored: Vec<_> = attached.iter().map(|clock| clock.mend()).collect();
+        let restored: Vec<_> = attached.iter().map(|clock| clock.heal()).collect();
         restored.into_iter().try_for_each(ignore_exited)?;
         self.shared.read_all(Reading::is_as_expected)
     }
@@ -113,7 +113,7 @@ impl ServerClock {
     pub(super) fn offset_ns(&self) -> i64 {
         let first = self.shared.server.pid();
         let clocks = self.shared.clocks();
-        clocks.attached.iter().find(|clock| clock.is_shown_to(first)).map_or(0, |clock| clock.offset_ns())
+        clocks.attached.iter().find(|clock| clock.applies_to(first)).map_or(0, |clock| clock.offset_ns())
     }
 
     /// Starts the thread that extends the fault to new processes, unless it is running.
@@ -152,18 +152,18 @@ impl Shared {
         let pid = self.server.pid();
         let attached = self.clocks().attached.clone();
         let leader = attached.first().ok_or(ClockError::Gone { pid })?;
-        leader.go_wrong(fault)?;
+        leader.inject(fault)?;
         self.clocks().leader = Some(Arc::clone(leader));
         attached[1..].iter().map(|other| other.follow(leader)).try_for_each(ignore_exited)?;
-        let evidence = self.read_all(|reading| reading.is_as_expected() && reading.tells_from_right())?;
-        if self.is_shown_to(pid) { Ok(evidence) } else { Err(ClockError::Replaced { pid }) }
+        let evidence = self.read_all(|reading| reading.is_as_expected() && reading.proves_fault())?;
+        if self.applies_to(pid) { Ok(evidence) } else { Err(ClockError::Replaced { pid }) }
     }
 
     fn monitor(&self) {
         let mut next_scan = Instant::now();
         while !self.is_over.load(SeqCst) && self.server.is_running() {
             let is_wrong = self.clocks().leader.is_some();
-            if is_wrong && (Instant::now() >= next_scan || !self.is_shown_to(self.server.pid())) {
+            if is_wrong && (Instant::now() >= next_scan || !self.applies_to(self.server.pid())) {
                 let _guard = lock(&self.attach_lock.0);
                 let began = Instant::now();
                 if let Err(error) = self.attach_all() {
@@ -175,20 +175,20 @@ impl Shared {
         }
     }
 
-    fn is_shown_to(&self, pid: i32) -> bool {
-        self.clocks().attached.iter().any(|clock| clock.is_shown_to(pid))
+    fn applies_to(&self, pid: i32) -> bool {
+        self.clocks().attached.iter().any(|clock| clock.applies_to(pid))
     }
 
     /// Returns the processes that see the machine's time or the clock of an earlier fault.
     fn unattached(&self) -> Vec<ProcessId> {
         let mut processes = self.server.processes();
-        processes.retain(|member| !self.is_shown_to(member.pid));
+        processes.retain(|member| !self.applies_to(member.pid));
         processes
     }
 
     /// Attaches to every unattached process and applies the active fault to it.
     fn attach_all(&self) -> Result<(), ClockError> {
-        self.clocks().attached.retain(|clock| clock.is_held());
+        self.clocks().attached.retain(|clock| clock.is_attached());
         let mut last_error = None;
         for _ in 0..MAX_SCANS {
             let unattached = self.unattached();
@@ -210,7 +210,7 @@ impl Shared {
     }
 
     fn attach(&self, pid: i32) -> Result<(), ClockError> {
-        let clock = Arc::new(Clock::attach(pid)?);
+        let clock = Arc::new(ProcessClock::attach(pid)?);
         let mut clocks = self.clocks();
         // Otherwise the clock is dropped here, which restores real time.
         if !self.is_over.load(SeqCst) {
@@ -240,7 +240,7 @@ impl Shared {
             return Err(ClockError::Gone { pid });
         }
         let processes = self.server.processes();
-        let processes = processes.iter().filter(|member| self.is_shown_to(member.pid)).count();
+        let processes = processes.iter().filter(|member| self.applies_to(member.pid)).count();
         let ms = |ns: i64| ns as f64 / 1e6;
         let mut evidence = json!({"pid": pid, "processes": processes});
         // There is no reading if every process has executed another program, and so sees real time.
@@ -255,7 +255,7 @@ impl Shared {
 }
 
 fn read_until(
-    clock: &Clock,
+    clock: &ProcessClock,
     deadline: Instant,
     found: impl Fn(&Reading) -> bool,
 ) -> Result<Reading, ClockError> {

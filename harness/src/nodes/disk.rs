@@ -115,7 +115,7 @@ impl NodeDisk {
         let mut evidence = json!({"disk": seen});
         if before != DiskConditions::default() {
             let server = counts.since(counts_before);
-            evidence["server"] = json!({"suffered": server.suffered(), "counts": server});
+            evidence["server"] = json!({"suffered": server.affected(), "counts": server});
         }
         Ok(Answer::Done(evidence))
     }

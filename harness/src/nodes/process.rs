@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 use super::proc_scan::ProcessId;
 use super::process_tree::{self, Threads};
-use crate::clock::{Clock, ClockError, ClockFault};
+use crate::clock::{ClockError, ClockFault, ProcessClock};
 
 #[doc(hidden)]
 pub use crate::compat::faults::process::*;
@@ -136,7 +136,7 @@ impl ServerProcess {
         log: &Path,
         clock: Option<ClockFault>,
         on_crash: impl FnOnce(UnexpectedExit) + Send + 'static,
-    ) -> Result<(Self, Option<Clock>), ProcessError> {
+    ) -> Result<(Self, Option<ProcessClock>), ProcessError> {
         let open_log = || {
             OpenOptions::new()
                 .create(true)
@@ -170,7 +170,7 @@ impl ServerProcess {
             }
         }
         if clock.is_some() {
-            Clock::stop_at_exec(command.as_std_mut());
+            ProcessClock::stop_at_exec(command.as_std_mut());
         }
         let mut child = command
             .spawn()
@@ -179,8 +179,8 @@ impl ServerProcess {
         // Attach on this thread, because it is the child's tracer. On error, dropping the child kills
         // it.
         let clock = clock.map(|fault| {
-            let clock = Clock::attach_at_exec(pid.as_raw())?;
-            clock.go_wrong(fault)?;
+            let clock = ProcessClock::attach_at_exec(pid.as_raw())?;
+            clock.inject(fault)?;
             Ok(clock)
         });
         let clock = clock

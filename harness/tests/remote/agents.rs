@@ -146,7 +146,7 @@ pub fn order() -> Result<(), Skip> {
             assert!(matches!(started, Ok(Answer::Done(_))), "{started:?}");
             assert!(matches!(killed, Ok(Answer::Done(_))), "{killed:?}");
         }
-        node.leave().await.expect("a clean machine");
+        node.shut_down().await.expect("a clean machine");
     });
     Ok(())
 }
@@ -179,7 +179,7 @@ pub fn without_privileges() -> Result<(), Skip> {
             other => panic!("{other:?}"),
         }
         assert!(matches!(node.perform(Task::Incoming(Default::default())).await, Ok(Answer::Done(_))));
-        node.leave().await.expect("a clean machine");
+        node.shut_down().await.expect("a clean machine");
         assert!(!machines.agent_dir("n1").exists());
         Ok(())
     })

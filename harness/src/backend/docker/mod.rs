@@ -143,7 +143,7 @@ impl RunningContainer {
         let node = AgentNode::connect(pipe, name, Arc::clone(on_crash)).await;
         let node = node.map_err(|error| DockerError::Agent { error, log: log_tail(&log) })?;
         let address = container::address(docker, &id, template.network).await?;
-        let node = node.started_by(template.program.to_vec());
+        let node = node.with_command(template.program.to_vec());
         let agent = AgentHandle { node: Arc::new(node), dir: dir.to_owned() };
         Ok(RunningContainer { name: name.to_owned(), address, agent })
     }

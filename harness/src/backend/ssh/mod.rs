@@ -192,7 +192,7 @@ impl HostSetup<'_> {
         let (pipe, result) = started
             .map_err(|error| SshError::Unreachable { host: host.clone(), reason: error.to_string() })?;
         match AgentNode::connect(pipe, name, Arc::clone(self.on_crash)).await {
-            Ok(agent) => Ok(agent.run_by(typed).started_by(installed.program.clone())),
+            Ok(agent) => Ok(agent.with_display_command(typed).with_command(installed.program.clone())),
             Err(source) => {
                 let said = result.lock().unwrap_or_else(PoisonError::into_inner).describe();
                 let clean = format!("{typed} agent clean --dir {dir}");
