@@ -1,5 +1,9 @@
 //! Consistency checkers for histories of concurrent operations.
 //!
+//! A *history* records when each client invoked an operation and how the operation completed. A
+//! *checker* decides whether a guarantee allows that history. For example, *linearizability* requires
+//! that each operation appears to take effect at one instant between its invocation and its completion.
+//!
 //! The library uses no async runtime, clock or files, and starts threads only during a check. Readers
 //! take any [`BufRead`](std::io::BufRead). A check takes a [`History`] and a [`Budget`].
 //!

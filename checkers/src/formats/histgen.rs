@@ -6,8 +6,8 @@
 //! {"i":0,"t":21069,"p":2,"type":"invoke","f":"r","k":0,"v":null}
 //! {"i":1,"t":2697258,"p":2,"type":"ok","f":"r","k":0,"v":0}
 //! ```
-//! The functions `r`, `w` and `cas` become `read`, `write` and `cas`. Key and value become the pair
-//! `[k, v]`. The value 0 means that the register was never written, and becomes nil.
+//! The functions `r`, `w` and `cas` become `read`, `write` and `cas` (compare-and-set). Key and value
+//! become the pair `[k, v]`. The value 0 means that the register was never written, and becomes nil.
 
 use std::io::BufRead;
 

@@ -1,4 +1,4 @@
-//! Chooses between the order of the lines and the order of the times where the two disagree.
+//! Chooses between line order and timestamp order when they disagree.
 //!
 //! A recorder that all clients share writes events in their real order. Its times can still go back,
 //! because a thread reads the clock before it appends its event, or because clocks differ. Such a
@@ -8,7 +8,7 @@
 //!   point ended before an earlier line's time. A delayed append cannot cause that.
 //! - **Whole operations.** Every completion directly follows its invocation.
 //!
-//! The choice depends on the layout and not on a threshold, because files use all units of time.
+//! The choice depends on the layout and not on a threshold, because the time unit varies between files.
 
 use std::collections::HashMap;
 

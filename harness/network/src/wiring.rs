@@ -1,4 +1,7 @@
 //! Creates a node's namespace and interfaces.
+//!
+//! A *TAP device* is an interface whose frames a process reads and writes through a file descriptor. A
+//! *veth pair* is two connected interfaces, which can be in different namespaces.
 
 use std::os::fd::{AsFd, OwnedFd};
 

@@ -1,4 +1,4 @@
-//! Every command that the documentation and the pipelines show can be typed.
+//! Checks that every command in the documentation and the pipelines parses.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ fn files() -> Vec<PathBuf> {
     files
 }
 
-/// The commands in a text: lines, or parts of them, that begin with the program's name.
+/// Returns the arguments of each `stormglass` command in `text`.
 fn commands(text: &str) -> impl Iterator<Item = String> {
     let joined = text.replace("\\\n", " ");
     let lines: Vec<String> = joined.lines().map(str::to_owned).collect();
@@ -26,7 +26,7 @@ fn commands(text: &str) -> impl Iterator<Item = String> {
         let line =
             line.trim_start_matches(['#', ' ', '-']).trim_start_matches("run: ").trim_start_matches("exec ");
         let words = line.strip_prefix("stormglass ").or(line.strip_prefix("target/release/stormglass "))?;
-        // What follows is a comment, or for the shell.
+        // Drop trailing comments, redirections and chained commands.
         let words = [" #", " > ", " && ", " | "]
             .iter()
             .fold(words, |words, end| words.split(end).next().unwrap_or_default());
@@ -45,7 +45,7 @@ fn what_is_shown_can_be_typed() {
                 "manual",
             ];
             let is_command = known.iter().any(|name| command.split(' ').next() == Some(name));
-            // A sentence may begin with the name as well, and a variable stands for what only a shell knows.
+            // Skip prose that starts with the program's name, and commands with placeholders.
             if !is_command || command.contains(['…', '$', '*']) {
                 continue;
             }

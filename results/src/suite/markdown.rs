@@ -86,7 +86,7 @@ impl CaseResult {
         )
     }
 
-    /// Returns a note for each unexpected run and each missing or expired known issue.
+    /// Returns a note for each unexpected run and each known issue that expired or no longer occurs.
     fn notes(&self) -> Vec<String> {
         let unexpected = self.runs.iter().filter(|run| !run.meets(&self.expected)).map(|run| ("", run));
         let controls = self.controls.iter().filter(|run| run.exit_code != 0).map(|run| ("control, ", run));

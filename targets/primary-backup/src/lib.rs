@@ -24,7 +24,7 @@
 //! The modules, from the bottom up:
 //!
 //! - [`log`]: log positions and the backlog of recent changes.
-//! - [`api`]: requests, responses, and which failures are definite.
+//! - [`api`]: requests, responses, and which failures guarantee that the request had no effect.
 //! - [`config`]: the options.
 //! - [`core`]: **start here.** The server as a state machine without I/O.
 //! - [`bugs`]: the seeded bugs.

@@ -1,5 +1,5 @@
 //! A leaderless key-value store that serves as a system under test. Any node can coordinate a request,
-//! using configurable read and write quorums.
+//! using configurable read and write quorums: the numbers of replicas that must respond.
 //!
 //! The `strong` preset implements the atomic register of Attiya, Bar-Noy and Dolev. The other presets
 //! trade consistency for speed as Dynamo and Cassandra do. `--bug NAME` enables a seeded bug that a test
@@ -9,7 +9,7 @@
 //!
 //! - [`version`]: versioned values and their order.
 //! - [`ring`]: consistent hashing.
-//! - [`api`]: requests, responses, and which failures are definite.
+//! - [`api`]: requests, responses, and which failures guarantee that the request had no effect.
 //! - [`config`]: settings and presets.
 //! - [`core`]: **start here.** The server as a state machine without I/O.
 //! - [`bugs`]: the seeded bugs.

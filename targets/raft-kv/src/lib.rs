@@ -8,7 +8,7 @@
 //!
 //! - [`types`]: terms, entries, snapshots and members.
 //! - [`machine`]: the state machine, with its commands and client sessions.
-//! - [`api`]: requests, responses, and which failures are definite.
+//! - [`api`]: requests, responses, and which failures guarantee that the request had no effect.
 //! - [`core`]: **start here.** The Raft algorithm without I/O.
 //! - [`bugs`]: the seeded bugs.
 //! - [`failpoints`]: points at which a server can be made to crash.

@@ -65,13 +65,13 @@ pub(super) struct Holds<'h> {
     live: Vec<usize>,
     /// The last acquire invoked among those that completed too late to prove a hold.
     last_late: Option<Grant>,
-    /// Acquires that succeeded.
+    /// The number of successful acquires.
     pub(super) acquired: usize,
-    /// Acquires that took longer than their lease and do not say when it started.
+    /// The number of acquires that took longer than their lease and did not report its start.
     unplaced: usize,
-    /// How many of those appear to overlap another holder.
+    /// How many `unplaced` acquires appear to overlap another holder.
     suspect: usize,
-    /// Acquires whose own answer shows that the lease may be over.
+    /// The number of acquires whose response shows that the lease may have expired.
     expired: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Decides a history by replaying it in the order of its revisions.
+//! Checks a history by replaying it in the order of its revisions.
 //!
 //! Most revisions have a known operation ([`Claims`]), and reads are placed as soon as the state allows.
 //! A choice remains only at a gap: a revision that an indeterminate operation must have made.
@@ -242,7 +242,7 @@ impl<'c> Replay<'c> {
         missed.copied().or((newest_shown(&self.calls[urgent]) > Some(reachable)).then_some(urgent))
     }
 
-    /// A call that does not fit at or after this revision never will.
+    /// From this revision on, a call that does not fit the state cannot fit any later state.
     fn last_chance(&self, at: usize) -> Option<i64> {
         let call = &self.calls[at];
         self.claims.revision_after(at).or_else(|| {

@@ -1,4 +1,4 @@
-//! One history, laid out and saved in the ways that logs, editors and spreadsheets do.
+//! Reads the same history in the layouts and encodings that logs, editors and spreadsheets produce.
 
 use std::io::{BufReader, Read};
 

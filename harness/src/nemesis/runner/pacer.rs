@@ -16,7 +16,7 @@ use crate::nemesis::{FaultClass, NodeSelector};
 pub(crate) const MAX_EXTENSION: Duration = Duration::from_secs(60);
 /// After the time limit, a class is abandoned once this many of its steps had no effect.
 const MAX_RETRIES: usize = 6;
-/// Clients are served for an eighth of a fault's length before it begins, but no longer than this.
+/// Limits how long the system must serve clients before a fault: normally 1/8 of the fault's duration.
 const MAX_SERVICE_BEFORE_FAULT: Duration = Duration::from_millis(500);
 /// An operation that starts sooner than this after a step may have preceded the injection.
 const INJECTION_TIME: Duration = Duration::from_millis(50);
