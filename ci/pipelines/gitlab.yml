@@ -1,7 +1,7 @@
 # GitLab CI. Include it, or copy it to .gitlab-ci.yml.
 #
 # Merge requests show the cases from the JUnit file. The sandbox needs namespaces: a privileged runner,
-# or one whose containers may create user namespaces (see docs/ci.md).
+# or one whose containers may create user namespaces (see docs/troubleshooting.md).
 stages: [test, merge]
 
 .stormglass:

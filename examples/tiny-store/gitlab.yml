@@ -1,5 +1,5 @@
-# .gitlab-ci.yml of a project that tests itself with Stormglass, on a privileged runner. The variable STORMGLASS_URL says
-# where the program is to be had: one file, as `cargo build --release` makes it.
+# .gitlab-ci.yml of a project that tests itself with Stormglass, on a privileged runner. The variable STORMGLASS_URL is
+# the download URL of the `stormglass` binary that `cargo build --release` builds.
 promises:
   image: python:3.12-slim-bookworm
   timeout: 15 minutes
