@@ -1,4 +1,4 @@
-//! The house rules that a compiler does not know, as tests.
+//! Repository rules that the compiler cannot check.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -6,8 +6,8 @@ use std::process::Command;
 
 use serde_json::Value as Json;
 
-/// Who may import whom: DESIGN §2. A crate that is not here has no place in the house yet.
-const FLOORS: &[(&str, &[&str])] = &[
+/// Each crate of the workspace, with the crates that it may depend on.
+const LAYERS: &[(&str, &[&str])] = &[
     ("checkers", &[]),
     ("serving", &[]),
     ("network", &[]),
@@ -54,14 +54,13 @@ const LICENCES: &[&str] = &[
     "CC0-1.0",
 ];
 
-/// A file longer than this has two reasons to change.
+/// A longer file almost always has more than one job.
 const MAX_LINES: usize = 600;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("ci/ is in the workspace").to_owned()
 }
 
-/// What cargo knows of the workspace and everything that it depends on.
 fn metadata() -> Json {
     let output = Command::new(env!("CARGO"))
         .args(["metadata", "--format-version", "1", "--locked", "--offline"])
@@ -81,7 +80,10 @@ fn sources() -> Vec<(PathBuf, String)> {
         for entry in std::fs::read_dir(dir).expect("a readable directory").flatten() {
             let (path, name) = (entry.path(), entry.file_name());
             let name = name.to_string_lossy();
-            if path.is_dir() && !name.starts_with('.') && name != "target" && name != "runs" {
+            if path.is_dir()
+                && !name.starts_with('.')
+                && !["target", "runs", "node_modules"].contains(&&*name)
+            {
                 walk(&path, found);
             } else if path.extension().is_some_and(|e| e == "rs" || e == "js" || e == "css" || e == "sh") {
                 found.push(path);
@@ -98,10 +100,10 @@ fn sources() -> Vec<(PathBuf, String)> {
 }
 
 #[test]
-fn a_lower_floor_never_imports_a_higher_one() {
+fn crates_depend_only_on_lower_layers() {
     let metadata = metadata();
     let allowed: BTreeMap<&str, BTreeSet<&str>> =
-        FLOORS.iter().map(|(name, imports)| (*name, imports.iter().copied().collect())).collect();
+        LAYERS.iter().map(|(name, imports)| (*name, imports.iter().copied().collect())).collect();
     let members: BTreeSet<&str> = metadata["workspace_members"]
         .as_array()
         .expect("members")
@@ -110,16 +112,16 @@ fn a_lower_floor_never_imports_a_higher_one() {
             packages(&metadata).find(|package| package["id"] == *id).and_then(|p| p["name"].as_str())
         })
         .collect();
-    assert_eq!(members, allowed.keys().copied().collect(), "FLOORS must list each crate of the workspace");
+    assert_eq!(members, allowed.keys().copied().collect(), "LAYERS must list each crate of the workspace");
     for package in packages(&metadata).filter(|p| members.contains(p["name"].as_str().unwrap_or_default())) {
         let name = package["name"].as_str().expect("a name");
         for dependency in package["dependencies"].as_array().expect("dependencies") {
             let imported = dependency["name"].as_str().expect("a name");
-            // Whoever tests a system may have its histories judged.
-            let judges_its_tests = imported == "checkers" && dependency["kind"] == "dev";
+            // A server's tests may check the histories that they record.
+            let is_test_dependency = imported == "checkers" && dependency["kind"] == "dev";
             assert!(
-                !members.contains(imported) || allowed[name].contains(imported) || judges_its_tests,
-                "{name} imports {imported}, which stands on a higher floor or beside it"
+                !members.contains(imported) || allowed[name].contains(imported) || is_test_dependency,
+                "{name} imports {imported}, which is not in a lower layer"
             );
         }
     }
@@ -152,7 +154,7 @@ fn the_checkers_need_no_async_runtime_and_no_files() {
 }
 
 #[test]
-fn every_dependency_has_a_licence_that_we_may_use() {
+fn every_dependency_has_an_allowed_licence() {
     let metadata = metadata();
     let allowed: BTreeSet<&str> = LICENCES.iter().copied().collect();
     // `A OR B` needs one of them, `A AND B` each; parentheses occur around either.
@@ -166,13 +168,13 @@ fn every_dependency_has_a_licence_that_we_may_use() {
     }
 }
 
-/// The texts that stand as the first argument of calls of `function`.
+/// Returns the string literals passed as the first argument to `function`.
 fn first_arguments<'a>(text: &'a str, function: &'a str) -> impl Iterator<Item = &'a str> {
     text.split(function).skip(1).filter_map(|rest| rest.trim_start().strip_prefix('"')?.split('"').next())
 }
 
 #[test]
-fn whatever_checkers_report_is_listed_with_its_meaning() {
+fn every_reported_anomaly_is_in_the_registry() {
     let sources = sources();
     let text = |path: &str| &sources.iter().find(|(known, _)| known == Path::new(path)).expect(path).1;
     let listed: BTreeSet<&str> = first_arguments(text("checkers/src/registry/anomalies.rs"), "(").collect();
@@ -180,15 +182,19 @@ fn whatever_checkers_report_is_listed_with_its_meaning() {
     for (path, text) in sources.iter().filter(|(path, _)| path.starts_with("checkers/src/invariants")) {
         for name in first_arguments(text, ".add(").chain(first_arguments(text, ".add_about(")) {
             reported += 1;
-            assert!(listed.contains(name), "{} reports `{name}`, which has no meaning", path.display());
+            assert!(
+                listed.contains(name),
+                "{} reports `{name}`, which is not in the registry",
+                path.display()
+            );
         }
     }
-    assert!(reported > 30, "the checkers report in another way now");
+    assert!(reported > 30, "this test no longer finds the calls that report anomalies");
 }
 
 #[test]
 fn every_crate_takes_the_lints_of_the_workspace() {
-    for (name, _) in FLOORS {
+    for (name, _) in LAYERS {
         let manifests =
             ["", "targets", "harness"].map(|parent| root().join(parent).join(name).join("Cargo.toml"));
         let text = manifests.iter().find_map(|path| std::fs::read_to_string(path).ok()).expect("a manifest");
@@ -197,16 +203,16 @@ fn every_crate_takes_the_lints_of_the_workspace() {
 }
 
 #[test]
-fn no_file_has_two_reasons_to_change() {
+fn no_file_exceeds_the_line_limit() {
     for (path, text) in sources() {
         let lines = text.lines().count();
-        assert!(lines <= MAX_LINES, "{} has {lines} lines; split it where its reasons part", path.display());
+        assert!(lines <= MAX_LINES, "{} has {lines} lines; split it by job", path.display());
     }
 }
 
 #[test]
-fn nothing_is_unfinished_and_no_path_is_of_one_machine() {
-    // Put together here, so that this file does not find itself.
+fn sources_have_no_placeholders_or_home_paths() {
+    // Concatenated, so that this file does not match.
     let unfinished = ["todo!", "unimplemented!", "FIX", "XX"].iter().zip(["(", "(", "ME", "X"]);
     let unfinished: Vec<String> = unfinished.map(|(a, b)| format!("{a}{b}")).collect();
     let home = std::env::var("HOME").unwrap_or_default();
@@ -214,7 +220,7 @@ fn nothing_is_unfinished_and_no_path_is_of_one_machine() {
         for word in &unfinished {
             assert!(!text.contains(word.as_str()), "{} has {word}", path.display());
         }
-        // As a path of its own: a test may well have a home in a folder that it made.
+        // Only at the start of a path: a test may create a home inside a temporary directory.
         let names_home = |before: char| text.contains(&format!("{before}{home}/"));
         if home.len() > 1 {
             assert!(
@@ -224,4 +230,19 @@ fn nothing_is_unfinished_and_no_path_is_of_one_machine() {
             );
         }
     }
+}
+
+#[test]
+fn comments_rarely_use_vague_pronouns() {
+    let vague = ["whoever", "whom", "somebody", "nobody", "anybody", "everybody", "told", "ours"];
+    let (mut lines, mut found) = (0, Vec::new());
+    for (path, text) in sources().iter().filter(|(path, _)| path.extension().is_some_and(|e| e == "rs")) {
+        for comment in text.lines().filter(|line| line.trim_start().starts_with("//")) {
+            lines += 1;
+            let words = comment.split(|c: char| !c.is_alphabetic()).map(str::to_lowercase);
+            found.extend(words.filter(|word| vague.contains(&&**word)).map(|word| (path.clone(), word)));
+        }
+    }
+    println!("{} in {lines} comment lines", found.len());
+    assert!(found.len() * 1000 < lines * 3, "name the client, the leader or the harness instead: {found:?}");
 }

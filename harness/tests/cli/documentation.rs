@@ -1,4 +1,4 @@
-//! Checks that every command in the documentation and the pipelines parses.
+//! Every command that the documentation and the pipelines show is accepted by the parser.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ fn files() -> Vec<PathBuf> {
     files
 }
 
-/// Returns the arguments of each `stormglass` command in `text`.
+/// Returns the arguments of each line that starts with the program's name.
 fn commands(text: &str) -> impl Iterator<Item = String> {
     let joined = text.replace("\\\n", " ");
     let lines: Vec<String> = joined.lines().map(str::to_owned).collect();
@@ -26,7 +26,7 @@ fn commands(text: &str) -> impl Iterator<Item = String> {
         let line =
             line.trim_start_matches(['#', ' ', '-']).trim_start_matches("run: ").trim_start_matches("exec ");
         let words = line.strip_prefix("stormglass ").or(line.strip_prefix("target/release/stormglass "))?;
-        // Drop trailing comments, redirections and chained commands.
+        // Drop trailing comments and shell operators.
         let words = [" #", " > ", " && ", " | "]
             .iter()
             .fold(words, |words, end| words.split(end).next().unwrap_or_default());
@@ -35,7 +35,7 @@ fn commands(text: &str) -> impl Iterator<Item = String> {
 }
 
 #[test]
-fn what_is_shown_can_be_typed() {
+fn documented_commands_parse() {
     let mut typed = 0;
     for file in files() {
         let text = fs::read_to_string(&file).unwrap_or_default();
@@ -45,7 +45,7 @@ fn what_is_shown_can_be_typed() {
                 "manual",
             ];
             let is_command = known.iter().any(|name| command.split(' ').next() == Some(name));
-            // Skip prose that starts with the program's name, and commands with placeholders.
+            // Skip prose that starts with the name, and commands that need shell expansion.
             if !is_command || command.contains(['…', '$', '*']) {
                 continue;
             }
