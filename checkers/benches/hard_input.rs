@@ -1,7 +1,7 @@
 //! Measures histories that a plain search cannot decide, and the time to find a counterexample. Run it
 //! with `cargo bench -p checkers --bench hard_input`.
 
-use checkers::linearizability::smallest;
+use checkers::linearizability::shrink;
 use checkers::registry::linearizable_by_name;
 use checkers::{Budget, Event, EventType, History, Value};
 
@@ -43,8 +43,7 @@ fn main() {
             let checker = linearizable_by_name("register").expect("a model");
             let evidence = checker.check(&history, &Budget::default()).evidence.remove(0);
             move || {
-                let found =
-                    smallest(&history, &*checker, &evidence, &Budget::default()).expect("a violation");
+                let found = shrink(&history, &*checker, &evidence, &Budget::default()).expect("a violation");
                 format!("{} events, {} checks", found.history.len(), found.checks)
             }
         });

@@ -3,11 +3,11 @@
 //! `cargo bench -p checkers --bench linearizability [-- WORDS]` runs the rows whose names contain all
 //! the words. The generated histories are deterministic. The etcd logs come from the test corpus.
 
-use checkers::linearizability::special::fifo_queue::{self, QueueAct, QueueOp};
-use checkers::linearizability::special::{Span, Special};
 use checkers::linearizability::{Answer, Linearizability, check_operations};
 use checkers::model::{Call, Calls, Model};
 use checkers::models::{CasRegister, PerKey, QueueInput, QueueOutput, Register, Stack};
+use checkers::special::fifo_queue::{self, QueueAction, QueueOp};
+use checkers::special::{Span, SpecialResult};
 use checkers::{Budget, Checker, History, Value};
 
 #[path = "../tests/suite/corpus_path.rs"]
@@ -75,11 +75,11 @@ fn queues(bench: &Bench) {
                 || {
                     let ops = queue(operations, mutated);
                     move || match fifo_queue::check(&ops) {
-                        Special::Valid => "valid".to_owned(),
-                        Special::Invalid(found) => {
+                        SpecialResult::Valid => "valid".to_owned(),
+                        SpecialResult::Invalid(found) => {
                             format!("invalid, {} operations quoted", found.operations.len())
                         }
-                        Special::NotMine(why) => why.to_owned(),
+                        SpecialResult::NotMine(why) => why.to_owned(),
                     }
                 },
             );
@@ -96,7 +96,7 @@ fn queue(operations: usize, mutated: bool) -> Vec<QueueOp> {
     let mut now = 0;
     while ops.len() < operations || !running.is_empty() {
         if ops.len() < operations && running.len() < 10 && random.percent(50) {
-            let act = if random.percent(50) { QueueAct::Enqueue } else { QueueAct::Empty };
+            let act = if random.percent(50) { QueueAction::Enqueue } else { QueueAction::Empty };
             running.push((ops.len(), false));
             ops.push(QueueOp { span: Span { call: now, ret: u32::MAX }, act, element: ops.len() as u64 });
             now += 1;
@@ -110,17 +110,17 @@ fn queue(operations: usize, mutated: bool) -> Vec<QueueOp> {
                 continue;
             }
             running[at].1 = true;
-            if ops[op].act == QueueAct::Enqueue {
+            if ops[op].act == QueueAction::Enqueue {
                 holds.push_back(ops[op].element);
             } else if let Some(element) = holds.pop_front() {
-                ops[op].act = QueueAct::Dequeue;
+                ops[op].act = QueueAction::Dequeue;
                 ops[op].element = element;
             }
         }
     }
     if mutated {
         let got: Vec<usize> =
-            (operations * 9 / 10..operations).filter(|&at| ops[at].act == QueueAct::Dequeue).collect();
+            (operations * 9 / 10..operations).filter(|&at| ops[at].act == QueueAction::Dequeue).collect();
         if let [first, .., last] = got[..] {
             let element = ops[first].element;
             ops[first].element = ops[last].element;

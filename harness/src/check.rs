@@ -14,8 +14,8 @@ use std::time::Duration;
 use checkers::evidence::Finding;
 use checkers::initial::Initial;
 use checkers::{CheckResult, Checker, Evidence, History, Verdict};
-use results::compose::Trouble;
-use results::coverage::{Coverage, Demands};
+use results::compose::RunError;
+use results::coverage::{Coverage, Requirements};
 use results::headline::Headline;
 use results::nemesis::events::{FromValue, Replica, ReplicasEvent, SettleEvent, StrictString, phase};
 use results::nemesis::{NemesisLog, Outcome};
@@ -38,11 +38,11 @@ pub struct CheckInput<'a> {
     /// The checkers to run.
     pub checkers: Vec<Box<dyn Checker>>,
     /// The coverage required for a `valid` verdict.
-    pub demands: Demands,
+    pub demands: Requirements,
     /// Whether the history is from a Stormglass run, which must have finished to be `valid`.
     pub is_run: bool,
     /// Whether the harness failed or was interrupted.
-    pub trouble: Trouble,
+    pub trouble: RunError,
     /// The time limit for all checkers together.
     pub limit: Duration,
     /// The content of `plan.json`, or null.
@@ -90,7 +90,7 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
     let history = input.history;
     let before_loss = input.is_run.then(|| unfinished::before_loss(history, &log)).flatten();
     let trouble = match unfinished::recorded_failure(&log) {
-        Some(reason) if input.is_run => Trouble::Failed(reason),
+        Some(reason) if input.is_run => RunError::Failed(reason),
         _ => input.trouble,
     };
     let mut input = CheckInput { history: before_loss.as_ref().unwrap_or(history), trouble, ..input };
@@ -138,7 +138,7 @@ fn check_run(
         found.extend(unfinished.map(unknown));
         if let Some(service) = Service::of(input.history, log, &input.demands, &input.plan) {
             service.refine(coverage);
-            found.push(entry(SERVICE, service.judgement()));
+            found.push(entry(SERVICE, service.check_result()));
         }
         found.extend(omitted.map(unknown));
     }
@@ -254,7 +254,7 @@ fn recovery(log: &NemesisLog) -> Recovery {
 
 #[cfg(test)]
 mod tests {
-    use checkers::jsonl::{self, TornTail};
+    use checkers::jsonl::{self, TruncatedTail};
     use checkers::{SetFull, Verdict};
 
     use super::*;
@@ -273,13 +273,13 @@ mod tests {
 "#;
 
     fn checked(lines: &str) -> RunResults {
-        let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).unwrap().history;
+        let history = jsonl::read(lines.as_bytes(), TruncatedTail::Refuse).unwrap().history;
         check_history(CheckInput {
             history: &history,
             checkers: vec![Box::new(SetFull::default())],
-            demands: Demands::of_file(),
+            demands: Requirements::of_file(),
             is_run: true,
-            trouble: Trouble::None,
+            trouble: RunError::None,
             limit: Duration::from_secs(60),
             plan: serde_json::json!({"faults": ["kill"], "fault_kinds": ["kill:one"]}),
             seed: None,

@@ -24,10 +24,10 @@ use crate::cli::options::RunOptions;
 use crate::cli::rerun;
 use crate::disk::NameRule;
 use crate::nearest::did_you_mean;
-use crate::nemesis::grudge::GrudgeError;
 use crate::nemesis::schedule::ScheduleError;
 use crate::nemesis::spec::FaultError;
 use crate::nemesis::{FaultClass, Schedule};
+use crate::net::PartitionError;
 
 /// The version of `plan.json` that this program writes.
 pub const FORMAT: u32 = 1;
@@ -111,7 +111,7 @@ pub enum PlanError {
     Fault(#[from] FaultError),
     /// The value of `--partition` is invalid.
     #[error("--partition: {0}")]
-    Grudge(#[from] GrudgeError),
+    Grudge(#[from] PartitionError),
     /// The schedule file is invalid.
     #[error("--schedule: {0}")]
     Schedule(#[from] ScheduleError),

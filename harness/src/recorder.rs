@@ -229,7 +229,7 @@ mod tests {
         });
         recorder.close().unwrap();
         let file = BufReader::new(File::open(&path).unwrap());
-        let reading = jsonl::read(file, jsonl::TornTail::Refuse).unwrap();
+        let reading = jsonl::read(file, jsonl::TruncatedTail::Refuse).unwrap();
         assert_eq!(reading.history.operations().count(), 2000);
         assert_eq!(recorder.counts().ok.load(Relaxed), 2000);
     }

@@ -25,7 +25,7 @@
 //! ```
 //! use std::time::Duration;
 //!
-//! use checkers::{CheckResult, jsonl::{self, TornTail}};
+//! use checkers::{CheckResult, jsonl::{self, TruncatedTail}};
 //! use results::compose::RunError;
 //! use results::coverage::{Coverage, Requirements};
 //! use results::report::{ReportInput, render};
@@ -36,7 +36,7 @@
 //! let lines = br#"{"time":10,"process":0,"type":"invoke","f":"write","value":["k",1]}
 //! {"time":20,"process":0,"type":"ok","f":"write","value":["k",1]}
 //! "#;
-//! let history = jsonl::read(&lines[..], TornTail::Refuse)?.history;
+//! let history = jsonl::read(&lines[..], TruncatedTail::Refuse)?.history;
 //!
 //! let check_result = CheckerResult::new(CheckResult::valid("wgl"), Duration::from_millis(3));
 //! let checkers = CheckerResults(vec![("linearizable".to_owned(), check_result)]);

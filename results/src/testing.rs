@@ -1,13 +1,13 @@
 //! Shared test fixtures.
 
 use checkers::History;
-use checkers::jsonl::{self, TornTail};
+use checkers::jsonl::{self, TruncatedTail};
 
 /// Parses a history from JSON lines, ignoring blank lines.
 pub(crate) fn history(lines: &str) -> History {
     let text: String =
         lines.lines().filter(|line| !line.trim().is_empty()).map(|l| format!("{l}\n")).collect();
-    jsonl::read(text.as_bytes(), TornTail::Refuse).expect("a test's history is well-formed").history
+    jsonl::read(text.as_bytes(), TruncatedTail::Refuse).expect("a test's history is well-formed").history
 }
 
 /// Returns JSON lines for the given numbers of `ok`, `fail` and `info` writes. Each takes one

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use checkers::jsonl::{self, TornTail};
+use checkers::jsonl::{self, TruncatedTail};
 use checkers::{CheckResult, Checker, Event, EventType, History, Process};
 use results::compose::RunError;
 use results::coverage::{Coverage, Requirements};
@@ -187,7 +187,7 @@ fn draws_transaction_cycle_with_edge_labels() {
 {"time":4,"process":1,"type":"invoke","f":"txn","value":[["r","x",null]]}
 {"time":5,"process":1,"type":"ok","f":"txn","value":[["r","x",[1]]]}
 "#;
-    let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).expect("a history").history;
+    let history = jsonl::read(lines.as_bytes(), TruncatedTail::Refuse).expect("a history").history;
     let check_result =
         checkers::transactions::ListAppend::default().check(&history, &checkers::Budget::default());
     let found = results(&history, check_result, &Requirements::of_file(), json!(null));
@@ -295,7 +295,7 @@ fn reports_work_in_a_browser() {
 {"time":0,"process":"nemesis","type":"info","f":"start-partition","value":"majority"}
 {"time":0,"process":1,"type":"invoke","f":"txn","value":[["r",1,null]]}
 "#;
-    let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).expect("a history").history;
+    let history = jsonl::read(lines.as_bytes(), TruncatedTail::Refuse).expect("a history").history;
     let untimed = results(&history, CheckResult::valid("a"), &Requirements::of_file(), json!(null));
     let dom = load("untimed", &untimed, &history, "#op=3");
     assert!(dom.contains("never completed") && !dom.contains("id=\"charts\""));

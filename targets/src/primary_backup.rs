@@ -8,7 +8,7 @@ use checkers::{Process, Value};
 use primary_backup::Node;
 use primary_backup::api::{Failure, Request, Response};
 use primary_backup::server::Args;
-use serving::failpoints::Order;
+use serving::failpoints::FailpointCommand;
 use workloads::{Capability, Client};
 
 use crate::clients::definite::{ClientError, ErrorClass};
@@ -122,11 +122,11 @@ impl Target for PrimaryBackup {
     }
 
     async fn arm(&self, node: &NodeAddress, failpoint: &str) -> Result<(), String> {
-        in_repo::send_control::<Node>(node, Request::Order(Order::Arm(failpoint.to_owned()))).await
+        in_repo::send_control::<Node>(node, Request::Order(FailpointCommand::Arm(failpoint.to_owned()))).await
     }
 
     async fn disarm(&self, node: &NodeAddress) -> Result<(), String> {
-        in_repo::send_control::<Node>(node, Request::Order(Order::Disarm)).await
+        in_repo::send_control::<Node>(node, Request::Order(FailpointCommand::Disarm)).await
     }
 }
 

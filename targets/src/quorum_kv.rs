@@ -10,7 +10,7 @@ use quorum_kv::api::{Failure, Request, Response};
 use quorum_kv::bugs::Bug as SeededBug;
 use quorum_kv::server::Args;
 use serving::NodeId;
-use serving::failpoints::Order;
+use serving::failpoints::FailpointCommand;
 use workloads::{Capability, Client};
 
 use crate::clients::definite::{ClientError, ErrorClass};
@@ -116,11 +116,11 @@ impl Target for QuorumKv {
     }
 
     async fn arm(&self, node: &NodeAddress, failpoint: &str) -> Result<(), String> {
-        in_repo::send_control::<Node>(node, Request::Order(Order::Arm(failpoint.to_owned()))).await
+        in_repo::send_control::<Node>(node, Request::Order(FailpointCommand::Arm(failpoint.to_owned()))).await
     }
 
     async fn disarm(&self, node: &NodeAddress) -> Result<(), String> {
-        in_repo::send_control::<Node>(node, Request::Order(Order::Disarm)).await
+        in_repo::send_control::<Node>(node, Request::Order(FailpointCommand::Disarm)).await
     }
 
     fn membership(&self) -> Option<&dyn Membership> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use checkers::stats::StatsChecker;
-use checkers::transactions::{ListAppend, Promise};
+use checkers::transactions::{Guarantee, ListAppend};
 use checkers::{Checker, Name, Value};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -30,7 +30,7 @@ const FINAL_READ_TRIES: u32 = 10;
 /// The `append` workload.
 #[derive(Debug, Default)]
 pub struct Append {
-    promise: Promise,
+    promise: Guarantee,
     /// The number of keys that the main phase has used, shared with the final phase.
     used: Arc<AtomicU64>,
 }
@@ -71,7 +71,7 @@ impl Workload for Append {
             return Err(format!("the workload `append` has no option `{name}`"));
         }
         let models: Vec<&str> = value.split('+').collect();
-        self.promise = Promise::models(&models).map_err(|error| format!("{name}={value}: {error}"))?;
+        self.promise = Guarantee::models(&models).map_err(|error| format!("{name}={value}: {error}"))?;
         Ok(())
     }
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use checkers::stats::StatsChecker;
-use checkers::{Checker, Name, SetFull, SetPromise, Value};
+use checkers::{Checker, Name, SetFull, SetGuarantee, Value};
 use rand::Rng;
 
 use crate::client::Op;
@@ -41,17 +41,17 @@ impl Default for SetOptions {
 }
 
 /// The values of the `promise` setting.
-const GUARANTEES: [(&str, SetPromise); 3] = [
-    ("linearizable", SetPromise::Linearizable),
-    ("per-element", SetPromise::PerElement),
-    ("durable", SetPromise::Durable),
+const GUARANTEES: [(&str, SetGuarantee); 3] = [
+    ("linearizable", SetGuarantee::Linearizable),
+    ("per-element", SetGuarantee::PerElement),
+    ("durable", SetGuarantee::Durable),
 ];
 
 /// The `set` workload.
 #[derive(Debug)]
 pub struct Set {
     options: SetOptions,
-    promise: SetPromise,
+    promise: SetGuarantee,
 }
 
 impl Default for Set {
@@ -63,7 +63,7 @@ impl Default for Set {
 impl Set {
     /// Creates the workload for a linearizable set, with custom options.
     pub fn new(options: SetOptions) -> Self {
-        Set { options, promise: SetPromise::Linearizable }
+        Set { options, promise: SetGuarantee::Linearizable }
     }
 }
 

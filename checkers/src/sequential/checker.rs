@@ -14,11 +14,11 @@ use crate::encoding::ValueRef;
 use crate::evidence::{Evidence, Finding};
 use crate::history::{History, OpStatus};
 use crate::initial::State;
-use crate::linearizability::special::{Special, register};
 use crate::linearizability::{Answer, check_operations};
 use crate::meter::{BudgetMeter, StopReason};
 use crate::model::{Calls, DecodeError, Model, observation};
-use crate::models::{AnyModel, RegisterInput, RegisterOutput, Thing};
+use crate::models::{AnyModel, AnyValue, RegisterInput, RegisterOutput};
+use crate::special::{SpecialResult, register};
 use crate::verdict::{CheckResult, Verdict};
 
 const LINEARIZABLE: &str = "just-in-time linearization";
@@ -81,8 +81,8 @@ impl<M: Model<Input = RegisterInput, Output = RegisterOutput>> Sequential<M> {
 impl Sequential<AnyModel> {
     /// Like [`Sequential::of_registers`], for a register model selected by name.
     pub(crate) fn of_registers_by_name(model: AnyModel, scope: Scope) -> Self {
-        let effect_of = |input: &Thing, output: Option<&Thing>| match input.inmost() {
-            Some(input) => Effect::of(input, output.and_then(Thing::inmost)),
+        let effect_of = |input: &AnyValue, output: Option<&AnyValue>| match input.inmost() {
+            Some(input) => Effect::of(input, output.and_then(AnyValue::inmost)),
             None => Effect::Other,
         };
         Sequential { model, scope, registers: Some(effect_of) }
@@ -315,11 +315,11 @@ impl<M: Model> Sequential<M> {
         let mut open: Vec<Calls<M>> = part.calls();
         open.retain(|calls| match self.model.special(calls, explainer.history) {
             // The result names the last specialized algorithm that succeeded.
-            Some((name, Special::Valid)) => {
+            Some((name, SpecialResult::Valid)) => {
                 by = name;
                 false
             }
-            Some((_, Special::Invalid(_))) => {
+            Some((_, SpecialResult::Invalid(_))) => {
                 may_be_linearizable = false;
                 true
             }
@@ -419,8 +419,8 @@ fn suspects(rows: &Rows, meter: &mut BudgetMeter<'_>) -> Result<Option<Vec<u32>>
     for register in rows.registers() {
         meter.spend(16 * register.len() as u64)?;
         let answer = register::check(&register);
-        linearizable &= answer == Special::Valid;
-        if let Special::Invalid(found) = answer {
+        linearizable &= answer == SpecialResult::Valid;
+        if let SpecialResult::Invalid(found) = answer {
             let row = |call: &u32| rows.all.binary_search_by_key(call, |row| row.span.call).ok();
             suspects.extend(found.operations.iter().filter_map(row).map(|row| row as u32));
         }

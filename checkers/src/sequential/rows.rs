@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use super::entries::Entries;
 use crate::event::Process;
 use crate::hash::FastHash;
-use crate::linearizability::special::register::{Act, INITIAL, RegisterOp};
-use crate::linearizability::special::{NEVER, Span};
 use crate::models::{RegisterInput, RegisterOutput};
+use crate::special::register::{Action, INITIAL, RegisterOp};
+use crate::special::{NEVER, Span};
 use crate::value::Value;
 
 /// The operation does not read.
@@ -169,9 +169,9 @@ impl Rows {
         let name = |writer: u32| if writer < UNWRITTEN { u64::from(writer) + 1 } else { INITIAL };
         for (at, row) in self.all.iter().enumerate().filter(|(_, row)| row.certain) {
             let (act, value) = match (row.is_write, row.reads_from) {
-                (true, NOTHING) => (Act::Write, name(at as u32)),
-                (true, _) => (Act::Cas, name(at as u32)),
-                (false, reads_from) => (Act::Read, name(reads_from)),
+                (true, NOTHING) => (Action::Write, name(at as u32)),
+                (true, _) => (Action::Cas, name(at as u32)),
+                (false, reads_from) => (Action::Read, name(reads_from)),
             };
             let op = RegisterOp { span: row.span, act, value, from: name(row.reads_from) };
             registers[row.object as usize].push(op);

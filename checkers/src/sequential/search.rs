@@ -22,7 +22,7 @@ use super::saturate::After;
 use crate::hash::FastHash;
 use crate::meter::{BudgetMeter, StopReason};
 use crate::model::Model;
-use crate::models::Shared;
+use crate::models::PersistentMap;
 
 /// Marks a transition whose operation is not optional.
 const NONE: u32 = u32::MAX;
@@ -53,9 +53,9 @@ struct Configuration<S> {
     /// One bit per optional operation.
     used: Box<[u64]>,
     /// The states of the objects that differ from the initial state.
-    states: Shared<u32, S>,
+    states: PersistentMap<u32, S>,
     /// The operation that wrote each object's current value.
-    writers: Shared<u32, u32>,
+    writers: PersistentMap<u32, u32>,
 }
 
 /// Ignores `writers`. They are tracked only for unique values, where the state determines the writer.
@@ -133,7 +133,7 @@ impl<M: Model> Search<'_, M> {
             done: vec![0; program.chains.len()].into(),
             used: vec![0; program.optional_ops.len().div_ceil(64)].into(),
             states: self.after_setup(),
-            writers: Shared::default(),
+            writers: PersistentMap::default(),
         });
         loop {
             if let Some(mut configuration) = next.take() {
@@ -172,8 +172,8 @@ impl<M: Model> Search<'_, M> {
     }
 
     /// The states of the objects that do not start empty. Setup operations are deterministic.
-    fn after_setup(&self) -> Shared<u32, M::State> {
-        self.program.setup.iter().fold(Shared::default(), |states, op| {
+    fn after_setup(&self) -> PersistentMap<u32, M::State> {
+        self.program.setup.iter().fold(PersistentMap::default(), |states, op| {
             let before = states.get(&op.object).unwrap_or(&self.initial);
             match self.model.step(before, &op.input, op.output.as_ref()).into_iter().next() {
                 Some(after) => states.with(op.object, after),

@@ -1,6 +1,6 @@
 //! Values that were never written, and counterexamples that stay small.
 
-use checkers::linearizability::{never_written, smallest};
+use checkers::linearizability::{never_written, shrink};
 use checkers::model::Model;
 use checkers::registry::{linearizable_by_name, model_by_name, sequential_by_name};
 use checkers::sequential::Scope;
@@ -112,7 +112,7 @@ fn only_a_history_that_brute_force_refutes_has_a_counterexample() {
             blame.key = (plain.model == "kv").then_some(Value::Int(0));
             let real = checker.check(&history, &Budget::default()).evidence.into_iter().next();
             let evidence = real.unwrap_or(Evidence::Linearizability(blame));
-            let found = smallest(&history, &*checker, &evidence, &Budget::default());
+            let found = shrink(&history, &*checker, &evidence, &Budget::default());
             assert_eq!(
                 found.is_none(),
                 linearizable(&plain, &history),
@@ -151,7 +151,7 @@ fn a_counterexample_does_not_grow_with_the_history() {
         );
         let checker = linearizable_by_name(model).unwrap();
         let evidence = &checker.check(&history, &Budget::default()).evidence[0];
-        let part = smallest(&history, &*checker, evidence, &Budget::default()).unwrap().history;
+        let part = shrink(&history, &*checker, evidence, &Budget::default()).unwrap().history;
         assert_eq!(part.len(), events, "{model}, {violation}\n{}", lines(&part));
         assert_eq!(checker.check(&part, &Budget::default()).verdict, Verdict::Invalid);
     }

@@ -3,10 +3,10 @@
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
-use checkers::linearizability::{Symptom, possible_answers, register_symptoms, smallest};
+use checkers::linearizability::{Symptom, possible_answers, register_symptoms, shrink};
 use checkers::{Budget, CheckResult, Checker, Evidence, History, Value};
 use results::headline::{NOT_LINEARIZABLE, SYMPTOMS};
-use results::run_results::{CheckerResult, SmallestPart};
+use results::run_results::{CheckerResult, Counterexample};
 
 use super::Detail;
 
@@ -71,7 +71,7 @@ pub(super) fn explain(
     checker: &dyn Checker,
     history: &History,
     budget: &Budget<'_>,
-) -> Option<(SmallestPart, History)> {
+) -> Option<(Counterexample, History)> {
     let began = Instant::now();
     let stop = || {
         budget
@@ -81,7 +81,7 @@ pub(super) fn explain(
     };
     let budget = Budget { max_steps: SMALLEST_STEPS, stop: Some(&stop), ..*budget };
     let evidence = result.evidence.first()?;
-    let found = smallest(history, checker, evidence, &budget)?;
+    let found = shrink(history, checker, evidence, &budget)?;
     let keyed = match evidence {
         Evidence::Linearizability(evidence) => evidence.key.is_some(),
         Evidence::Finding(finding) => finding.key.is_some(),
@@ -89,7 +89,7 @@ pub(super) fn explain(
     };
     let operations = found.quoted(history, keyed);
     let shown = operations.iter().filter(|operation| found.open.contains(&operation.call)).count();
-    let part = SmallestPart {
+    let part = Counterexample {
         needed: found.needed.clone(),
         open_writes: found.open.len() - shown,
         minimal: found.minimal,

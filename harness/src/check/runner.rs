@@ -158,8 +158,8 @@ impl Work {
 mod tests {
     use std::sync::Mutex;
 
-    use results::compose::Trouble;
-    use results::coverage::Demands;
+    use results::compose::RunError;
+    use results::coverage::Requirements;
 
     use super::*;
 
@@ -183,9 +183,9 @@ mod tests {
         let checked = crate::check::check_history(CheckInput {
             history: &History::default(),
             checkers: vec![Box::new(Stuck(Mutex::new(released)))],
-            demands: Demands::of_file(),
+            demands: Requirements::of_file(),
             is_run: false,
-            trouble: Trouble::None,
+            trouble: RunError::None,
             limit: Duration::from_millis(10),
             plan: serde_json::Value::Null,
             seed: None,

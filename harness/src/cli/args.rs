@@ -11,8 +11,9 @@ use clap::{Args, Parser, Subcommand};
 use crate::agent::HostClockUse;
 use crate::backend::BackendKind;
 use crate::backend::ssh::{SshHost, SshOptions};
+use crate::nemesis::Trigger;
 use crate::nemesis::profile::Profile;
-use crate::nemesis::{Grudge, Trigger};
+use crate::net::Partition;
 
 pub use histories::{CheckArgs, ConvertArgs, ListArgs, Listing, OutputFormat, ReportArgs};
 pub(crate) use suites::MAX_SHARDS;
@@ -186,7 +187,7 @@ pub struct RunArgs {
     /// In this example, n1 drops packets from n2 and n3, and n2 drops packets from n1. Use `clients` in
     /// place of a node name to cut off the clients.
     #[arg(long = "partition", alias = "grudge", value_name = "LINKS", help_heading = "Faults")]
-    pub grudge: Vec<Grudge>,
+    pub grudge: Vec<Partition>,
     /// Delay each fault until an event: `election`, `recovery` (a server restarts) or `log:TEXT` (a
     /// server logs TEXT)
     #[arg(long, value_name = "EVENT", help_heading = "Faults")]

@@ -7,8 +7,9 @@ use super::args::Concurrency;
 use crate::agent::HostClockUse;
 use crate::backend::BackendKind;
 use crate::backend::ssh::SshHost;
+use crate::nemesis::Trigger;
 use crate::nemesis::profile::Profile;
-use crate::nemesis::{Grudge, Trigger};
+use crate::net::Partition;
 
 /// The values of each argument, by field name. Clap uses the same name as the argument's ID.
 pub(super) type FieldValues = Vec<(&'static str, Vec<String>)>;
@@ -51,7 +52,7 @@ macro_rules! single_value {
     )*};
 }
 
-single_value!(String, bool, u32, u64, usize, f64, Grudge, Trigger => |value| value);
+single_value!(String, bool, u32, u64, usize, f64, Partition, Trigger => |value| value);
 single_value!(BackendKind, HostClockUse, Profile => |value| value.name());
 single_value!(PathBuf => |path| path.display());
 single_value!(SshHost => |host| host.typed());

@@ -4,7 +4,7 @@ use crate::agent::{self, AgentOptions, HostClockPermit};
 use crate::cli::args::{AgentArgs, AgentCommand, AgentStartArgs};
 use crate::commands::print_error;
 use crate::exit::Exit;
-use crate::net::Spared;
+use crate::net::ExemptConnection;
 use crate::output;
 
 /// Runs the agent until the controller disconnects, or cleans up after an agent that was killed.
@@ -19,10 +19,12 @@ pub fn agent(args: &AgentArgs) -> Exit {
             }
             Err(error) => print_error(Exit::HarnessFailure, &error),
         },
-        (Some(AgentCommand::MendClock { boot, ahead_ns }), _) => match agent::mend_clock(boot, *ahead_ns) {
-            Ok(()) => Exit::Valid,
-            Err(error) => print_error(Exit::HarnessFailure, &error),
-        },
+        (Some(AgentCommand::MendClock { boot, ahead_ns }), _) => {
+            match agent::restore_clock(boot, *ahead_ns) {
+                Ok(()) => Exit::Valid,
+                Err(error) => print_error(Exit::HarnessFailure, &error),
+            }
+        }
         (None, Some(args)) => start(args),
         (None, None) => {
             print_error(Exit::BadInput, &"an agent needs a directory and a name: `--dir DIR --name n1`")
@@ -31,7 +33,7 @@ pub fn agent(args: &AgentArgs) -> Exit {
 }
 
 fn start(args: &AgentStartArgs) -> Exit {
-    let spared = match args.spare.as_deref().filter(|text| !text.is_empty()).map(Spared::from_ssh) {
+    let spared = match args.spare.as_deref().filter(|text| !text.is_empty()).map(ExemptConnection::from_ssh) {
         Some(None) => {
             return print_error(
                 Exit::BadInput,
@@ -41,7 +43,7 @@ fn start(args: &AgentStartArgs) -> Exit {
         }
         spared => spared.flatten(),
     };
-    agent::live(&AgentOptions {
+    agent::run(&AgentOptions {
         dir: args.dir.clone(),
         name: args.name.clone(),
         lease: args.lease,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use checkers::jsonl::{self, TornTail};
+use checkers::jsonl::{self, TruncatedTail};
 use checkers::{Process, Value};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -97,7 +97,7 @@ fn measure(
         let during = memory_bytes().saturating_sub(before);
         let began = Instant::now();
         let file = BufReader::with_capacity(1 << 20, std::fs::File::open(&path)?);
-        let reading = jsonl::read(file, TornTail::Refuse)?;
+        let reading = jsonl::read(file, TruncatedTail::Refuse)?;
         let read_took = began.elapsed().as_secs_f64();
         let after = memory_bytes().saturating_sub(before);
         let operations = reading.history.operations().count();

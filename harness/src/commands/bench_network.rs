@@ -8,7 +8,9 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::commands::print_json;
-use crate::net::bench::{Journey, Load, RoundTrips, Way, Wires, one_way, requests, round_trips};
+use crate::net::bench::{
+    DirectLinks, Load, OneWayLatency, RoundTrips, Route, one_way, requests, round_trips,
+};
 use crate::net::{Conditions, Delay, Distribution, Loss, Network, NetworkOptions, PortBackend};
 use crate::{output, sandbox};
 
@@ -41,9 +43,9 @@ struct Measured {
     #[serde(skip_serializing_if = "Option::is_none")]
     processor_us_per_frame: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    delayed: Option<Journey>,
+    delayed: Option<OneWayLatency>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    lossy: Option<Journey>,
+    lossy: Option<OneWayLatency>,
 }
 
 /// Enters the sandbox, measures each kind of network, and prints the results.
@@ -70,7 +72,7 @@ pub fn bench(json: bool) -> Result<(), Box<dyn Error>> {
 /// Measures the baseline: nodes connected directly by veth pairs.
 fn veth() -> Result<Measured, Box<dyn Error>> {
     let network = Network::create(NODES, &NetworkOptions::default())?;
-    let wires = Wires::lay(&network)?;
+    let wires = DirectLinks::create(&network)?;
     let paths: Vec<_> = (0..NODES).map(|node| wires.from(node)).collect();
     measure("veth", &paths, || 0)
 }
@@ -83,7 +85,7 @@ fn measure_backend(
     bare_us: f64,
 ) -> Result<Measured, Box<dyn Error>> {
     // From each node to the next.
-    let paths: Vec<_> = (0..NODES).map(|node| Way::between(network, node, (node + 1) % NODES)).collect();
+    let paths: Vec<_> = (0..NODES).map(|node| Route::between(network, node, (node + 1) % NODES)).collect();
     let has_switch = backend != PortBackend::Bridge;
     let mut measured = measure(name, &paths, || if has_switch { network.totals().frames } else { 0 })?;
     measured.added_us = Some(measured.round_trip.p50_us - bare_us);
@@ -102,7 +104,7 @@ fn measure_backend(
 /// Measures latency and throughput. `frames` returns the number of frames that the switch has forwarded.
 fn measure(
     name: &'static str,
-    paths: &[Way<'_>],
+    paths: &[Route<'_>],
     frames: impl Fn() -> u64,
 ) -> Result<Measured, Box<dyn Error>> {
     let round_trip = round_trips(&paths[0], ROUNDS)?;

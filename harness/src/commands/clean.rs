@@ -1,8 +1,8 @@
 //! `stormglass clean`: removes the Docker resources of aborted runs.
 
 use crate::backend::docker::DockerError;
-use crate::backend::docker::leftovers::{self, Belongings};
-use crate::backend::docker::owner::Life;
+use crate::backend::docker::leftovers::{self, RunResources};
+use crate::backend::docker::owner::ControllerState;
 use crate::cli::args::CleanArgs;
 use crate::commands::print_error;
 use crate::exit::Exit;
@@ -53,18 +53,18 @@ async fn remove_leftovers(args: &CleanArgs) -> Result<Exit, DockerError> {
     Ok(exit)
 }
 
-fn reason_to_keep(found: &Belongings) -> Option<String> {
+fn reason_to_keep(found: &RunResources) -> Option<String> {
     let pid = found.owner.pid;
-    match found.life() {
-        Life::Gone => None,
-        Life::Lives => Some(format!("process {pid} is running it")),
-        Life::Elsewhere => {
+    match found.controller_state() {
+        ControllerState::Gone => None,
+        ControllerState::Lives => Some(format!("process {pid} is running it")),
+        ControllerState::Elsewhere => {
             Some(format!("process {pid} of another container, machine or user may still be running it"))
         }
     }
 }
 
-fn inventory(found: &Belongings) -> String {
+fn inventory(found: &RunResources) -> String {
     let all = [("container", &found.containers), ("network", &found.networks)];
     let all =
         all.into_iter().flat_map(|(kind, names)| names.iter().map(move |name| format!("{kind} {name}")));

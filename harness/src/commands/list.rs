@@ -4,7 +4,7 @@ use checkers::registry::{
     ANOMALIES, CHECKERS, FORMATS, Listed, MODELS, OBJECT_CONSISTENCY, TRANSACTION_CONSISTENCY,
     anomaly_aliases, anomaly_summary,
 };
-use checkers::transactions::consistency::{Anomaly, Model};
+use checkers::transactions::consistency::{Anomaly, ConsistencyModel};
 use serde_json::{Map, Value as Json, json};
 
 use crate::cli::args::{ListArgs, Listing};
@@ -182,8 +182,10 @@ fn listed(all: &'static [Listed]) -> impl Iterator<Item = Entry> {
 /// transactions checked only by anomalies.
 fn consistency() -> Vec<Entry> {
     let of = |all, what: &'static str| listed(all).map(move |entry| entry.with("of", what));
-    let decided = |model: &Model| TRANSACTION_CONSISTENCY.iter().any(|level| level.name == model.name());
-    let by_anomalies = Model::all().filter(|model| !decided(model) && !model.proscribes().is_empty());
+    let decided =
+        |model: &ConsistencyModel| TRANSACTION_CONSISTENCY.iter().any(|level| level.name == model.name());
+    let by_anomalies =
+        ConsistencyModel::all().filter(|model| !decided(model) && !model.proscribes().is_empty());
     let by_anomalies = by_anomalies.map(|model| {
         let anomalies: Vec<&str> = model.proscribes().iter().map(Anomaly::name).collect();
         Entry::new(model.name(), "valid if none of these anomalies is found")

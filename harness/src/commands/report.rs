@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use checkers::Verdict;
-use results::compose::Trouble;
-use results::coverage::Demands;
+use results::compose::RunError;
+use results::coverage::Requirements;
 use results::run_results::RunResults;
 use results::store::RunDir;
 use serde_json::Value as Json;
@@ -96,9 +96,9 @@ fn unchecked_results(
     let mut results = check_history(CheckInput {
         history,
         checkers: Vec::new(),
-        demands: Demands::of_file(),
+        demands: Requirements::of_file(),
         is_run: false,
-        trouble: Trouble::None,
+        trouble: RunError::None,
         limit: Duration::ZERO,
         seed: plan["seed"].as_u64(),
         plan,

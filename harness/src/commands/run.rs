@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use results::compose::Trouble;
-use results::coverage::Demands;
+use results::compose::RunError;
+use results::coverage::Requirements;
 use results::nemesis::events::{HarnessFailureEvent, StrictString};
 use results::run_results::RunResults;
 use results::store::{RunDir, RunName};
@@ -120,13 +120,13 @@ fn run_on(backend: PreparedBackend, args: &RunArgs, plan: &Plan) -> Result<(RunD
     let closed = recorder.close();
 
     let trouble = match (ran, closed) {
-        (Err(error), _) if error.is::<Interrupted>() => Trouble::Interrupted,
-        (Err(error), _) => Trouble::Failed(error.to_string()),
-        (Ok(()), Err(error)) => Trouble::Failed(error.to_string()),
-        (Ok(()), Ok(())) if interrupt.is_raised() => Trouble::Interrupted,
-        (Ok(()), Ok(())) => Trouble::None,
+        (Err(error), _) if error.is::<Interrupted>() => RunError::Interrupted,
+        (Err(error), _) => RunError::Failed(error.to_string()),
+        (Ok(()), Err(error)) => RunError::Failed(error.to_string()),
+        (Ok(()), Ok(())) if interrupt.is_raised() => RunError::Interrupted,
+        (Ok(()), Ok(())) => RunError::None,
     };
-    if let Trouble::Failed(reason) = &trouble {
+    if let RunError::Failed(reason) = &trouble {
         tracing::error!(reason, "the harness failed");
     }
     progress.phase("checking");
@@ -146,7 +146,7 @@ fn run_on(backend: PreparedBackend, args: &RunArgs, plan: &Plan) -> Result<(RunD
             history: &history,
             checkers: plan.workload.checkers(),
             is_run: true,
-            demands: Demands::of_run(plan.fault_classes.iter().map(|class| class.name())),
+            demands: Requirements::of_run(plan.fault_classes.iter().map(|class| class.name())),
             trouble,
             limit: plan.check_limit,
             plan: record,
@@ -196,7 +196,7 @@ fn handle_write_error(dir: &RunDir, results: RunResults, error: &AnyError) -> Re
     }
     output::err(format_args!("error: {failure}"));
     let RunResults { reason, checkers, coverage, recovery, .. } =
-        RunResults::new(results.checkers, results.coverage, results.recovery, &Trouble::Failed(failure));
+        RunResults::new(results.checkers, results.coverage, results.recovery, &RunError::Failed(failure));
     Ok(RunResults { reason, checkers, coverage, recovery, ..results })
 }
 

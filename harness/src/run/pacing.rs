@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use checkers::{Event, EventType};
 use results::nemesis::events::PacingEvent;
-use results::service::Measure;
+use results::service::ProgressMeasure;
 use serde_json::json;
 use workloads::{Context, Generator, Next, Thread};
 
@@ -45,7 +45,7 @@ pub(super) struct UnderFaults<G> {
     last_polled: u64,
     is_over: bool,
     invoked_at: BTreeMap<Thread, u64>,
-    measure: Measure,
+    measure: ProgressMeasure,
 }
 
 impl<G: Generator> UnderFaults<G> {
@@ -58,7 +58,7 @@ impl<G: Generator> UnderFaults<G> {
             last_polled: 0,
             is_over: false,
             invoked_at,
-            measure: Measure::default(),
+            measure: ProgressMeasure::default(),
         }
     }
 

@@ -67,7 +67,7 @@ impl<'a> Settled<'a> {
     async fn running(&self, exempt: &[String]) -> (Vec<NodeAddress>, Option<&'a String>) {
         let (mut running, mut down) = (Vec::new(), None);
         for (name, address) in self.cluster.names().iter().zip(self.cluster.addresses()) {
-            match self.cluster.look(name).await {
+            match self.cluster.server_state(name).await {
                 _ if exempt.contains(name) => {}
                 Ok(look) if look.running => running.push(address.clone()),
                 _ => down = Some(name),

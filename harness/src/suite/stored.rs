@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use results::run_results::FORMAT;
-use results::store::{read_file, write_whole};
+use results::store::{read_file, write_atomic};
 use results::suite::{CaseResult, Skipped, SuiteResults, SuiteRun};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
@@ -128,7 +128,7 @@ pub fn begin(out: &Path, planned: &SuiteResults, resume: bool) -> Result<Finishe
             _ => {}
         }
     }
-    write_whole(out, PLANNED, &json).map_err(|error| StoredError::new(out, error))?;
+    write_atomic(out, PLANNED, &json).map_err(|error| StoredError::new(out, error))?;
     let mut options = OpenOptions::new();
     let options = if resume { options.append(true) } else { options.write(true).truncate(true) };
     let mut file = options.create(true).open(out.join(FINISHED)).map_err(fail)?;
@@ -158,7 +158,7 @@ pub fn write(out: &Path, results: &SuiteResults) -> Result<(), StoredError> {
         (SUMMARY, results.markdown().into_bytes()),
         (PAGE, results.page().into_bytes()),
     ] {
-        write_whole(out, name, &contents).map_err(|error| fail(&error))?;
+        write_atomic(out, name, &contents).map_err(|error| fail(&error))?;
     }
     Ok(())
 }
@@ -168,7 +168,7 @@ fn append_time(out: &Path, results: &SuiteResults) -> std::io::Result<()> {
     let seconds: Vec<f64> = results.cases.iter().filter_map(CaseResult::median_seconds).collect();
     let line = json!({
         "at": SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs(),
-        "line": results.in_a_line(),
+        "line": results.summary_line(),
         "exit_code": results.exit_code(),
         "runs": results.cases.iter().map(|case| case.runs.len()).sum::<usize>(),
         "met": results.cases.iter().map(CaseResult::met).sum::<usize>(),

@@ -5,7 +5,7 @@ use std::io::{self, BufReader};
 use std::path::Path;
 
 use checkers::History;
-use checkers::jsonl::{self, TornTail};
+use checkers::jsonl::{self, TruncatedTail};
 
 use super::error::{IoContext, StoreError};
 use super::{RunDir, file};
@@ -138,7 +138,7 @@ impl RunDir {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => opened.at("read", &path)?,
         };
-        match jsonl::read(BufReader::with_capacity(1 << 20, opened), TornTail::Drop) {
+        match jsonl::read(BufReader::with_capacity(1 << 20, opened), TruncatedTail::Drop) {
             Ok(reading) => Ok(Some((reading.history, reading.torn_bytes))),
             Err(source) => Err(StoreError::History { path, source }),
         }

@@ -34,7 +34,7 @@ const ALGORITHM: &str = "list-append";
 /// Checks transactions that read and append to lists.
 ///
 /// ```
-/// use checkers::jsonl::{self, TornTail};
+/// use checkers::jsonl::{self, TruncatedTail};
 /// use checkers::transactions::ListAppend;
 /// use checkers::{Budget, Checker, Verdict};
 ///
@@ -43,7 +43,7 @@ const ALGORITHM: &str = "list-append";
 /// {"index":2,"time":30,"process":1,"type":"invoke","f":"txn","value":[["r","x",null]]}
 /// {"index":3,"time":40,"process":1,"type":"ok","f":"txn","value":[["r","x",[]]]}
 /// "#;
-/// let history = jsonl::read(&lines[..], TornTail::Refuse)?.history;
+/// let history = jsonl::read(&lines[..], TruncatedTail::Refuse)?.history;
 /// let result = ListAppend::default().check(&history, &Budget::default());
 /// assert_eq!(result.verdict, Verdict::Invalid);
 /// assert!(result.reason.starts_with("G-single-item-realtime"), "{}", result.reason);

@@ -1,7 +1,7 @@
 //! Tests for plain counters and fetch-and-add counters.
 
-use checkers::linearizability::special::counter::{self, Counter};
-use checkers::linearizability::special::fetch_and_add::{self, FetchAndAdd};
+use checkers::special::counter::{self, Counter};
+use checkers::special::fetch_and_add::{self, FetchAndAdd};
 
 use super::{Object, Op, Tally, cases, possible, simulate, tighten};
 use crate::simulate::Random;

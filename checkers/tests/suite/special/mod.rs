@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::fmt::Debug;
 use std::hash::Hash;
 
-use checkers::linearizability::special::{Contradiction, NEVER, Span, Special};
+use checkers::special::{Contradiction, NEVER, Span, SpecialResult};
 
 use crate::simulate::Random;
 
@@ -138,18 +138,18 @@ pub struct Tally {
 
 impl Tally {
     /// Asserts that a result agrees with brute force, and counts it.
-    pub fn compare<O: Debug>(&mut self, answer: &Special, truth: bool, ops: &[Op<O>]) {
+    pub fn compare<O: Debug>(&mut self, answer: &SpecialResult, truth: bool, ops: &[Op<O>]) {
         match answer {
-            Special::Valid => {
+            SpecialResult::Valid => {
                 assert!(truth, "valid, but there is no order:\n{}", lines(ops));
                 self.valid += 1;
             }
-            Special::Invalid(found) => {
+            SpecialResult::Invalid(found) => {
                 assert!(!truth, "invalid, but there is an order:\n{found:#?}\n{}", lines(ops));
                 assert_evidence(found, ops);
                 self.invalid += 1;
             }
-            Special::NotMine(_) => self.declined += 1,
+            SpecialResult::NotMine(_) => self.declined += 1,
         }
     }
 

@@ -1,9 +1,9 @@
 //! Tests that the specialized checkers and the general search reach the same verdict.
 
-use checkers::linearizability::special::fifo_queue::QueueAct;
-use checkers::linearizability::special::set::SetAct;
 use checkers::model::Model;
 use checkers::models::{Counter, FencedLock, FifoQueue, Mutex, Set, UnorderedQueue};
+use checkers::special::fifo_queue::QueueAction;
+use checkers::special::set::SetAction;
 use checkers::{Budget, Checker, Event, EventType, History, Linearizability, Process, Value, Verdict};
 
 use super::sets::Grow;
@@ -57,9 +57,9 @@ fn sizes() -> impl Iterator<Item = (u64, u64)> {
 #[test]
 fn queue_checkers_agree_with_search() {
     let record = |(act, element): &queues::TestOp| match act {
-        QueueAct::Enqueue => ("enqueue", Value::from(*element as i64), Value::Nil, None),
-        QueueAct::Dequeue => ("dequeue", Value::Nil, Value::from(*element as i64), None),
-        QueueAct::Empty | QueueAct::Unknown => ("dequeue", Value::Nil, Value::from("empty"), None),
+        QueueAction::Enqueue => ("enqueue", Value::from(*element as i64), Value::Nil, None),
+        QueueAction::Dequeue => ("dequeue", Value::Nil, Value::from(*element as i64), None),
+        QueueAction::Empty | QueueAction::Unknown => ("dequeue", Value::Nil, Value::from("empty"), None),
     };
     for ordered in [true, false] {
         let histories = sizes().map(|(seed, most)| history(&queues::history(seed, ordered, 3, most), record));
@@ -86,13 +86,13 @@ fn lock_checkers_agree_with_search() {
 
 #[test]
 fn set_checkers_agree_with_search() {
-    let record = |(act, element): &(SetAct, u64)| {
+    let record = |(act, element): &(SetAction, u64)| {
         let element = Value::from(*element as i64);
         match act {
-            SetAct::Add => ("add", element, Value::Nil, None),
-            SetAct::Remove => ("remove", element, Value::Nil, None),
-            SetAct::Found => ("contains", element, Value::from(true), None),
-            SetAct::Missed => ("contains", element, Value::from(false), None),
+            SetAction::Add => ("add", element, Value::Nil, None),
+            SetAction::Remove => ("remove", element, Value::Nil, None),
+            SetAction::Found => ("contains", element, Value::from(true), None),
+            SetAction::Missed => ("contains", element, Value::from(false), None),
         }
     };
     agree(Set, sizes().map(|(seed, most)| history(&sets::history(seed, most), record)));

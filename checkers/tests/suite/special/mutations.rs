@@ -2,13 +2,13 @@
 
 use std::collections::VecDeque;
 
-use checkers::linearizability::special::Special;
-use checkers::linearizability::special::counter::{self, Counter};
-use checkers::linearizability::special::fenced_lock::{self, FencedLockOp};
-use checkers::linearizability::special::fifo_queue::{self, QueueAct, QueueOp};
-use checkers::linearizability::special::grow_only_set::{self, GrowOnlySet};
-use checkers::linearizability::special::mutex::MutexOp;
-use checkers::linearizability::special::set::{self, SetAct, SetOp};
+use checkers::special::SpecialResult;
+use checkers::special::counter::{self, Counter};
+use checkers::special::fenced_lock::{self, FencedLockOp};
+use checkers::special::fifo_queue::{self, QueueAction, QueueOp};
+use checkers::special::grow_only_set::{self, GrowOnlySet};
+use checkers::special::mutex::MutexOp;
+use checkers::special::set::{self, SetAction, SetOp};
 
 use super::counters::Counting;
 use super::locks::Lock;
@@ -28,8 +28,8 @@ fn late<O>(ops: &[Op<O>], mut is: impl FnMut(&Op<O>) -> bool) -> usize {
     (ops.len() * 9 / 10..ops.len()).find(|&at| ops[at].0.answered() && is(&ops[at])).unwrap()
 }
 
-fn names(answer: &Special, mutations: &[u32]) {
-    let Special::Invalid(found) = answer else { panic!("{answer:?}") };
+fn names(answer: &SpecialResult, mutations: &[u32]) {
+    let SpecialResult::Invalid(found) = answer else { panic!("{answer:?}") };
     assert!(
         mutations.iter().any(|mutation| found.operations.contains(mutation)),
         "{mutations:?} in {found:?}"
@@ -41,14 +41,14 @@ fn names(answer: &Special, mutations: &[u32]) {
 fn swapped_dequeues_are_invalid() {
     let queue = |seed| Queue { holds: VecDeque::new(), unique: 0, ordered: true, any: Random(seed) };
     let mut ops = large(queue, 20_000, 0);
-    let check = |ops: &[Op<(QueueAct, u64)>]| {
+    let check = |ops: &[Op<(QueueAction, u64)>]| {
         let typed: Vec<QueueOp> =
             ops.iter().map(|&(span, (act, element))| QueueOp { span, act, element }).collect();
         fifo_queue::check(&typed)
     };
-    assert_eq!(check(&ops), Special::Valid);
-    let one = late(&ops, |op| op.1.0 == QueueAct::Dequeue);
-    let got = |at: &usize| ops[*at].1.0 == QueueAct::Dequeue;
+    assert_eq!(check(&ops), SpecialResult::Valid);
+    let one = late(&ops, |op| op.1.0 == QueueAction::Dequeue);
+    let got = |at: &usize| ops[*at].1.0 == QueueAction::Dequeue;
     let other = (one + 50..ops.len()).find(got).unwrap();
     (ops[one].1.1, ops[other].1.1) = (ops[other].1.1, ops[one].1.1);
     names(&check(&ops), &[ops[one].0.call, ops[other].0.call]);
@@ -57,21 +57,21 @@ fn swapped_dequeues_are_invalid() {
 #[test]
 fn missed_set_element_is_invalid() {
     let mut ops = large(|_| Set::default(), 20_000, 1);
-    ops.retain(|(span, (act, _))| span.answered() || matches!(act, SetAct::Add | SetAct::Remove));
-    let check = |ops: &[Op<(SetAct, u64)>]| {
+    ops.retain(|(span, (act, _))| span.answered() || matches!(act, SetAction::Add | SetAction::Remove));
+    let check = |ops: &[Op<(SetAction, u64)>]| {
         let typed: Vec<SetOp> =
             ops.iter().map(|&(span, (act, element))| SetOp { span, act, element }).collect();
         set::check(&typed)
     };
-    assert_eq!(check(&ops), Special::Valid);
+    assert_eq!(check(&ops), SpecialResult::Valid);
     let all = ops.clone();
     let mutation = late(&ops, |op| {
-        let of = |act: SetAct| all.iter().find(move |other| other.1 == (act, op.1.1));
-        op.1.0 == SetAct::Found
-            && of(SetAct::Remove).is_none()
-            && of(SetAct::Add).is_some_and(|add| add.0.precedes(op.0))
+        let of = |act: SetAction| all.iter().find(move |other| other.1 == (act, op.1.1));
+        op.1.0 == SetAction::Found
+            && of(SetAction::Remove).is_none()
+            && of(SetAction::Add).is_some_and(|add| add.0.precedes(op.0))
     });
-    ops[mutation].1.0 = SetAct::Missed;
+    ops[mutation].1.0 = SetAction::Missed;
     names(&check(&ops), &[ops[mutation].0.call]);
 }
 
@@ -92,7 +92,7 @@ fn read_missing_an_element_is_invalid() {
         }
         grow_only_set::check(&typed)
     };
-    assert_eq!(check(&ops), Special::Valid);
+    assert_eq!(check(&ops), SpecialResult::Valid);
     let mutation = late(&ops, |op| matches!(op.1, Grow::Read(_)));
     if let Grow::Read(seen) = &mut ops[mutation].1 {
         seen.pop_first();
@@ -112,7 +112,7 @@ fn wrong_count_is_invalid() {
         let increments = ops.iter().filter(|op| !op.1.0).map(|op| op.0).collect();
         counter::check(&Counter { by: 1, increments, reads })
     };
-    assert_eq!(check(&ops), Special::Valid);
+    assert_eq!(check(&ops), SpecialResult::Valid);
     for change in [1_000_000, -3_000] {
         let mut mutated = ops.clone();
         let mutation = late(&mutated, |op| op.1.0);
@@ -134,7 +134,7 @@ fn out_of_order_token_is_invalid() {
             .collect();
         fenced_lock::check(&typed)
     };
-    assert_eq!(check(&ops), Special::Valid);
+    assert_eq!(check(&ops), SpecialResult::Valid);
     let mut mutated = ops.clone();
     let mutation = late(&mutated, |op| op.1.1);
     mutated[mutation].1.2 = Some(1_000_000_000);

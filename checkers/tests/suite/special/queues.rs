@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use checkers::linearizability::special::fifo_queue::{QueueAct, QueueOp};
-use checkers::linearizability::special::{Special, check_bag, fifo_queue};
+use checkers::special::fifo_queue::{QueueAction, QueueOp};
+use checkers::special::{SpecialResult, check_bag, fifo_queue};
 
 use super::{Object, Op, Tally, cases, possible, simulate, tighten};
 use crate::simulate::Random;
@@ -15,7 +15,7 @@ pub(super) struct Queue {
     pub(super) any: Random,
 }
 
-pub(super) type TestOp = (QueueAct, u64);
+pub(super) type TestOp = (QueueAction, u64);
 
 impl Object for Queue {
     type Op = TestOp;
@@ -23,13 +23,13 @@ impl Object for Queue {
     fn request(&mut self, random: &mut Random, _process: usize) -> TestOp {
         if random.percent(50) {
             self.unique += 1;
-            return (QueueAct::Enqueue, self.unique);
+            return (QueueAction::Enqueue, self.unique);
         }
-        (QueueAct::Unknown, 0)
+        (QueueAction::Unknown, 0)
     }
 
     fn act(&mut self, op: &mut TestOp, _process: usize) -> bool {
-        if op.0 == QueueAct::Enqueue {
+        if op.0 == QueueAction::Enqueue {
             self.holds.push_back(op.1);
             return true;
         }
@@ -38,13 +38,14 @@ impl Object for Queue {
         } else {
             self.any.below(self.holds.len() as u64) as usize
         };
-        *op = self.holds.remove(at).map_or((QueueAct::Empty, 0), |element| (QueueAct::Dequeue, element));
+        *op =
+            self.holds.remove(at).map_or((QueueAction::Empty, 0), |element| (QueueAction::Dequeue, element));
         true
     }
 
     fn lost(&mut self, op: &mut TestOp) {
-        if op.0 != QueueAct::Enqueue {
-            *op = (QueueAct::Unknown, 0);
+        if op.0 != QueueAction::Enqueue {
+            *op = (QueueAction::Unknown, 0);
         }
     }
 }
@@ -56,14 +57,14 @@ fn step(ordered: bool, state: &[u64], (act, element): &TestOp) -> Vec<Vec<u64>> 
         rest
     };
     match act {
-        QueueAct::Enqueue => vec![[state, &[*element]].concat()],
-        QueueAct::Empty => state.is_empty().then(Vec::new).into_iter().collect(),
-        QueueAct::Dequeue => {
+        QueueAction::Enqueue => vec![[state, &[*element]].concat()],
+        QueueAction::Empty => state.is_empty().then(Vec::new).into_iter().collect(),
+        QueueAction::Dequeue => {
             let at = state.iter().position(|other| other == element);
             at.filter(|at| !ordered || *at == 0).map(without).into_iter().collect()
         }
-        QueueAct::Unknown if ordered => state.first().map(|_| without(0)).into_iter().collect(),
-        QueueAct::Unknown => (0..state.len()).map(without).collect(),
+        QueueAction::Unknown if ordered => state.first().map(|_| without(0)).into_iter().collect(),
+        QueueAction::Unknown => (0..state.len()).map(without).collect(),
     }
 }
 
@@ -73,13 +74,13 @@ fn truth(ordered: bool, ops: &[Op<TestOp>]) -> bool {
         return possible(Vec::new(), ops, |state: &Vec<u64>, op| step(true, state, op).pop());
     }
     // In an unordered queue, an indeterminate dequeue may have taken any element. Try every assignment.
-    let unknown: Vec<usize> = (0..ops.len()).filter(|&at| ops[at].1.0 == QueueAct::Unknown).collect();
+    let unknown: Vec<usize> = (0..ops.len()).filter(|&at| ops[at].1.0 == QueueAction::Unknown).collect();
     let elements: Vec<u64> =
-        ops.iter().filter(|op| op.1.0 == QueueAct::Enqueue).map(|op| op.1.1).chain([0]).collect();
+        ops.iter().filter(|op| op.1.0 == QueueAction::Enqueue).map(|op| op.1.1).chain([0]).collect();
     (0..elements.len().pow(unknown.len() as u32)).any(|mut choice| {
         let mut assigned = ops.to_vec();
         for &at in &unknown {
-            assigned[at].1 = (QueueAct::Dequeue, elements[choice % elements.len()]);
+            assigned[at].1 = (QueueAction::Dequeue, elements[choice % elements.len()]);
             choice /= elements.len();
         }
         possible(Vec::new(), &assigned, |state: &Vec<u64>, op| step(false, state, op).pop())
@@ -97,16 +98,16 @@ pub(super) fn history(seed: u64, ordered: bool, lost: u64, most: u64) -> Vec<Op<
     tighten(&mut ops, &mut random, times);
     if random.percent(15) {
         let at = random.below(ops.len() as u64) as usize;
-        if ops[at].1.0 != QueueAct::Enqueue && ops[at].0.answered() {
+        if ops[at].1.0 != QueueAction::Enqueue && ops[at].0.answered() {
             ops[at].1 = match random.below(4) {
-                0 => (QueueAct::Empty, 0),
-                _ => (QueueAct::Dequeue, 1 + random.below(5)),
+                0 => (QueueAction::Empty, 0),
+                _ => (QueueAction::Dequeue, 1 + random.below(5)),
             };
         }
     }
     if random.percent(5) {
         let at = random.below(ops.len() as u64) as usize;
-        if ops[at].1.0 == QueueAct::Enqueue {
+        if ops[at].1.0 == QueueAction::Enqueue {
             ops[at].1.1 = 1;
         }
     }
@@ -146,13 +147,11 @@ fn unordered_queues_agree_with_brute_force() {
 
 #[test]
 fn evidence_names_the_skipped_element() {
-    let op = |call, act, element| QueueOp {
-        span: checkers::linearizability::special::Span { call, ret: call + 1 },
-        act,
-        element,
-    };
-    let ops = [op(0, QueueAct::Enqueue, 7), op(2, QueueAct::Enqueue, 8), op(4, QueueAct::Dequeue, 8)];
-    let Special::Invalid(found) = fifo_queue::check(&ops) else { panic!() };
+    let op =
+        |call, act, element| QueueOp { span: checkers::special::Span { call, ret: call + 1 }, act, element };
+    let ops =
+        [op(0, QueueAction::Enqueue, 7), op(2, QueueAction::Enqueue, 8), op(4, QueueAction::Dequeue, 8)];
+    let SpecialResult::Invalid(found) = fifo_queue::check(&ops) else { panic!() };
     assert_eq!(
         found.finding.write(|at| format!("#{at}")),
         "#4 skipped the element of #0, which was enqueued earlier and never dequeued"

@@ -1,7 +1,7 @@
 //! Tests for registers, including CAS, failed CAS and indeterminate operations.
 
-use checkers::linearizability::special::register::{Act, INITIAL, RegisterOp, check, explain};
-use checkers::linearizability::special::{Span, Special};
+use checkers::special::register::{Action, INITIAL, RegisterOp, check, explain};
+use checkers::special::{Span, SpecialResult};
 
 use super::{Object, Op, Tally, cases, possible, simulate, tighten};
 use crate::simulate::Random;
@@ -16,7 +16,7 @@ struct Register {
     values: u64,
 }
 
-type TestOp = (Act, u64, u64);
+type TestOp = (Action, u64, u64);
 
 impl Register {
     fn fresh(&mut self, random: &mut Random) -> u64 {
@@ -30,28 +30,28 @@ impl Object for Register {
 
     fn request(&mut self, random: &mut Random, _process: usize) -> TestOp {
         match random.below(if self.cas { 12 } else { 8 }) {
-            0..=4 => (Act::Read, 0, 0),
-            5..=7 => (Act::Write, self.fresh(random), 0),
+            0..=4 => (Action::Read, 0, 0),
+            5..=7 => (Action::Write, self.fresh(random), 0),
             _ => {
                 let from = if random.percent(75) { self.holds } else { random.below(self.unique + 1) };
-                (Act::Cas, self.fresh(random), from)
+                (Action::Cas, self.fresh(random), from)
             }
         }
     }
 
     fn act(&mut self, (act, value, from): &mut TestOp, _process: usize) -> bool {
         match act {
-            Act::Read => *value = self.holds,
-            Act::Write => self.holds = *value,
-            Act::Cas if self.holds == *from => self.holds = *value,
-            _ => *act = Act::FailedCas,
+            Action::Read => *value = self.holds,
+            Action::Write => self.holds = *value,
+            Action::Cas if self.holds == *from => self.holds = *value,
+            _ => *act = Action::FailedCas,
         }
         true
     }
 
     fn lost(&mut self, (act, ..): &mut TestOp) {
-        if *act == Act::FailedCas {
-            *act = Act::Cas;
+        if *act == Action::FailedCas {
+            *act = Action::Cas;
         }
     }
 }
@@ -59,9 +59,9 @@ impl Object for Register {
 fn history(random: &mut Random, register: Register, most: u64) -> Vec<Op<TestOp>> {
     let mut ops = simulate(&mut { register }, random, most, 12);
     if !register.failed {
-        ops.retain(|(_, (act, ..))| *act != Act::FailedCas);
+        ops.retain(|(_, (act, ..))| *act != Action::FailedCas);
     }
-    ops.retain(|(span, (act, ..))| span.answered() || *act != Act::Read);
+    ops.retain(|(span, (act, ..))| span.answered() || *act != Action::Read);
     if ops.is_empty() {
         return ops;
     }
@@ -70,7 +70,7 @@ fn history(random: &mut Random, register: Register, most: u64) -> Vec<Op<TestOp>
     if random.percent(30) {
         let at = random.below(ops.len() as u64) as usize;
         let other = random.below(ops.len() as u64 + 1);
-        if ops[at].1.0 == Act::Read {
+        if ops[at].1.0 == Action::Read {
             ops[at].1.1 = other;
         }
     }
@@ -83,10 +83,10 @@ fn typed(ops: &[Op<TestOp>]) -> Vec<RegisterOp> {
 
 fn step(state: &u64, (act, value, from): &TestOp) -> Option<u64> {
     match act {
-        Act::Read => (state == value).then_some(*state),
-        Act::Write => Some(*value),
-        Act::Cas => (state == from).then_some(*value),
-        Act::FailedCas => (state != from).then_some(*state),
+        Action::Read => (state == value).then_some(*state),
+        Action::Write => Some(*value),
+        Action::Cas => (state == from).then_some(*value),
+        Action::FailedCas => (state != from).then_some(*state),
     }
 }
 
@@ -99,7 +99,7 @@ fn agree(register: Register, most: u64) -> Tally {
         let typed = typed(&ops);
         let answer = check(&typed);
         tally.compare(&answer, truth, &ops);
-        if answer == Special::Valid {
+        if answer == SpecialResult::Valid {
             is_an_order(&typed, &explain(&typed).unwrap());
         }
     }
@@ -117,7 +117,7 @@ fn is_an_order(ops: &[RegisterOp], order: &[u32]) {
         let overtaken = placed[at..].iter().find(|later| later.span.precedes(op.span));
         assert_eq!(overtaken, None);
     }
-    for op in ops.iter().filter(|op| op.span.answered() && op.act != Act::FailedCas) {
+    for op in ops.iter().filter(|op| op.span.answered() && op.act != Action::FailedCas) {
         assert!(placed.iter().any(|placed| placed.span == op.span));
     }
 }
@@ -159,11 +159,14 @@ fn repeated_values_are_declined_or_decided_correctly() {
 #[test]
 fn stale_read_evidence_explains_the_overlap() {
     let op = |call, ret, act, value| RegisterOp { span: Span { call, ret }, act, value, from: 0 };
-    let stale =
-        [op(0, 1, Act::Write, 5), op(2, 3, Act::Write, 6), op(4, 5, Act::Read, 6), op(6, 7, Act::Read, 5)];
-    let Special::Invalid(found) = check(&stale) else { panic!() };
-    let render =
-        |sentence: &checkers::linearizability::special::Sentence| sentence.write(|at| format!("#{at}"));
+    let stale = [
+        op(0, 1, Action::Write, 5),
+        op(2, 3, Action::Write, 6),
+        op(4, 5, Action::Read, 6),
+        op(6, 7, Action::Read, 5),
+    ];
+    let SpecialResult::Invalid(found) = check(&stale) else { panic!() };
+    let render = |sentence: &checkers::special::Sentence| sentence.write(|at| format!("#{at}"));
     let steps: Vec<String> = found.steps.iter().map(render).collect();
     assert_eq!(
         render(&found.finding),

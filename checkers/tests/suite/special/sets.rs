@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use checkers::linearizability::special::grow_only_set::{self, GrowOnlySet};
-use checkers::linearizability::special::set::{self, SetAct, SetOp};
+use checkers::special::grow_only_set::{self, GrowOnlySet};
+use checkers::special::set::{self, SetAction, SetOp};
 
 use super::{Object, Op, Tally, cases, possible, simulate, tighten};
 use crate::simulate::Random;
@@ -16,26 +16,26 @@ pub(super) struct Set {
 }
 
 impl Object for Set {
-    type Op = (SetAct, u64);
+    type Op = (SetAction, u64);
 
-    fn request(&mut self, random: &mut Random, _process: usize) -> (SetAct, u64) {
+    fn request(&mut self, random: &mut Random, _process: usize) -> (SetAction, u64) {
         let some = 1 + random.below(self.added + 1);
         match random.below(10) {
             0..=2 => {
                 self.added += 1;
-                (SetAct::Add, self.added)
+                (SetAction::Add, self.added)
             }
-            3..=4 if self.removed.insert(some) => (SetAct::Remove, some),
-            _ => (SetAct::Missed, some),
+            3..=4 if self.removed.insert(some) => (SetAction::Remove, some),
+            _ => (SetAction::Missed, some),
         }
     }
 
-    fn act(&mut self, op: &mut (SetAct, u64), _process: usize) -> bool {
+    fn act(&mut self, op: &mut (SetAction, u64), _process: usize) -> bool {
         match op.0 {
-            SetAct::Add => self.holds.insert(op.1),
-            SetAct::Remove => self.holds.remove(&op.1),
+            SetAction::Add => self.holds.insert(op.1),
+            SetAction::Remove => self.holds.remove(&op.1),
             _ => {
-                op.0 = if self.holds.contains(&op.1) { SetAct::Found } else { SetAct::Missed };
+                op.0 = if self.holds.contains(&op.1) { SetAction::Found } else { SetAction::Missed };
                 true
             }
         };
@@ -43,10 +43,10 @@ impl Object for Set {
     }
 }
 
-pub(super) fn history(seed: u64, most: u64) -> Vec<Op<(SetAct, u64)>> {
+pub(super) fn history(seed: u64, most: u64) -> Vec<Op<(SetAction, u64)>> {
     let mut random = Random(seed.wrapping_mul(0x5851_f42d_4c95_7f2d));
     let mut ops = simulate(&mut Set::default(), &mut random, most, 8);
-    ops.retain(|(span, (act, _))| span.answered() || matches!(act, SetAct::Add | SetAct::Remove));
+    ops.retain(|(span, (act, _))| span.answered() || matches!(act, SetAction::Add | SetAction::Remove));
     if ops.is_empty() {
         return ops;
     }
@@ -55,8 +55,8 @@ pub(super) fn history(seed: u64, most: u64) -> Vec<Op<(SetAct, u64)>> {
     if random.percent(25) {
         let at = random.below(ops.len() as u64) as usize;
         ops[at].1.0 = match ops[at].1.0 {
-            SetAct::Found => SetAct::Missed,
-            SetAct::Missed => SetAct::Found,
+            SetAction::Found => SetAction::Missed,
+            SetAction::Missed => SetAction::Found,
             other => other,
         };
     }
@@ -77,10 +77,10 @@ fn sets_agree_with_brute_force() {
         let truth = possible(BTreeSet::new(), &ops, |state: &BTreeSet<u64>, (act, element)| {
             let mut after = state.clone();
             match act {
-                SetAct::Add => _ = after.insert(*element),
-                SetAct::Remove => _ = after.remove(element),
-                SetAct::Found if !state.contains(element) => return None,
-                SetAct::Missed if state.contains(element) => return None,
+                SetAction::Add => _ = after.insert(*element),
+                SetAction::Remove => _ = after.remove(element),
+                SetAction::Found if !state.contains(element) => return None,
+                SetAction::Missed if state.contains(element) => return None,
                 _ => {}
             }
             Some(after)

@@ -18,7 +18,7 @@ use nix::unistd::{ForkResult, Pid, dup2_stdin, dup2_stdout, fork, pipe2, setsid}
 use super::engine::DockerError;
 use super::leftovers;
 use super::owner::Owner;
-use crate::say;
+use crate::output;
 
 /// The number of extra cleanup passes. The engine may still be creating something that a killed
 /// controller requested.
@@ -142,7 +142,7 @@ fn wait_and_clean_up(watch: OwnedFd, owner: &Owner) -> i32 {
     match clean_up(&owner.run, rechecks) {
         Ok(()) => 0,
         Err(error) => {
-            say::err(format_args!(
+            output::err(format_args!(
                 "error: {error}\nremove the run's remaining resources with `stormglass clean --run {}`",
                 owner.run
             ));

@@ -8,7 +8,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Instant;
 
 use super::AnyError;
-use crate::clock::{Clock, ClockFault};
+use crate::clock::{ClockFault, ProcessClock};
 use crate::output;
 
 const ROUNDS: usize = 500;
@@ -42,10 +42,10 @@ fn time(clock: libc::clockid_t) {
 pub(super) fn measure() -> Result<(), AnyError> {
     let mut callers = [Caller::start()?, Caller::start()?, Caller::start()?];
     let began = Instant::now();
-    let normal = Clock::attach(callers[1].pid())?;
+    let normal = ProcessClock::attach(callers[1].pid())?;
     let attached = began.elapsed();
-    let faulty = Clock::attach(callers[2].pid())?;
-    faulty.go_wrong(ClockFault::Jump { by_ms: 1000, every_ms: 10 })?;
+    let faulty = ProcessClock::attach(callers[2].pid())?;
+    faulty.inject(ClockFault::Jump { by_ms: 1000, every_ms: 10 })?;
 
     let mut costs = [const { [const { Vec::new() }; 3] }; CALLED.len()];
     for _ in 0..ROUNDS {
@@ -70,7 +70,7 @@ pub(super) fn measure() -> Result<(), AnyError> {
     let mut max_error_ns = 0;
     for n in 0..READINGS {
         let offset_ms = n as i64 * 60_000;
-        normal.go_wrong(ClockFault::Offset { offset_ms })?;
+        normal.inject(ClockFault::Offset { offset_ms })?;
         max_error_ns = max_error_ns.max((normal.read()?.offset_ns - offset_ms * MS).abs());
     }
     let each = began.elapsed() / READINGS as u32;

@@ -5,9 +5,9 @@ use checkers::invariants::{Bank, LongFork, PerKeyChecker};
 use checkers::model::DecodeError;
 use checkers::registry::{self, CHECKERS, MODELS, OBJECT_CONSISTENCY};
 use checkers::sequential::Scope;
-use checkers::transactions::consistency::{Anomaly, Model};
+use checkers::transactions::consistency::{Anomaly, ConsistencyModel};
 use checkers::transactions::history::Holds;
-use checkers::transactions::{ClosedPredicate, Isolation, Level, ListAppend, Promise, RwRegister};
+use checkers::transactions::{ClosedPredicate, Guarantee, Isolation, Level, ListAppend, RwRegister};
 use checkers::{Checker, History, Staleness};
 use serde_json::Value as Json;
 use workloads::Workload;
@@ -242,7 +242,7 @@ impl<'a> Choice<'a> {
         let inferred: Vec<String> = args
             .consistency
             .iter()
-            .filter(|name| match Model::by_name(name) {
+            .filter(|name| match ConsistencyModel::by_name(name) {
                 Some(model) => !model.proscribes().is_empty() || !decided(name),
                 None => !decided(name),
             })
@@ -279,7 +279,7 @@ impl<'a> Choice<'a> {
     }
 }
 
-fn guarantee(consistency: &[String], args: &CheckArgs) -> Result<Promise, PlanError> {
+fn guarantee(consistency: &[String], args: &CheckArgs) -> Result<Guarantee, PlanError> {
     let anomaly = |name: &String| {
         Anomaly::by_name(name).ok_or_else(|| {
             let known: Vec<&str> = Anomaly::all().map(Anomaly::name).collect();
@@ -288,16 +288,16 @@ fn guarantee(consistency: &[String], args: &CheckArgs) -> Result<Promise, PlanEr
     };
     let anomalies: Vec<Anomaly> = args.anomalies.iter().map(anomaly).collect::<Result<_, _>>()?;
     if consistency.is_empty() && anomalies.is_empty() {
-        return Ok(Promise::default());
+        return Ok(Guarantee::default());
     }
     let model = |name: &String| {
-        Model::by_name(name).ok_or_else(|| {
+        ConsistencyModel::by_name(name).ok_or_else(|| {
             let levels = Level::all().map(Level::name);
-            let known: Vec<&str> = Model::names().chain(levels).collect();
+            let known: Vec<&str> = ConsistencyModel::names().chain(levels).collect();
             PlanError::unknown("consistency model", name, &known)
         })
     };
-    let models: Vec<Model> = consistency.iter().map(model).collect::<Result<_, _>>()?;
+    let models: Vec<ConsistencyModel> = consistency.iter().map(model).collect::<Result<_, _>>()?;
     // No history can violate such a model, so `valid` would be meaningless.
     if let Some(empty) = models.iter().find(|model| model.proscribes().is_empty()) {
         return Err(PlanError::Bad(format!(
@@ -305,7 +305,7 @@ fn guarantee(consistency: &[String], args: &CheckArgs) -> Result<Promise, PlanEr
             empty.name()
         )));
     }
-    Ok(Promise { models, anomalies })
+    Ok(Guarantee { models, anomalies })
 }
 
 #[cfg(test)]

@@ -8,8 +8,8 @@ use std::time::Duration;
 use checkers::History;
 use checkers::formats::Format;
 use checkers::initial::Initial;
-use results::compose::Trouble;
-use results::coverage::Demands;
+use results::compose::RunError;
+use results::coverage::Requirements;
 use results::run_results::RunResults;
 use results::store::RunDir;
 use results::text::visible;
@@ -80,7 +80,7 @@ impl Subject {
             return Err("--format is for history files; a run's history is always `jsonl`".into());
         }
         let run = RunDir::open(&args.path)?;
-        let (stored, unreadable) = run.load_for_judging()?;
+        let (stored, unreadable) = run.load_for_check()?;
         let incomplete = stored.incomplete().filter(|_| unreadable.is_empty() || stored.torn_bytes > 0);
         for note in unreadable.iter().map(ToString::to_string).chain(incomplete) {
             output::err(format_args!("note: {}", visible(&note)));
@@ -147,9 +147,9 @@ impl Subject {
         let input = CheckInput {
             history: &history,
             checkers: chosen.checkers,
-            demands: if run.is_some() { Demands::of_run(classes) } else { Demands::of_file() },
+            demands: if run.is_some() { Requirements::of_run(classes) } else { Requirements::of_file() },
             is_run: run.is_some(),
-            trouble: failure.map_or(Trouble::None, |reason| Trouble::Failed(reason.to_owned())),
+            trouble: failure.map_or(RunError::None, |reason| RunError::Failed(reason.to_owned())),
             limit: args.check_limit,
             seed: plan["seed"].as_u64(),
             plan: initial::record(&initial, plan),

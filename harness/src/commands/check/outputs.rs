@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use checkers::{History, Verdict};
 use results::report::{self, ReportInput};
-use results::store::{RunDir, file, write_whole};
+use results::store::{RunDir, file, write_atomic};
 use results::summary::Summary;
 
 use super::AnyError;
@@ -144,7 +144,7 @@ fn write_dir(dir: &Path, checked: &CheckOutput, page: &str) -> Result<(), AnyErr
     fs::create_dir_all(dir).map_err(|error| unwritable(dir, &error))?;
     let earlier = dir.join(file::COUNTEREXAMPLE);
     match &checked.counterexample {
-        Some(part) => write_whole(dir, file::COUNTEREXAMPLE, &lines(part)?)?,
+        Some(part) => write_atomic(dir, file::COUNTEREXAMPLE, &lines(part)?)?,
         // Remove the counterexample of the result that is being replaced.
         None if earlier.exists() && dir.join(file::RESULTS).exists() => {
             fs::remove_file(&earlier).map_err(|error| unwritable(&earlier, &error))?;
@@ -152,9 +152,9 @@ fn write_dir(dir: &Path, checked: &CheckOutput, page: &str) -> Result<(), AnyErr
         None => {}
     }
     let results = &checked.results;
-    write_whole(dir, file::RESULTS, (serde_json::to_string_pretty(results)? + "\n").as_bytes())?;
-    write_whole(dir, file::REPORT, page.as_bytes())?;
-    Ok(write_whole(
+    write_atomic(dir, file::RESULTS, (serde_json::to_string_pretty(results)? + "\n").as_bytes())?;
+    write_atomic(dir, file::REPORT, page.as_bytes())?;
+    Ok(write_atomic(
         dir,
         file::SUMMARY,
         Summary { results, report: Some(file::REPORT) }.markdown().as_bytes(),

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use checkers::jsonl::{self, TornTail};
+use checkers::jsonl::{self, TruncatedTail};
 use checkers::{Budget, History, OpStatus};
 use rand::SeedableRng;
 use tokio::task::LocalSet;
@@ -97,7 +97,7 @@ fn history_with(first: FirstClient, raised: Option<&Interrupt>) -> History {
 
 fn read(path: &Path) -> History {
     let file = std::io::BufReader::new(std::fs::File::open(path).unwrap());
-    jsonl::read(file, TornTail::Refuse).unwrap().history
+    jsonl::read(file, TruncatedTail::Refuse).unwrap().history
 }
 
 /// Returns the process, status and error of each operation on the first thread.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use checkers::jsonl::{self, TornTail};
+use checkers::jsonl::{self, TruncatedTail};
 use checkers::registry::linearizable_by_name;
 use checkers::{Budget, Verdict, check_guarded};
 use quorum_kv::Node;
@@ -45,7 +45,7 @@ pub fn simulate_with_quorum<const QUORUM: usize>(
                 .expect("the server can read its own data")
         },
     );
-    let history = jsonl::read(sim.run().as_bytes(), TornTail::Refuse).expect("a history").history;
+    let history = jsonl::read(sim.run().as_bytes(), TruncatedTail::Refuse).expect("a history").history;
     let checker = linearizable_by_name("per-key-cas-register").expect("a checker");
     let verdict = check_guarded(&*checker, &history, &Budget::default()).verdict;
     (sim, verdict)
