@@ -89,7 +89,11 @@ impl<M: Model> Model for PerKey<M> {
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
         if !self.keyed {
             let decoded = self.inner.decode(operation)?;
-            return Ok(decoded.map(|Decoded { key, input, output }| Decoded { key, input, output }));
+            return Ok(decoded.map(|inner| Decoded {
+                key: inner.key,
+                input: inner.input,
+                output: inner.output,
+            }));
         }
         let Some((key, argument)) = operation.argument.as_pair() else {
             let inner = self.inner.name();

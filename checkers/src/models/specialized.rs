@@ -56,7 +56,7 @@ fn process<I, O>(history: &History, call: &Call<I, O>) -> Option<u32> {
 /// Reports that `call` observed a value that was never written.
 pub(crate) fn unwritten_value<I, O>(call: &Call<I, O>) -> Named {
     let finding = Sentence::new("{} found a value that nothing had written", &[span(call)?.call]);
-    Some(("values that nobody wrote", SpecialResult::Invalid(Contradiction::new(finding, Vec::new()))))
+    Some(("unwritten values", SpecialResult::Invalid(Contradiction::new(finding, Vec::new()))))
 }
 
 pub(crate) fn mutex(calls: &[Call<MutexInput, MutexDone>], history: &History) -> Named {

@@ -100,6 +100,11 @@ const FAMILIES: &[Listed] = &[
     listed("internal", "a transaction did not see its own writes"),
     listed("future-read", "a client read a value before it was written"),
     listed("cyclic-versions", "the versions of a key formed a cycle"),
+    listed("cycle-search-incomplete", "the search for cycles did not finish"),
+    listed("empty-transaction-graph", "no transaction depends on another, so nothing was checked"),
+    listed("duplicate-appends", "clients appended the same value twice"),
+    listed("duplicate-writes", "clients wrote the same value twice"),
+    listed("write-skew", "two transactions each overwrote a value that the other read"),
 ];
 
 /// Returns the name to show for an anomaly in evidence. Anything but an alias is returned unchanged.

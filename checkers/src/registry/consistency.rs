@@ -38,7 +38,7 @@ pub const TRANSACTION_CONSISTENCY: &[Listed] = &[
     Listed { name: "pram", summary: "each session sees every other session's writes in order" },
     Listed {
         name: "read-committed",
-        summary: "after reading from a transaction, a reader sees no value that it overwrote",
+        summary: "after reading from transaction T, a reader sees no value that T overwrote",
     },
     Listed {
         name: "read-atomic",

@@ -40,7 +40,11 @@ impl Model for BadHint {
     }
 
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
-        Ok(Register.decode(operation)?.map(|Decoded { key, input, output }| Decoded { key, input, output }))
+        Ok(Register.decode(operation)?.map(|inner| Decoded {
+            key: inner.key,
+            input: inner.input,
+            output: inner.output,
+        }))
     }
 
     fn observes(&self, _: &[RegisterCall]) -> bool {

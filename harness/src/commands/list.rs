@@ -10,6 +10,7 @@ use serde_json::{Map, Value as Json, json};
 use crate::cli::args::{ListArgs, Listing};
 use crate::commands::print_json;
 use crate::exit::Exit;
+use crate::nemesis::kinds::variety::former_name;
 use crate::nemesis::{FaultClass, NodeSelector, PartitionKind, Pattern};
 use crate::output;
 
@@ -149,9 +150,10 @@ fn faults() -> Vec<Entry> {
         let entry = class.varieties().iter().fold(entry, |entry, variety| {
             let amount = variety.amount.map(|unit| format!("=… ({})", unit.example())).unwrap_or_default();
             let named = if variety.fair { "" } else { "; only when named" };
+            let alias = former_name(variety.name).map(|name| format!("; alias: {name}")).unwrap_or_default();
             entry.with(
                 "variety",
-                format!("{}:{}{amount}: {}{named}", class.name(), variety.name, variety.summary),
+                format!("{}:{}{amount}: {}{named}{alias}", class.name(), variety.name, variety.summary),
             )
         });
         let entry = match class.amount() {
@@ -160,13 +162,17 @@ fn faults() -> Vec<Entry> {
         };
         entry.with("aims", format!("{}@…: {}", class.name(), selectors.join(", ")))
     };
-    let patterns = Pattern::ALL.iter().map(|pattern| Entry::new(pattern.name(), pattern.summary()));
+    let patterns = Pattern::ALL.iter().map(|pattern| {
+        Entry::new(pattern.name(), pattern.summary())
+            .with("aliases", former_name(pattern.name()).unwrap_or_default())
+    });
     FaultClass::ALL.into_iter().map(class).chain(patterns).collect()
 }
 
 /// Lists all anomalies, with transaction anomalies last.
 fn anomalies() -> Vec<Entry> {
     let of_transactions = Anomaly::all()
+        .filter(|anomaly| ANOMALIES.iter().all(|listed| listed.name != anomaly.name()))
         .filter_map(|anomaly| Some(Entry::new(anomaly.name(), anomaly_summary(anomaly.name())?)));
     let others = ANOMALIES.iter().map(|listed| {
         Entry::new(listed.name, listed.summary).with("aliases", anomaly_aliases(listed.name).join(", "))

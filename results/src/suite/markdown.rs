@@ -46,14 +46,18 @@ impl SuiteResults {
         let counts = counts.into_iter().filter(|(count, _)| *count > 0);
         let mut parts: Vec<String> = counts.map(|(count, label)| format!("{count} {label}")).collect();
         let skipped = self.cases.iter().filter(|case| case.skipped.is_some()).count();
-        parts.extend((skipped > 0).then(|| format!("{skipped} cases skipped or cut short")));
-        parts.extend((self.retried() > 0).then(|| format!("{} harness failures retried", self.retried())));
+        parts.extend((skipped > 0).then(|| counted(skipped, "case") + " skipped or cut short"));
+        parts.extend((self.retried() > 0).then(|| counted(self.retried(), "harness failure") + " retried"));
         if !self.missing_shards.is_empty() {
             let missing: Vec<String> = self.missing_shards.iter().map(usize::to_string).collect();
             parts.push(format!("shards missing: {}", missing.join(", ")));
         }
-        format!("{} ({} runs): {}", self.verdict(), runs, parts.join(", "))
+        format!("{} ({}): {}", self.verdict(), counted(runs, "run"), parts.join(", "))
     }
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 impl CaseResult {

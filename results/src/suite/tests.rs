@@ -65,7 +65,7 @@ fn suite_takes_worst_exit_code_and_reports_skipped_cases() {
         "| – | `one` | skipped: no redis |",
         "| ? | `one` | 2 of 3 | 2.5 | lost | valid 0 of 1 |",
         "- `one`, seed 1: exit code 0, because \\| of &lt;that>",
-        "inconclusive (5 runs): 4 as expected, 1 missed the expected failure, 1 cases skipped or cut short",
+        "inconclusive (5 runs): 4 as expected, 1 missed the expected failure, 1 case skipped or cut short",
     ] {
         assert!(table.contains(part), "{part} is missing in\n{table}");
     }

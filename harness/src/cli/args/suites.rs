@@ -39,8 +39,8 @@ pub struct SuiteArgs {
     /// `stormglass merge`
     #[arg(long, value_parser = shard, value_name = "I/N")]
     pub shard: Option<Shard>,
-    /// Time budget for the suite; the most informative runs go first, and runs that would exceed the
-    /// budget are skipped
+    /// Time budget for the suite; every case runs once before any runs twice, and runs that would
+    /// exceed the budget are skipped
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub budget: Option<Duration>,
     /// When to keep the files of a run

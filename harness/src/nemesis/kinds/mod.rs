@@ -8,4 +8,4 @@ pub mod disk;
 pub mod limit;
 pub mod membership;
 pub mod network;
-pub(super) mod variety;
+pub(crate) mod variety;

@@ -125,10 +125,16 @@ pub(super) fn effect<'a, E>(table: &'a [Definition<E>], name: &str) -> &'a E {
     &row.unwrap_or_else(|| panic!("unknown fault variety `{name}`")).effect
 }
 
+/// Former and current names of varieties and patterns.
+const RENAMED: [(&str, &str); 3] =
+    [("coup", "isolate-leader-kill-rest"), ("foul", "mixed"), ("restore", "rollback")];
+
+pub(crate) fn former_name(name: &str) -> Option<&'static str> {
+    RENAMED.iter().find(|(_, current)| *current == name).map(|(former, _)| *former)
+}
+
 /// Translates the former name of a variety or pattern. Other names are returned unchanged.
 pub(crate) fn current_name(name: &str) -> &str {
-    const RENAMED: [(&str, &str); 3] =
-        [("coup", "isolate-leader-kill-rest"), ("foul", "mixed"), ("restore", "rollback")];
     RENAMED.iter().find(|(former, _)| *former == name).map_or(name, |(_, current)| current)
 }
 
