@@ -43,7 +43,7 @@ pub fn postgres_can_run() -> bool {
     if !have("/usr/lib/postgresql/*/bin/postgres", "postgresql") {
         return false;
     }
-    let user = ["--user", "--map-user=1000", "true"];
+    let user = ["--user", "--map-user=65534", "true"];
     let can = Command::new("unshare").args(user).status().is_ok_and(|status| status.success());
     if !can {
         skip("PostgreSQL needs a non-root user, and user namespaces are unavailable");
