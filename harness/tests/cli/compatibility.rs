@@ -163,7 +163,10 @@ fn stored_runs_and_suites_give_the_same_results() {
 fn target_and_suite_files_load() {
     for name in ["etcd", "etcd-v2", "postgres", "redis", "zookeeper"] {
         assert_run_is_accepted(&format!("targets/{name}.toml"));
-        assert_run_is_accepted(&format!("../../../../targets/examples/{name}.toml"));
+        // The current files may use features that the released binary lacks.
+        if std::env::var_os("STORMGLASS_REFERENCE").is_none() {
+            assert_run_is_accepted(&format!("../../../../targets/examples/{name}.toml"));
+        }
     }
     let cases = finish(command(SAMPLES, "suite all-tables.toml --list")).with_code(0).stdout;
     for case in ["failover loses nothing", "redis/set/partition", "raft.leader-reads-locally"] {
