@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`store`] | requests, and the traits that a protocol implements |
 //! | [`definite`] | which errors prove that a request had no effect |
+//! | [`backoff`] | the limit on requests to a server that refuses them |
 //! | `driver` | what a protocol declares about itself |
 //! | `lock_service` | the trait that a lock implements |
 //! | [`store_client`] | a workload client on top of any protocol |
@@ -14,6 +15,7 @@
 //! | [`stream`], [`web`] | TCP, TLS and HTTP connections |
 //! | [`external`] | client programs that users supply |
 
+pub mod backoff;
 pub mod definite;
 pub(crate) mod driver;
 pub mod etcd;
