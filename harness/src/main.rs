@@ -33,7 +33,7 @@ fn main() -> ExitCode {
         Command::Report(args) => report::report(&args).into(),
         Command::Serve(args) => serve::serve(&args),
         Command::Doctor(args) => doctor::doctor(&args).into(),
-        Command::Clean(args) => clean::clean(&args).into(),
+        Command::Clean(args) => clean::clean_with(&args, &cli.clean).into(),
         Command::Manual(args) => manual::manual(&args).into(),
         Command::Node(args) => node::node(args).into(),
         Command::Agent(args) => agent::agent(&args).into(),

@@ -6,7 +6,7 @@
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 
 use super::args::{Cli, Command};
-use super::options::{CheckOptions, RunOptions};
+use super::options::{CheckOptions, CleanOptions, RunOptions};
 
 /// A parsed command line. The options of the commands that were not chosen have their defaults.
 #[derive(Debug)]
@@ -18,12 +18,15 @@ pub struct CommandLine {
     pub run: RunOptions,
     /// Additional flags of `check`.
     pub check: CheckOptions,
+    /// Additional flags of `clean`.
+    pub clean: CleanOptions,
 }
 
 fn with_options(program: clap::Command) -> clap::Command {
     program.mut_subcommands(|command| match command.get_name() {
         "run" => add::<RunOptions>(command),
         "check" => add::<CheckOptions>(command),
+        "clean" => add::<CleanOptions>(command),
         _ => command,
     })
 }
@@ -54,6 +57,7 @@ impl FromArgMatches for CommandLine {
             command: Cli::from_arg_matches(matches)?.command,
             run: options(matches, "run")?,
             check: options(matches, "check")?,
+            clean: options(matches, "clean")?,
         })
     }
 

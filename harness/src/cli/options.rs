@@ -41,3 +41,8 @@ pub struct CheckOptions {
     #[arg(short, long, value_name = "DIR", help_heading = "Output")]
     pub out: Option<PathBuf>,
 }
+
+/// Additional flags of `stormglass clean`.
+#[derive(Debug, Clone, Default, Args)]
+#[non_exhaustive]
+pub struct CleanOptions {}

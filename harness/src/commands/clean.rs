@@ -4,12 +4,18 @@ use crate::backend::docker::DockerError;
 use crate::backend::docker::leftovers::{self, RunResources};
 use crate::backend::docker::owner::ControllerState;
 use crate::cli::args::CleanArgs;
+use crate::cli::options::CleanOptions;
 use crate::commands::print_error;
 use crate::exit::Exit;
 use crate::output;
 
 /// Removes leftover resources and prints the outcome for each run and image.
 pub fn clean(args: &CleanArgs) -> Exit {
+    clean_with(args, &CleanOptions::default())
+}
+
+/// Like [`clean`], with the additional flags.
+pub fn clean_with(args: &CleanArgs, _options: &CleanOptions) -> Exit {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
