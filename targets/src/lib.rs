@@ -36,7 +36,7 @@ use std::sync::Arc;
 pub use membership::{JoiningOrder, Membership};
 pub use target::{
     Bug, Failpoint, FileContent, NodeAddress, NodeFile, NodeStatus, OptionError, ProcessSpec, Program,
-    RESERVED, StopSignal, Target, TargetOption, TargetOptions,
+    RESERVED, ServerInfo, StopSignal, Target, TargetOption, TargetOptions,
 };
 
 #[doc(hidden)]

@@ -2,6 +2,7 @@
 
 pub(crate) mod node;
 pub(crate) mod options;
+pub(crate) mod server;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -19,6 +20,7 @@ pub use node::{
     is_installed, resolve_program,
 };
 pub use options::{OptionError, TargetOption, TargetOptions};
+pub use server::ServerInfo;
 
 #[doc(hidden)]
 pub use crate::compat::target::*;
@@ -175,6 +177,18 @@ pub trait Target: Send + Sync {
     /// # Errors
     /// Fails if the node does not respond.
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String>;
+
+    /// Returns the address of an existing server, without credentials. Output shows it instead of the
+    /// node's name. Nodes that the harness starts have none.
+    fn endpoint(&self, _node: &NodeAddress) -> Option<String> {
+        None
+    }
+
+    /// Asks a node for its product, version and role. Returns `None` if it does not answer or cannot
+    /// tell. The harness calls this every few seconds and limits the time.
+    async fn describe(&self, _node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
+        None
+    }
 
     /// Opens a client for `process` whose home node is `cluster[home]`.
     ///

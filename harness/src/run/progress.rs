@@ -7,8 +7,11 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use results::nemesis::events::WarningEvent;
+use results::text::visible;
 
 use crate::nemesis::FaultRunner;
+use crate::nemesis::runner::record_event;
 use crate::output;
 use crate::recorder::Recorder;
 
@@ -101,6 +104,12 @@ impl Progress {
     /// Prints a line above the status line.
     pub fn println(&self, line: &str) {
         self.shared.println(line);
+    }
+
+    /// Prints a warning and records it, so that the results of the run repeat it.
+    pub fn warn(&self, recorder: &Recorder, text: &str) {
+        self.println(&format!("warning: {}", visible(text)));
+        record_event(recorder, &WarningEvent::new(text));
     }
 
     /// Returns a closure that prints `line` and can be called from any thread.

@@ -203,6 +203,20 @@ values! {
         /// One message per problem.
         pub what: Vec<String>,
     }
+
+    /// The user should know of a risk or a problem that does not change the verdict.
+    #[non_exhaustive]
+    pub struct WarningEvent = "warning" {
+        /// The message, in lower case and without a full stop.
+        pub text: String,
+    }
+}
+
+impl WarningEvent {
+    /// Creates a warning with this message.
+    pub fn new(text: impl Into<String>) -> Self {
+        WarningEvent { text: text.into() }
+    }
 }
 
 /// The nodes that report being primary from now on, each with its term if it has one.

@@ -6,7 +6,7 @@ use workloads::Op;
 
 use super::definite::ClientError;
 use crate::clients::lock_service::LockService;
-use crate::target::NodeStatus;
+use crate::target::{NodeStatus, ServerInfo};
 
 #[doc(hidden)]
 pub use crate::compat::store::*;
@@ -212,6 +212,12 @@ pub trait Protocol: Send + Sync {
     /// # Errors
     /// Fails if the server does not respond or is not ready to serve.
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError>;
+
+    /// Returns the product, version and role of the server at `address`, or `None` if it does not
+    /// answer or cannot tell.
+    async fn describe(&self, _address: &str) -> Option<ServerInfo> {
+        None
+    }
 
     /// Returns a digest of each server's data, or `None` if the protocol has no digests. Servers with
     /// equal data have equal digests.

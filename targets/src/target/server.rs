@@ -1,0 +1,32 @@
+//! What a running server reports about itself.
+
+/// The product, version and role of a server, for the summary and the report.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ServerInfo {
+    /// The name of the product, such as `Valkey`.
+    pub product: String,
+    /// The version, such as `9.1.0`, if the server reveals it.
+    pub version: Option<String>,
+    /// The role in the product's own terms, such as `replica` or `leader`.
+    pub role: Option<String>,
+}
+
+impl ServerInfo {
+    /// Describes a server whose version and role are unknown.
+    pub fn new(product: impl Into<String>) -> Self {
+        ServerInfo { product: product.into(), version: None, role: None }
+    }
+
+    /// Sets the version.
+    #[must_use]
+    pub fn with_version(self, version: impl Into<String>) -> Self {
+        ServerInfo { version: Some(version.into()), ..self }
+    }
+
+    /// Sets the role.
+    #[must_use]
+    pub fn with_role(self, role: impl Into<String>) -> Self {
+        ServerInfo { role: Some(role.into()), ..self }
+    }
+}
