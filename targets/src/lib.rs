@@ -10,6 +10,7 @@
 //! | [`redis_lock`], [`locks`] | locks on independent Redis servers, and the client for all locks |
 //! | [`mod@file`] | targets defined in TOML, including etcd, PostgreSQL and ZooKeeper |
 //! | [`endpoints`] | existing servers |
+//! | [`proxy`] | faults between clients and existing servers |
 //! | [`election`] | a client that polls a node for its leader |
 //! | [`clients`] | client protocols, and client programs that users supply |
 //! | [`user_file`] | reading user-supplied files with size limits |
@@ -23,6 +24,7 @@ pub mod in_repo;
 pub mod locks;
 pub mod membership;
 pub mod primary_backup;
+pub mod proxy;
 pub mod quorum_kv;
 pub mod raft_kv;
 pub mod redis;

@@ -12,7 +12,7 @@
 //! | `lock_service` | the trait that a lock implements |
 //! | [`store_client`] | a workload client on top of any protocol |
 //! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`] | one protocol each |
-//! | [`stream`], [`web`] | TCP, TLS and HTTP connections |
+//! | `socket`, `transport`, [`stream`], [`web`] | TCP, Unix, TLS and HTTP connections |
 //! | [`external`] | client programs that users supply |
 
 pub mod backoff;
@@ -24,9 +24,11 @@ pub(crate) mod lock_service;
 pub mod postgres;
 pub mod redis;
 pub(crate) mod resp;
+pub(crate) mod socket;
 pub mod store;
 pub mod store_client;
 pub mod stream;
+pub(crate) mod transport;
 pub mod web;
 pub mod zookeeper;
 

@@ -1,23 +1,23 @@
-//! TCP connections with optional TLS.
+//! TLS settings, and direct TCP connections with optional TLS.
 
 use std::io;
-use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use nix::errno::Errno;
-use nix::sys::socket::{MsgFlags, recv};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::client::WantsClientCert;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore};
 
 use super::definite::ClientError;
+use super::socket::handshake_error;
+use super::transport::{Transport, Unread, connect_tcp, unix_path};
 use crate::user_file::{self, CONFIG_MIB};
 
 #[doc(hidden)]
@@ -61,14 +61,7 @@ impl TlsConfig {
         if roots.is_empty() {
             return Err(format!("{}: the file contains no usable CA certificate", from.display()));
         }
-        // The other provider is written in C and needs CMake, and no database uses its extra algorithms
-        // yet.
-        #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
-        let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .with_root_certificates(roots);
+        let builder = trusting(roots)?;
         let config = match identity {
             None => builder.with_no_client_auth(),
             Some((certificate, key)) => {
@@ -81,6 +74,38 @@ impl TlsConfig {
         };
         Ok(TlsConfig(Arc::new(config)))
     }
+
+    /// Returns settings that reject every server.
+    pub(super) fn without_authorities() -> Result<Self, String> {
+        Ok(TlsConfig(Arc::new(trusting(RootCertStore::empty())?.with_no_client_auth())))
+    }
+
+    /// Returns the same settings, offering these application protocols.
+    pub(crate) fn with_alpn(&self, protocols: &[&str]) -> Self {
+        let mut config = ClientConfig::clone(&self.0);
+        config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
+        TlsConfig(Arc::new(config))
+    }
+
+    pub(super) async fn handshake<S>(&self, address: &str, stream: S) -> io::Result<TlsStream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let host = match unix_path(address) {
+            Some(_) => "localhost",
+            None => address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']),
+        };
+        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+        TlsConnector::from(Arc::clone(&self.0)).connect(name, stream).await
+    }
+}
+
+fn trusting(roots: RootCertStore) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, String> {
+    // The other provider is written in C and needs CMake, and no database uses its extra algorithms yet.
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
+    let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
+    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    Ok(builder.map_err(|error| error.to_string())?.with_root_certificates(roots))
 }
 
 fn pem(file: &Path) -> Result<Vec<u8>, String> {
@@ -92,7 +117,7 @@ fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     read.map_err(|error| format!("{}: {error}", file.display()))
 }
 
-/// A connection to a server.
+/// A direct TCP connection to a server, which the proxy does not affect.
 pub enum Stream {
     /// An unencrypted connection.
     Plain(TcpStream),
@@ -106,28 +131,18 @@ impl Stream {
     /// # Errors
     /// Fails if the connection or the TLS handshake fails.
     pub async fn connect(address: &str, security: Option<&TlsConfig>) -> Result<Self, ClientError> {
-        let stream = TcpStream::connect(address).await.map_err(ClientError::unsent)?;
-        stream.set_nodelay(true).map_err(ClientError::unsent)?;
-        let Some(TlsConfig(config)) = security else { return Ok(Stream::Plain(stream)) };
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-        let name = ServerName::try_from(host.to_owned()).map_err(ClientError::unsent)?;
-        let secured = TlsConnector::from(Arc::clone(config)).connect(name, stream).await;
-        secured
-            .map(|stream| Stream::Secure(Box::new(stream)))
-            .map_err(|error| ClientError::unsent(format!("TLS handshake with {address} failed: {error}")))
+        let stream = connect_tcp(address).await.map_err(ClientError::unsent)?;
+        let Some(tls) = security else { return Ok(Stream::Plain(stream)) };
+        let secured = tls.handshake(address, stream).await;
+        Ok(Stream::Secure(Box::new(secured.map_err(|error| handshake_error(address, &error))?)))
     }
 
     /// Returns whether the connection appears open and has no unsolicited data. Sends nothing.
     pub fn is_idle(&self) -> bool {
-        let socket = match self {
-            Stream::Plain(stream) => stream,
-            Stream::Secure(stream) => stream.get_ref().0,
-        };
-        let peeked = recv(socket.as_raw_fd(), &mut [0], MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT);
-        match peeked {
-            Err(error) => error == Errno::EAGAIN,
+        match self {
+            Stream::Plain(stream) => stream.unread() == Unread::Nothing,
             // Pending bytes may be TLS control messages.
-            Ok(bytes) => bytes > 0 && matches!(self, Stream::Secure(_)),
+            Stream::Secure(stream) => stream.get_ref().0.unread() != Unread::Closed,
         }
     }
 }

@@ -1,0 +1,126 @@
+//! The connections of built-in clients: TCP or Unix sockets, with optional TLS. Those of workload
+//! clients pass through the [proxy].
+
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::time::timeout;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::{Error as TlsError, InvalidMessage};
+
+use super::definite::ClientError;
+use super::stream::TlsConfig;
+use super::transport::{self, Transport, Unread};
+use crate::proxy;
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Redis and HTTP servers answer this without any effect. It is longer than the HTTP/2 preface, for which
+/// etcd waits.
+const PLAIN_PROBE: &[u8] = b"PING stormglass-checks-for-tls\r\n\r\n";
+/// The first byte of a TLS alert.
+const TLS_ALERT: u8 = 0x15;
+
+/// A connection to a server.
+pub(crate) enum Socket {
+    Plain(Box<dyn Transport>),
+    Secure(Box<TlsStream<Box<dyn Transport>>>),
+}
+
+impl Socket {
+    /// Connects to `host:port`, `unix:PATH` or an absolute path. The caller limits the time.
+    pub(crate) async fn connect(address: &str, tls: Option<&TlsConfig>) -> Result<Self, ClientError> {
+        let stream = proxy::connect(address).await.map_err(ClientError::unsent)?;
+        let Some(tls) = tls else { return Ok(Socket::Plain(stream)) };
+        let secured = tls.handshake(address, stream).await;
+        Ok(Socket::Secure(Box::new(secured.map_err(|error| handshake_error(address, &error))?)))
+    }
+
+    /// Returns whether the connection appears open and has no unsolicited data. Sends nothing.
+    pub(crate) fn is_idle(&self) -> bool {
+        match self {
+            Socket::Plain(stream) => stream.unread() == Unread::Nothing,
+            // Pending bytes may be TLS control messages.
+            Socket::Secure(stream) => stream.get_ref().0.unread() != Unread::Closed,
+        }
+    }
+
+    /// Returns the application protocol that the TLS handshake chose.
+    pub(crate) fn alpn(&self) -> Option<&[u8]> {
+        match self {
+            Socket::Plain(_) => None,
+            Socket::Secure(stream) => stream.get_ref().1.alpn_protocol(),
+        }
+    }
+}
+
+fn tls_error(error: &io::Error) -> Option<&TlsError> {
+    error.get_ref()?.downcast_ref()
+}
+
+pub(super) fn handshake_error(address: &str, error: &io::Error) -> ClientError {
+    ClientError::unsent(match tls_error(error) {
+        Some(TlsError::InvalidMessage(InvalidMessage::InvalidContentType)) => lacks_tls(address),
+        _ => format!("TLS handshake with {address} failed: {error}"),
+    })
+}
+
+fn lacks_tls(address: &str) -> String {
+    format!("{address} does not use TLS: it answers in plain text; connect without TLS, or to its TLS port")
+}
+
+/// Explains a failed first contact if only one side uses TLS. That takes a second connection, because
+/// servers answer the wrong protocol with silence or a reset.
+pub(crate) async fn tls_mismatch(address: &str, uses_tls: bool) -> Option<String> {
+    let probe = async {
+        let mut stream = transport::connect(address).await.ok()?;
+        if uses_tls {
+            stream.write_all(PLAIN_PROBE).await.ok()?;
+            return (stream.read_u8().await.ok()? != TLS_ALERT).then(|| lacks_tls(address));
+        }
+        let error = TlsConfig::without_authorities().ok()?.handshake(address, stream).await.err()?;
+        matches!(tls_error(&error)?, TlsError::InvalidCertificate(_) | TlsError::AlertReceived(_)).then(
+            || {
+                format!(
+                    "{address} expects TLS, but the client sent plain text; add --opt tls=true, and \
+                 --opt tls-ca=FILE for a private CA"
+                )
+            },
+        )
+    };
+    timeout(PROBE_TIMEOUT, probe).await.ok()?
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            Socket::Plain(stream) => Pin::new(stream).poll_read(cx, buf),
+            Socket::Secure(stream) => Pin::new(stream).poll_read(cx, buf),
+        }
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        match self.get_mut() {
+            Socket::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
+            Socket::Secure(stream) => Pin::new(stream).poll_write(cx, bytes),
+        }
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            Socket::Plain(stream) => Pin::new(stream).poll_flush(cx),
+            Socket::Secure(stream) => Pin::new(stream).poll_flush(cx),
+        }
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            Socket::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
+            Socket::Secure(stream) => Pin::new(stream).poll_shutdown(cx),
+        }
+    }
+}
