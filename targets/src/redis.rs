@@ -5,6 +5,7 @@
 
 mod assembly;
 mod config;
+pub(crate) mod login;
 mod settled;
 
 use std::path::Path;
@@ -30,7 +31,7 @@ const PORT: u16 = 6379;
 const SENTINEL_PORT: u16 = 26379;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Starts a sentinel in the background, then replaces the shell with the server.
-const WITH_SENTINEL: &str = "\"$0\" sentinel.conf --sentinel & exec \"$0\" redis.conf";
+const WITH_SENTINEL: &str = r#""$0" "$2" --sentinel & exec "$0" "$1""#;
 
 /// The target `redis`.
 #[derive(Default)]
@@ -125,17 +126,18 @@ impl Target for Redis {
         let binary = settings.binary.as_str();
         let (program, args) = match settings.topology {
             Topology::Sentinel => ("sh", vec!["-c", WITH_SENTINEL, binary]),
-            _ => (binary, vec!["redis.conf"]),
+            _ => (binary, Vec::new()),
         };
-        let args = args.into_iter().map(str::to_owned).collect();
-        let files = config::files(&settings, node, cluster, data_dir);
+        let files = config::files(&settings, node, cluster, data_dir)?;
+        let paths = files.iter().map(|file| file.path.as_str());
+        let args = args.into_iter().chain(paths).map(str::to_owned).collect();
         Ok(ProcessSpec { files, ..ProcessSpec::new(Program::Path(program.into()), args) })
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
         let topology = *self.topology.lock().unwrap_or_else(PoisonError::into_inner);
         let asked = async {
-            let status = RedisProtocol::default().status(&client_address(node)).await?;
+            let status = login::protocol(node).status(&client_address(node)).await?;
             if topology != Some(Topology::Sentinel) {
                 return Ok(status);
             }
@@ -170,7 +172,8 @@ impl Target for Redis {
             (_, Reads::Primary) => (true, Route::Primary),
             (_, Reads::Home) => (false, Route::Anywhere),
         };
-        let protocol = RedisProtocol { primaries_only, ..RedisProtocol::default() };
+        let node = cluster.get(home).ok_or("the cluster has no such node")?;
+        let protocol = RedisProtocol { primaries_only, ..login::protocol(node) };
         let nodes = cluster.iter().map(|node| (node.name.clone(), client_address(node)));
         Ok(Box::new(StoreClient::new(Arc::new(protocol), nodes, home, route, options.op_timeout)))
     }

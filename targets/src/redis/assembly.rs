@@ -5,9 +5,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::config::{PRIMARY, Topology};
-use super::{PORT, SENTINEL_PORT, client_address};
+use super::{PORT, SENTINEL_PORT, client_address, login};
 use crate::clients::definite::ClientError;
-use crate::clients::redis::{Redis, RespConnection, unexpected};
+use crate::clients::redis::{RespConnection, unexpected};
 use crate::clients::resp::Reply;
 use crate::target::NodeAddress;
 
@@ -30,7 +30,7 @@ pub(super) struct SentinelView {
 
 /// Queries the sentinel on a node.
 pub(super) async fn sentinel_view(node: &NodeAddress) -> Result<SentinelView, ClientError> {
-    let mut connection = Redis::default().dial(&format!("{}:{SENTINEL_PORT}", node.client)).await?;
+    let mut connection = login::protocol(node).dial(&format!("{}:{SENTINEL_PORT}", node.client)).await?;
     let mut before = view(&mut connection).await?;
     loop {
         // During a failover, `SENTINEL MASTER` reports the new epoch with the old address. This command
@@ -101,7 +101,7 @@ async fn wait_to_retry(deadline: Instant, missing: String) -> Result<(), String>
 }
 
 pub(super) async fn connect(node: &NodeAddress) -> Result<RespConnection, String> {
-    Redis::default().dial(&client_address(node)).await.map_err(|error| node_error(node, &error))
+    login::protocol(node).dial(&client_address(node)).await.map_err(|error| node_error(node, &error))
 }
 
 pub(super) async fn ask(
@@ -109,7 +109,8 @@ pub(super) async fn ask(
     node: &NodeAddress,
     args: &[&str],
 ) -> Result<Reply, String> {
-    connection.call(args).await.map_err(|error| format!("{}: {}", args.join(" "), node_error(node, &error)))
+    let command = args[..args.len().min(2)].join(" ");
+    connection.call(args).await.map_err(|error| format!("{command}: {}", node_error(node, &error)))
 }
 
 pub(super) fn node_error(node: &NodeAddress, error: &ClientError) -> String {
@@ -159,8 +160,11 @@ async fn join(cluster: &[NodeAddress], deadline: Instant) -> Result<(), String> 
         ask(&mut connection, node, &["CLUSTER", "SET-CONFIG-EPOCH", &(number + 1).to_string()]).await?;
         if number < primaries.len() {
             let share = |n: usize| SLOTS * n / primaries.len();
-            let (from, to) = (share(number).to_string(), (share(number + 1) - 1).to_string());
-            ask(&mut connection, node, &["CLUSTER", "ADDSLOTSRANGE", &from, &to]).await?;
+            // `ADDSLOTSRANGE` needs Redis 7.0.
+            let slots: Vec<_> = (share(number)..share(number + 1)).map(|slot| slot.to_string()).collect();
+            let args: Vec<_> =
+                ["CLUSTER", "ADDSLOTS"].into_iter().chain(slots.iter().map(String::as_str)).collect();
+            ask(&mut connection, node, &args).await?;
         }
         if let Reply::Text(name) = ask(&mut connection, node, &["CLUSTER", "MYID"]).await? {
             names.push(name);

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serving::server::parse_duration;
 
-use super::{PORT, SENTINEL_PORT};
-use crate::target::{FileContent, NodeAddress, NodeFile, OptionError, TargetOptions, resolve_program};
+use super::{PORT, SENTINEL_PORT, login};
+use crate::target::{NodeAddress, NodeFile, OptionError, TargetOptions, resolve_program};
 
 /// The name by which sentinels know the primary.
 pub(super) const PRIMARY: &str = "main";
@@ -118,38 +118,41 @@ fn choice<T: Copy>(name: &str, given: Option<&str>, all: &[(&str, T)], default: 
     found.ok_or_else(|| OptionError { reason: format!("--opt {name}={given}: expected one of: {}", known()) })
 }
 
-/// Returns a node's configuration files. They are written only once, because Redis records the current
-/// primary in them.
+/// Returns the configuration file of a node's server, followed by that of its sentinel if it has one.
 pub(super) fn files(
     settings: &Settings,
     node: &NodeAddress,
     cluster: &[NodeAddress],
     data: &Path,
-) -> Vec<NodeFile> {
-    let file =
-        |path: &str, text| NodeFile { path: path.to_owned(), content: FileContent::Text(text), once: true };
+) -> Result<Vec<NodeFile>, OptionError> {
     let first = cluster.first().unwrap_or(node);
-    let mut files = vec![file("redis.conf", server(settings, node, first, data))];
+    let lines = server(settings, node, first, data);
+    let mut files = vec![login::config_file(node, "redis.conf", lines, &["masterauth"])?];
     if settings.topology == Topology::Sentinel {
-        files.push(file("sentinel.conf", sentinel(settings, node, first, cluster.len())));
+        let lines = sentinel(settings, node, first, cluster.len());
+        let auth = format!("sentinel auth-pass {PRIMARY}");
+        files.push(login::config_file(node, "sentinel.conf", lines, &[&auth])?);
     }
-    files
+    Ok(files)
 }
 
-/// Returns the `bind` directive. Redis cannot bind the same address twice.
-fn listen(node: &NodeAddress) -> String {
+/// Returns the `bind` directive.
+fn listen(topology: Topology, node: &NodeAddress) -> String {
     let NodeAddress { client, peer, .. } = node;
-    if client == peer { format!("bind {client}") } else { format!("bind {client} {peer}") }
+    if client == peer || topology == Topology::Single {
+        return format!("bind {client}");
+    }
+    // Before 7.0, Redis uses the first address as the source of its connections to other nodes.
+    format!("bind {peer} {client}")
 }
 
-fn server(settings: &Settings, node: &NodeAddress, first: &NodeAddress, data: &Path) -> String {
+fn server(settings: &Settings, node: &NodeAddress, first: &NodeAddress, data: &Path) -> Vec<String> {
     let Settings { persistence, min_replicas, .. } = settings;
     let (peer, ms) = (node.peer, settings.down_after.as_millis());
     let mut lines = vec![
-        listen(node),
+        listen(settings.topology, node),
         format!("port {PORT}"),
-        "protected-mode no".to_owned(),
-        format!("dir {}", data.display()),
+        format!("dir \"{}\"", data.to_string_lossy().replace('\\', "\\\\").replace('"', "\\\"")),
         format!("replica-announce-ip {peer}"),
         // Start a full sync at once instead of waiting for more replicas.
         "repl-diskless-sync-delay 0".to_owned(),
@@ -177,22 +180,20 @@ fn server(settings: &Settings, node: &NodeAddress, first: &NodeAddress, data: &P
         ]),
         _ => {}
     }
-    lines.join("\n") + "\n"
+    lines
 }
 
-fn sentinel(settings: &Settings, node: &NodeAddress, first: &NodeAddress, nodes: usize) -> String {
+fn sentinel(settings: &Settings, node: &NodeAddress, first: &NodeAddress, nodes: usize) -> Vec<String> {
     let ms = settings.down_after.as_millis();
-    let lines = [
-        listen(node),
+    vec![
+        listen(settings.topology, node),
         format!("port {SENTINEL_PORT}"),
-        "protected-mode no".to_owned(),
         format!("sentinel announce-ip {}", node.peer),
         format!("sentinel monitor {PRIMARY} {} {PORT} {}", first.peer, nodes / 2 + 1),
         format!("sentinel down-after-milliseconds {PRIMARY} {ms}"),
         format!("sentinel failover-timeout {PRIMARY} {}", 3 * ms),
         format!("sentinel parallel-syncs {PRIMARY} {nodes}"),
-    ];
-    lines.join("\n") + "\n"
+    ]
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The addresses, server process and status of a node.
 
 use std::net::IpAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
@@ -85,6 +86,8 @@ pub enum FileContent {
 pub const READY_WITHIN: Duration = Duration::from_secs(15);
 /// The subdirectory of a node's directory that is reserved for Stormglass.
 pub const RESERVED: &str = ".stormglass";
+/// The subdirectory for files with secrets. Other users cannot enter it, and it is not fetched from hosts.
+pub(crate) const PRIVATE_DIR: &str = ".stormglass/private";
 /// The file in a node's directory that receives the server's output.
 const SERVER_LOG: &str = "server.log";
 
@@ -104,6 +107,10 @@ impl NodeFile {
         }
         if let Some(dir) = path.parent() {
             std::fs::create_dir_all(dir)?;
+        }
+        // The mode of the file itself would not survive a rewrite by the server.
+        if Path::new(&self.path).starts_with(PRIVATE_DIR) {
+            std::fs::set_permissions(dir.join(PRIVATE_DIR), std::fs::Permissions::from_mode(0o700))?;
         }
         match &self.content {
             FileContent::Text(text) => std::fs::write(&path, text)?,
