@@ -1,14 +1,19 @@
-//! Ctrl-C handling. The first signal makes the run heal, tear down and check its history; the second
-//! exits immediately.
+//! Signal handling. The first signal makes the run heal, tear down and check its history. The second
+//! exits as soon as the run has removed its keys from existing servers.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use thiserror::Error;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Notify;
 
 use crate::exit::Exit;
+use crate::output;
+
+/// How long a second signal waits for a [`DelayedExit`].
+const MAX_EXIT_DELAY: Duration = Duration::from_secs(5);
 
 /// The error for a setup step that the user interrupted.
 #[derive(Debug, Error)]
@@ -23,6 +28,42 @@ pub struct Interrupt(Arc<Inner>);
 struct Inner {
     raised: AtomicBool,
     notify: Notify,
+    /// The request and the warning of the current [`DelayedExit`].
+    delay: Mutex<Option<(Interrupt, String)>>,
+}
+
+/// Delays the exit after a second signal until it is dropped.
+pub(crate) struct DelayedExit {
+    interrupt: Interrupt,
+    /// Raised by the second signal.
+    pub(crate) requested: Interrupt,
+}
+
+impl Drop for DelayedExit {
+    fn drop(&mut self) {
+        if self.interrupt.replace_delay(None).is_none() {
+            exit();
+        }
+    }
+}
+
+fn exit() -> ! {
+    // The sandbox's init process then kills all remaining processes.
+    std::process::exit(i32::from(Exit::Interrupted.code()))
+}
+
+/// Returns whether the program was started with SIGHUP ignored, as by `nohup`.
+fn ignores_hangup() -> bool {
+    // SAFETY: zeroes are a valid `sigaction`, and without a new action the call only reads the current one.
+    unsafe {
+        let mut current: libc::sigaction = std::mem::zeroed();
+        libc::sigaction(libc::SIGHUP, std::ptr::null(), &raw mut current) == 0
+            && current.sa_sigaction == libc::SIG_IGN
+    }
+}
+
+async fn either([one, other]: &mut [Signal; 2]) {
+    tokio::select! { _ = one.recv() => {}, _ = other.recv() => {} }
 }
 
 impl Interrupt {
@@ -65,34 +106,50 @@ impl Interrupt {
         }
     }
 
-    /// Listens for SIGINT and SIGTERM on a dedicated thread, so that a second signal exits even while a
-    /// checker is busy. Calls `on_first_signal` on the first signal.
+    /// Makes a second signal wait for the result to be dropped. If that takes too long, or a third signal
+    /// arrives, the program prints `warning` and exits.
+    pub(crate) fn delay_exit(&self, warning: String) -> DelayedExit {
+        let requested = Interrupt::default();
+        self.replace_delay(Some((requested.clone(), warning)));
+        DelayedExit { interrupt: self.clone(), requested }
+    }
+
+    fn replace_delay(&self, delay: Option<(Interrupt, String)>) -> Option<(Interrupt, String)> {
+        std::mem::replace(&mut *self.0.delay.lock().unwrap_or_else(PoisonError::into_inner), delay)
+    }
+
+    /// Listens for SIGINT, SIGTERM and SIGHUP on a dedicated thread, so that a second signal exits even
+    /// while a checker is busy. Calls `on_first_signal` on the first signal.
     ///
     /// # Errors
     /// Fails if the thread or its runtime cannot be created.
     pub fn listen(&self, on_first_signal: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let (mut stops, mut hangup) = {
+            let _context = runtime.enter();
+            let hangup = (!ignores_hangup()).then(|| signal(SignalKind::hangup())).transpose()?;
+            ([signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?], hangup)
+        };
         let interrupt = self.clone();
         std::thread::Builder::new().name("signals".to_owned()).spawn(move || {
             runtime.block_on(async {
-                let mut on_first_signal = Some(on_first_signal);
-                let (Ok(mut int), Ok(mut term)) =
-                    (signal(SignalKind::interrupt()), signal(SignalKind::terminate()))
-                else {
-                    return;
-                };
-                loop {
-                    tokio::select! { _ = int.recv() => {}, _ = term.recv() => {} }
-                    if interrupt.is_raised() {
-                        // The sandbox's init process then kills all remaining processes.
-                        std::process::exit(i32::from(Exit::Interrupted.code()));
-                    }
+                // A closing terminal sends SIGHUP more than once, so it never counts as a second signal.
+                tokio::select! {
+                    () = either(&mut stops) => {}
+                    Some(()) = async { hangup.as_mut()?.recv().await } => {}
+                }
+                if !interrupt.is_raised() {
                     interrupt.raise();
-                    if let Some(on_first_signal) = on_first_signal.take() {
-                        on_first_signal();
-                    }
+                    on_first_signal();
+                    either(&mut stops).await;
+                }
+                if let Some((requested, warning)) = interrupt.replace_delay(None) {
+                    requested.raise();
+                    let _ = tokio::time::timeout(MAX_EXIT_DELAY, either(&mut stops)).await;
+                    output::err(format_args!("warning: {warning}"));
                 }
             });
+            exit();
         })?;
         Ok(())
     }

@@ -208,6 +208,7 @@ fn discard_data(plan: &Plan, dir: &RunDir, results: &RunResults) {
     for node in &plan.nodes {
         if let Ok(node) = dir.node_dir(node)
             && let Err(error) = std::fs::remove_dir_all(node.join("data"))
+            && error.kind() != std::io::ErrorKind::NotFound
         {
             tracing::warn!(%error, "cannot remove a data directory");
         }

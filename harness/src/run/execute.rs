@@ -20,14 +20,15 @@ use workloads::generator::per_second;
 use workloads::{Capability, Generator, GeneratorExt};
 
 use super::cpu_usage::Stopwatch;
-use super::load::{Load, LoadError, LoadOptions, compared};
+use super::load::{Load, LoadError, LoadOptions, Servers, compared};
 use super::monitor;
 use super::opener::TargetClients;
 use super::pacing::{self, UnderFaults};
 use super::progress::Progress;
+use super::rate::Rate;
 use super::recovery::UntilServing;
 use super::settle::Settled;
-use crate::backend::{Environment, Links, TeardownError};
+use crate::backend::{Backend, Environment, Links, TeardownError};
 use crate::interrupt::Interrupt;
 use crate::nemesis::runner::expected_crashes::ExpectedCrashes;
 use crate::nemesis::runner::{LoadStatus, MAX_EXTENSION, record_event};
@@ -287,13 +288,13 @@ impl Phases<'_> {
             self.settle(&settled, &unhealed.lost).await;
         }
 
-        if let Some(mut reads) = workload.final_generator(&workload_options)
+        if let Some(reads) = workload.final_generator(&workload_options)
             && !self.interrupt.is_raised()
             && unhealed.lost.len() < self.cluster.names().len()
         {
             self.phase(phase::FINAL_READS);
-            let end = self.recorder.now() + FINAL_LIMIT.as_nanos() as u64;
-            load.run(&mut reads, Some(end), self.interrupt).await?;
+            let mut reads = self.rate().apply(reads, self.recorder.now(), FINAL_LIMIT);
+            load.run(&mut reads, None, self.interrupt).await?;
         }
         let (target, cluster) = (&self.plan.target, self.cluster.addresses());
         if !self.interrupt.is_raised()
@@ -340,10 +341,15 @@ impl Phases<'_> {
         Ok(loaded?)
     }
 
+    fn rate(&self) -> Rate {
+        Rate::new(self.plan.rate, self.plan.concurrency, self.plan.nodes.len())
+    }
+
     fn start_load(&self) -> Load {
         let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
         rng.set_stream(LOAD_STREAM);
-        Load::start(
+        Load::start_on(
+            if matches!(self.plan.backend, Backend::Endpoints) { Servers::Shared } else { Servers::Own },
             LoadOptions {
                 concurrency: self.plan.concurrency,
                 nodes: self.cluster.addresses().iter().map(|address| address.name.clone()).collect(),
@@ -366,7 +372,7 @@ impl Phases<'_> {
         )
     }
 
-    /// Continues the workload without a rate limit until every client has succeeded or the recovery
+    /// Continues the workload until every client has succeeded or the recovery
     /// limit passes. Clients whose home node is in `lost` are exempt. Records the outcome and returns
     /// whether the system recovered.
     async fn recover(
@@ -381,11 +387,14 @@ impl Phases<'_> {
         let asked = if self.plan.workload.takes_turns() { all.min(names.len() as u32) } else { all };
         let required = (0..asked).filter(|thread| home_node(thread).is_none_or(|home| !lost.contains(home)));
         let mut until_serving = UntilServing::new(generator, required);
+        if self.plan.workload.takes_turns() {
+            until_serving = until_serving.taking_turns(names.len() as u32);
+        }
         let clients = until_serving.waiting();
         let began = self.recorder.now();
-        let end = began + self.plan.recovery_limit.as_nanos() as u64;
         if clients > 0 {
-            load.run(&mut until_serving, Some(end), self.interrupt).await?;
+            let mut at_rate = self.rate().apply(&mut until_serving, began, self.plan.recovery_limit);
+            load.run(&mut at_rate, None, self.interrupt).await?;
         }
         if self.interrupt.is_raised() && until_serving.served_at().is_none() {
             return Ok(false);
@@ -395,7 +404,8 @@ impl Phases<'_> {
             Some(format!("{node} does not start because {}", self.expected_crashes.damage_reason(node)?))
         };
         let down = lost.iter().filter_map(down).collect::<Vec<_>>().join("; ");
-        let (recovered, at, reason) = match until_serving.served_at() {
+        let served_at = until_serving.served_at().map(|_| began + until_serving.unavailable_for());
+        let (recovered, at, reason) = match served_at {
             Some(at) if lost.is_empty() => (Some(true), at, "every client was served again".to_owned()),
             Some(at) => (Some(true), at, format!("{down}; the clients of the other nodes were served again")),
             None if !lost.is_empty() => (None, now, down),

@@ -5,13 +5,14 @@
 
 mod answers;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::{Event, EventType, Extra, Name, Process, Value};
 use rand_chacha::ChaCha8Rng;
+use targets::clients::backoff;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use workloads::client::CRASH;
@@ -74,6 +75,8 @@ pub struct Load {
     processes: Vec<Process>,
     threads: Vec<Thread>,
     free: VecDeque<Thread>,
+    /// The threads that pause after a refusal, each after the time at which it becomes free.
+    paused: BTreeSet<(u64, Thread)>,
     outstanding: usize,
 }
 
@@ -85,11 +88,31 @@ struct Call {
 struct Completion {
     thread: u32,
     event: Event,
+    pause: Option<Duration>,
+}
+
+/// Who else depends on the servers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Servers {
+    /// They exist only for this run.
+    Own,
+    /// They have other users, so a client pauses when they refuse it.
+    Shared,
 }
 
 impl Load {
     /// Starts the workers on the current (single-threaded) runtime's [`LocalSet`](tokio::task::LocalSet).
     pub fn start(
+        options: LoadOptions,
+        recorder: Arc<Recorder>,
+        opener: Arc<dyn OpenClient>,
+        rng: ChaCha8Rng,
+    ) -> Self {
+        Self::start_on(Servers::Own, options, recorder, opener, rng)
+    }
+
+    pub(super) fn start_on(
+        servers: Servers,
         options: LoadOptions,
         recorder: Arc<Recorder>,
         opener: Arc<dyn OpenClient>,
@@ -109,13 +132,18 @@ impl Load {
                 recorder: Arc::clone(&recorder),
                 client: None,
             };
-            tokio::task::spawn_local(worker.serve(inbox, done.clone()));
+            let serve = worker.serve(inbox, done.clone());
+            match servers {
+                Servers::Own => tokio::task::spawn_local(serve),
+                Servers::Shared => tokio::task::spawn_local(backoff::limited(serve)),
+            };
             workers.push(calls);
         }
         let threads: Vec<_> = (0..options.concurrency).map(Thread::Client).collect();
         Load {
             processes: (0..options.concurrency).filter_map(|t| Process::client(t.into())).collect(),
             free: threads.iter().copied().collect(),
+            paused: BTreeSet::new(),
             outstanding: 0,
             threads,
             options,
@@ -145,6 +173,9 @@ impl Load {
             if let Some(error) = self.recorder.error() {
                 return Err(error.into());
             }
+            while self.paused.first().is_some_and(|(until, _)| *until <= now) {
+                self.free.extend(self.paused.pop_first().map(|(_, thread)| thread));
+            }
             // Dispatch as many operations as possible before yielding to the workers.
             let wake_at = match self.poll_generator(generator, now) {
                 Next::Invoke(thread, op) => {
@@ -158,7 +189,8 @@ impl Load {
                 Next::Done => None,
                 Next::Pending(until) => until,
             };
-            let until = [wake_at, end].into_iter().flatten().min();
+            let resume_at = self.paused.first().map(|(until, _)| *until);
+            let until = [wake_at, resume_at, end].into_iter().flatten().min();
             self.wait_for_completions(generator, until, interrupt).await?;
         }
         self.drain(generator).await
@@ -223,7 +255,7 @@ impl Load {
     }
 
     fn complete(&mut self, generator: &mut dyn Generator, completion: Completion) -> Result<(), LoadError> {
-        let Completion { thread, event } = completion;
+        let Completion { thread, event, pause } = completion;
         self.outstanding -= 1;
         let id = Thread::Client(thread);
         generator.update(id, &event);
@@ -233,7 +265,10 @@ impl Load {
                 + u64::from(self.options.concurrency);
             self.processes[thread as usize] = Process::client(next).ok_or(LoadError::OutOfProcesses)?;
         }
-        self.free.push_back(id);
+        match pause {
+            Some(pause) => drop(self.paused.insert((event.time + pause.as_nanos() as u64, id))),
+            None => self.free.push_back(id),
+        }
         Ok(())
     }
 
@@ -289,7 +324,8 @@ impl Worker {
             let extra = error.map(|error| Box::new(Extra { error: Some(error), ..Extra::default() }));
             let event = Event { time: 0, process: call.process, event_type, f, value, node, extra };
             let event = self.recorder.record(event);
-            if done.send(Completion { thread: self.thread, event }).is_err() {
+            let pause = backoff::pause_after(&event);
+            if done.send(Completion { thread: self.thread, event, pause }).is_err() {
                 return;
             }
         }

@@ -6,6 +6,7 @@
 //! | [`mod@execute`] | the phases, in order |
 //! | `pacing` | reports progress to the nemesis and ends the load |
 //! | [`cpu_usage`] | measures the CPU time of the harness |
+//! | `rate` | applies `--rate` after the load |
 //! | [`recovery`] | detects that the system serves requests again |
 //! | `settle` | waits for failovers before the final reads |
 //! | [`monitor`] | records primaries and log growth |
@@ -18,6 +19,7 @@ pub mod monitor;
 pub mod opener;
 mod pacing;
 pub mod progress;
+pub(crate) mod rate;
 pub mod recovery;
 mod settle;
 

@@ -1,8 +1,9 @@
 //! Detects whether the system serves requests again after the faults.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::{Event, EventType};
+use targets::clients::backoff::is_refusal;
 use workloads::{Context, Generator, Next, Thread};
 
 /// Passes a workload's operations through until every client thread has had an `ok`.
@@ -13,6 +14,14 @@ pub struct UntilServing<G> {
     waiting: BTreeSet<Thread>,
     asked: BTreeSet<Thread>,
     served_at: Option<u64>,
+    /// The number of nodes, if a success counts for all clients of the same node.
+    nodes: Option<u32>,
+    /// When the first operation was invoked.
+    began: Option<u64>,
+    /// When each waiting thread last invoked an operation.
+    invoked_at: BTreeMap<Thread, u64>,
+    failed: BTreeSet<Thread>,
+    unavailable_for: u64,
 }
 
 impl<G: Generator> UntilServing<G> {
@@ -23,7 +32,24 @@ impl<G: Generator> UntilServing<G> {
             waiting: threads.map(Thread::Client).collect(),
             asked: BTreeSet::new(),
             served_at: None,
+            nodes: None,
+            began: None,
+            invoked_at: BTreeMap::new(),
+            failed: BTreeSet::new(),
+            unavailable_for: 0,
         }
+    }
+
+    /// Lets any client of a node succeed in place of its first one. Among clients that block each other,
+    /// a particular one may wait long for its turn.
+    pub(super) fn taking_turns(self, nodes: u32) -> Self {
+        UntilServing { nodes: Some(nodes.max(1)), ..self }
+    }
+
+    /// Returns the longest time that a client was seen to wait for the system, in nanoseconds. It
+    /// excludes the time that a client waited only for `--rate`.
+    pub(super) fn unavailable_for(&self) -> u64 {
+        self.unavailable_for
     }
 
     /// Returns the number of threads without a successful operation.
@@ -51,14 +77,38 @@ impl<G: Generator> UntilServing<G> {
 
 impl<G: Generator> Generator for UntilServing<G> {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        if self.served_at.is_some() { Next::Done } else { self.load.next(ctx) }
+        if self.served_at.is_some() {
+            return Next::Done;
+        }
+        if self.nodes.is_some() {
+            return self.load.next(ctx);
+        }
+        // The rate may allow few operations, so they go to the waiting threads first.
+        let (mut free, threads) = (ctx.free.to_vec(), ctx.threads);
+        free.sort_by_key(|thread| !self.waiting.contains(thread));
+        self.load.next(&mut ctx.among(&free, threads))
     }
 
     fn update(&mut self, thread: Thread, event: &Event) {
         self.load.update(thread, event);
-        self.asked.insert(thread);
-        if event.event_type == EventType::Ok && self.waiting.remove(&thread) && self.waiting.is_empty() {
-            self.served_at = Some(event.time);
+        let began = *self.began.get_or_insert(event.time);
+        let counted = match (thread, self.nodes) {
+            (Thread::Client(number), Some(nodes)) => Thread::Client(number % nodes),
+            _ => thread,
+        };
+        self.asked.insert(counted);
+        match event.event_type {
+            _ if !self.waiting.contains(&counted) => {}
+            EventType::Invoke => drop(self.invoked_at.insert(thread, event.time)),
+            EventType::Fail if event.f == *"cas" && !is_refusal(event) => {}
+            EventType::Fail | EventType::Info => drop(self.failed.insert(counted)),
+            EventType::Ok => {
+                let invoked = self.invoked_at.get(&thread).filter(|_| !self.failed.contains(&counted));
+                let waited = event.time.saturating_sub(*invoked.unwrap_or(&began));
+                self.unavailable_for = self.unavailable_for.max(waited);
+                self.waiting.remove(&counted);
+                self.served_at = self.waiting.is_empty().then_some(event.time);
+            }
         }
     }
 }

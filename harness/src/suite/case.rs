@@ -11,6 +11,7 @@ use super::limits::{MAX_RUNS, within};
 use crate::cli::args::RunArgs;
 use crate::cli::rerun;
 use crate::plan::{Plan, PlanError};
+use crate::run::rate::Rate;
 
 const DEFAULT_RUNS: usize = 1;
 /// The typical duration of a run excluding its load phase, in seconds.
@@ -144,7 +145,12 @@ pub(super) fn validate_run(words: &[String]) -> Result<Estimate, PlanError> {
     let longest = args.time_limit * 2 + args.recovery_limit + args.check_limit + MAX_OVERHEAD;
     let seconds = args.time_limit.as_secs_f64() + OVERHEAD_SECONDS;
     match Plan::with_options(&args, &options, "stormglass", 1) {
-        Ok(_) => Ok(Estimate { missing: None, seconds, longest }),
+        Ok(plan) => {
+            // A low rate extends both the recovery and the final reads.
+            let extension = Rate::new(plan.rate, plan.concurrency, plan.nodes.len()).max_extension;
+            let longest = longest.saturating_add(extension.saturating_mul(2));
+            Ok(Estimate { missing: None, seconds, longest })
+        }
         Err(PlanError::Missing(reason)) => Ok(Estimate { missing: Some(reason), seconds, longest }),
         Err(error) => Err(error),
     }
