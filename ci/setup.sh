@@ -21,6 +21,7 @@ want chromium chromium fonts-dejavu-core
 want redis-server redis-server
 /usr/bin/python3 -c 'import redis' 2>/dev/null || missing+=(python3-redis)
 want etcd etcd-server
+want etcdctl etcd-client
 compgen -G "/usr/lib/postgresql/*/bin/postgres" >/dev/null || missing+=(postgresql)
 want java default-jre-headless
 [ -e /usr/share/java/zookeeper.jar ] || missing+=(libzookeeper-java)

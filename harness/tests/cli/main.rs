@@ -3,6 +3,7 @@
 //! | file | subject |
 //! |---|---|
 //! | [`program`] | helpers that start the binary and detect leaks |
+//! | [`fixtures`] | Redis and etcd servers that tests start themselves |
 //! | `arguments` | errors for invalid arguments |
 //! | `check`, `check_limits` | checking history files |
 //! | `check_options` | options of `check`, initial states, and what `check` stores |
@@ -17,6 +18,7 @@
 //! | `servers` | unexpected server crashes |
 //! | `verdicts` | consistent runs that must not be `valid` |
 //! | `endpoints` | runs against existing servers |
+//! | `versions` | old and new versions of PostgreSQL and ZooKeeper |
 //! | `suites`, `resume` | `suite` and `merge` |
 //! | `serve` | the web interface |
 //! | `documentation` | the commands in the docs parse |
@@ -31,6 +33,8 @@ mod compatibility;
 mod documentation;
 mod endpoints;
 mod files;
+#[allow(dead_code, unused_imports)]
+mod fixtures;
 mod hostile;
 mod listings;
 mod pacing;
@@ -47,3 +51,4 @@ mod environment;
 mod suite;
 mod suites;
 mod verdicts;
+mod versions;

@@ -226,6 +226,13 @@ impl TestDir {
         command
     }
 
+    /// Returns `stormglass run` with these arguments, split at whitespace.
+    pub fn run(&self, args: &str) -> Command {
+        let mut command = stormglass(["run"]);
+        command.args(args.split_whitespace()).arg("--out").arg(self.out());
+        command
+    }
+
     /// Writes a file and returns its path.
     pub fn file(&self, name: &str, content: &str) -> String {
         let path = self.path().join(name);

@@ -1,51 +1,14 @@
-//! Runs against existing servers with `--endpoint`.
+//! Addresses, credentials and TLS.
 
-use std::net::TcpListener;
-use std::process::{Child, Command, Stdio};
-
-use crate::program::{LIMIT, TestDir, finish, skip_missing, stormglass, wait_until};
-
-/// A Redis server started outside the harness and killed on drop.
-struct Redis {
-    server: Child,
-    port: String,
-}
-
-impl Redis {
-    fn start() -> Option<Self> {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port().to_string();
-        let mut command = Command::new("redis-server");
-        command.args(["--port", &port, "--bind", "127.0.0.1", "--save", "", "--requirepass", "secret"]);
-        let Ok(server) = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn() else {
-            skip_missing("redis-server");
-            return None;
-        };
-        let redis = Redis { server, port };
-        wait_until(LIMIT, || (redis.request("ping") == "PONG").then_some(())).expect("a Redis that answers");
-        Some(redis)
-    }
-
-    fn request(&self, words: &str) -> String {
-        let mut command = Command::new("redis-cli");
-        command.args(["-p", &self.port, "-a", "secret", "--no-auth-warning"]).args(words.split(' '));
-        let answer = command.output().expect("redis-cli");
-        String::from_utf8_lossy(&answer.stdout).trim().to_owned()
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        let _ = self.server.kill();
-        let _ = self.server.wait();
-    }
-}
+use crate::fixtures::Redis;
+use crate::program::{TestDir, finish, stormglass};
 
 #[test]
 fn existing_redis_is_tested_and_left_unchanged() {
-    let Some(redis) = Redis::start() else { return };
+    let Some(redis) = Redis::start(&["--requirepass", "secret"]) else { return };
     redis.request("set mine 1");
     let dir = TestDir::new();
-    let address = format!("127.0.0.1:{}", redis.port);
+    let address = redis.address();
     let run = |more: &[&str]| {
         let mut command = stormglass(["run", "redis", "--endpoint", &address, "--time-limit", "2s"]);
         command.args(more).arg("--out").arg(dir.out()).env("STORE_PASSWORD", "secret");

@@ -1,0 +1,1 @@
+//! Removing the keys of a run.

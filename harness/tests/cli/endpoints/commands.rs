@@ -1,0 +1,1 @@
+//! Faults that run the user's commands.

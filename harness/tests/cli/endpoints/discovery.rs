@@ -1,0 +1,1 @@
+//! Finding the other servers of a system.

@@ -1,0 +1,1 @@
+//! Failovers, maintenance and rolling restarts.

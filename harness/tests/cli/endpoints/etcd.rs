@@ -1,0 +1,1 @@
+//! etcd's interfaces, users and services.

@@ -1,0 +1,1 @@
+//! Lock libraries behind a client program.

@@ -1,0 +1,13 @@
+//! Runs against existing servers with `--endpoint`.
+
+mod cleanup;
+mod commands;
+mod connection;
+mod discovery;
+mod drills;
+mod etcd;
+mod lock_libraries;
+mod output;
+mod proxy;
+mod redis;
+mod shared;

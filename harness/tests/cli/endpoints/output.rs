@@ -1,0 +1,1 @@
+//! Outages, server errors and versions in the output.

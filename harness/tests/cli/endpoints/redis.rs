@@ -1,0 +1,1 @@
+//! Redis versions, acknowledged writes, transactions, queues and locks.

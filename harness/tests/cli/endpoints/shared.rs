@@ -1,0 +1,1 @@
+//! Rate limits and warnings on a shared server.

@@ -1,0 +1,1 @@
+//! Old and new versions of PostgreSQL and ZooKeeper.
