@@ -2,7 +2,8 @@
 //!
 //! Based on Jepsen's etcd `watch`. `write` takes a unique value and returns its revision. `watch` takes
 //! `{"from": r}` and returns the events from revision `r` on, as `[[r, v], …]`. Every third thread
-//! watches, and resumes where it stopped even after a crash.
+//! watches, and resumes where it stopped even after a crash. After the answer
+//! `{"compacted": r, "events": […]}`, it resumes at `r`, the first revision that the server still has.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -111,11 +112,17 @@ impl Watchers {
     /// Records the events that a thread received.
     fn observe(&mut self, thread: Thread, event: &Event) {
         let (Thread::Client(number), EventType::Ok) = (thread, event.event_type) else { return };
-        let last = event.value.as_list().and_then(<[Value]>::last).and_then(Value::as_pair);
-        if let Some((revision, _)) = last.filter(|_| event.f == *"watch") {
-            let watcher = self.of(number);
+        if event.f != *"watch" {
+            return;
+        }
+        let watcher = self.of(number);
+        let events = event.value.get("events").unwrap_or(&event.value).as_list();
+        if let Some((revision, _)) = events.and_then(<[Value]>::last).and_then(Value::as_pair) {
             watcher.last_revision = revision.as_int().unwrap_or(watcher.last_revision);
             watcher.empty_polls = 0;
+        }
+        if let Some(first) = event.value["compacted"].as_int() {
+            watcher.last_revision = watcher.last_revision.max(first.saturating_sub(1));
         }
     }
 }

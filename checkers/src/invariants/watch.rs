@@ -11,6 +11,9 @@
 //! Each process is one watcher. Its next watch resumes after the last revision it saw, unless `from` is
 //! given. Each revision is one event, even if a transaction changes several keys.
 //!
+//! The answer `{"events": […], "compacted": r}` means that the server then cancelled the watch, because it
+//! had discarded the revisions before `r`. The watcher resumes at `r`. It was notified, so this is no gap.
+//!
 //! | anomaly | meaning |
 //! |---|---|
 //! | `out-of-order` | a revision follows a larger one in the same answer |
@@ -56,6 +59,8 @@ struct Answer<'h> {
     process: Process,
     from: Option<i64>,
     to: Option<i64>,
+    /// The last revision that a compaction discarded, if that ended the watch.
+    discarded: Option<i64>,
     events: Vec<(i64, ValueRef<'h>)>,
 }
 
@@ -90,6 +95,7 @@ fn answer(history: &History, call: usize, ret: usize) -> Result<Answer<'_>, Deco
         process: invocation.process,
         from: bound(invocation.value, "from").or_else(|| invocation.value.as_int()),
         to: bound(value, "to"),
+        discarded: bound(value, "compacted").map(|first| first.saturating_sub(1)),
         events: events.ok_or_else(bad)?,
     })
 }
@@ -198,6 +204,7 @@ impl WatchDelivery {
             let start = answer.from.or(before.map(|(last, _)| last.saturating_add(1)));
             self.check_answer(history, answer, start, before, &known, &failed, &mut findings);
             let last = answer.events.iter().map(|(revision, _)| *revision).chain(answer.to).max();
+            let last = last.max(answer.discarded);
             let further =
                 |last: &i64| answer.from.is_some() || before.is_none_or(|(before, _)| *last > before);
             if let Some(last) = last.filter(further) {
@@ -205,6 +212,7 @@ impl WatchDelivery {
             }
         }
         let received: usize = answers.iter().map(|(_, answer)| answer.events.len()).sum();
+        let compacted = answers.iter().filter(|(_, answer)| answer.discarded.is_some()).count();
         let lagging = last_write.filter(|_| self.to_the_end).and_then(|(last, at)| {
             let late = answers.iter().filter(|(_, answer)| answer.call > at);
             let mut late = late.map(|(_, answer)| answer.process);
@@ -221,6 +229,8 @@ impl WatchDelivery {
         let result = findings.conclude(ALGORITHM, || {
             let reason = if answers.is_empty() {
                 Some("no watch succeeded".to_owned())
+            } else if received == 0 && compacted > 0 {
+                Some("the server compacted its history before any watcher received an event".to_owned())
             } else if received == 0 {
                 Some("no watcher received any event".to_owned())
             } else {
@@ -228,7 +238,15 @@ impl WatchDelivery {
             };
             valid_unless(ALGORITHM, reason)
         });
-        let result = result.with("watch_count", answers.len()).with("event_count", received);
+        let mut result = result.with("watch_count", answers.len()).with("event_count", received);
+        if compacted > 0 {
+            let warning = format!(
+                "the server compacted its history and cancelled {compacted} of {} watches, so these \
+                 watchers skipped the discarded revisions",
+                answers.len()
+            );
+            result = result.with("compacted_count", compacted).with("warning", warning);
+        }
         Ok(result.with("write_count", writes).with("revision_count", known.revisions.len()))
     }
 

@@ -38,6 +38,26 @@ fn watcher_that_stops_early_gives_unknown() {
 }
 
 #[test]
+fn compaction_excuses_only_the_revisions_that_it_discarded() {
+    let writes = [1, 2, 3, 4, 5].map(|n| format!("0 invoke write {n}\n0 ok write {n}\n")).concat();
+    for (before, compacted, after, verdict, cause) in [
+        ("[1,1]", 4, "[4,4],[5,5]", Valid, ""),
+        ("[1,1]", 9, "", Valid, ""),
+        ("[1,1]", 4, "[5,5]", Invalid, "gap-after-resume"),
+        ("[1,1],[3,3]", 5, "[5,5]", Invalid, "gap"),
+        ("[1,1]", 5, "", Unknown, "never received revision 5"),
+        ("", 9, "", Unknown, "compacted its history"),
+    ] {
+        let history = format!(
+            "{writes}1 invoke watch\n1 ok watch {{\"compacted\":{compacted},\"events\":[{before}]}}\n\
+             1 invoke watch\n1 ok watch [{after}]"
+        );
+        let found = outcome_of(&WatchDelivery { to_the_end: true }, &history);
+        assert!(found.0 == verdict && found.1.contains(cause), "{found:?} for {history}");
+    }
+}
+
+#[test]
 fn finals_only_ignores_ordinary_reads() {
     let reads = |f: &str, one: &str, two: &str| {
         format!("1 invoke {f} null @n1\n1 ok {f} {one} @n1\n2 invoke {f} null @n2\n2 ok {f} {two} @n2\n")
