@@ -1,32 +1,53 @@
-//! An etcd client that uses the v3 JSON gateway. Each register and each set element is a key.
+//! An etcd client for gRPC and for the JSON gateway.
 //!
-//! <https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/>
+//! | Module | Contents |
+//! |---|---|
+//! | `api`, `encoding`, `errors` | etcd's methods, messages and errors |
+//! | `modes`, `transport`, `grpc` | the two interfaces |
+//! | `session`, `login` | authenticated calls, on which all modules below build |
+//! | `operations`, `txn`, `watch` | the data workloads |
+//! | [`lock`], `services`, `leases` | locks and elections |
+//! | `inspect`, `digest` | checks before a run, cleanup, and the comparison of members |
+//! | [`members`], `drills` | membership changes and maintenance as faults |
 
+mod api;
 mod digest;
+mod encoding;
+mod errors;
+mod grpc;
+pub(crate) mod inspect;
+mod leases;
 pub mod lock;
+mod login;
 pub mod members;
+mod modes;
+mod operations;
+mod services;
+mod session;
+mod transport;
 mod txn;
 mod watch;
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use checkers::Value;
-use serde_json::{Value as Json, json};
 use workloads::Capability;
 
 use super::definite::ClientError;
-use super::driver::Driver;
-use super::store::{Connection, Protocol, Request, from_text, to_text};
+use super::driver::{Driver, Settings};
+use super::store::{Connection, Protocol, from_text, to_text};
 use super::stream::TlsConfig;
-use super::web::{HttpRequest, WebConnection};
+use crate::ServerInfo;
 use crate::clients::lock_service::LockService;
 use crate::target::NodeStatus;
 use crate::target::options::Kind;
+use api::{KeyValue, Put, Range};
+pub(crate) use errors::is_denied;
 use lock::EtcdLock;
-use watch::WatchStream;
+use modes::{Interface, Locks};
+pub(crate) use modes::{Modes, OPTIONS};
+use operations::EtcdConnection;
 
 pub(crate) const DRIVER: Driver = Driver {
     name: "etcd",
@@ -40,25 +61,14 @@ pub(crate) const DRIVER: Driver = Driver {
         Capability::NamedLocks,
         Capability::Election,
     ],
-    fields: &["prefix"],
+    fields: &["prefix", "interface", "locks"],
     read_modes: ["linearizable", "serializable"],
     endpoints: Some(Kind::Etcd),
     etcd_membership: true,
-    build: |settings| {
-        Arc::new(Etcd {
-            prefix: settings.get("prefix").unwrap_or_default(),
-            serializable_reads: settings.reads == "serializable",
-            ..Etcd::default()
-        })
-    },
+    build: |settings| Arc::new(EtcdClient::from_file(settings)),
 };
 
-/// The key prefix of set elements.
-const SET_PREFIX: &str = "set/";
-/// The key that the `watch` workload uses.
-const WATCHED: &str = "watched";
-
-/// The configuration of an etcd client.
+/// The configuration of an etcd client. As a [`Protocol`], it uses the JSON gateway.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Etcd {
     /// The prefix of every key.
@@ -73,56 +83,80 @@ pub struct Etcd {
     pub security: Option<TlsConfig>,
 }
 
-impl Etcd {
-    /// Connects and authenticates.
-    pub(crate) async fn dial(&self, address: &str) -> Result<WebConnection, ClientError> {
-        let mut web = WebConnection::open_with_tls(address, self.security.as_ref()).await?;
-        if let Some(user) = &self.user {
-            let credentials = json!({"name": user, "password": self.password.as_deref().unwrap_or_default()});
-            // The operation has not been sent yet, so any error here is definite.
-            let response =
-                call(&mut web, "auth/authenticate", &credentials).await.map_err(ClientError::unsent)?;
-            web.authorize(response["token"].as_str().unwrap_or_default())?;
-        }
-        Ok(web)
-    }
+/// A client of one cluster. Its clones share the login and the list of leases, but no connection.
+#[derive(Clone)]
+pub(crate) struct EtcdClient(Arc<Shared>);
 
-    /// Returns the range of all keys with the client's prefix.
-    fn all_keys(&self) -> Json {
-        let mut end = self.prefix.clone().into_bytes();
-        // This cannot overflow, because UTF-8 never contains the byte 0xff.
-        if let Some(last) = end.last_mut() {
-            *last += 1;
-        }
-        json!({"key": self.key(""), "range_end": BASE64.encode(end)})
-    }
-
-    /// Returns the prefixed, base64-encoded key.
-    fn key(&self, name: &str) -> String {
-        BASE64.encode(format!("{}{name}", self.prefix))
-    }
+struct Shared {
+    settings: Etcd,
+    modes: Modes,
+    login: login::Login,
+    leases: leases::Leases,
 }
 
-#[async_trait]
-impl Protocol for Etcd {
-    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
-        let web = self.dial(address).await?;
-        Ok(Box::new(EtcdConnection {
-            web,
-            config: self.clone(),
-            address: address.to_owned(),
-            stream: None,
-            first: None,
+impl EtcdClient {
+    pub(crate) fn new(settings: Etcd, modes: Modes) -> Self {
+        EtcdClient(Arc::new(Shared {
+            settings,
+            modes,
+            login: Default::default(),
+            leases: Default::default(),
         }))
     }
 
+    /// Creates the client of a target file from its validated `[client]` table.
+    pub(crate) fn from_file(settings: &Settings) -> Self {
+        let fields = settings.fields.iter();
+        let modes =
+            fields.fold(Modes::GATEWAY, |modes, (name, value)| modes.with(name, value).unwrap_or(modes));
+        let prefix = settings.get("prefix").unwrap_or_default();
+        Self::new(
+            Etcd { prefix, serializable_reads: settings.reads == "serializable", ..Etcd::default() },
+            modes,
+        )
+    }
+
+    fn key(&self, name: &str) -> Vec<u8> {
+        format!("{}{name}", self.0.settings.prefix).into_bytes()
+    }
+
+    fn put(&self, name: &str, value: &Value) -> Put {
+        Put { key: self.key(name), value: to_text(value).into_bytes(), lease: 0 }
+    }
+
+    /// Returns a read of a key that is never written.
+    fn probe(&self) -> Range {
+        Range::of(self.key("probe"))
+    }
+}
+
+fn value_of(pair: &KeyValue) -> Value {
+    from_text(&String::from_utf8_lossy(&pair.value))
+}
+
+#[async_trait]
+impl Protocol for EtcdClient {
+    async fn describe(&self, address: &str) -> Option<ServerInfo> {
+        let member = EtcdClient::describe(self, address).await.ok()?;
+        Some(ServerInfo {
+            role: member.role().map(str::to_owned),
+            version: member.version,
+            ..ServerInfo::new("etcd")
+        })
+    }
+
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
+        Ok(Box::new(EtcdConnection::new(self.dial(address).await?)))
+    }
+
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
-        let mut web = self.dial(address).await?;
-        let status = call(&mut web, "maintenance/status", &json!({})).await?;
-        // A member that knows no leader omits the field.
-        let primary = status["leader"].is_string() && status["leader"] == status["header"]["member_id"];
-        let applied = number(&status["raftAppliedIndex"]).or_else(|| number(&status["raftIndex"]));
-        Ok(NodeStatus { primary, term: number(&status["raftTerm"]), leader: None, applied })
+        let member = self.describe(address).await?;
+        Ok(NodeStatus {
+            primary: member.leader == Some(true),
+            term: member.term,
+            leader: None,
+            applied: member.applied,
+        })
     }
 
     async fn digests(&self, addresses: &[String]) -> Option<Vec<Result<String, String>>> {
@@ -130,161 +164,47 @@ impl Protocol for Etcd {
     }
 
     async fn is_untouched(&self, address: &str) -> Result<bool, ClientError> {
-        let mut range = self.all_keys();
-        range["count_only"] = json!(true);
-        let found = call(&mut self.dial(address).await?, "kv/range", &range).await?;
-        Ok(number(&found["count"]).unwrap_or(0) == 0)
+        Ok(self.count_keys(address).await? == 0)
     }
 
     async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
-        call(&mut self.dial(address).await?, "kv/deleterange", &self.all_keys()).await.map(|_| true)
+        self.delete_keys(address).await.map(|_| true)
     }
 
     fn lock(&self, address: &str, name: &str) -> Option<Box<dyn LockService>> {
-        Some(Box::new(EtcdLock::new(address, name, self.clone())))
+        Some(Box::new(EtcdLock::with_client(address, name, self.clone())))
     }
 }
 
-struct EtcdConnection {
-    web: WebConnection,
-    config: Etcd,
-    address: String,
-    /// The open watch, created by the first `watch` operation.
-    stream: Option<WatchStream>,
-    /// The revision that created the watched key.
-    first: Option<i64>,
+impl Etcd {
+    fn gateway_client(&self) -> EtcdClient {
+        EtcdClient::new(self.clone(), Modes::GATEWAY)
+    }
 }
 
 #[async_trait]
-impl Connection for EtcdConnection {
-    async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
-        let key = |name: &str| self.config.key(name);
-        let text = |value: &Value| BASE64.encode(to_text(value));
-        let serializable = self.config.serializable_reads;
-        match request {
-            Request::Read { key: name } => {
-                let found = self.range(json!({"key": key(name), "serializable": serializable})).await?;
-                Ok(found.into_iter().next().unwrap_or_default())
-            }
-            Request::Elements => {
-                // `0` follows `/` in ASCII, so this is the first key after the prefix.
-                let end = SET_PREFIX.replace('/', "0");
-                let range =
-                    json!({"key": key(SET_PREFIX), "range_end": key(&end), "serializable": serializable});
-                self.range(range).await.map(Value::from)
-            }
-            Request::Write { key: name, value } => {
-                let put = json!({"key": key(name), "value": text(value)});
-                call(&mut self.web, "kv/put", &put).await.map(|_| Value::Nil)
-            }
-            Request::Add { element } => {
-                let name = format!("{SET_PREFIX}{}", to_text(element));
-                let put = json!({"key": key(&name), "value": text(element)});
-                call(&mut self.web, "kv/put", &put).await.map(|_| Value::Nil)
-            }
-            Request::CompareAndSet { key: name, from, to } => {
-                let holds =
-                    json!({"key": key(name), "target": "VALUE", "result": "EQUAL", "value": text(from)});
-                let put = json!({"request_put": {"key": key(name), "value": text(to)}});
-                let done =
-                    call(&mut self.web, "kv/txn", &json!({"compare": [holds], "success": [put]})).await?;
-                // The gateway omits fields that are false.
-                if done["succeeded"] == true { Ok(Value::Nil) } else { Err(ClientError::cas_mismatch()) }
-            }
-            Request::Increment { key, by } => txn::increment(&mut self.web, &self.config, key, by).await,
-            Request::Transact { steps } => txn::transact(&mut self.web, &self.config, steps).await,
-            Request::Publish { value } => {
-                let put = json!({"key": key(WATCHED), "value": text(value)});
-                let done = call(&mut self.web, "kv/put", &put).await?;
-                let revision = number(&done["header"]["revision"]).and_then(|at| i64::try_from(at).ok());
-                revision.map(Value::Int).ok_or_else(|| unexpected(&done.to_string()))
-            }
-            Request::Watch { from } => self.watch(from).await,
-            Request::Enqueue { .. } | Request::Dequeue => Err(request.unsupported()),
-        }
+impl Protocol for Etcd {
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
+        self.gateway_client().connect(address).await
     }
 
-    fn is_open(&self) -> bool {
-        self.web.is_open()
-    }
-}
-
-impl EtcdConnection {
-    /// Continues the open watch if it stopped at `from`, and otherwise starts a new one.
-    async fn watch(&mut self, from: i64) -> Result<Value, ClientError> {
-        // A watch from the beginning starts at the key's creation. Earlier revisions may belong to other
-        // users of the cluster, or may be compacted.
-        let from = match (from, self.first) {
-            (2.., _) => from,
-            (_, Some(first)) => first,
-            (_, None) => match self.first_revision(WATCHED).await? {
-                Some(first) => *self.first.insert(first),
-                None => return Ok(Value::list([])),
-            },
-        };
-        let mut stream = match self.stream.take().filter(|stream| stream.next() == from) {
-            Some(stream) => stream,
-            None => {
-                WatchStream::begin(self.config.dial(&self.address).await?, &self.config.key(WATCHED), from)
-                    .await?
-            }
-        };
-        let events = stream.events().await?;
-        self.stream = Some(stream);
-        Ok(events)
+    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
+        self.gateway_client().status(address).await
     }
 
-    /// Returns the revision that created a key, if the key exists.
-    async fn first_revision(&mut self, name: &str) -> Result<Option<i64>, ClientError> {
-        let range = json!({"key": self.config.key(name), "keys_only": true});
-        let found = call(&mut self.web, "kv/range", &range).await?;
-        Ok(number(&found["kvs"][0]["create_revision"]).and_then(|at| i64::try_from(at).ok()))
+    async fn digests(&self, addresses: &[String]) -> Option<Vec<Result<String, String>>> {
+        self.gateway_client().digests(addresses).await
     }
 
-    /// Returns the values in a range of keys.
-    async fn range(&mut self, range: Json) -> Result<Vec<Value>, ClientError> {
-        let found = call(&mut self.web, "kv/range", &range).await?;
-        found["kvs"].as_array().into_iter().flatten().map(value_of).collect()
+    async fn is_untouched(&self, address: &str) -> Result<bool, ClientError> {
+        self.gateway_client().is_untouched(address).await
     }
-}
 
-/// Decodes the value of a key-value pair. The gateway omits empty values.
-fn value_of(pair: &Json) -> Result<Value, ClientError> {
-    let value = || {
-        let bytes = BASE64.decode(pair["value"].as_str().unwrap_or_default()).ok()?;
-        Some(from_text(std::str::from_utf8(&bytes).ok()?))
-    };
-    value().ok_or_else(|| unexpected(&pair.to_string()))
-}
+    async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
+        self.gateway_client().remove_all(address).await
+    }
 
-async fn call(web: &mut WebConnection, path: &str, body: &Json) -> Result<Json, ClientError> {
-    let answer = web.ask(&HttpRequest::post_json(&format!("/v3/{path}"), body)).await?;
-    if answer.status == 404 {
-        return Err(ClientError::refused("the server has no v3 JSON gateway; use etcd 3.3 or later"));
+    fn lock(&self, address: &str, name: &str) -> Option<Box<dyn LockService>> {
+        self.gateway_client().lock(address, name)
     }
-    let mut json: Json = serde_json::from_str(&answer.body).map_err(|_| unexpected(&answer.body))?;
-    // Streaming calls wrap each response in `result`.
-    if json["result"].is_object() {
-        json = json["result"].take();
-    }
-    if answer.is_success() && json["header"].is_object() {
-        return Ok(json);
-    }
-    // etcd 3.4 sets both fields. Later versions set only `message`.
-    match json["message"].as_str().or_else(|| json["error"].as_str()) {
-        Some(message) => Err(ClientError::etcd(message)),
-        None => Err(unexpected(&answer.body)),
-    }
-}
-
-/// Parses a 64-bit integer, which the gateway encodes as a string.
-fn number(field: &Json) -> Option<u64> {
-    field.as_str().and_then(|digits| digits.parse().ok())
-}
-
-fn unexpected(answer: &str) -> ClientError {
-    ClientError::unanswered(format!(
-        "unexpected response from etcd: {:?}",
-        answer.chars().take(200).collect::<String>()
-    ))
 }

@@ -5,18 +5,20 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{AUTHORIZATION, HOST, HeaderName, HeaderValue};
+use hyper::http::uri::Authority;
 use hyper::{Method, Request, Response, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::task::JoinHandle;
 
 use super::definite::ClientError;
-use super::stream::{Stream, TlsConfig};
+use super::socket::Socket;
+use super::stream::TlsConfig;
 
 #[doc(hidden)]
 pub use crate::compat::web::*;
 
 /// The maximum size of a response body, in bytes.
-const MAX_BODY: usize = 64 << 20;
+pub(crate) const MAX_BODY: usize = 64 << 20;
 
 /// An HTTP request with a text body.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -89,8 +91,8 @@ impl WebConnection {
     /// # Errors
     /// Fails if the connection or the TLS handshake fails.
     pub async fn open_with_tls(address: &str, security: Option<&TlsConfig>) -> Result<Self, ClientError> {
-        let host = HeaderValue::from_str(address).map_err(ClientError::unsent)?;
-        let stream = Stream::connect(address, security).await?;
+        let host = HeaderValue::from_str(authority(address)).map_err(ClientError::unsent)?;
+        let stream = Socket::connect(address, security).await?;
         let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(ClientError::unsent)?;
         let driver = tokio::spawn(async move {
             // A connection error surfaces in the next request.
@@ -130,8 +132,13 @@ impl WebConnection {
     /// # Errors
     /// Fails if the request cannot be sent or no response starts.
     pub async fn listen(mut self, ask: &HttpRequest) -> Result<Lines, ClientError> {
-        let body = self.send(ask).await?.into_body();
-        Ok(Lines { body, received: Vec::new(), _web: self })
+        let response = self.send(ask).await?;
+        Ok(Lines {
+            status: response.status().as_u16(),
+            body: response.into_body(),
+            received: Vec::new(),
+            _web: self,
+        })
     }
 
     async fn send(&mut self, ask: &HttpRequest) -> Result<Response<Incoming>, ClientError> {
@@ -168,6 +175,7 @@ impl WebConnection {
 
 /// A streaming response body, read line by line.
 pub struct Lines {
+    pub(crate) status: u16,
     body: Incoming,
     received: Vec<u8>,
     _web: WebConnection,
@@ -192,10 +200,18 @@ impl Lines {
                     self.received.extend_from_slice(frame.data_ref().map(Bytes::as_ref).unwrap_or_default());
                 }
                 Some(Err(error)) => return Err(ClientError::unanswered(error)),
+                None if !self.received.is_empty() => self.received.push(b'\n'),
                 None => return Err(ClientError::unanswered("the server ended the response stream")),
             }
         }
     }
+}
+
+/// Returns the host to name in requests to `address`, which may be a Unix socket.
+pub(crate) fn authority(address: &str) -> &str {
+    let is_host =
+        address.parse::<Authority>().is_ok_and(|host| host.port().is_some() || !address.contains(':'));
+    if is_host { address } else { "localhost" }
 }
 
 /// Splits an `http://` URL into an address and a path.

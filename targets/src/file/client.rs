@@ -8,10 +8,10 @@ use super::fields::{Field, FileError, Table, Text};
 use super::http::{Http, Rules};
 use super::probes::Primary;
 use super::template::{Scope, Templates};
-use crate::clients::DRIVERS;
 use crate::clients::driver::{ANY_OR_PRIMARY, Driver, Settings};
 use crate::clients::store::Protocol;
 use crate::clients::store_client::Route;
+use crate::clients::{DRIVERS, etcd};
 use crate::endpoints;
 
 /// The parsed `[client]` table.
@@ -170,14 +170,25 @@ impl ClientDefinition {
         self.driver().is_some_and(|driver| driver.etcd_membership)
     }
 
-    /// Renders the client's settings for one node.
-    pub fn transport(&self, templates: &Arc<Templates>, scope: &Scope) -> Result<Transport, FileError> {
-        let reads = self.read_mode(templates, scope)?;
-        Ok(Transport::Store(match &self.protocol {
-            ProtocolDefinition::BuiltIn { driver, fields } => {
-                let fields = fields.iter().map(|(name, text)| Ok((*name, templates.render(text, scope)?)));
-                (driver.build)(&Settings { fields: fields.collect::<Result<_, FileError>>()?, reads })
+    /// Renders and validates the client's settings for one node.
+    pub(super) fn settings(&self, templates: &Templates, scope: &Scope) -> Result<Settings, FileError> {
+        let mut settings = Settings { fields: Default::default(), reads: self.read_mode(templates, scope)? };
+        let ProtocolDefinition::BuiltIn { driver, fields } = &self.protocol else { return Ok(settings) };
+        for (name, text) in fields {
+            let value = templates.render(text, scope)?;
+            if driver.name == etcd::DRIVER.name {
+                etcd::Modes::default().with(name, &value).map_err(|reason| text.location.error(reason))?;
             }
+            settings.fields.insert(*name, value);
+        }
+        Ok(settings)
+    }
+
+    /// Returns how operations reach one node.
+    pub fn transport(&self, templates: &Arc<Templates>, scope: &Scope) -> Result<Transport, FileError> {
+        let settings = self.settings(templates, scope)?;
+        Ok(Transport::Store(match &self.protocol {
+            ProtocolDefinition::BuiltIn { driver, .. } => (driver.build)(&settings),
             ProtocolDefinition::Http(rules) => Arc::new(Http {
                 rules: Arc::clone(rules),
                 templates: Arc::clone(templates),

@@ -7,7 +7,8 @@ use async_trait::async_trait;
 use checkers::Name;
 
 use super::{FileTarget, option_error};
-use crate::clients::etcd::members::{Member, MembershipGoal, reconcile};
+use crate::clients::etcd::EtcdClient;
+use crate::clients::etcd::members::{Member, MembershipGoal, reconcile_with};
 use crate::membership::{JoiningOrder, Membership};
 use crate::target::{NodeAddress, OptionError, ProcessSpec, TargetOptions};
 
@@ -16,6 +17,7 @@ struct MemberAddress<'a> {
     /// The client address.
     address: String,
     peer_url: String,
+    client: EtcdClient,
 }
 
 #[async_trait]
@@ -67,7 +69,9 @@ impl FileTarget {
         let entry = |node: &'a NodeAddress| {
             let started = self.last_start(&node.name)?;
             let peer_url = started.peer_url.clone().ok_or("the target file has no [membership] table")?;
-            Ok(MemberAddress { name: &node.name, address: started.address.clone(), peer_url })
+            let settings = self.definition.client.settings(&self.templates, &started.scope);
+            let client = EtcdClient::from_file(&settings.map_err(|error| error.to_string())?);
+            Ok(MemberAddress { name: &node.name, address: started.address.clone(), peer_url, client })
         };
         cluster.iter().map(entry).collect()
     }
@@ -79,9 +83,10 @@ async fn ask(
     about: Option<&NodeAddress>,
     goal: MembershipGoal<'_>,
 ) -> Result<Vec<Member>, String> {
+    let client = &addresses.first().ok_or("the cluster has no nodes")?.client;
     let others = addresses.iter().filter(|entry| about.is_none_or(|node| node.name != *entry.name));
     let addresses: Vec<String> = others.map(|entry| entry.address.clone()).collect();
-    reconcile(&addresses, goal).await
+    reconcile_with(client, &addresses, goal).await
 }
 
 fn peer_url<'a>(addresses: &'a [MemberAddress<'_>], node: &NodeAddress) -> Result<&'a str, String> {

@@ -10,27 +10,27 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use base64::Engine;
-use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{BASE64, Etcd, call, number};
+use super::EtcdClient;
+use super::api::{Method, RANGE, Range, STATUS};
+use super::transport::Message;
 use crate::clients::definite::ClientError;
 
 /// How long members may take to catch up with each other.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The number of keys to read per request.
-const PAGE: usize = 5_000;
+const PAGE: i64 = 5_000;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the digest of each member at a common revision.
-pub(super) async fn collect(config: &Etcd, addresses: &[String]) -> Vec<Result<String, String>> {
+pub(super) async fn collect(client: &EtcdClient, addresses: &[String]) -> Vec<Result<String, String>> {
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     let mut wanted = Progress::default();
     let mut digests: Vec<Result<String, String>> = Vec::new();
     for address in addresses {
-        if let Ok(progress) = progress(config, address).await {
+        if let Ok(progress) = progress(client, address).await {
             wanted.revision = wanted.revision.max(progress.revision);
             wanted.index = wanted.index.max(progress.index);
         }
@@ -38,9 +38,9 @@ pub(super) async fn collect(config: &Etcd, addresses: &[String]) -> Vec<Result<S
     for address in addresses {
         let mut has_applied_all = false;
         let digest = loop {
-            let found = match progress(config, address).await {
+            let found = match progress(client, address).await {
                 Ok(current) if current.revision >= wanted.revision => {
-                    hash(config, address, wanted.revision).await
+                    hash(client, address, wanted.revision).await
                 }
                 // The member applied the same log before this request, but reached a lower revision.
                 Ok(current) if has_applied_all => Ok(format!("no data after revision {}", current.revision)),
@@ -67,45 +67,40 @@ pub(super) async fn collect(config: &Etcd, addresses: &[String]) -> Vec<Result<S
 #[derive(Clone, Copy, Default)]
 struct Progress {
     /// The revision of the member's key-value store.
-    revision: u64,
+    revision: i64,
     /// The index of the last applied Raft entry.
     index: u64,
 }
 
-async fn progress(config: &Etcd, address: &str) -> Result<Progress, String> {
-    let status = ask(config, address, "maintenance/status", json!({})).await?;
-    let revision = number(&status["header"]["revision"]).ok_or("the member reports no revision")?;
-    let index = number(&status["raftAppliedIndex"]).ok_or("the member reports no applied index")?;
-    Ok(Progress { revision, index })
+async fn progress(client: &EtcdClient, address: &str) -> Result<Progress, String> {
+    let status = ask(client, address, STATUS, &()).await?;
+    Ok(Progress { revision: status.header.revision, index: status.applied })
 }
 
-async fn hash(config: &Etcd, address: &str, at: u64) -> Result<String, String> {
+async fn hash(client: &EtcdClient, address: &str, at: i64) -> Result<String, String> {
     let mut hasher = DefaultHasher::new();
     let mut count = 0;
     // A zero byte is the smallest key. As `range_end` it means "no upper bound".
-    let (mut first, no_end) = (vec![0], BASE64.encode([0]));
+    let mut range =
+        Range { range_end: vec![0], revision: at, serializable: true, limit: PAGE, ..Range::of(vec![0]) };
     loop {
-        let range = json!({
-            "key": BASE64.encode(&first),
-            "range_end": no_end,
-            "revision": at.to_string(),
-            "serializable": true,
-            "limit": PAGE.to_string(),
-        });
-        let answer = ask(config, address, "kv/range", range).await?;
-        let pairs = answer["kvs"].as_array().map(Vec::as_slice).unwrap_or_default();
+        let page = ask(client, address, RANGE, &range).await?;
         // The hash covers each key's revisions as well as its value.
-        pairs.iter().for_each(|pair| pair.to_string().hash(&mut hasher));
-        count += pairs.len();
-        let Some(last) = pairs.last().filter(|_| answer["more"] == true) else { break };
-        first = BASE64.decode(last["key"].as_str().unwrap_or_default()).map_err(|error| error.to_string())?;
-        first.push(0);
+        page.kvs.iter().for_each(|pair| pair.hash(&mut hasher));
+        count += page.kvs.len();
+        let Some(last) = page.kvs.last().filter(|_| page.more) else { break };
+        range.key = [last.key.as_slice(), &[0]].concat();
     }
     Ok(format!("{count} keys with the hash {:016x} at revision {at}", hasher.finish()))
 }
 
-async fn ask(config: &Etcd, address: &str, path: &str, body: Json) -> Result<Json, String> {
-    let asked = async { call(&mut config.dial(address).await?, path, &body).await };
+async fn ask<Q: Message, R: Message>(
+    client: &EtcdClient,
+    address: &str,
+    method: Method<Q, R>,
+    request: &Q,
+) -> Result<R, String> {
+    let asked = async { client.dial(address).await?.call(method, request).await };
     let answer = timeout(RESPONSE_TIMEOUT, asked).await.map_err(|_| "no response".to_owned())?;
     answer.map_err(|error: ClientError| error.reason)
 }

@@ -7,13 +7,11 @@
 
 use std::time::Duration;
 
-use base64::Engine;
-use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{BASE64, call, unexpected};
+use super::api::{self, ADD_MEMBER, MEMBERS, MemberAdd, MemberId, PROMOTE_MEMBER, RANGE, REMOVE_MEMBER};
+use super::{Etcd, EtcdClient};
 use crate::clients::definite::ClientError;
-use crate::clients::web::WebConnection;
 
 #[doc(hidden)]
 pub use crate::compat::etcd_members::*;
@@ -32,7 +30,7 @@ pub struct Member {
     pub peer_urls: Vec<String>,
     /// Whether the member is a non-voting learner.
     pub learner: bool,
-    id: String,
+    id: u64,
     /// Whether the member's server has ever started.
     started: bool,
 }
@@ -51,8 +49,8 @@ pub enum MembershipGoal<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Change<'a> {
     Add(&'a str),
-    Promote(&'a str),
-    Remove(&'a str),
+    Promote(u64),
+    Remove(u64),
 }
 
 /// Tries each server in turn until the goal is reached, then returns the members.
@@ -60,11 +58,20 @@ enum Change<'a> {
 /// # Errors
 /// Fails on timeout. The change may still take effect later.
 pub async fn reconcile(addresses: &[String], goal: MembershipGoal<'_>) -> Result<Vec<Member>, String> {
+    reconcile_with(&Etcd::default().gateway_client(), addresses, goal).await
+}
+
+/// Like [`reconcile`], through the interface of `client`.
+pub(crate) async fn reconcile_with(
+    client: &EtcdClient,
+    addresses: &[String],
+    goal: MembershipGoal<'_>,
+) -> Result<Vec<Member>, String> {
     let mut last_error = "no server responded".to_owned();
     let deadline = Instant::now() + CHANGE_TIMEOUT;
     while Instant::now() < deadline {
         for address in addresses {
-            match timeout(RESPONSE_TIMEOUT, reconcile_at(address, goal)).await {
+            match timeout(RESPONSE_TIMEOUT, reconcile_at(client, address, goal)).await {
                 Ok(Ok(members)) => return Ok(members),
                 Ok(Err(error)) => last_error = format!("{address}: {error}"),
                 Err(_) => last_error = format!("{address}: no response"),
@@ -76,38 +83,34 @@ pub async fn reconcile(addresses: &[String], goal: MembershipGoal<'_>) -> Result
 }
 
 /// Applies the remaining changes through one server.
-async fn reconcile_at(address: &str, goal: MembershipGoal<'_>) -> Result<Vec<Member>, ClientError> {
-    let mut web = WebConnection::open(address).await?;
+async fn reconcile_at(
+    client: &EtcdClient,
+    address: &str,
+    goal: MembershipGoal<'_>,
+) -> Result<Vec<Member>, ClientError> {
+    let mut session = client.dial(address).await?;
     loop {
-        let members = members(&mut web).await?;
-        let (path, body) = match goal.next(&members) {
+        // etcd lists members from local state. A linearizable read brings that state up to date.
+        session.call(RANGE, &client.probe()).await?;
+        let members: Vec<Member> =
+            session.call(MEMBERS, &()).await?.members.into_iter().map(Member::read).collect();
+        match goal.next(&members) {
             None => return Ok(members),
-            Some(Change::Add(url)) => ("add", json!({"peerURLs": [url], "isLearner": true})),
-            Some(Change::Promote(id)) => ("promote", json!({"ID": id})),
-            Some(Change::Remove(id)) => ("remove", json!({"ID": id})),
-        };
-        call(&mut web, &format!("cluster/member/{path}"), &body).await?;
+            Some(Change::Add(url)) => {
+                session
+                    .call(ADD_MEMBER, &MemberAdd { peer_urls: vec![url.to_owned()], learner: true })
+                    .await?;
+            }
+            Some(Change::Promote(id)) => session.call(PROMOTE_MEMBER, &MemberId { id }).await?,
+            Some(Change::Remove(id)) => session.call(REMOVE_MEMBER, &MemberId { id }).await?,
+        }
     }
 }
 
-async fn members(web: &mut WebConnection) -> Result<Vec<Member>, ClientError> {
-    // etcd 3.4 lists members from local state. A linearizable read brings that state up to date.
-    call(web, "kv/range", &json!({"key": BASE64.encode("members")})).await?;
-    let list = call(web, "cluster/member/list", &json!({"linearizable": true})).await?;
-    let members = list["members"].as_array().into_iter().flatten();
-    members.map(|member| Member::read(member).ok_or_else(|| unexpected(&member.to_string()))).collect()
-}
-
 impl Member {
-    fn read(member: &Json) -> Option<Self> {
-        let urls = member["peerURLs"].as_array()?.iter();
-        Some(Member {
-            peer_urls: urls.map(|url| url.as_str().map(str::to_owned)).collect::<Option<_>>()?,
-            // The gateway omits fields that are false or empty.
-            learner: member["isLearner"] == true,
-            id: member["ID"].as_str()?.to_owned(),
-            started: member["name"].as_str().is_some_and(|name| !name.is_empty()),
-        })
+    fn read(member: api::Member) -> Self {
+        let api::Member { id, name, peer_urls, learner, .. } = member;
+        Member { peer_urls, learner, id, started: !name.is_empty() }
     }
 }
 
@@ -118,10 +121,10 @@ impl<'a> MembershipGoal<'a> {
             |url: &str| members.iter().find(|member| member.peer_urls.iter().any(|peer_url| peer_url == url));
         match self {
             MembershipGoal::Nothing => None,
-            MembershipGoal::Stranger(url) => at(url).map(|member| Change::Remove(&member.id)),
+            MembershipGoal::Stranger(url) => at(url).map(|member| Change::Remove(member.id)),
             MembershipGoal::Member(url) => match at(url) {
                 None => Some(Change::Add(url)),
-                Some(member) => (member.learner && member.started).then_some(Change::Promote(&member.id)),
+                Some(member) => (member.learner && member.started).then_some(Change::Promote(member.id)),
             },
         }
     }
@@ -129,6 +132,9 @@ impl<'a> MembershipGoal<'a> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value as Json, json};
+
+    use super::super::encoding::JsonMapping;
     use super::*;
 
     #[test]
@@ -136,19 +142,19 @@ mod tests {
         let member = |more: Json| {
             let mut member = json!({"ID": "7", "peerURLs": ["http://a:1"]});
             member.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-            vec![Member::read(&member).unwrap()]
+            vec![Member::read(api::Member::from_json(&member).unwrap())]
         };
         let (present, absent) =
             (MembershipGoal::Member("http://a:1"), MembershipGoal::Stranger("http://a:1"));
         for (members, to_join, to_leave) in [
             (vec![], Some(Change::Add("http://a:1")), None),
-            (member(json!({"isLearner": true})), None, Some(Change::Remove("7"))),
+            (member(json!({"isLearner": true})), None, Some(Change::Remove(7))),
             (
                 member(json!({"isLearner": true, "name": "a"})),
-                Some(Change::Promote("7")),
-                Some(Change::Remove("7")),
+                Some(Change::Promote(7)),
+                Some(Change::Remove(7)),
             ),
-            (member(json!({"name": "a"})), None, Some(Change::Remove("7"))),
+            (member(json!({"name": "a"})), None, Some(Change::Remove(7))),
         ] {
             assert_eq!((present.next(&members), absent.next(&members)), (to_join, to_leave), "{members:?}");
             assert_eq!(MembershipGoal::Member("http://b:1").next(&members), Some(Change::Add("http://b:1")));

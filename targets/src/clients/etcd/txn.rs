@@ -4,34 +4,30 @@
 
 use std::collections::BTreeMap;
 
-use base64::Engine;
 use checkers::Value;
-use serde_json::{Value as Json, json};
 
-use super::{BASE64, Etcd, call, unexpected, value_of};
+use super::api::{Compare, Range, RequestOp, TXN, Txn, WRITE_TXN};
+use super::errors::unexpected;
+use super::session::Session;
+use super::value_of;
 use crate::clients::definite::ClientError;
-use crate::clients::store::{Step, to_text, with_read_results};
-use crate::clients::web::WebConnection;
+use crate::clients::store::{Step, with_read_results};
 
 /// The maximum number of attempts. Each conflict means that another client made progress.
 const ATTEMPTS: usize = 20;
 
+#[derive(Default)]
 struct VersionedValue {
     /// The key's `mod_revision`, or 0 if it does not exist.
-    revision: String,
+    revision: i64,
     value: Value,
 }
 
-pub(super) async fn increment(
-    web: &mut WebConnection,
-    config: &Etcd,
-    key: &str,
-    by: i64,
-) -> Result<Value, ClientError> {
+pub(super) async fn increment(session: &mut Session, key: &str, by: i64) -> Result<Value, ClientError> {
     for _ in 0..ATTEMPTS {
-        let found = read(web, config, &[key], false).await?;
+        let found = read(session, &[key], false).await?;
         let sum = found[key].value.as_int().unwrap_or(0) + by;
-        if replace(web, config, &found, &[(key, Value::Int(sum))]).await? {
+        if replace(session, &found, &[(key, Value::Int(sum))]).await? {
             return Ok(Value::Nil);
         }
     }
@@ -39,18 +35,15 @@ pub(super) async fn increment(
 }
 
 /// Runs a list-append transaction.
-pub(super) async fn transact(
-    web: &mut WebConnection,
-    config: &Etcd,
-    steps: &[Value],
-) -> Result<Value, ClientError> {
+pub(super) async fn transact(session: &mut Session, steps: &[Value]) -> Result<Value, ClientError> {
     let all: Vec<Step<'_>> = steps.iter().filter_map(Step::of).collect();
     let mut keys: Vec<&str> = all.iter().map(Step::key).collect();
     keys.sort_unstable();
     keys.dedup();
     let changes = all.iter().any(|step| matches!(step, Step::Append { .. }));
+    let serializable = !changes && session.client.0.settings.serializable_reads;
     for _ in 0..ATTEMPTS {
-        let found = read(web, config, &keys, !changes && config.serializable_reads).await?;
+        let found = read(session, &keys, serializable).await?;
         let mut lists: BTreeMap<&str, Vec<Value>> = found
             .iter()
             .map(|(key, found)| (*key, found.value.as_list().unwrap_or_default().to_vec()))
@@ -68,7 +61,7 @@ pub(super) async fn transact(
         let puts: Vec<(&str, Value)> =
             changed.into_iter().map(|key| (key, Value::from(lists[key].clone()))).collect();
         // A read-only transaction needs no validation, because it read a single snapshot.
-        if puts.is_empty() || replace(web, config, &found, &puts).await? {
+        if puts.is_empty() || replace(session, &found, &puts).await? {
             return Ok(with_read_results(steps, reads));
         }
     }
@@ -81,40 +74,35 @@ fn too_many_conflicts() -> ClientError {
 
 /// Reads all keys from one snapshot.
 async fn read<'k>(
-    web: &mut WebConnection,
-    config: &Etcd,
+    session: &mut Session,
     keys: &[&'k str],
     serializable: bool,
 ) -> Result<BTreeMap<&'k str, VersionedValue>, ClientError> {
-    let range = |key: &&str| json!({"request_range": {"key": config.key(key), "serializable": serializable}});
-    let ranges: Vec<Json> = keys.iter().map(range).collect();
-    // This transaction only reads, so it has no effect if it goes unanswered.
-    let done = call(web, "kv/txn", &json!({"success": ranges})).await?;
-    let answers = done["responses"].as_array().filter(|answers| answers.len() == keys.len());
-    let answers = answers.ok_or_else(|| unexpected(&done.to_string()))?;
-    let found = keys.iter().zip(answers).map(|(key, answer)| {
-        let pair = &answer["response_range"]["kvs"][0];
-        if pair.is_null() {
-            return Ok((*key, VersionedValue { revision: "0".to_owned(), value: Value::Nil }));
-        }
-        let revision = pair["mod_revision"].as_str().ok_or_else(|| unexpected(&answer.to_string()))?;
-        Ok((*key, VersionedValue { revision: revision.to_owned(), value: value_of(pair)? }))
+    let step = |key: &&str| RequestOp {
+        request_range: Some(Range { serializable, ..Range::of(session.client.key(key)) }),
+        ..RequestOp::default()
+    };
+    let txn = Txn { success: keys.iter().map(step).collect(), ..Txn::default() };
+    let mut responses = session.call(TXN, &txn).await?.responses.into_iter();
+    let found = keys.iter().map(|key| {
+        let range = responses.next().and_then(|response| response.response_range);
+        let pair = range.ok_or_else(|| unexpected("a transaction without the result of a read"))?.kvs.pop();
+        let found = pair.map(|pair| VersionedValue { revision: pair.mod_revision, value: value_of(&pair) });
+        Ok((*key, found.unwrap_or_default()))
     });
     found.collect()
 }
 
 /// Writes `puts` if no key in `found` has changed. Returns whether it did.
 async fn replace(
-    web: &mut WebConnection,
-    config: &Etcd,
+    session: &mut Session,
     found: &BTreeMap<&str, VersionedValue>,
     puts: &[(&str, Value)],
 ) -> Result<bool, ClientError> {
-    let same = |(key, found): (&&str, &VersionedValue)| json!({"key": config.key(key), "target": "MOD", "result": "EQUAL", "mod_revision": found.revision});
-    let put = |(key, value): &(&str, Value)| json!({"request_put": {"key": config.key(key), "value": BASE64.encode(to_text(value))}});
-    let compare: Vec<Json> = found.iter().map(same).collect();
-    let success: Vec<Json> = puts.iter().map(put).collect();
-    let done = call(web, "kv/txn", &json!({"compare": compare, "success": success})).await?;
-    // The gateway omits fields that are false.
-    Ok(done["succeeded"] == true)
+    let client = &session.client;
+    let txn = Txn::put_if(
+        found.iter().map(|(key, found)| Compare::modified_at(client.key(key), found.revision)).collect(),
+        puts.iter().map(|(key, value)| client.put(key, value)).collect(),
+    );
+    Ok(session.call(WRITE_TXN, &txn).await?.succeeded)
 }

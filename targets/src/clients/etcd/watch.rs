@@ -5,62 +5,71 @@
 use std::time::Duration;
 
 use checkers::Value;
-use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout_at};
 
-use super::{number, unexpected, value_of};
+use super::api::{WATCH, Watch, WatchCreate, WatchResponse};
+use super::session::Session;
+use super::transport::Responses;
+use super::{errors, value_of};
 use crate::clients::definite::ClientError;
-use crate::clients::web::{HttpRequest, Lines, WebConnection};
 
+/// The key that the `watch` workload uses.
+pub(super) const WATCHED: &str = "watched";
 /// How long one `watch` operation collects events.
 const WATCH_WINDOW: Duration = Duration::from_millis(100);
 
-/// An open watch.
-pub(super) struct WatchStream {
-    lines: Lines,
-    /// The revision after the last one received.
-    next: i64,
+/// One client's watch, which stays open between operations.
+#[derive(Default)]
+pub(super) struct Watcher {
+    /// The open stream, and the revision after the last one that it delivered.
+    stream: Option<(Responses, i64)>,
+    /// The revision that created the watched key.
+    first: Option<i64>,
 }
 
-impl WatchStream {
-    /// Starts watching `key` at revision `from`. The watch takes over the connection.
-    pub(super) async fn begin(web: WebConnection, key: &str, from: i64) -> Result<Self, ClientError> {
-        let create = json!({"create_request": {"key": key, "start_revision": from.to_string()}});
-        let lines = web.listen(&HttpRequest::post_json("/v3/watch", &create)).await?;
-        Ok(WatchStream { lines, next: from })
-    }
-
-    /// Returns the revision at which the stream continues.
-    pub(super) fn next(&self) -> i64 {
-        self.next
-    }
-
-    /// Returns the events that arrive within [`WATCH_WINDOW`], as `[[revision, value], …]`.
-    pub(super) async fn events(&mut self) -> Result<Value, ClientError> {
+impl Watcher {
+    /// Returns the events from revision `from` on that arrive within [`WATCH_WINDOW`]. If etcd then
+    /// cancels the watch because of a compaction, the result also has the first remaining revision.
+    pub(super) async fn events(&mut self, session: &mut Session, from: i64) -> Result<Value, ClientError> {
+        let key = session.client.key(WATCHED);
+        // A watch from the beginning starts at the key's creation. Earlier revisions may belong to other
+        // users of the cluster, or may be compacted.
+        let mut next = match (from, self.first) {
+            (2.., _) => from,
+            (_, Some(first)) => first,
+            (_, None) => match session.get(&key).await? {
+                Some(found) => *self.first.insert(found.create_revision),
+                None => return Ok(Value::list([])),
+            },
+        };
+        let mut stream = match self.stream.take().filter(|(_, position)| *position == next) {
+            Some((stream, _)) => stream,
+            None => {
+                let create_request = Some(WatchCreate { key, start_revision: next });
+                session.stream(WATCH, &Watch { create_request }).await?
+            }
+        };
         let end = Instant::now() + WATCH_WINDOW;
         let mut events = Vec::new();
-        while let Ok(line) = timeout_at(end, self.lines.next()).await {
-            let line = line?;
-            let message: Json = serde_json::from_str(&line).map_err(|_| unexpected(&line))?;
-            let message = &message["result"];
-            let first = number(&message["compact_revision"]).and_then(|at| i64::try_from(at).ok());
-            if let Some(first) = first.filter(|first| *first > 0) {
-                let reason = format!(
-                    "cannot watch from revision {}: revisions before {first} were compacted",
-                    self.next
-                );
-                return Err(ClientError::refused(reason));
+        while let Ok(response) = timeout_at(end, stream.next()).await {
+            let response: WatchResponse = response?.decode()?;
+            for event in &response.events {
+                next = event.kv.mod_revision.saturating_add(1);
+                events.push(Value::pair(event.kv.mod_revision, value_of(&event.kv)));
             }
-            if message.is_null() || message["canceled"] == true {
-                return Err(unexpected(&line));
+            if response.compact_revision > 0 {
+                let compacted = (Value::from("compacted"), Value::Int(response.compact_revision));
+                return Ok(Value::Map([compacted, (Value::from("events"), Value::from(events))].into()));
             }
-            for event in message["events"].as_array().into_iter().flatten() {
-                let revision = number(&event["kv"]["mod_revision"]).and_then(|at| i64::try_from(at).ok());
-                let revision = revision.ok_or_else(|| unexpected(&line))?;
-                self.next = revision + 1;
-                events.push(Value::pair(revision, value_of(&event["kv"])?));
+            if response.canceled {
+                return Err(errors::from_server(&response.cancel_reason));
             }
         }
+        if events.is_empty() {
+            // A half-open connection is as silent as a key that does not change.
+            session.ping().await?;
+        }
+        self.stream = Some((stream, next));
         Ok(Value::from(events))
     }
 }

@@ -1,0 +1,239 @@
+//! What the harness asks a cluster before and after a run. None of it needs the root role.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::EtcdClient;
+use super::api::{ALARMS, DELETE, DeleteRange, MEMBERS, Put, RANGE, Range, RequestOp, STATUS, TXN, Txn};
+use super::encoding::ALARM_NAMES;
+use super::errors::{self, NO_SPACE, PERMISSION_DENIED, is_denied};
+use crate::clients::definite::ClientError;
+use crate::clients::web::{HttpRequest, WebConnection};
+
+/// The timeout for `/metrics` and `/version`, which are optional.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The free space below which a run could exhaust the quota, in bytes.
+const MIN_ROOM: u64 = 64 << 20;
+
+/// A cluster, as one member knows it.
+#[derive(Clone, Debug)]
+pub(crate) struct Cluster {
+    pub(crate) id: u64,
+    /// The member that answered.
+    pub(crate) member_id: u64,
+    pub(crate) members: Vec<ClusterMember>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct ClusterMember {
+    pub(crate) id: u64,
+    pub(crate) name: String,
+    pub(crate) client_urls: Vec<String>,
+    pub(crate) learner: bool,
+}
+
+/// The state of one member. A field is `None` if the member does not reveal it to this user.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Description {
+    pub(crate) version: Option<String>,
+    pub(crate) leader: Option<bool>,
+    pub(crate) learner: bool,
+    pub(crate) db_size: Option<u64>,
+    pub(crate) quota: Option<u64>,
+    pub(super) term: Option<u64>,
+    pub(super) applied: Option<u64>,
+}
+
+impl Description {
+    pub(crate) fn role(&self) -> Option<&'static str> {
+        if self.learner {
+            return Some("learner");
+        }
+        self.leader.map(|leader| if leader { "leader" } else { "follower" })
+    }
+}
+
+impl EtcdClient {
+    /// Lists the members from the local state of the member at `address`.
+    pub(crate) async fn cluster(&self, address: &str) -> Result<Cluster, ClientError> {
+        let list = self.dial(address).await?.call(MEMBERS, &()).await?;
+        let members = list.members.into_iter().map(|member| ClusterMember {
+            id: member.id,
+            name: member.name,
+            client_urls: member.client_urls,
+            learner: member.learner,
+        });
+        Ok(Cluster {
+            id: list.header.cluster_id,
+            member_id: list.header.member_id,
+            members: members.collect(),
+        })
+    }
+
+    pub(crate) async fn describe(&self, address: &str) -> Result<Description, ClientError> {
+        let status = match self.dial(address).await?.call(STATUS, &()).await {
+            // Some releases of 3.5 and 3.6 reserve this call for root.
+            Err(error) if errors::is(&error, PERMISSION_DENIED) => {
+                return Ok(self.describe_by_http(address).await);
+            }
+            status => status?,
+        };
+        Ok(Description {
+            leader: Some(status.is_leader()),
+            version: Some(status.version),
+            learner: status.learner,
+            db_size: u64::try_from(status.db_size).ok(),
+            // Reported since etcd 3.6.
+            quota: u64::try_from(status.quota).ok().filter(|quota| *quota > 0),
+            term: Some(status.term),
+            applied: Some(status.applied),
+        })
+    }
+
+    async fn describe_by_http(&self, address: &str) -> Description {
+        let (metrics, version) = tokio::join!(self.page(address, "/metrics"), self.page(address, "/version"));
+        let version: serde_json::Value = serde_json::from_str(&version).unwrap_or_default();
+        Description {
+            version: version["etcdserver"].as_str().map(str::to_owned),
+            leader: metric(&metrics, "etcd_server_is_leader").map(|value| value == 1),
+            learner: metric(&metrics, "etcd_server_is_learner") == Some(1),
+            db_size: metric(&metrics, "etcd_mvcc_db_total_size_in_bytes"),
+            quota: metric(&metrics, "etcd_server_quota_backend_bytes").filter(|quota| *quota > 0),
+            term: None,
+            applied: metric(&metrics, "etcd_server_proposals_applied_total"),
+        }
+    }
+
+    /// Returns an HTTP page of the client port, or an empty string if it is unavailable.
+    pub(super) async fn page(&self, address: &str, path: &str) -> String {
+        let get = Box::pin(async {
+            let mut web = WebConnection::open_with_tls(address, self.0.settings.security.as_ref()).await?;
+            web.ask(&HttpRequest::get(path)).await
+        });
+        match timeout(PAGE_TIMEOUT, get).await {
+            Ok(Ok(page)) if page.is_success() => page.body,
+            _ => String::new(),
+        }
+    }
+
+    /// Returns the names of the active alarms, or none if the user may not list them.
+    pub(crate) async fn alarms(&self, address: &str) -> Result<Vec<String>, ClientError> {
+        let active = match self.dial(address).await?.call(ALARMS, &()).await {
+            Err(error) if errors::is(&error, PERMISSION_DENIED) => Vec::new(),
+            list => list?.alarms,
+        };
+        let names = (0..).zip(ALARM_NAMES).skip(1);
+        let names = names.filter(|(number, _)| active.iter().any(|active| active.alarm == *number));
+        Ok(names.map(|(_, name)| name.to_owned()).collect())
+    }
+
+    /// Checks that the user may read and write every key with the prefix. Changes nothing.
+    pub(crate) async fn check_access(&self, address: &str) -> Result<(), ClientError> {
+        self.count_keys(address).await?;
+        // etcd checks the permissions of both branches. Without comparisons, it never runs this one.
+        let delete = RequestOp {
+            request_delete_range: Some(deletion(&self.0.settings.prefix)?),
+            ..RequestOp::default()
+        };
+        match self.dial(address).await?.call(TXN, &Txn { failure: vec![delete], ..Txn::default() }).await {
+            Err(error) if !errors::is(&error, NO_SPACE) => Err(with_remedy(error)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the reasons why a run may fail or may harm the cluster.
+    pub(crate) async fn warnings(&self, address: &str) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for alarm in self.alarms(address).await.unwrap_or_default() {
+            warnings.push(format!(
+                "etcd has a {alarm} alarm and rejects writes; remove the cause, then run `etcdctl alarm disarm`"
+            ));
+        }
+        let mut member = self.describe(address).await.unwrap_or_default();
+        if member.quota.is_none() {
+            member.quota = self.describe_by_http(address).await.quota;
+        }
+        if let (Some(size), Some(quota)) = (member.db_size, member.quota)
+            && quota.saturating_sub(size) < MIN_ROOM
+        {
+            let [size, quota] = [size, quota].map(|bytes| bytes as f64 / f64::from(1 << 20));
+            warnings.push(format!(
+                "{address} uses {size:.1} MiB of its quota of {quota:.1} MiB, and etcd rejects all writes once \
+                 the quota is reached; compact and defragment it, or raise --quota-backend-bytes"
+            ));
+        }
+        warnings.extend(self.check_access(address).await.err().filter(is_denied).map(|error| error.reason));
+        warnings
+    }
+
+    /// Counts the keys with the client's prefix.
+    pub(crate) async fn count_keys(&self, address: &str) -> Result<u64, ClientError> {
+        self.count_prefix(address, &self.0.settings.prefix).await
+    }
+
+    /// Deletes the keys with the client's prefix.
+    pub(crate) async fn delete_keys(&self, address: &str) -> Result<u64, ClientError> {
+        self.delete_prefix(address, &self.0.settings.prefix).await
+    }
+
+    /// Writes a key. Like the methods below, it does not add the client's prefix.
+    pub(crate) async fn put_key(&self, address: &str, key: &str, value: &str) -> Result<(), ClientError> {
+        let put = Put { key: key.into(), value: value.into(), lease: 0 };
+        // Wait for an election instead of failing.
+        self.dial(address)
+            .await?
+            .call(TXN, &Txn::put_if(Vec::new(), vec![put]))
+            .await
+            .map(drop)
+            .map_err(with_remedy)
+    }
+
+    /// Returns at most `limit` keys with their values.
+    pub(crate) async fn list_prefix(
+        &self,
+        address: &str,
+        prefix: &str,
+        limit: i64,
+    ) -> Result<Vec<(String, String)>, ClientError> {
+        let range = Range { limit, ..Range::with_prefix(prefix.into()) };
+        let found = self.dial(address).await?.call(RANGE, &range).await.map_err(with_remedy)?;
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        Ok(found.kvs.iter().map(|pair| (text(&pair.key), text(&pair.value))).collect())
+    }
+
+    pub(crate) async fn count_prefix(&self, address: &str, prefix: &str) -> Result<u64, ClientError> {
+        let range = Range { count_only: true, ..Range::with_prefix(prefix.into()) };
+        Ok(self.dial(address).await?.call(RANGE, &range).await.map_err(with_remedy)?.count.unsigned_abs())
+    }
+
+    /// Deletes keys in one request, revokes the client's leases, and returns the number of keys.
+    pub(crate) async fn delete_prefix(&self, address: &str, prefix: &str) -> Result<u64, ClientError> {
+        let mut session = self.dial(address).await?;
+        let done = session.call(DELETE, &deletion(prefix)?).await.map_err(with_remedy)?;
+        // Best effort: the leases expire within seconds.
+        let _ = session.revoke_all().await;
+        Ok(done.deleted.unsigned_abs())
+    }
+}
+
+fn deletion(prefix: &str) -> Result<DeleteRange, ClientError> {
+    if prefix.is_empty() {
+        return Err(ClientError::refused("an empty prefix would match every key"));
+    }
+    let Range { key, range_end, .. } = Range::with_prefix(prefix.into());
+    Ok(DeleteRange { key, range_end })
+}
+
+fn with_remedy(mut error: ClientError) -> ClientError {
+    if errors::is(&error, PERMISSION_DENIED) {
+        error.reason += "; set --opt prefix to a prefix on which the user has the permission `readwrite`";
+    }
+    error
+}
+
+/// Reads a metric without labels from Prometheus text, which writes large integers with an exponent.
+pub(super) fn metric(page: &str, name: &str) -> Option<u64> {
+    let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
+    value.parse::<f64>().ok().map(|value| value as u64)
+}

@@ -1,0 +1,70 @@
+//! The workloads' requests as etcd calls. Each register and each set element is a key.
+
+use async_trait::async_trait;
+use checkers::Value;
+
+use super::api::{Compare, PUT, RANGE, Range, Txn, WRITE_TXN};
+use super::session::Session;
+use super::watch::{WATCHED, Watcher};
+use super::{txn, value_of};
+use crate::clients::definite::ClientError;
+use crate::clients::store::{Connection, Request, to_text};
+
+/// The key prefix of set elements.
+const SET_PREFIX: &str = "set/";
+
+pub(super) struct EtcdConnection {
+    session: Session,
+    watcher: Watcher,
+}
+
+impl EtcdConnection {
+    pub(super) fn new(session: Session) -> Self {
+        EtcdConnection { session, watcher: Watcher::default() }
+    }
+
+    async fn read(&mut self, range: Range) -> Result<Vec<Value>, ClientError> {
+        let range = Range { serializable: self.session.client.0.settings.serializable_reads, ..range };
+        Ok(self.session.call(RANGE, &range).await?.kvs.iter().map(value_of).collect())
+    }
+
+    /// Returns the revision of the write.
+    async fn write(&mut self, name: &str, value: &Value) -> Result<i64, ClientError> {
+        let put = self.session.client.put(name, value);
+        Ok(self.session.call(PUT, &put).await?.header.revision)
+    }
+}
+
+#[async_trait]
+impl Connection for EtcdConnection {
+    async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
+        let client = self.session.client.clone();
+        match request {
+            Request::Read { key } => {
+                Ok(self.read(Range::of(client.key(key))).await?.pop().unwrap_or_default())
+            }
+            Request::Elements => self.read(Range::with_prefix(client.key(SET_PREFIX))).await.map(Value::from),
+            Request::Write { key, value } => self.write(key, value).await.map(|_| Value::Nil),
+            Request::Add { element } => {
+                self.write(&format!("{SET_PREFIX}{}", to_text(element)), element).await.map(|_| Value::Nil)
+            }
+            Request::CompareAndSet { key, from, to } => {
+                let holds = Compare::has_value(client.key(key), to_text(from).into_bytes());
+                let done = self
+                    .session
+                    .call(WRITE_TXN, &Txn::put_if(vec![holds], vec![client.put(key, to)]))
+                    .await?;
+                if done.succeeded { Ok(Value::Nil) } else { Err(ClientError::cas_mismatch()) }
+            }
+            Request::Increment { key, by } => txn::increment(&mut self.session, key, by).await,
+            Request::Transact { steps } => txn::transact(&mut self.session, steps).await,
+            Request::Publish { value } => self.write(WATCHED, value).await.map(Value::Int),
+            Request::Watch { from } => self.watcher.events(&mut self.session, from).await,
+            Request::Enqueue { .. } | Request::Dequeue => Err(request.unsupported()),
+        }
+    }
+
+    fn is_open(&self) -> bool {
+        self.session.is_open()
+    }
+}
