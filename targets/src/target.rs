@@ -7,6 +7,7 @@ pub(crate) mod server;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -14,6 +15,9 @@ use checkers::{Name, Process};
 use serde::Serialize;
 use workloads::Client;
 
+use crate::client_process::ClientProcess;
+use crate::drill::{Drill, DrillOutcome, DrillRequest};
+use crate::fault_command::CommandContext;
 use crate::membership::Membership;
 pub use node::{
     FileContent, NodeAddress, NodeFile, NodeStatus, ProcessSpec, Program, READY_WITHIN, RESERVED, StopSignal,
@@ -259,6 +263,31 @@ pub trait Target: Send + Sync {
     /// Fails if the server does not respond.
     async fn disarm(&self, _node: &NodeAddress) -> Result<(), String> {
         Ok(())
+    }
+
+    /// Returns the drills that the system can perform.
+    fn drills(&self, _options: &TargetOptions) -> Vec<Drill> {
+        Vec::new()
+    }
+
+    /// Performs one of the [`drills`](Target::drills) and observes its effect.
+    async fn drill(
+        &self,
+        request: &DrillRequest,
+        _cluster: &[NodeAddress],
+        _options: &TargetOptions,
+    ) -> DrillOutcome {
+        request.unsupported()
+    }
+
+    /// Returns the values that the commands of a `[fault.NAME]` table receive.
+    fn command_context(&self, _cluster: &[NodeAddress], _options: &TargetOptions) -> CommandContext {
+        CommandContext::default()
+    }
+
+    /// Returns the programs that serve workload clients now, or `None` if clients run inside the harness.
+    fn client_processes(&self) -> Option<Vec<Arc<dyn ClientProcess>>> {
+        None
     }
 
     /// Returns the interface for membership changes, if the system supports them.
