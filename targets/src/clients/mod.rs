@@ -13,9 +13,13 @@
 //! | [`store_client`] | a workload client on top of any protocol |
 //! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`] | one protocol each |
 //! | `socket`, `transport`, [`stream`], [`web`] | TCP, Unix, TLS and HTTP connections |
+//! | [`stream`], [`web`] | TCP, TLS and HTTP connections |
+//! | `address`, [`connect_limit`] | the form of addresses, and the time limit for connecting |
 //! | [`external`] | client programs that users supply |
 
+pub(crate) mod address;
 pub mod backoff;
+pub mod connect_limit;
 pub mod definite;
 pub(crate) mod driver;
 pub mod etcd;

@@ -275,6 +275,9 @@ pub trait Connection: Send {
         Err(ClientError::refused(format!("this store does not support `{}`", op.f)))
     }
 
+    /// Sets whether the next requests follow a temporary redirection, such as `ASK` in Redis Cluster.
+    fn set_asking(&mut self, _asking: bool) {}
+
     /// Returns whether the connection appears open, without sending anything.
     fn is_open(&self) -> bool;
 }

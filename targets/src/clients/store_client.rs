@@ -7,15 +7,20 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::{Name, Value};
-use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use workloads::{Client, Op, Outcome};
 
+use super::connect_limit;
 use super::definite::{ClientError, ErrorClass};
+use super::redis::{IS_REPLICA, Redirect};
 use super::store::{Connection, Protocol, Request};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause after every node has been tried once.
 const ROUND_PAUSE: Duration = Duration::from_millis(50);
+/// The same pause for existing servers, which other applications use too.
+const SHARED_ROUND_PAUSE: Duration = Duration::from_millis(100);
+/// The redirections that one round follows. Nodes that disagree about a slot redirect to each other.
+const MAX_REDIRECTS: usize = 3;
 
 /// The pause after a failed connection to the home node, which prevents a tight loop against a dead
 /// node.
@@ -35,6 +40,20 @@ pub enum Route {
     Primary,
 }
 
+/// The source of a list of servers that can grow during a run.
+#[async_trait]
+pub(crate) trait Directory: Send + Sync {
+    /// Returns the name and address of the server that others announce as `announced`. If it is unknown,
+    /// looks for it in the background.
+    fn locate(&self, announced: &str) -> Option<(Name, String)>;
+
+    /// Returns the known servers, and looks for more in the background.
+    fn refresh(&self) -> Vec<(Name, String)>;
+
+    /// Returns the announced address of the primary, if a service such as Sentinel appoints it.
+    async fn appointed_primary(&self) -> Result<Option<String>, ClientError>;
+}
+
 /// The client of one process, on top of a [`Protocol`].
 pub struct StoreClient {
     protocol: Arc<dyn Protocol>,
@@ -42,10 +61,33 @@ pub struct StoreClient {
     home: usize,
     /// The index of the node tried last.
     current: usize,
+    /// The node at which [`Route::Primary`] tries a new key first.
+    preferred: usize,
     /// The node that last served each key. Only [`Route::Primary`] uses it.
     served: HashMap<String, usize>,
     route: Route,
     time_limit: Duration,
+    /// The connection limit if the task has none.
+    connect_limit: Duration,
+    directory: Option<Arc<dyn Directory>>,
+}
+
+/// The most informative error of an operation that no node has served.
+struct Failure {
+    node: usize,
+    error: ClientError,
+    rank: Rank,
+}
+
+/// How well an error explains why an operation failed, in ascending order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    OutOfTime,
+    NotResponsible,
+    Unreachable,
+    /// The node is the one to which another node redirected the client.
+    OwnerUnreachable,
+    Rejected,
 }
 
 struct Server {
@@ -74,10 +116,18 @@ impl StoreClient {
             nodes,
             home,
             current: home,
+            preferred: home,
             served: HashMap::new(),
             route,
             time_limit: op_timeout.mul_f64(0.75),
+            connect_limit: connect_limit::for_nodes(op_timeout),
+            directory: None,
         }
+    }
+
+    /// Lets the client use servers that `directory` finds later.
+    pub(crate) fn with_directory(self, directory: Arc<dyn Directory>) -> Self {
+        StoreClient { directory: Some(directory), ..self }
     }
 
     /// Performs `op`. `request` is its parsed form, or `None` for a custom operation.
@@ -88,33 +138,159 @@ impl StoreClient {
     ) -> Result<Value, ClientError> {
         let deadline = Instant::now() + self.time_limit;
         let key = request.map_or(op.f.as_str(), |request| request.key());
-        let first = match self.route {
+        if self.route == Route::Home {
+            self.drop_closed_connection();
+            let answer = self.attempt(op, request, false, deadline).await;
+            if matches!(&answer, Err(error) if error.meaning == ErrorClass::NotHere) && !self.is_connected() {
+                sleep_until(deadline.min(Instant::now() + PAUSE_AFTER_NO_CONNECTION)).await;
+            }
+            return answer;
+        }
+        self.current = match self.route {
             Route::Home | Route::Anywhere => self.home,
-            // Try a new key at the current node, which is correct if there is a single primary.
-            Route::Primary => self.served.get(key).copied().unwrap_or(self.current),
+            // Try a new key at the node that was useful last, which is correct if there is a single primary.
+            Route::Primary => self.served.get(key).copied().unwrap_or(self.preferred),
         };
-        self.current = first;
+        let mut failure = None;
         loop {
-            let error = match self.attempt(op, request, deadline).await {
-                Err(error) if error.meaning == ErrorClass::NotHere && self.route != Route::Home => error,
-                Err(error) if error.meaning == ErrorClass::NotHere && !self.is_connected() => {
-                    sleep_until(deadline.min(Instant::now() + PAUSE_AFTER_NO_CONNECTION)).await;
-                    return Err(error);
+            if let Some(answer) = self.round(op, request, key, deadline, &mut failure).await {
+                return answer;
+            }
+            let mut pause = ROUND_PAUSE;
+            if let Some(directory) = self.directory.clone() {
+                pause = SHARED_ROUND_PAUSE;
+                for server in directory.refresh() {
+                    self.index_of(server);
                 }
-                done => {
-                    if self.route == Route::Primary && self.served.get(key) != Some(&self.current) {
-                        self.served.insert(key.to_owned(), self.current);
-                    }
-                    return done;
+            }
+            sleep_until(deadline.min(Instant::now() + pause)).await;
+            if Instant::now() >= deadline {
+                break;
+            }
+        }
+        // Continue with the untried nodes next time, or unreachable ones could use up every operation.
+        self.remember(key, self.current);
+        let Some(Failure { node, error, .. }) = failure else {
+            return Err(ClientError::unsent("the cluster has no such node"));
+        };
+        self.current = node;
+        Err(error)
+    }
+
+    /// Tries each node once, starting at the current one. Returns `None` if none served the request, which
+    /// then had no effect.
+    async fn round(
+        &mut self,
+        op: &Op,
+        request: Option<Request<'_>>,
+        key: &str,
+        deadline: Instant,
+        failure: &mut Option<Failure>,
+    ) -> Option<Result<Value, ClientError>> {
+        let mut note = |node, error, rank| {
+            let rank = if Instant::now() >= deadline { Rank::OutOfTime } else { rank };
+            if failure.as_ref().is_none_or(|known| rank > known.rank) {
+                *failure = Some(Failure { node, error, rank });
+            }
+        };
+        let (mut tried, mut redirects, mut redirected) = (Vec::new(), 0, false);
+        // The node that sent an `ASK`, and still owns the slot.
+        let mut migrating = None;
+        loop {
+            self.drop_closed_connection();
+            let appointed = match self.go_to_appointed_primary(deadline).await {
+                Ok(appointed) => appointed,
+                Err(error) => {
+                    note(self.current, error, Rank::Unreachable);
+                    return None;
                 }
             };
-            self.current = (self.current + 1) % self.nodes.len().max(1);
-            if self.current == first {
-                tokio::time::sleep(ROUND_PAUSE).await;
+            let node = self.current;
+            if appointed && tried.contains(&node) {
+                return None;
             }
-            if Instant::now() >= deadline {
-                return Err(error);
+            let error = match self.attempt(op, request, migrating.is_some(), deadline).await {
+                Err(error) if error.meaning == ErrorClass::NotHere => error,
+                answer => {
+                    self.remember(key, migrating.unwrap_or(node));
+                    return Some(answer);
+                }
+            };
+            tried.push(node);
+            let server = self.nodes.get_mut(node)?;
+            let redirect = Redirect::parse(&error.reason, &server.address);
+            let is_replica = error.reason == IS_REPLICA || error.reason.starts_with("READONLY");
+            let rank = match server.connection {
+                _ if is_replica || redirect.is_some() => Rank::NotResponsible,
+                Some(_) => Rank::Rejected,
+                None if redirected => Rank::OwnerUnreachable,
+                None => Rank::Unreachable,
+            };
+            if is_replica && self.route == Route::Primary {
+                // A primary that was demoted by command keeps its connections and would serve stale reads.
+                server.connection = None;
             }
+            note(node, error, rank);
+            let target = redirect.and_then(|to| Some((self.locate(&to.address)?, to.asking)));
+            let target =
+                target.filter(|(to, asking)| redirects < MAX_REDIRECTS && (*asking || !tried.contains(to)));
+            let count = self.nodes.len();
+            let untried = (1..count).map(|step| (node + step) % count).find(|next| !tried.contains(next));
+            let next = target.map(|(to, _)| to).or(untried).filter(|_| !appointed);
+            redirected = target.is_some();
+            redirects += usize::from(redirected);
+            migrating = target.filter(|(_, asking)| *asking).map(|_| node);
+            self.current = next.unwrap_or(tried[0]);
+            if next.is_none() || Instant::now() >= deadline {
+                return None;
+            }
+        }
+    }
+
+    /// Before a new connection, asks which node is the primary. A restarted former primary claims that
+    /// role until Sentinel demotes it. Returns whether a node was appointed.
+    async fn go_to_appointed_primary(&mut self, deadline: Instant) -> Result<bool, ClientError> {
+        let must_ask = self.route == Route::Primary && !self.is_connected();
+        let Some(directory) = self.directory.as_ref().filter(|_| must_ask) else { return Ok(false) };
+        let asked = timeout_at(deadline, directory.appointed_primary()).await;
+        let Some(primary) = asked.map_err(|_| ClientError::unsent("no Sentinel answered in time"))?? else {
+            return Ok(false);
+        };
+        let unknown = || ClientError::unsent(format!("the primary {primary} is not reachable"));
+        self.current = self.locate(&primary).ok_or_else(unknown)?;
+        for (_, server) in self.nodes.iter_mut().enumerate().filter(|(node, _)| *node != self.current) {
+            server.connection = None;
+        }
+        self.served.clear();
+        self.drop_closed_connection();
+        Ok(true)
+    }
+
+    fn remember(&mut self, key: &str, node: usize) {
+        self.preferred = node;
+        if self.route == Route::Primary && self.served.get(key) != Some(&node) {
+            self.served.insert(key.to_owned(), node);
+        }
+    }
+
+    fn locate(&mut self, announced: &str) -> Option<usize> {
+        match &self.directory {
+            Some(directory) => directory.locate(announced).map(|server| self.index_of(server)),
+            None => self.nodes.iter().position(|server| server.address == announced),
+        }
+    }
+
+    /// Returns the index of a server, and adds the server if it is new.
+    fn index_of(&mut self, (name, address): (Name, String)) -> usize {
+        self.nodes.iter().position(|server| server.name == name).unwrap_or_else(|| {
+            self.nodes.push(Server { name, address, connection: None });
+            self.nodes.len() - 1
+        })
+    }
+
+    fn drop_closed_connection(&mut self) {
+        if let Some(server) = self.nodes.get_mut(self.current) {
+            server.connection.take_if(|connection| !connection.is_open());
         }
     }
 
@@ -126,24 +302,22 @@ impl StoreClient {
         &mut self,
         op: &Op,
         request: Option<Request<'_>>,
+        asking: bool,
         deadline: Instant,
     ) -> Result<Value, ClientError> {
         let Some(server) = self.nodes.get_mut(self.current) else {
             return Err(ClientError::unsent("the cluster has no such node"));
         };
-        let mut connection = match server.connection.take().filter(|connection| connection.is_open()) {
+        let mut connection = match server.connection.take() {
             Some(connection) => connection,
-            None => match timeout(CONNECT_TIMEOUT, self.protocol.connect(&server.address)).await {
-                Ok(connected) => connected?,
-                Err(_) => {
-                    return Err(ClientError::unsent(format!(
-                        "cannot connect to {} within {} ms",
-                        server.name,
-                        CONNECT_TIMEOUT.as_millis()
-                    )));
-                }
-            },
+            None => {
+                let limit = connect_limit::chosen().unwrap_or(self.connect_limit).min(self.time_limit);
+                let connecting = self.protocol.connect(&server.address);
+                let connected = timeout_at(deadline.min(Instant::now() + limit), connecting).await;
+                connected.map_err(|_| connect_limit::exceeded(server.name.as_str(), limit))??
+            }
         };
+        connection.set_asking(asking);
         let call = match request {
             Some(request) => connection.perform(request),
             None => connection.perform_custom(op),

@@ -7,11 +7,11 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio::time::timeout;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 
 use super::{Postgres, PostgresConnection, client_error, is_concurrent_creation};
+use crate::clients::connect_limit;
 use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 use crate::clients::store::Connection;
@@ -36,7 +36,6 @@ const WRITE_FENCED: &str =
 const LEASE: Duration = Duration::from_secs(1);
 /// The part of the lease that a client gives up in case the server's clock runs fast.
 const DRIFT: Duration = Duration::from_millis(50);
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// One client's handle to a lock in PostgreSQL.
 pub struct RowLock {
@@ -61,12 +60,7 @@ impl RowLock {
     async fn change(&mut self, statement: &str, numbers: &[i64]) -> Result<Option<i64>, ClientError> {
         let connection = match self.connection.take().filter(PostgresConnection::is_open) {
             Some(connection) => connection,
-            None => match timeout(CONNECT_TIMEOUT, self.config.dial(&self.address)).await {
-                Ok(connected) => connected?,
-                Err(_) => {
-                    return Err(ClientError::unsent(format!("timed out connecting to {}", self.address)));
-                }
-            },
+            None => connect_limit::within(&self.address, self.config.dial(&self.address)).await?,
         };
         let with_table_prefix = |text: &str| text.replace("stormglass_", &self.tables);
         let statement = with_table_prefix(statement);

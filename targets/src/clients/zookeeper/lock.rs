@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use tokio::time::{Instant, timeout};
 
 use super::wire::{ANY_VERSION, Code, CreateMode, Session};
+use crate::clients::connect_limit;
 use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
@@ -19,7 +20,6 @@ const LEADER: &str = "/leader";
 const RESOURCE: &str = "/resource";
 /// The requested session timeout.
 const SESSION_MS: i32 = 3_000;
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// One client's handle to a lock in ZooKeeper.
 pub struct ZooKeeperLock {
@@ -67,15 +67,12 @@ impl ZooKeeperLock {
             Some(session)
                 if session.is_open() && self.entry.as_ref().is_some_and(|entry| !entry.held_lock) =>
             {
-                let _ = timeout(CONNECT_TIMEOUT, session.close()).await;
+                let _ = timeout(connect_limit::current(), session.close()).await;
             }
             _ => {}
         }
         (self.entry, self.leader_since) = (None, None);
-        match timeout(CONNECT_TIMEOUT, Session::open(&self.address, SESSION_MS)).await {
-            Ok(opened) => opened,
-            Err(_) => Err(ClientError::unsent(format!("timed out opening a session at {}", self.address))),
-        }
+        connect_limit::within(&self.address, Session::open(&self.address, SESSION_MS)).await
     }
 
     /// Puts the session back, unless a late response may still arrive on it.
