@@ -1,11 +1,12 @@
 //! The protocol-independent interface to a store.
 
 use async_trait::async_trait;
-use checkers::Value;
+use checkers::{Name, Value};
 use workloads::Op;
 
 use super::definite::ClientError;
 use crate::clients::lock_service::LockService;
+use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::target::{NodeStatus, ServerInfo};
 
 #[doc(hidden)]
@@ -240,6 +241,16 @@ pub trait Protocol: Send + Sync {
     /// Fails if some keys may remain.
     async fn remove_all(&self, _address: &str) -> Result<bool, ClientError> {
         Ok(true)
+    }
+
+    /// Returns the drills that servers of this protocol can perform.
+    fn drills(&self) -> &'static [Drill] {
+        &[]
+    }
+
+    /// Performs one of the [`drills`](Protocol::drills). `servers` has the name and address of every node.
+    async fn drill(&self, request: &DrillRequest, _servers: &[(Name, String)]) -> DrillOutcome {
+        request.unsupported()
     }
 
     /// Returns whether [`Connection::perform_custom`] implements `op`.
