@@ -90,6 +90,9 @@ pub trait Target: Send + Sync {
     /// Fails if a value is invalid. The error lists the valid ones.
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError>;
 
+    /// Receives the number of clients before any server starts, so that connection limits can allow them.
+    fn expect_clients(&self, _clients: u32) {}
+
     /// Returns a message if a required program is not installed, naming the package that provides it.
     fn missing(&self, _options: &TargetOptions) -> Option<String> {
         None

@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -63,6 +63,7 @@ pub struct FileTarget {
     /// The directory that contains the file.
     base_dir: PathBuf,
     started: Mutex<BTreeMap<Name, Arc<Started>>>,
+    clients: AtomicU32,
 }
 
 /// The state for probing a node. Each start replaces it.
@@ -114,7 +115,13 @@ impl FileTarget {
     fn read(file: Arc<Path>, text: &str, base_dir: PathBuf) -> Result<Self, FileError> {
         let source = Source::new(file, text);
         let definition = Definition::read(&source, &source.parse()?, &base_dir)?;
-        Ok(FileTarget { definition, templates: Arc::default(), base_dir, started: Mutex::default() })
+        Ok(FileTarget {
+            definition,
+            templates: Arc::default(),
+            base_dir,
+            started: Mutex::default(),
+            clients: AtomicU32::new(1),
+        })
     }
 
     /// Returns the value of every option, with defaults applied.
@@ -127,6 +134,7 @@ impl FileTarget {
     /// Returns the template variables that all nodes share.
     fn scope(&self, options: &TargetOptions) -> Scope {
         Scope::common(&self.base_dir, &self.definition.ports, &self.option_values(options), options.seed)
+            .with([("clients", self.clients.load(Relaxed).into())])
     }
 
     fn scope_of(
@@ -388,15 +396,20 @@ impl Target for FileTarget {
         self.check(options).map_err(option_error)
     }
 
+    fn expect_clients(&self, clients: u32) {
+        self.clients.store(clients, Relaxed);
+    }
+
     fn missing(&self, options: &TargetOptions) -> Option<String> {
         let cluster = placeholder_cluster(options);
         let scope =
             self.scope_of(&cluster[0], &cluster, Path::new("data"), &self.scope(options), None).ok()?;
         let missing = self.definition.packages.iter().find_map(|(package, text)| {
-            let program = self.templates.render(text, &scope).ok()?;
-            if is_installed(&program) {
+            let alternatives = self.templates.render(text, &scope).ok()?;
+            if alternatives.split(" | ").any(is_installed) {
                 return None;
             }
+            let program = alternatives.split(" | ").next()?;
             // An explicit path suggests that the user does not want the packaged program.
             let advice = format!("; install the package `{package}`");
             let advice = if program.contains('/') && !program.contains("/*/") { "" } else { advice.as_str() };

@@ -153,11 +153,15 @@ impl StopSignal {
 
 /// Returns whether a program exists. A name without a slash is looked up in `PATH`.
 ///
-/// In a path, one directory may be `*`, which matches any name.
+/// In a path, the name of one directory may end in `*`, which matches any text.
 pub fn is_installed(program: &str) -> bool {
-    if let Some((parent, rest)) = program.split_once("/*/") {
+    if let Some((pattern, rest)) = program.split_once("*/")
+        && let Some((parent, start)) = pattern.rsplit_once('/')
+    {
         let mut entries = std::fs::read_dir(format!("{parent}/")).into_iter().flatten().flatten();
-        return entries.any(|entry| entry.path().join(rest).exists());
+        return entries.any(|entry| {
+            entry.file_name().to_string_lossy().starts_with(start) && entry.path().join(rest).exists()
+        });
     }
     if program.contains('/') {
         return Path::new(program).exists();
