@@ -229,6 +229,7 @@ impl Plan {
             seed,
         };
         let fault_plan = faults::plan(args, &cluster)?;
+        target.expect_clients(concurrency);
         let partitioned_clients =
             faults::partitioned_clients(target.as_ref(), &fault_plan.classes, concurrency);
         let backend = backend(args, backend_kind, &fault_plan, partitioned_clients, seed)?;
@@ -371,6 +372,10 @@ fn backend(
         BackendKind::Endpoints => return Ok(Backend::Endpoints),
         BackendKind::Docker => return Ok(Backend::Docker(docker::Options { image: args.image.clone() })),
         BackendKind::Ssh => {
+            let mut seen = std::collections::HashSet::new();
+            if let Some(host) = args.hosts.iter().find(|host| !seen.insert((&host.host, host.port))) {
+                return bad(&format!("--node {host} is given twice; each node needs its own host"));
+            }
             let options = SshOptions { host_clock: args.allow_host_clock, ..SshOptions::from(&args.login) };
             return Ok(Backend::Ssh { hosts: args.hosts.clone(), options });
         }
