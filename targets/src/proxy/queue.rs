@@ -1,0 +1,99 @@
+//! The undelivered messages of one direction of a connection.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use tokio::time::Instant;
+
+use super::rule::ActiveRule;
+
+/// Beyond either limit the sender waits, as it does when TCP's buffers are full.
+const MAX_BYTES: usize = 1 << 20;
+const MAX_MESSAGES: usize = 4096;
+
+#[derive(Clone, Copy)]
+pub(super) enum Until {
+    Time(Instant),
+    AfterClose(Duration),
+    Healed,
+}
+
+/// One rule's reason to keep a message back.
+pub(super) struct Hold {
+    pub(super) rule: Arc<ActiveRule>,
+    until: Until,
+}
+
+impl Hold {
+    pub(super) fn new(rule: &Arc<ActiveRule>, until: Until) -> Self {
+        rule.delayed.fetch_add(1, Relaxed);
+        Hold { rule: Arc::clone(rule), until }
+    }
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        self.rule.delayed.fetch_sub(1, Relaxed);
+    }
+}
+
+/// The state of the oldest message.
+pub(super) enum Front<'a> {
+    Empty,
+    Due(&'a [u8]),
+    /// It is held, until this time if that is known yet.
+    Held(Option<Instant>),
+}
+
+#[derive(Default)]
+pub(super) struct Queue {
+    messages: VecDeque<(Bytes, Vec<Hold>)>,
+    length: usize,
+}
+
+impl Queue {
+    pub(super) fn is_empty(&self) -> bool {
+        self.messages.is_empty()
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.length >= MAX_BYTES || self.messages.len() >= MAX_MESSAGES
+    }
+
+    pub(super) fn push(&mut self, bytes: &[u8], holds: Vec<Hold>) {
+        self.length += bytes.len();
+        self.messages.push_back((Bytes::copy_from_slice(bytes), holds));
+    }
+
+    /// `closed_at` is the time at which the client closed the connection.
+    pub(super) fn front(&self, closed_at: Option<Instant>) -> Front<'_> {
+        let Some((bytes, holds)) = self.messages.front() else { return Front::Empty };
+        let now = Instant::now();
+        let due = holds.iter().try_fold(now, |latest, hold| match hold.until {
+            Until::Time(time) => Some(latest.max(time)),
+            Until::AfterClose(delay) => Some(latest.max(closed_at? + delay)),
+            Until::Healed => None,
+        });
+        if due == Some(now) { Front::Due(bytes) } else { Front::Held(due) }
+    }
+
+    /// Removes the first bytes of the oldest message. Returns its holds if that was all of it.
+    pub(super) fn advance(&mut self, length: usize) -> Vec<Hold> {
+        self.length -= length;
+        let finished = self.messages.pop_front_if(|(bytes, _)| {
+            bytes.advance(length);
+            bytes.is_empty()
+        });
+        finished.map(|(_, holds)| holds).unwrap_or_default()
+    }
+
+    /// Ends the holds of a rule.
+    pub(super) fn release(&mut self, id: u64) {
+        let now = Instant::now();
+        let holds = self.messages.iter_mut().flat_map(|(_, holds)| holds);
+        holds.filter(|hold| hold.rule.id == id).for_each(|hold| hold.until = Until::Time(now));
+    }
+}
