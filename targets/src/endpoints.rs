@@ -1,61 +1,60 @@
 //! Existing Redis or etcd servers, given with `--endpoint`.
 //!
-//! Each run uses its own key prefix. The prefix must be unused at the start, and its keys are deleted at
-//! the end. Secrets can be given as `env:NAME` or `file:PATH` and are never stored with the run.
+//! | Module | Contents |
+//! |---|---|
+//! | `url`, `login`, `options`, `settings` | what the user gave |
+//! | `report`, `probe_redis`, `probe_etcd`, `sentinel` | what one server says |
+//! | `survey`, `contact` | discovery, and the checks before a run |
+//! | `system` | the servers that are known so far |
+//! | `keys` | the keys of a run |
+
+mod contact;
+mod keys;
+mod login;
+mod options;
+mod probe_etcd;
+mod probe_redis;
+mod report;
+mod sentinel;
+mod settings;
+mod survey;
+mod system;
+mod url;
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
-use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::{Arc, OnceLock};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use checkers::Process;
-use tokio::time::timeout;
 use workloads::Client;
 
+pub use self::url::redact;
 use crate::clients::driver::Driver;
-use crate::clients::etcd::{self, Etcd};
-use crate::clients::redis::{self, Redis};
-use crate::clients::store::Protocol;
 use crate::clients::store_client::{Route, StoreClient};
-use crate::clients::stream::TlsConfig;
+use crate::clients::{etcd, redis};
 use crate::locks::StoreAndLock;
 pub use crate::target::options::Kind;
 use crate::target::{
-    Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
+    Bug, Contact, NodeAddress, NodeStatus, OptionError, ProcessSpec, ServerInfo, Target, TargetOption,
+    TargetOptions,
 };
-use crate::user_file::{self, CONFIG_MIB};
-
-const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-const SCAN_TIMEOUT: Duration = Duration::from_secs(60);
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(600);
+pub(crate) use report::Role;
+pub use settings::FROM_ENVIRONMENT;
+use settings::{Arguments, Settings};
+pub use system::System;
+pub(crate) use system::{Server, Topology};
 
 /// A target made of existing servers, which the harness neither starts nor stops.
 pub struct Endpoints {
     kind: Kind,
-    addresses: Vec<String>,
+    arguments: Arguments,
     workloads: Vec<&'static str>,
     /// The key prefix to use without `--opt prefix`.
     default_prefix: String,
+    system: OnceLock<Arc<System>>,
 }
-
-const OPTIONS: &[TargetOption] = &[
-    TargetOption { name: "user", summary: "user name", secret: false },
-    TargetOption {
-        name: "password",
-        summary: "password, or env:NAME or file:PATH to read it from there",
-        secret: true,
-    },
-    TargetOption::new("tls", "whether to use TLS: true or false (default)"),
-    TargetOption::new("tls-ca", "PEM file of trusted CA certificates (default: the system's)"),
-    TargetOption::new("tls-cert", "PEM file with the client certificate"),
-    TargetOption::new("tls-key", "PEM file with the client's private key"),
-    TargetOption::new("prefix", "prefix for all keys; it must be unused (default: random)"),
-    TargetOption::new(
-        "reads",
-        "read mode: primary (default) or home for Redis; linearizable (default) or serializable for etcd",
-    ),
-];
 
 fn driver(kind: Kind) -> &'static Driver {
     match kind {
@@ -68,96 +67,62 @@ fn reject<T>(reason: String) -> Result<T, OptionError> {
     Err(OptionError { reason })
 }
 
-/// Resolves `env:NAME` and `file:PATH`. Any other text is the secret itself.
-fn secret(text: &str) -> Result<String, OptionError> {
-    if let Some(name) = text.strip_prefix("env:") {
-        return std::env::var(name)
-            .or_else(|_| reject(format!("--opt password=env:{name}: the variable {name} is not set")));
-    }
-    let Some(path) = text.strip_prefix("file:") else { return Ok(text.to_owned()) };
-    let read = user_file::read_text(path.as_ref(), CONFIG_MIB);
-    let read = read.or_else(|error| reject(format!("--opt password=file:{path}: {error}")));
-    Ok(read?.trim_end_matches(['\r', '\n']).to_owned())
-}
-
 impl Endpoints {
-    /// Creates a target for the servers at `addresses`.
+    /// Creates a target from the values of `--endpoint`: addresses, URLs, comma-separated lists of them,
+    /// or `env:NAME`.
     ///
     /// # Errors
-    /// Fails if an address is not `host:port`.
+    /// Fails if a value is malformed or a variable is not set.
     pub fn new(kind: Kind, addresses: &[String], seed: u64) -> Result<Self, OptionError> {
-        for address in addresses {
-            let port = address.rsplit_once(':').filter(|(host, _)| !host.is_empty());
-            if port.is_none_or(|(_, port)| port.parse::<u16>().is_err()) || address.contains(['/', '@']) {
-                // The part before an `@` may contain a password.
-                let shown = address.rsplit('@').next().unwrap_or_default();
-                return reject(format!(
-                    "--endpoint {shown}: expected HOST:PORT, such as 10.0.0.7:6379; pass credentials \
-                     with --opt user and --opt password"
-                ));
-            }
-        }
+        let arguments = Arguments::parse(kind, addresses).or_else(reject)?;
         // The seed alone could collide with a concurrent run, or with keys left by an aborted one.
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
         let now = RandomState::new().hash_one(now);
         Ok(Endpoints {
             kind,
-            addresses: addresses.to_vec(),
+            arguments,
+            system: OnceLock::new(),
             workloads: workloads::supported_by(&driver(kind).without_replica_reads()),
             default_prefix: format!("stormglass-{seed}-{now:x}/"),
         })
     }
 
-    fn security(options: &TargetOptions) -> Result<Option<TlsConfig>, OptionError> {
-        let path = |name| options.get(name).map(Path::new);
-        match options.get("tls") {
-            None | Some("false") => return Ok(None),
-            Some("true") => {}
-            Some(other) => return reject(format!("--opt tls={other}: expected true or false")),
-        }
-        let identity = match (path("tls-cert"), path("tls-key")) {
-            (Some(certificate), Some(key)) => Some((certificate, key)),
-            (None, None) => None,
-            _ => return reject("--opt tls-cert and tls-key must be given together".to_owned()),
-        };
-        TlsConfig::new(path("tls-ca"), identity)
-            .map(Some)
-            .or_else(|error| reject(format!("--opt tls: {error}")))
+    /// Declares that the servers do not know each other, as in Redlock. Nothing is discovered.
+    pub(crate) fn independent(mut self) -> Self {
+        self.arguments.independent = true;
+        self
     }
 
-    fn protocol(&self, options: &TargetOptions) -> Result<Arc<dyn Protocol>, OptionError> {
-        let user = options.get("user").map(str::to_owned);
-        let password = options.get("password").map(secret).transpose()?;
+    fn resolve(&self, options: &TargetOptions) -> Result<Settings, OptionError> {
         let prefix = options.get("prefix").unwrap_or(&self.default_prefix).to_owned();
-        let security = Self::security(options)?;
-        let kinds = match self.kind {
-            Kind::Redis => ["primary", "home"],
-            Kind::Etcd => etcd::DRIVER.read_modes,
-        };
-        let reads = options.get("reads").unwrap_or(kinds[0]);
-        if !kinds.contains(&reads) {
-            return reject(format!("--opt reads={reads}: expected one of: {}", kinds.join(", ")));
-        }
         if prefix.is_empty() {
             return reject(
                 "--opt prefix: an empty prefix would match every key on the server; omit the option"
                     .to_owned(),
             );
         }
-        Ok(match self.kind {
-            Kind::Redis => {
-                Arc::new(Redis { user, password, prefix, security, primaries_only: reads == kinds[0] })
-            }
-            Kind::Etcd => {
-                Arc::new(Etcd { user, password, prefix, security, serializable_reads: reads == kinds[1] })
-            }
-        })
+        Settings::read(&self.arguments, prefix, options).or_else(reject)
     }
 
-    fn address(&self, node: &NodeAddress) -> Result<&str, String> {
-        let number = node.name.as_str().strip_prefix('n').and_then(|digits| digits.parse::<usize>().ok());
-        let address = number.and_then(|number| self.addresses.get(number.checked_sub(1)?));
-        address.map(String::as_str).ok_or_else(|| format!("{} is not an endpoint", node.name))
+    /// Returns the system without contacting it. The first valid options apply to all later calls.
+    ///
+    /// # Errors
+    /// Fails if an option is invalid.
+    pub fn system(&self, options: &TargetOptions) -> Result<Arc<System>, OptionError> {
+        if let Some(system) = self.system.get() {
+            return Ok(Arc::clone(system));
+        }
+        let settings = self.resolve(options)?;
+        Ok(Arc::clone(self.system.get_or_init(|| Arc::new(System::new(settings)))))
+    }
+
+    /// Returns the system once the options are known.
+    pub(crate) fn known_system(&self) -> Option<&Arc<System>> {
+        self.system.get()
+    }
+
+    fn address(&self, node: &NodeAddress) -> Result<String, String> {
+        self.endpoint(node).ok_or_else(|| format!("{} is not an endpoint", node.name))
     }
 }
 
@@ -180,11 +145,11 @@ impl Target for Endpoints {
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {
-        OPTIONS.to_vec()
+        options::all(self.kind)
     }
 
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        self.protocol(options).map(drop)
+        self.resolve(options).map(drop)
     }
 
     fn refers_to_secrets(&self) -> bool {
@@ -195,7 +160,7 @@ impl Target for Endpoints {
         false
     }
 
-    /// Faults cannot be injected into existing servers, so the primary is irrelevant.
+    /// The primary may be dead, or hidden behind a load balancer.
     fn elects_primary(&self) -> bool {
         false
     }
@@ -210,9 +175,31 @@ impl Target for Endpoints {
         reject(format!("cannot start {}: servers given by --endpoint are managed externally", node.name))
     }
 
+    async fn connect(&self, options: &TargetOptions) -> Result<Option<Contact>, OptionError> {
+        let system = self.system(options)?;
+        system.connect().await?;
+        keys::check_unused(&system).await.or_else(reject)?;
+        Ok(system.contact().cloned())
+    }
+
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        // The credentials are not available here. `try_client` tests the connection instead.
-        self.address(node).map(|_| NodeStatus { primary: false, term: None, leader: None, applied: None })
+        match self.known_system() {
+            Some(system) => system.status(&self.address(node)?).await.map_err(|error| error.reason),
+            // The credentials are not known yet. `try_client` tests the connection instead.
+            None => Ok(NodeStatus { primary: false, term: None, leader: None, applied: None }),
+        }
+    }
+
+    fn endpoint(&self, node: &NodeAddress) -> Option<String> {
+        self.known_system()?.address(node.name.as_str())
+    }
+
+    async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
+        self.known_system()?.protocol().describe(&self.endpoint(node)?).await
+    }
+
+    async fn settled(&self, _nodes: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
+        self.system(options).map_err(|error| error.reason)?.settled().await
     }
 
     async fn open(
@@ -222,7 +209,8 @@ impl Target for Endpoints {
         process: Process,
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
-        let protocol = self.protocol(options).map_err(|error| error.reason)?;
+        let system = self.system(options).map_err(|error| error.reason)?;
+        let protocol = system.protocol();
         let address =
             cluster.get(home).ok_or("there is no such endpoint").map(|node| self.address(node))??;
         let route = match (self.kind, options.get("reads")) {
@@ -230,73 +218,20 @@ impl Target for Endpoints {
             (Kind::Redis, _) => Route::Primary,
             (Kind::Etcd, _) => Route::Home,
         };
-        let nodes = cluster.iter().map(|node| Ok((node.name.clone(), self.address(node)?.to_owned())));
-        let nodes: Vec<_> = nodes.collect::<Result<_, String>>()?;
-        let store = StoreClient::new(Arc::clone(&protocol), nodes, home, route, options.op_timeout);
-        let client = StoreAndLock::with_protocol_locks(
-            store,
-            protocol,
-            address.to_owned(),
-            process,
-            options.op_timeout,
-        );
+        let nodes = system.servers().into_iter().map(|server| (server.name, server.address));
+        let store = StoreClient::new(Arc::clone(&protocol), nodes, home, route, options.op_timeout)
+            .with_directory(Arc::new(Arc::clone(&system)));
+        let client = StoreAndLock::with_protocol_locks(store, protocol, address, process, options.op_timeout);
         Ok(Box::new(client))
     }
 
     async fn try_client(&self, _cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
-        let protocol = self.protocol(options).map_err(|error| error.reason)?;
-        let mut primaries = 0;
-        for address in &self.addresses {
-            let asked = timeout(STATUS_TIMEOUT, protocol.status(address)).await;
-            let status = asked.map_err(|_| format!("{address} does not respond"))?;
-            let status = status.map_err(|error| format!("{address}: {error}"))?;
-            primaries += usize::from(status.primary);
-        }
-        if self.kind == Kind::Redis && primaries == 0 {
-            let all = self.addresses.join(", ");
-            return Err(format!(
-                "{all}: all endpoints are read-only replicas; add the primary with --endpoint"
-            ));
-        }
-        for address in &self.addresses {
-            let scanned = timeout(SCAN_TIMEOUT, protocol.is_untouched(address)).await;
-            let found = scanned.map_err(|_| format!("{address}: timed out listing keys"))?;
-            if !found.map_err(|error| format!("{address}: {error}"))? {
-                return Err(format!(
-                    "{address} already has keys with the prefix `{}`, which the run would delete; \
-                     choose another --opt prefix",
-                    options.get("prefix").unwrap_or(&self.default_prefix)
-                ));
-            }
-        }
-        Ok(())
+        self.connect(options).await.map(drop).map_err(|error| error.reason)
     }
 
     async fn leave(&self, options: &TargetOptions) -> Result<(), String> {
-        let protocol = self.protocol(options).map_err(|error| error.reason)?;
-        let mut problems = Vec::new();
-        let mut done = false;
-        for address in &self.addresses {
-            // Check first, to avoid the long removal timeout on a server that is down.
-            if !matches!(timeout(STATUS_TIMEOUT, protocol.status(address)).await, Ok(Ok(_))) {
-                problems.push(format!("{address} does not respond"));
-                continue;
-            }
-            match timeout(REMOVAL_TIMEOUT, protocol.remove_all(address)).await {
-                Ok(Ok(removed)) => done |= removed,
-                Ok(Err(error)) => problems.push(format!("{address}: {error}")),
-                Err(_) => problems.push(format!("{address}: timed out deleting keys")),
-            }
-        }
-        // In etcd, a deletion through any member applies to the whole cluster.
-        if done && (problems.is_empty() || self.kind == Kind::Etcd) {
-            return Ok(());
-        }
-        if problems.is_empty() {
-            problems.push("none of the endpoints is a primary any more".to_owned());
-        }
-        let prefix = options.get("prefix").unwrap_or(&self.default_prefix);
-        Err(format!("keys with the prefix `{prefix}` may remain: {}", problems.join("; ")))
+        let system = self.system(options).map_err(|error| error.reason)?;
+        keys::remove(&system).await
     }
 }
 
@@ -311,7 +246,7 @@ mod tests {
 
     #[test]
     fn rejects_invalid_addresses() {
-        for address in ["db1", ":6379", "redis://db1:6379", "me:secret@db1:6379", "db1:redis"] {
+        for address in [":6379", "me:secret@db1:6379", "db1:redis"] {
             let error = Endpoints::new(Kind::Redis, &[address.to_owned()], 1).err().unwrap().reason;
             let shown = address.trim_start_matches("me:secret@");
             assert!(error.contains(shown) && error.contains("10.0.0.7:6379"), "{error}");

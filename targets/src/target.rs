@@ -65,6 +65,16 @@ pub struct Failpoint {
     pub summary: &'static str,
 }
 
+/// The result of the first contact with existing servers.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Contact {
+    /// The addresses of the nodes `n1`, `n2` and so on. All of them answered.
+    pub addresses: Vec<String>,
+    /// What the user should know, such as members that did not answer.
+    pub warnings: Vec<String>,
+}
+
 /// A system under test.
 #[async_trait]
 pub trait Target: Send + Sync {
@@ -92,6 +102,15 @@ pub trait Target: Send + Sync {
 
     /// Receives the number of clients before any server starts, so that connection limits can allow them.
     fn expect_clients(&self, _clients: u32) {}
+
+    /// Contacts existing servers to find the nodes of the run, before the faults are planned. Returns
+    /// `None` if the harness starts the servers. The runtime ends after this call.
+    ///
+    /// # Errors
+    /// Fails on bad input, such as a wrong password or address.
+    async fn connect(&self, _options: &TargetOptions) -> Result<Option<Contact>, OptionError> {
+        Ok(None)
+    }
 
     /// Returns a message if a required program is not installed, naming the package that provides it.
     fn missing(&self, _options: &TargetOptions) -> Option<String> {

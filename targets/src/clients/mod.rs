@@ -13,7 +13,6 @@
 //! | [`store_client`] | a workload client on top of any protocol |
 //! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`] | one protocol each |
 //! | `socket`, `transport`, [`stream`], [`web`] | TCP, Unix, TLS and HTTP connections |
-//! | [`stream`], [`web`] | TCP, TLS and HTTP connections |
 //! | `address`, [`connect_limit`] | the form of addresses, and the time limit for connecting |
 //! | [`external`] | client programs that users supply |
 

@@ -1,0 +1,83 @@
+//! The options of existing servers, and the client that they configure.
+
+use super::login::Login;
+use crate::clients::etcd::{self, Etcd, EtcdClient, Modes};
+use crate::clients::redis::RedisProtocol;
+use crate::target::options::Kind;
+use crate::target::{TargetOption, TargetOptions};
+
+const OPTIONS: &[TargetOption] = &[
+    TargetOption::new("user", "user name"),
+    TargetOption {
+        name: "password",
+        summary: "password, or env:NAME or file:PATH to read it from there",
+        secret: true,
+    },
+    TargetOption::new("tls", "whether to use TLS: true or false (default)"),
+    TargetOption::new("tls-ca", "PEM file of trusted CA certificates (default: the system's)"),
+    TargetOption::new("tls-cert", "PEM file with the client certificate"),
+    TargetOption::new("tls-key", "PEM file with the client's private key"),
+    TargetOption::new("prefix", "prefix for all keys; it must be unused (default: random)"),
+    TargetOption::new(
+        "reads",
+        "read mode: primary (default) or home for Redis; linearizable (default) or serializable for etcd",
+    ),
+    TargetOption::new(
+        "discover",
+        "whether to use the servers that the endpoints announce: true (default) or false",
+    ),
+];
+
+const REDIS_OPTIONS: &[TargetOption] = &[
+    TargetOption::new("db", "database number (default: 0)"),
+    TargetOption::new("sentinel", "name of the primary that the endpoints monitor as Sentinels"),
+    TargetOption::new("sentinel-user", "user name for the Sentinels"),
+    TargetOption {
+        name: "sentinel-password",
+        summary: "password for the Sentinels, or env:NAME or file:PATH (default: the servers' login, if required)",
+        secret: true,
+    },
+    TargetOption::new("sentinel-tls", "whether the Sentinels use TLS (default: as the servers)"),
+];
+
+pub(super) fn all(kind: Kind) -> Vec<TargetOption<'static>> {
+    match kind {
+        Kind::Redis => [OPTIONS, REDIS_OPTIONS].concat(),
+        Kind::Etcd => [OPTIONS, etcd::OPTIONS].concat(),
+    }
+}
+
+/// The configured client for one kind of server.
+pub(super) enum Store {
+    Redis(RedisProtocol),
+    Etcd(EtcdClient),
+}
+
+pub(super) fn store(
+    kind: Kind,
+    login: &Login,
+    prefix: &str,
+    options: &TargetOptions,
+) -> Result<Store, String> {
+    let read_modes = match kind {
+        Kind::Redis => ["primary", "home"],
+        Kind::Etcd => etcd::DRIVER.read_modes,
+    };
+    let reads = options.get("reads").unwrap_or(read_modes[0]);
+    if !read_modes.contains(&reads) {
+        return Err(format!("--opt reads={reads}: expected one of: {}", read_modes.join(", ")));
+    }
+    let (prefix, local_reads) = (prefix.to_owned(), reads == read_modes[1]);
+    Ok(match kind {
+        Kind::Redis => {
+            Store::Redis(RedisProtocol { dialer: login.dialer()?, prefix, primaries_only: !local_reads })
+        }
+        Kind::Etcd => {
+            let Login { user, password, .. } = login.clone();
+            let settings =
+                Etcd { user, password, prefix, security: login.security()?, serializable_reads: local_reads };
+            let modes = Modes::parse(options.get("interface"), options.get("locks"));
+            Store::Etcd(EtcdClient::new(settings, modes.map_err(|error| format!("--opt {error}"))?))
+        }
+    })
+}

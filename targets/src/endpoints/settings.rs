@@ -1,0 +1,154 @@
+//! Everything that is known about existing servers before the first contact.
+
+use std::time::Duration;
+
+use super::login::{Login, flag, variable};
+use super::options::{self, Store};
+use super::sentinel::{self, Sentinels};
+use super::survey::MAX_SERVERS;
+use super::url::{Given, redact};
+use crate::target::TargetOptions;
+use crate::target::options::Kind;
+
+/// The value of `--endpoint` that selects the usual variable of the protocol.
+pub const FROM_ENVIRONMENT: &str = "env:";
+/// The lowest time limit for a request of the harness itself.
+const MIN_LIMIT: Duration = Duration::from_secs(2);
+
+/// The parsed values of `--endpoint`.
+pub(super) struct Arguments {
+    pub(super) kind: Kind,
+    pub(super) given: Given,
+    pub(super) independent: bool,
+    /// Whether the user asked for the settings in the environment.
+    from_environment: bool,
+}
+
+impl Arguments {
+    pub(super) fn parse(kind: Kind, values: &[String]) -> Result<Self, String> {
+        let mut given = Given::default();
+        for value in values {
+            // `env:6379` is a host and a port.
+            let name = value.strip_prefix(FROM_ENVIRONMENT).filter(|name| name.parse::<u16>().is_err());
+            let name = name.map(|name| match (name, kind) {
+                ("", Kind::Redis) => "REDIS_URL",
+                ("", Kind::Etcd) => "ETCDCTL_ENDPOINTS",
+                _ => name,
+            });
+            match name {
+                Some(name) if !name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') => {
+                    return Err("--endpoint: `env:` takes the name of a variable, not its value".to_owned());
+                }
+                Some(name) => {
+                    let text = variable(name).ok_or_else(|| {
+                        format!("--endpoint: the variable {name} is not set; set it, or give an address")
+                    })?;
+                    given.add(kind, &text).map_err(|error| format!("--endpoint: {name}: {error}"))?;
+                }
+                // In a malformed URL, any part could be the password.
+                None if value.contains(":/") || value.len() > 200 => {
+                    given.add(kind, value).map_err(|error| format!("--endpoint: {error}"))?
+                }
+                None => given
+                    .add(kind, value)
+                    .map_err(|error| format!("--endpoint `{}`: {error}", redact(value).escape_debug()))?,
+            }
+        }
+        if given.addresses(None).len() > MAX_SERVERS {
+            return Err(format!(
+                "--endpoint: the limit is {MAX_SERVERS} addresses; give a few, and the others are discovered"
+            ));
+        }
+        let from_environment = values.iter().any(|value| value == FROM_ENVIRONMENT);
+        Ok(Arguments { kind, given, independent: false, from_environment })
+    }
+}
+
+/// A login and the clients that use it.
+pub(super) struct Access {
+    pub(super) login: Login,
+    pub(super) store: Store,
+    /// Has no addresses yet.
+    pub(super) sentinels: Option<Sentinels>,
+    /// The environment variables that are part of the login.
+    pub(super) variables: Vec<&'static str>,
+}
+
+/// Adds to an error which environment variables were involved.
+pub(super) fn mention(variables: &[&str], error: String) -> String {
+    if variables.is_empty() { error } else { format!("{error} (using {})", variables.join(", ")) }
+}
+
+impl Access {
+    fn new(kind: Kind, login: Login, prefix: &str, options: &TargetOptions) -> Result<Self, String> {
+        let sentinels = match options.get("sentinel") {
+            Some(name) => Some(Sentinels {
+                name: name.to_owned(),
+                addresses: Vec::new(),
+                dialer: login.for_sentinels(options)?.dialer()?,
+            }),
+            None => match options.options.iter().find(|(name, _)| name.starts_with("sentinel-")) {
+                Some((name, _)) => return Err(format!("--opt {name} requires --opt sentinel=NAME")),
+                None => None,
+            },
+        };
+        Ok(Access {
+            store: options::store(kind, &login, prefix, options)?,
+            login,
+            sentinels,
+            variables: Vec::new(),
+        })
+    }
+}
+
+pub(super) struct Settings {
+    pub(super) kind: Kind,
+    /// The addresses that the user gave.
+    pub(super) addresses: Vec<String>,
+    pub(super) prefix: String,
+    pub(super) discover: bool,
+    pub(super) independent: bool,
+    /// The time limit for each request of the harness itself.
+    pub(super) limit: Duration,
+    pub(super) access: Access,
+    /// The login with the environment's settings. They may be meant for other servers, so they are used
+    /// only if `access` fails.
+    pub(super) fallback: Option<Result<Access, String>>,
+}
+
+impl Settings {
+    pub(super) fn read(
+        arguments: &Arguments,
+        prefix: String,
+        options: &TargetOptions,
+    ) -> Result<Self, String> {
+        let &Arguments { kind, ref given, independent, from_environment } = arguments;
+        if independent && options.get("sentinel").is_some() {
+            return Err(
+                "--opt sentinel: Redlock needs independent primaries; give their addresses".to_owned()
+            );
+        }
+        let login = Login::read(given, options)?;
+        let may_enable_tls = options.get("tls").or(given.get("tls")).is_none();
+        let (completed, variables) = login.clone().with_environment(kind, may_enable_tls);
+        let completed =
+            (!variables.is_empty()).then(|| match Access::new(kind, completed, &prefix, options) {
+                Ok(access) => Ok(Access { variables, ..access }),
+                Err(error) => Err(mention(&variables, error)),
+            });
+        let (access, fallback) = match completed {
+            Some(completed) if from_environment => (completed?, None),
+            fallback => (Access::new(kind, login, &prefix, options)?, fallback),
+        };
+        Ok(Settings {
+            kind,
+            addresses: given.addresses(options.get("sentinel").map(|_| sentinel::DEFAULT_PORT)),
+            prefix,
+            discover: flag("discover", options.get("discover"))?.unwrap_or(true) && !independent,
+            independent,
+            limit: options.op_timeout.max(MIN_LIMIT),
+            access,
+            fallback,
+        })
+    }
+}

@@ -1,0 +1,389 @@
+//! The existing servers of a run: how to log in, and which servers are known so far.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use checkers::Name;
+use futures_util::future::join_all;
+use tokio::sync::OnceCell;
+
+use super::contact::{self, Found};
+use super::login::Login;
+use super::options::Store;
+use super::report::{Problem, Role, within};
+use super::sentinel::Sentinels;
+use super::settings::{Access, Settings, mention};
+use super::survey::{MAX_SERVERS, Survey, peers, resolve};
+use crate::clients::connect_limit;
+use crate::clients::definite::ClientError;
+use crate::clients::etcd::EtcdClient;
+use crate::clients::redis::RedisProtocol;
+use crate::clients::store::Protocol;
+use crate::clients::store_client::Directory;
+use crate::target::options::Kind;
+use crate::target::{Contact, NodeStatus, OptionError};
+
+/// The pause between two discoveries that failing clients ask for.
+const REFRESH_PAUSE: Duration = Duration::from_secs(1);
+
+/// How the servers work together.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Topology {
+    #[default]
+    Single,
+    Replicated,
+    Sentinel,
+    Cluster,
+    /// Redis servers that do not know each other, as in Redlock.
+    Independent,
+    Etcd,
+}
+
+/// A server that stores data.
+#[derive(Clone, Debug)]
+pub(crate) struct Server {
+    /// `n1`, `n2` and so on for the servers that answered at the first contact, otherwise the address.
+    pub(crate) name: Name,
+    pub(crate) address: String,
+    /// The role when the server last answered.
+    pub(crate) role: Role,
+    pub(crate) version: Option<String>,
+}
+
+/// A system of existing servers.
+pub struct System {
+    settings: Settings,
+    contact: OnceCell<Contact>,
+    known: Mutex<Known>,
+}
+
+#[derive(Default)]
+struct Known {
+    servers: Vec<Server>,
+    topology: Topology,
+    sentinels: Option<Sentinels>,
+    uses_fallback: bool,
+    /// The number of primaries at the first contact.
+    primaries: usize,
+    /// Maps announced addresses to dialled ones.
+    aliases: BTreeMap<String, String>,
+    /// The addresses that may lead to further servers.
+    hints: BTreeSet<String>,
+    /// The announced addresses that refused the login or are otherwise wrong.
+    excluded: BTreeSet<String>,
+    is_refreshing: bool,
+    refreshed: Option<Instant>,
+}
+
+impl Known {
+    fn add(&mut self, name: &str, address: &str) -> &mut Server {
+        let index = self.servers.iter().position(|server| server.address == address).unwrap_or_else(|| {
+            self.servers.push(Server {
+                name: name.into(),
+                address: address.to_owned(),
+                role: Role::Unknown,
+                version: None,
+            });
+            self.servers.len() - 1
+        });
+        &mut self.servers[index]
+    }
+
+    /// Takes in the result of a survey, and returns its members.
+    fn update(&mut self, survey: &Survey<'_>) -> Vec<Server> {
+        self.aliases.extend(survey.all_aliases());
+        for (peer, problem) in &survey.problems {
+            if matches!(problem, Problem::Refused(_)) {
+                self.excluded.insert(peer.address.clone());
+            }
+        }
+        let members = survey.members.iter().map(|report| {
+            let server = self.add(&report.address, &report.address);
+            (server.role, server.version) = (report.role, report.version.clone());
+            server.clone()
+        });
+        members.collect()
+    }
+}
+
+impl System {
+    pub(super) fn new(settings: Settings) -> Self {
+        let mut known = Known::default();
+        for (index, address) in settings.addresses.iter().enumerate() {
+            known.add(&format!("n{}", index + 1), address);
+        }
+        System { settings, contact: OnceCell::new(), known: Mutex::new(known) }
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn access(&self) -> &Access {
+        match &self.settings.fallback {
+            Some(Ok(fallback)) if self.known().uses_fallback => fallback,
+            _ => &self.settings.access,
+        }
+    }
+
+    /// Contacts the endpoints and discovers the other servers. After a success, it does nothing more.
+    ///
+    /// # Errors
+    /// Fails if no server answers, one refuses the login, or they are not one system.
+    pub async fn connect(&self) -> Result<(), OptionError> {
+        let contact = self.contact.get_or_try_init(|| self.first_contact()).await;
+        contact.map(drop).map_err(|reason| OptionError { reason })
+    }
+
+    async fn first_contact(&self) -> Result<Contact, String> {
+        let settings = &self.settings;
+        let (mut access, mut known) = (&settings.access, Known::default());
+        let mut found = contact::first(settings, access).await;
+        if let (Err(error), Some(fallback)) = (&found, &settings.fallback)
+            && asks_for_login(settings.kind, error)
+        {
+            access = fallback.as_ref().map_err(String::clone)?;
+            known.uses_fallback = true;
+            found = contact::first(settings, access).await;
+        }
+        let Found { survey, sentinels, warnings } =
+            found.map_err(|error| mention(&access.variables, error))?;
+        let addresses: Vec<_> = survey.members.iter().map(|member| member.address.clone()).collect();
+        for (index, address) in addresses.iter().enumerate() {
+            known.add(&format!("n{}", index + 1), address);
+        }
+        known.primaries = primaries(&known.update(&survey)).len();
+        for (peer, _) in survey.problems.iter().filter(|(peer, _)| settings.addresses.contains(&peer.address))
+        {
+            if settings.independent {
+                // A dead server still counts towards the size of a majority.
+                known.add(&peer.address, &peer.address);
+            } else {
+                known.hints.insert(peer.address.clone());
+            }
+        }
+        known.topology = match settings.kind {
+            Kind::Etcd => Topology::Etcd,
+            _ if settings.independent => Topology::Independent,
+            _ if sentinels.is_some() => Topology::Sentinel,
+            _ if survey.members.iter().any(|member| member.sharded) => Topology::Cluster,
+            _ if survey
+                .members
+                .iter()
+                .any(|member| !member.peers.is_empty() || member.role == Role::Replica) =>
+            {
+                Topology::Replicated
+            }
+            _ => Topology::Single,
+        };
+        *self.known() = Known { sentinels, ..known };
+        Ok(Contact { addresses, warnings })
+    }
+
+    pub(super) fn contact(&self) -> Option<&Contact> {
+        self.contact.get()
+    }
+
+    /// Returns what the first contact found that the user should know, such as dead members.
+    pub fn warnings(&self) -> Vec<String> {
+        self.contact().map(|contact| contact.warnings.clone()).unwrap_or_default()
+    }
+
+    /// Repeats the discovery. Returns the distinct servers that answer now, with their current roles.
+    pub(crate) async fn rediscover(&self) -> Vec<Server> {
+        let limit = self.settings.limit;
+        let mut survey = Survey::new(&self.access().store, limit);
+        let sentinels = self.sentinels();
+        let mut views = Vec::new();
+        if let Some(sentinels) = &sentinels {
+            for address in &sentinels.addresses {
+                views.push(
+                    async move { (sentinels.view(address, limit).await, resolve(address, limit).await) },
+                );
+            }
+        }
+        let servers = peers(self.servers().into_iter().map(|server| server.address));
+        let (reports, views) = tokio::join!(survey.ask(servers), join_all(views));
+        reports.into_iter().for_each(|report| survey.admit(report));
+        survey.asked.extend(self.known().excluded.iter().cloned());
+        survey.hints = peers(self.known().hints.clone());
+        for (view, announcer) in views {
+            let servers = view.map(|view| view.servers).unwrap_or_default();
+            survey.exclude_foreign_loopback(&servers, &announcer);
+            survey.monitored.extend(servers);
+        }
+        if self.settings.discover {
+            survey.expand().await;
+        } else {
+            let returned = survey.ask(survey.hints.clone()).await;
+            survey.admit_related(returned);
+        }
+        self.known().update(&survey)
+    }
+
+    /// Fails while a Redis failover is incomplete. Servers that are down are no obstacle, because the
+    /// harness cannot start them.
+    pub(super) async fn settled(&self) -> Result<(), String> {
+        if !matches!(self.topology(), Topology::Replicated | Topology::Sentinel) {
+            return Ok(());
+        }
+        let primaries = primaries(&self.rediscover().await);
+        let expected = if self.topology() == Topology::Sentinel { 1 } else { self.known().primaries.max(1) };
+        match primaries.len() {
+            0 => Err("no node is primary".to_owned()),
+            count if count > expected => Err(format!("{} each claim to be primary", primaries.join(" and "))),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
+        let asked = async {
+            match self.redis() {
+                Some(redis) if self.hides_roles() => {
+                    redis.dialer.dial(address).await?.exchange(&["PING"]).await?;
+                    Ok(NodeStatus { primary: true, term: None, leader: None, applied: None })
+                }
+                _ => self.protocol().status(address).await,
+            }
+        };
+        within(self.settings.limit, asked).await
+    }
+
+    /// Returns whether the servers are proxies that cannot be asked for a role.
+    fn hides_roles(&self) -> bool {
+        self.contact().is_some() && self.known().servers.iter().all(|server| server.role == Role::Unknown)
+    }
+
+    pub(crate) fn kind(&self) -> Kind {
+        self.settings.kind
+    }
+
+    /// Returns the prefix of the run's keys.
+    pub(crate) fn prefix(&self) -> &str {
+        &self.settings.prefix
+    }
+
+    pub(crate) fn topology(&self) -> Topology {
+        self.known().topology
+    }
+
+    pub(crate) fn login(&self) -> &Login {
+        &self.access().login
+    }
+
+    pub(crate) fn sentinels(&self) -> Option<Sentinels> {
+        self.known().sentinels.clone()
+    }
+
+    /// Returns every server known so far. The nodes of the run are first.
+    pub(crate) fn servers(&self) -> Vec<Server> {
+        self.known().servers.clone()
+    }
+
+    /// Returns the address of the node `name`.
+    pub(crate) fn address(&self, name: &str) -> Option<String> {
+        self.known()
+            .servers
+            .iter()
+            .find(|server| server.name.as_str() == name)
+            .map(|server| server.address.clone())
+    }
+
+    /// Returns the address to dial for one that a server announces.
+    pub(crate) fn resolve(&self, announced: &str) -> String {
+        self.known().aliases.get(announced).map_or(announced, String::as_str).to_owned()
+    }
+
+    pub(crate) fn redis(&self) -> Option<&RedisProtocol> {
+        match &self.access().store {
+            Store::Redis(redis) => Some(redis),
+            Store::Etcd(_) => None,
+        }
+    }
+
+    pub(crate) fn etcd(&self) -> Option<&EtcdClient> {
+        match &self.access().store {
+            Store::Etcd(etcd) => Some(etcd),
+            Store::Redis(_) => None,
+        }
+    }
+
+    pub(crate) fn protocol(&self) -> Arc<dyn Protocol> {
+        match &self.access().store {
+            Store::Redis(redis) => {
+                // In a cluster, replicas redirect clients to the primary.
+                let checks_role = self.topology() != Topology::Cluster && !self.hides_roles();
+                Arc::new(RedisProtocol {
+                    primaries_only: redis.primaries_only && checks_role,
+                    ..redis.clone()
+                })
+            }
+            Store::Etcd(etcd) => Arc::new(etcd.clone()),
+        }
+    }
+}
+
+fn primaries(servers: &[Server]) -> Vec<String> {
+    servers
+        .iter()
+        .filter(|server| server.role != Role::Replica)
+        .map(|server| server.name.to_string())
+        .collect()
+}
+
+/// Returns whether credentials or certificates could remove the error of a first contact.
+fn asks_for_login(kind: Kind, error: &str) -> bool {
+    match kind {
+        Kind::Redis => error.contains("NOAUTH"),
+        // A missing client certificate can show as any error of the connection.
+        Kind::Etcd => !error.contains("one system"),
+    }
+}
+
+#[async_trait]
+impl Directory for Arc<System> {
+    fn locate(&self, announced: &str) -> Option<(Name, String)> {
+        let address = self.resolve(announced);
+        let mut known = self.known();
+        if let Some(server) = known.servers.iter().find(|server| server.address == address) {
+            return Some((server.name.clone(), address));
+        }
+        if self.settings.discover && known.hints.len() < MAX_SERVERS && known.hints.insert(address) {
+            known.refreshed = None;
+        }
+        drop(known);
+        self.refresh();
+        None
+    }
+
+    fn refresh(&self) -> Vec<(Name, String)> {
+        let mut known = self.known();
+        if !known.is_refreshing && known.refreshed.is_none_or(|at| at.elapsed() >= REFRESH_PAUSE) {
+            known.is_refreshing = true;
+            let system = Arc::clone(self);
+            tokio::spawn(async move {
+                system.rediscover().await;
+                let mut known = system.known();
+                (known.is_refreshing, known.refreshed) = (false, Some(Instant::now()));
+            });
+        }
+        known.servers.iter().map(|server| (server.name.clone(), server.address.clone())).collect()
+    }
+
+    async fn appointed_primary(&self) -> Result<Option<String>, ClientError> {
+        let Some(sentinels) = self.sentinels() else { return Ok(None) };
+        let mut reason = String::new();
+        for address in &sentinels.addresses {
+            match connect_limit::within(address, sentinels.primary(address)).await {
+                Ok(primary) => return Ok(Some(primary)),
+                Err(error) => reason = format!("{address}: {error}"),
+            }
+            if let Some(sentinels) = &mut self.known().sentinels {
+                sentinels.addresses.sort_by_key(|known| known == address);
+            }
+        }
+        Err(ClientError::unsent(format!("no Sentinel names the primary ({reason})")))
+    }
+}
