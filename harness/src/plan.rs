@@ -79,6 +79,7 @@ pub struct Plan {
     /// The state of the system before the first operation.
     pub(crate) initial: Initial,
     faults_arg: Option<String>,
+    pub(crate) extra_faults: faults::ExtraFaults,
     pub(crate) fault_timing: faults::FaultTiming,
     /// The number of clients that are partitioned along with their home nodes.
     pub(crate) partitioned_clients: u32,
@@ -134,7 +135,7 @@ impl PlanError {
 /// # Errors
 /// Fails if the name is unknown or the file is invalid.
 pub fn target_by_name(name: &str) -> Result<Arc<dyn Target>, PlanError> {
-    if name.contains('/') || name.ends_with(".toml") {
+    if is_file_name(name) {
         let target =
             targets::file::load(Path::new(name)).map_err(|error| PlanError::Bad(error.to_string()))?;
         return Ok(Arc::new(target));
@@ -143,6 +144,10 @@ pub fn target_by_name(name: &str) -> Result<Arc<dyn Target>, PlanError> {
     let known: Vec<&str> = all.iter().map(|target| target.name()).collect();
     let unknown = PlanError::unknown("target", name, &known);
     all.iter().find(|target| target.name() == name).cloned().ok_or(unknown)
+}
+
+fn is_file_name(target: &str) -> bool {
+    target.contains('/') || target.ends_with(".toml")
 }
 
 /// Returns the workload `name` with its default options.
@@ -214,7 +219,8 @@ impl Plan {
         if !args.rate.is_finite() || args.rate < 0.0 {
             return bad(format!("--rate {}: expected operations per second, or 0 for no limit", args.rate));
         }
-        let SplitOptions { options, settings } = split_options(target.as_ref(), workload.as_mut(), args)?;
+        let SplitOptions { mut options, settings } = split_options(target.as_ref(), workload.as_mut(), args)?;
+        let new_binary = faults::take_new_binary(&mut options, args)?;
         let options = target_options(target.as_ref(), args, options, node_count, seed)?;
         let seed = options.seed;
         let backend_kind = backend_kind(args);
@@ -226,6 +232,9 @@ impl Plan {
             nodes: &nodes,
             backend_kind,
             clients: concurrency,
+            options: &options,
+            new_binary: new_binary.as_deref(),
+            fault_files: &run_options.fault_file,
             seed,
         };
         let fault_plan = faults::plan(args, &cluster)?;
@@ -247,6 +256,7 @@ impl Plan {
             fault_classes: fault_plan.classes,
             fault_kinds: fault_plan.kinds,
             schedule: fault_plan.schedule,
+            extra_faults: fault_plan.extra,
             impossible: fault_plan.impossible,
             seed,
             options,
@@ -297,7 +307,7 @@ impl Plan {
             "concurrency": self.concurrency,
             "rate": self.rate,
             "time_limit_ms": ms(self.time_limit),
-            "faults": self.fault_classes,
+            "faults": self.class_names(),
             "fault_kinds": self.fault_kinds,
             "faults_typed": self.faults_arg,
             "fault_interval_ms": ms(self.fault_timing.recorded_interval()),

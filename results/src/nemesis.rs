@@ -253,26 +253,38 @@ impl NemesisLog {
             }
             (Traffic::NAME, None) => self.traffic = read_complete(value),
             (HarnessCpu::NAME, None) => self.effort = read_complete(value),
-            (class, Some(Action::Install)) => self.attempts.push(Attempt {
-                position,
+            (class, Some(Action::Install)) => self.add_attempt(
                 time,
-                id: fault.id,
-                class: class.to_owned(),
-                kind: fault.kind,
-                nodes: fault
-                    .nodes
-                    .flatten()
-                    .filter(|nodes| !nodes.is_empty())
-                    .unwrap_or_else(|| cut_off(&fault.grudge.unwrap_or_default())),
-                value: value.clone(),
-                outcome: outcome(event),
-                reason: reason(event),
-                evidence: evidence(event),
-                heal: None,
-            }),
+                Attempt {
+                    position,
+                    time: fault.began.map_or(time, |began| began.min(time)),
+                    id: fault.id,
+                    class: class.to_owned(),
+                    kind: fault.kind,
+                    nodes: fault
+                        .nodes
+                        .flatten()
+                        .filter(|nodes| !nodes.is_empty())
+                        .unwrap_or_else(|| cut_off(&fault.grudge.unwrap_or_default())),
+                    value: value.clone(),
+                    outcome: outcome(event),
+                    reason: reason(event),
+                    evidence: evidence(event),
+                    heal: None,
+                },
+            ),
             (class, Some(Action::Heal)) if self.heal(class, fault.id, position, event) => {}
             (f, _) => self.marks.push(Mark { position, time, f: f.to_owned(), value: value.clone() }),
         }
+    }
+
+    /// A fault that began before it was `recorded` goes before those that began meanwhile.
+    fn add_attempt(&mut self, recorded: u64, attempt: Attempt) {
+        let at = match attempt.time < recorded {
+            true => self.attempts.partition_point(|other| other.time <= attempt.time),
+            false => self.attempts.len(),
+        };
+        self.attempts.insert(at, attempt);
     }
 
     /// Applies a heal event to the matching fault. Returns `false` if there is none.

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use checkers::Name;
+
 /// A `[fault.NAME]` table. Its commands are shell scripts that run exactly as written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -33,7 +35,7 @@ pub struct FaultCommand {
 #[non_exhaustive]
 pub struct CommandContext {
     /// The address at which clients reach each node, by node name.
-    pub addresses: BTreeMap<String, String>,
+    pub addresses: Vec<(Name, String)>,
     /// The effective values of options where they may differ from `--opt`: defaults and resolved secrets.
     pub options: BTreeMap<String, String>,
 }

@@ -140,7 +140,7 @@ pub struct RunArgs {
     ///
     /// No faults are injected. Configure the connection with the options `user`, `password`, `tls` and
     /// `prefix`, for example `--opt password=env:DB_PASSWORD`.
-    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["nodes", "hosts", "backend", "image", "bug", "profile", "grudge", "when", "at_elections", "schedule", "pcap", "mtu", "require_faults"], help_heading = "Cluster")]
+    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["nodes", "hosts", "backend", "image", "bug", "profile", "grudge", "when", "at_elections", "pcap", "mtu"], help_heading = "Cluster")]
     pub endpoint: Vec<String>,
     /// Number of clients: `10` in total, or `2n` for two per node
     #[arg(short, long, default_value = "2n", value_name = "N", help_heading = "Workload")]

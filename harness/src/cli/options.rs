@@ -10,6 +10,9 @@ use super::values::{FieldValues, field_values};
 #[derive(Debug, Clone, Default, Args)]
 #[non_exhaustive]
 pub struct RunOptions {
+    /// Read `[fault.NAME]` tables from a TOML file, for `--faults command:NAME` (repeatable)
+    #[arg(long, value_name = "FILE", help_heading = "Faults")]
+    pub fault_file: Vec<PathBuf>,
     /// State of the system before the first operation, as JSON: `0`, `[1,2]`, or `KEY=VALUE` once per
     /// key [default: empty]
     #[arg(long, value_name = "VALUE", allow_negative_numbers = true, help_heading = "Checking")]
@@ -19,7 +22,7 @@ pub struct RunOptions {
 impl RunOptions {
     /// Returns the values that "run again" must repeat.
     pub(super) fn values(&self) -> FieldValues {
-        field_values!(self, RunOptions { initial })
+        field_values!(self, RunOptions { fault_file, initial })
     }
 }
 

@@ -27,6 +27,9 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
     output::out(doctor::render(&findings).trim_end());
     output::out("");
     output::out(doctor::render_faults(&faults).trim_end());
+    output::out(
+        "\nWith --endpoint, these faults work without any of the capabilities:\npartition, network, command, drill, @clients",
+    );
     Exit::Valid
 }
 

@@ -10,6 +10,7 @@ use serde_json::{Map, Value as Json, json};
 use crate::cli::args::{ListArgs, Listing};
 use crate::commands::print_json;
 use crate::exit::Exit;
+use crate::nemesis::any::{COMMAND, DRILL, ROLLING};
 use crate::nemesis::kinds::variety::former_name;
 use crate::nemesis::{FaultClass, NodeSelector, PartitionKind, Pattern};
 use crate::output;
@@ -160,13 +161,42 @@ fn faults() -> Vec<Entry> {
             Some(unit) => entry.with("amount", format!("{}=… ({})", class.name(), unit.example())),
             None => entry,
         };
-        entry.with("aims", format!("{}@…: {}", class.name(), selectors.join(", ")))
+        let entry = entry.with("aims", format!("{}@…: {}", class.name(), selectors.join(", ")));
+        if !matches!(class, FaultClass::Kill | FaultClass::Pause) {
+            return entry;
+        }
+        entry.with("clients", format!("{class}@clients: one client program; {class}:OPERATION@clients: one that is inside that operation"))
     };
     let patterns = Pattern::ALL.iter().map(|pattern| {
         Entry::new(pattern.name(), pattern.summary())
             .with("aliases", former_name(pattern.name()).unwrap_or_default())
     });
-    FaultClass::ALL.into_iter().map(class).chain(patterns).collect()
+    FaultClass::ALL.into_iter().map(class).chain(named_faults()).chain(patterns).collect()
+}
+
+/// Lists the classes that no profile includes.
+fn named_faults() -> [Entry; 3] {
+    let command = Entry::new(COMMAND, "runs your own commands, also with --endpoint; only when named")
+        .with(
+            "variety",
+            "command:NAME: the table [fault.NAME] of the target file, suite file or --fault-file",
+        )
+        .with("amount", "command:NAME=… (the time until `end` runs, such as `5s`)");
+    let mut drills = Entry::new(
+        DRILL,
+        "asks the system for a failover or maintenance, also with --endpoint; only when named",
+    );
+    for target in targets::all() {
+        for drill in target.drills(&targets::TargetOptions::default()) {
+            let aim = if drill.takes_nodes { "@…" } else { "" };
+            drills = drills
+                .with("variety", format!("drill:{}{aim} ({}): {}", drill.name, target.name(), drill.summary));
+        }
+    }
+    let rolling = Entry::new(ROLLING, "restarts all servers one at a time, primaries last; only when named")
+        .with("variety", "rolling:restart: with the same program")
+        .with("variety", "rolling:upgrade: with the second program of --opt binary=OLD,NEW");
+    [command, drills, rolling]
 }
 
 /// Lists all anomalies, with transaction anomalies last.

@@ -146,7 +146,7 @@ fn run_on(backend: PreparedBackend, args: &RunArgs, plan: &Plan) -> Result<(RunD
             history: &history,
             checkers: plan.workload.checkers(),
             is_run: true,
-            demands: Requirements::of_run(plan.fault_classes.iter().map(|class| class.name())),
+            demands: Requirements::of_run(plan.class_names()),
             trouble,
             limit: plan.check_limit,
             plan: record,
@@ -179,7 +179,7 @@ fn node_dirs(plan: &Plan, dir: &RunDir) -> Result<Vec<(String, PathBuf)>, AnyErr
 
 fn write_plan(dir: &RunDir, plan: &Plan, record: &Json) -> Result<(), AnyError> {
     dir.write_plan(record)?;
-    dir.write_schedule(&serde_json::to_value(&plan.schedule)?)?;
+    dir.write_schedule(&serde_json::to_value(plan.timeline())?)?;
     Ok(())
 }
 

@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::{Finding, missing_reason};
 use crate::backend::BackendKind;
 use crate::nemesis::FaultClass;
+use crate::nemesis::any::{COMMAND, EXTRA_CLASSES};
 
 /// The fault kinds that need the user-space switch, which only local nodes have.
 pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
@@ -68,7 +69,11 @@ const fn needs(backend: BackendKind, class: FaultClass) -> Result<Needs, &'stati
             &[&["Docker"]]
         }
         (Kill | Pause | Slow | Terminate | CrashLoop | Limit | Failpoint | Membership, Ssh) => &[],
-        (_, Endpoints) => return Err("faults need nodes that Stormglass controls"),
+        (_, Endpoints) => {
+            return Err(
+                "Stormglass does not control servers given by --endpoint; use a `drill` or `command` fault",
+            );
+        }
     })
 }
 
@@ -96,12 +101,29 @@ pub fn faults(findings: &[Finding]) -> Vec<FaultFinding> {
         let is_known = backend != Backend::Ssh || needs(backend.kind(), fault).is_err();
         if is_known { found } else { FaultFinding { works: None, missing: None, ..found } }
     });
-    found.collect()
+    with_extra_faults(found.collect())
 }
 
 /// Returns a finding for every fault class, given the capabilities of an SSH host.
 pub fn faults_on_host(findings: &[Finding]) -> Vec<FaultFinding> {
-    FaultClass::ALL.into_iter().map(|fault| find(findings, fault, Backend::Ssh)).collect()
+    with_extra_faults(FaultClass::ALL.into_iter().map(|fault| find(findings, fault, Backend::Ssh)).collect())
+}
+
+/// Adds the faults that [`FaultClass`] lacks. Like `kill`, they need only a working backend, and commands
+/// need a shell.
+fn with_extra_faults(mut found: Vec<FaultFinding>) -> Vec<FaultFinding> {
+    let kills: Vec<FaultFinding> =
+        found.iter().filter(|finding| finding.fault == FaultClass::Kill.name()).cloned().collect();
+    for fault in EXTRA_CLASSES.into_iter().chain(["@clients"]) {
+        let lacks_shell = fault == COMMAND && !std::path::Path::new("/bin/sh").exists();
+        found.extend(kills.iter().cloned().map(|kill| match lacks_shell {
+            true => {
+                FaultFinding { fault, works: Some(false), missing: Some("needs /bin/sh".to_owned()), ..kill }
+            }
+            false => FaultFinding { fault, ..kill },
+        }));
+    }
+    found
 }
 
 /// Probes the capabilities that a fault needs and returns why it is unavailable, as far as this machine

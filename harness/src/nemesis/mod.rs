@@ -5,6 +5,7 @@
 //! | [`spec`] | the syntax of `--faults` |
 //! | [`class`], [`kinds`] | fault classes and their varieties |
 //! | [`fault`] | a fault with its target and parameters |
+//! | `any`, `extra` | commands, drills, rolling restarts and client faults, and their syntax |
 //! | `mechanism` | how each fault is injected and healed |
 //! | [`selector`] | which nodes a fault affects |
 //! | [`shape`] | the shapes of partitions |
@@ -12,7 +13,9 @@
 //! | [`profile`] | predefined sets of faults |
 //! | [`runner`] | executes a schedule and records evidence |
 
+pub(crate) mod any;
 pub mod class;
+pub(crate) mod extra;
 pub mod fault;
 pub mod kinds;
 mod mechanism;

@@ -6,17 +6,23 @@
 //! | module | contents |
 //! |---|---|
 //! | `pacer`, `uptime`, `dispatch` | when each step begins, given how fast the system recovers |
+//! | `step` | injects, holds and heals the fault of one step |
 //! | `selection` | resolves node selectors at injection |
 //! | `triggers` | waits for elections, restarts and log lines |
 //! | `partitions`, `link_faults` | active partitions and link conditions |
 //! | `processes` | killed and paused servers |
 //! | `node_faults` | throttling, limits, clock skew and disk conditions |
 //! | `membership` | removes and adds cluster members |
+//! | `commands`, `drills`, `rolling` | the user's commands, the target's drills, rolling restarts |
+//! | `clients` | killed and paused client processes |
 //! | `failpoints` | crashes servers at named points |
 //! | [`expected_crashes`] | which crashes a fault explains |
 //! | `outcome`, `events` | the results of injecting and healing, and their history events |
 
+mod clients;
+mod commands;
 mod dispatch;
+mod drills;
 mod events;
 pub mod expected_crashes;
 mod failpoints;
@@ -27,7 +33,9 @@ mod outcome;
 mod pacer;
 mod partitions;
 mod processes;
+mod rolling;
 mod selection;
+mod step;
 mod triggers;
 mod uptime;
 
@@ -37,20 +45,22 @@ use std::time::Duration;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use results::nemesis::NO_EFFECT;
 use results::nemesis::events::{
     Action, ClockOffsetsEvent, EventOutcome, FaultEvent, NodeExcludedEvent, Payload,
 };
 use serde::Serialize;
 use serde_json::{Value as Json, json};
+use targets::TargetOptions;
+use targets::fault_command::FaultCommand;
 use tokio::sync::watch;
 use tokio::task::JoinError;
 use tokio::time::Instant;
 
+use super::any::AnyFault;
 use super::class::FaultClass;
 use super::fault::Fault;
 use super::mechanism::Mechanism;
-use super::schedule::{Schedule, Step};
+use super::schedule::{AnyStep, Schedule, Timeline};
 use super::selector::NodeSelector;
 use super::shape::{PartitionKind, moves};
 use crate::net::Partition;
@@ -58,10 +68,12 @@ use crate::nodes::cluster::{StartError, futures_all};
 use crate::nodes::links::{LinkCheck, LinkError, Links};
 use crate::nodes::{Answer, Cluster, Task};
 use crate::recorder::Recorder;
+use clients::Clients;
+use commands::Commands;
 pub(crate) use dispatch::{Delays, LoadStatus};
+use events::describe;
 pub use events::record;
 pub(crate) use events::record_event;
-use events::{describe, narrow_to_affected};
 use expected_crashes::{CrashScope, ExpectedCrashes};
 use link_faults::LinkFaults;
 use membership::Members;
@@ -77,9 +89,6 @@ pub use crate::compat::faults::runner::*;
 /// The time before a rolling partition cuts off a new primary. It is long enough to replicate inherited
 /// entries but few new ones, which is the scenario in figure 8 of the Raft paper.
 const ROLL_AFTER: Duration = Duration::from_millis(4);
-
-/// The pause before a skipped injection is retried.
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How often clock offsets are sampled for the report.
 const CLOCK_SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
@@ -108,6 +117,10 @@ pub struct FaultRunner {
     processes: Arc<Processes>,
     node_faults: NodeFaults,
     members: Members,
+    commands: Commands,
+    clients: Clients,
+    /// The options of a server after `rolling:upgrade`.
+    upgrade: Option<TargetOptions>,
     expected_crashes: Arc<ExpectedCrashes>,
     /// The labels of the active faults by step id, for the status line.
     active_faults: Mutex<BTreeMap<u64, String>>,
@@ -137,6 +150,9 @@ impl FaultRunner {
                 Arc::clone(&processes),
                 Arc::clone(&expected_crashes),
             ),
+            commands: Commands::default(),
+            clients: Clients::new(Arc::clone(cluster.target())),
+            upgrade: None,
             processes,
             cluster,
             recorder,
@@ -150,6 +166,11 @@ impl FaultRunner {
     pub(crate) fn with_partitioned_clients(mut self, clients: u32) -> Self {
         self.partitions.include_clients(clients, self.cluster.names());
         self
+    }
+
+    /// Supplies what a schedule only names: the user's commands and the options of an upgraded server.
+    pub(crate) fn with_definitions(self, commands: &[FaultCommand], upgrade: Option<TargetOptions>) -> Self {
+        FaultRunner { commands: Commands::new(commands), upgrade, ..self }
     }
 
     /// Returns a label for each active fault.
@@ -180,21 +201,22 @@ impl FaultRunner {
         schedule: Schedule,
         stop: watch::Receiver<bool>,
     ) -> Result<(), JoinError> {
-        self.run_schedule(schedule, stop, None).await.map(drop)
+        self.run_schedule(Timeline::join(schedule, &[]), stop, None).await.map(drop)
     }
 
     /// Like [`FaultRunner::run`]. With a `load`, steps wait until the system is available, and only
     /// `stop` ends the call.
     pub(crate) async fn run_schedule(
         self: Arc<Self>,
-        schedule: Schedule,
+        schedule: Timeline,
         stop: watch::Receiver<bool>,
         load: Option<Arc<LoadStatus>>,
     ) -> Result<Delays, JoinError> {
-        let clocks = schedule.classes().contains(&FaultClass::Clock).then(|| {
-            let runner = Arc::clone(&self);
-            tokio::spawn(async move { runner.watch_clocks().await })
-        });
+        let clocks =
+            schedule.steps.iter().any(|step| step.fault.class() == FaultClass::Clock.name()).then(|| {
+                let runner = Arc::clone(&self);
+                tokio::spawn(async move { runner.watch_clocks().await })
+            });
         let result = self.dispatch(schedule.steps, &stop, load.as_deref()).await;
         if let Some(clocks) = clocks {
             clocks.abort();
@@ -233,6 +255,7 @@ impl FaultRunner {
         let links = all_open(self.partitions.end_all().await, "blocked", &mut unhealed);
         let link_conditions = all_open(self.link_faults.end_all().await, "degraded", &mut unhealed);
         unhealed.ours.extend(self.node_faults.end_all().await);
+        unhealed.ours.extend(self.commands.end_all().await);
         self.processes.forget_all();
         let names = self.cluster.names();
         for resumed in futures_all(names.iter().map(|name| self.cluster.perform(name, Task::Resume))).await {
@@ -274,90 +297,9 @@ impl FaultRunner {
         unhealed
     }
 
-    /// Injects a fault, holds it for its duration and heals it. Returns whether it took effect.
-    async fn run_step(&self, step: Step, waited: Duration, mut stop: watch::Receiver<bool>) -> bool {
-        // Waiting for a trigger does not move the end, so a step never overlaps the next one of its
-        // class.
-        let mut end = Instant::now() + Duration::from_millis(step.for_ms);
-        let mut seen_at = None;
-        if let Some(trigger) = &step.after {
-            let seen = tokio::select! {
-                seen = tokio::time::timeout_at(end, triggers::wait_for(&self.cluster, trigger)) => seen.is_ok(),
-                _ = stop.wait_for(|stop| *stop) => false,
-            };
-            if !seen {
-                let reason = format!("the trigger `{trigger}` did not occur during this step");
-                self.report_install(&step, &step.fault, Injection::Skipped(reason));
-                return false;
-            }
-            seen_at = Some(Instant::now());
-        }
-        let half = end - Duration::from_millis(step.for_ms / 2);
-        let (fault, mut injection) = self.inject_with_retries(half, &step, &stop).await;
-        if let (Some(seen_at), Injection::Installed(Json::Object(evidence))) = (seen_at, &mut injection) {
-            let took_ms = seen_at.elapsed().as_secs_f64() * 1000.0;
-            evidence.insert("in_force_ms_after_trigger".to_owned(), json!(took_ms));
-        }
-        if let (false, Injection::Installed(Json::Object(evidence))) = (waited.is_zero(), &mut injection) {
-            evidence.insert("waited_for_system_ms".to_owned(), json!(waited.as_millis() as u64));
-        }
-        if step.after.is_none() {
-            // A slow injection must not use up the time in which clients are exposed to the fault.
-            end = end.max(Instant::now() + Duration::from_millis(step.for_ms / 2));
-        }
-        let is_installed = matches!(injection, Injection::Installed(_));
-        let mut again = 0;
-        let is_skipped = matches!(injection, Injection::Skipped(_));
-        if !is_skipped {
-            let label = format!("{} {}", fault.class(), fault.kind());
-            self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).insert(step.id, label);
-        }
-        self.report_install(&step, &fault, injection);
-        if is_skipped {
-            return false;
-        }
-        tokio::select! {
-            () = self.hold_until(end, &step, &fault, &mut again) => {}
-            _ = stop.wait_for(|stop| *stop) => {}
-        }
-        let healing_began = self.recorder.now();
-        let mut healing = self.heal(step.id, &fault).await;
-        if again > 0 {
-            healing.evidence["killed_again"] = json!(again);
-        }
-        self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).remove(&step.id);
-        let took_effect = is_installed && healing.evidence[NO_EFFECT].is_null();
-        let (outcome, evidence) = match healing.error {
-            None => (EventOutcome::Healed, healing.evidence),
-            Some(error) => (EventOutcome::Indeterminate, failure(error, Some(healing.evidence))),
-        };
-        let event = FaultEvent { began: Some(healing_began), ..describe(step.id, Action::Heal, &fault) };
-        self.note(fault.class().name(), &event, outcome, evidence);
-        took_effect
-    }
-
-    /// Injects the fault, retrying until `deadline` while it is skipped. The cause is often temporary,
-    /// such as an election or servers that another fault keeps down.
-    async fn inject_with_retries(
-        &self,
-        deadline: Instant,
-        step: &Step,
-        stop: &watch::Receiver<bool>,
-    ) -> (Fault, Injection) {
-        loop {
-            let fault = selection::resolve(&self.cluster, step.id, step.fault.clone()).await;
-            let injection = self.inject(step, &fault, deadline, stop).await;
-            let is_skipped = matches!(injection, Injection::Skipped(_));
-            if !is_skipped || *stop.borrow() || Instant::now() >= deadline {
-                return (fault, injection);
-            }
-            tokio::time::sleep(RETRY_INTERVAL).await;
-        }
-    }
-
     /// Keeps a fault active until `end`, driving crash loops and moving partitions. `again` counts
     /// repeated kills.
-    async fn hold_until(&self, end: Instant, step: &Step, fault: &Fault, again: &mut u64) {
+    async fn hold_until(&self, end: Instant, step: &AnyStep, fault: &Fault, again: &mut u64) {
         let holding = async {
             match fault {
                 Fault::Partition { kind, grudge: Some(first) } if kind == PartitionKind::Rolling.name() => {
@@ -376,13 +318,13 @@ impl FaultRunner {
 
     /// Returns the successive states of a partition. They depend only on the step, so a replay repeats
     /// them.
-    fn moves(step: &Step, kind: &str, whole: &Partition) -> Vec<(Duration, Partition)> {
+    fn moves(step: &AnyStep, kind: &str, whole: &Partition) -> Vec<(Duration, Partition)> {
         // The step's times depend on the run's seed. Its id alone would be the same in all runs.
         let mut rng = ChaCha8Rng::seed_from_u64(step.id ^ (step.at_ms << 20) ^ (step.for_ms << 42));
         moves(kind, whole, Duration::from_millis(step.for_ms), &mut rng)
     }
 
-    async fn follow_moves(&self, step: &Step, kind: &str, whole: &Partition) {
+    async fn follow_moves(&self, step: &AnyStep, kind: &str, whole: &Partition) {
         let began = Instant::now();
         for (at, partition) in Self::moves(step, kind, whole).into_iter().skip(1) {
             tokio::time::sleep_until(began + at).await;
@@ -391,7 +333,7 @@ impl FaultRunner {
     }
 
     /// Moves the partition to each new primary until the future is dropped.
-    async fn roll(&self, step: &Step, kind: &str, first: &Partition) {
+    async fn roll(&self, step: &AnyStep, kind: &str, first: &Partition) {
         let mut cut_off = first.smaller_side();
         for turn in 1.. {
             let before = selection::claims(&self.cluster).await;
@@ -409,7 +351,7 @@ impl FaultRunner {
 
     async fn shift(&self, id: u64, kind: &str, partition: Partition) {
         let moved = Fault::Partition { kind: kind.to_owned(), grudge: Some(partition.clone()) };
-        let event = describe(id, Action::Move, &moved);
+        let event = describe(id, Action::Move, &AnyFault::Basic(moved));
         let (outcome, evidence) =
             match self.partitions.shift(id, self.partitions.with_clients(kind, &partition)).await {
                 Ok(check) if check.holds => (EventOutcome::Installed, check.evidence),
@@ -423,7 +365,7 @@ impl FaultRunner {
 
     async fn inject(
         &self,
-        step: &Step,
+        step: &AnyStep,
         fault: &Fault,
         deadline: Instant,
         stop: &watch::Receiver<bool>,
@@ -502,15 +444,6 @@ impl FaultRunner {
                 self.members.end(id, fault.nodes().unwrap_or_default(), change).await
             }
         }
-    }
-
-    fn report_install(&self, step: &Step, fault: &Fault, injection: Injection) {
-        let (outcome, evidence) = injection.into_record();
-        let mut event = describe(step.id, Action::Install, fault);
-        if outcome == EventOutcome::Installed {
-            narrow_to_affected(&mut event, &evidence);
-        }
-        self.note(fault.class().name(), &event, outcome, evidence);
     }
 
     fn note(&self, f: &str, value: &impl Serialize, outcome: EventOutcome, evidence: Json) {

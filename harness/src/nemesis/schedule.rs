@@ -3,6 +3,8 @@
 //! A schedule is a pure function of its options and the seed. It is stored with the run, and
 //! `--schedule` replays it.
 
+mod timeline;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,6 +23,7 @@ use super::selector::NodeSelector;
 use super::shape::PartitionKind;
 use super::spec::{FaultSpec, Pattern};
 use crate::net::PartitionError;
+pub(crate) use timeline::{AnyStep, Timeline};
 
 /// The version of `schedule.json` that this program writes.
 pub const FORMAT: u32 = 1;
@@ -28,6 +31,8 @@ pub const FORMAT: u32 = 1;
 const MAX_STEPS: usize = 100_000;
 /// Large enough for a stored schedule with [`MAX_STEPS`] steps.
 const MAX_FILE_MIB: u64 = 64;
+
+const DUPLICATE_ID: &str = "duplicate id; give each step a unique id";
 
 /// The number of attempts to draw a fault that the system supports.
 const REDRAWS: usize = 100;
@@ -54,7 +59,7 @@ pub struct Schedule {
 /// One fault, from injection to healing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Step {
+pub struct Step<F = Fault> {
     /// Identifies the fault in the history.
     pub id: u64,
     /// The start time, relative to the start of the load.
@@ -66,7 +71,7 @@ pub struct Step {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Trigger>,
     /// The fault to inject.
-    pub fault: Fault,
+    pub fault: F,
 }
 
 /// A cluster event that a step waits for before it injects its fault.
@@ -202,6 +207,11 @@ impl Schedule {
     /// Draws a schedule. Each class has its own track, so different classes can overlap but a class
     /// never overlaps itself.
     pub fn draw(options: &ScheduleOptions, nodes: &[String], seed: u64) -> Self {
+        Timeline::draw(options, &[], nodes, seed).split().0
+    }
+
+    /// Returns the steps of every track in order, without ids and triggers.
+    fn draw_tracks(options: &ScheduleOptions, nodes: &[String], seed: u64) -> Vec<Step> {
         let mut steps = Vec::new();
         let limit = options.time_limit.as_millis() as u64;
         let interval = (options.interval.as_millis() as u64).max(10);
@@ -244,33 +254,15 @@ impl Schedule {
                 } else {
                     None
                 };
-                let step = |at_ms, for_ms, fault: Fault| {
-                    // Faults that stop servers cause the recovery, so they cannot wait for one.
-                    let waits = options.after != Some(Trigger::Recovery) || !fault.brings_down();
-                    let after = options.after.clone().filter(|_| waits);
-                    Step { id: 0, at_ms, for_ms, after, fault }
-                };
+                let step = |at_ms, for_ms, fault| Step { id: 0, at_ms, for_ms, after: None, fault };
                 steps.push(step(at, hold, fault));
                 steps.extend(kill.map(|kill| step(at + PATTERN_KILLS_AFTER_MS, PATTERN_DOWN_MS, kill)));
                 at += hold + rng.random_range(interval / 5..=interval * 4 / 5);
             }
         }
-        // A healthy cluster holds no elections. If other faults wait for one, the faults that stop
-        // servers must not wait too.
-        let others_wait = steps.iter().any(|step| step.after.is_some() && !step.fault.brings_down());
-        if options.after == Some(Trigger::NewPrimary) && others_wait {
-            let outages = steps.iter_mut().filter(|step| step.fault.brings_down());
-            outages.for_each(|step| step.after = None);
-        }
         steps.sort_by_key(|step| step.at_ms);
         avoid_down_nodes(&mut steps, nodes, seed);
-        if let Some(max) = options.most_at_once {
-            steps = limit_concurrency(steps, max);
-        }
-        for (id, step) in steps.iter_mut().enumerate() {
-            step.id = id as u64;
-        }
-        Schedule { format: FORMAT, steps }
+        steps
     }
 
     /// Reads a stored or hand-written schedule and validates it against the cluster's nodes.
@@ -278,10 +270,7 @@ impl Schedule {
     /// # Errors
     /// Fails if the file is unreadable, malformed or has an invalid step.
     pub fn read(path: &Path, nodes: &[String]) -> Result<Self, ScheduleError> {
-        let text = targets::user_file::read_text(path, MAX_FILE_MIB)
-            .map_err(|source| ScheduleError::Read { path: path.to_owned(), source })?;
-        let schedule: Schedule = serde_json::from_str(&text)
-            .map_err(|source| ScheduleError::Parse { path: path.to_owned(), source })?;
+        let schedule: Schedule = read_json(path)?;
         schedule.validate(path, nodes)?;
         Ok(schedule)
     }
@@ -327,7 +316,7 @@ impl Schedule {
             let id = step.id;
             let bad = |reason: String| Err(ScheduleError::Step { path: path(), id, reason });
             if !ids.insert(id) {
-                return bad("duplicate id; give each step a unique id".to_owned());
+                return bad(DUPLICATE_ID.to_owned());
             }
             match &step.fault {
                 Fault::Partition { grudge: Some(partition), .. } => partition
@@ -343,7 +332,9 @@ impl Schedule {
                 }
                 Fault::Partition { .. } => {}
                 fault => {
-                    if let Err(reason) = validate_nodes(fault, nodes).and_then(|()| fault.check()) {
+                    if let Err(reason) =
+                        validate_nodes(fault.nodes(), fault.selector(), nodes).and_then(|()| fault.check())
+                    {
                         return bad(reason);
                     }
                     if let Fault::Membership { change: Change::Add, nodes, .. } = fault
@@ -360,8 +351,18 @@ impl Schedule {
     }
 }
 
-fn validate_nodes(fault: &Fault, nodes: &[String]) -> Result<(), String> {
-    match (fault.nodes(), fault.selector()) {
+fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, ScheduleError> {
+    let text = targets::user_file::read_text(path, MAX_FILE_MIB)
+        .map_err(|source| ScheduleError::Read { path: path.to_owned(), source })?;
+    serde_json::from_str(&text).map_err(|source| ScheduleError::Parse { path: path.to_owned(), source })
+}
+
+fn validate_nodes(
+    named: Option<&[String]>,
+    aim: Option<NodeSelector>,
+    nodes: &[String],
+) -> Result<(), String> {
+    match (named, aim) {
         (None, Some(aim)) if !aim.is_resolved_at_injection() => Err(format!(
             "the selector `{aim}` needs `nodes`; only `primaries`, `followers` and `recovering` \
                  may omit it"
@@ -413,18 +414,6 @@ fn avoid_down_nodes(steps: &mut [Step], nodes: &[String], seed: u64) {
             step.fault = step.fault.clone().on(others);
         }
     }
-}
-
-/// Drops the steps that would start while `max` faults are active.
-fn limit_concurrency(steps: Vec<Step>, max: usize) -> Vec<Step> {
-    let mut kept: Vec<Step> = Vec::new();
-    for step in steps {
-        let active_faults = kept.iter().filter(|other| other.at_ms + other.for_ms > step.at_ms).count();
-        if active_faults < max {
-            kept.push(step);
-        }
-    }
-    kept
 }
 
 /// Groups specs into tracks, each with its random stream: one per class and one for all patterns. Faults

@@ -118,7 +118,7 @@ pub enum FaultError {
 }
 
 impl FaultError {
-    fn unknown(what: impl Into<String>, given: &str, known: &[&str]) -> Self {
+    pub(super) fn unknown(what: impl Into<String>, given: &str, known: &[&str]) -> Self {
         FaultError::Unknown {
             what: what.into(),
             given: given.to_owned(),
@@ -152,7 +152,8 @@ impl FromStr for FaultSpec {
         let class = FaultClass::named(name).ok_or_else(|| {
             let classes = FaultClass::ALL.iter().map(|class| class.name());
             let patterns = Pattern::ALL.iter().map(|pattern| pattern.name());
-            let known: Vec<&str> = classes.chain(patterns).chain(["none", "all"]).collect();
+            let known: Vec<&str> =
+                classes.chain(super::any::EXTRA_CLASSES).chain(patterns).chain(["none", "all"]).collect();
             FaultError::unknown("fault", name, &known)
         })?;
         if class == FaultClass::Partition {
@@ -187,8 +188,9 @@ fn partition(text: &str, kind: Option<&str>, more: bool) -> Result<FaultSpec, Fa
     found.map(FaultSpec::Partition).ok_or_else(|| FaultError::unknown("partition shape", kind, &known))
 }
 
-fn parse_selector(name: &str) -> Result<NodeSelector, FaultError> {
-    let known: Vec<&str> = NodeSelector::ALL.iter().map(|aim| aim.name()).collect();
+pub(super) fn parse_selector(name: &str) -> Result<NodeSelector, FaultError> {
+    let known: Vec<&str> =
+        NodeSelector::ALL.iter().map(|aim| aim.name()).chain([super::any::CLIENTS]).collect();
     NodeSelector::named(name).ok_or_else(|| FaultError::unknown("node selector", name, &known))
 }
 

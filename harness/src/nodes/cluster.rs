@@ -81,6 +81,10 @@ pub struct Cluster {
     starts: watch::Sender<BTreeMap<String, Instant>>,
     /// Nodes that join a running cluster when they are started.
     joining: Mutex<BTreeSet<String>>,
+    /// The options of upgraded nodes.
+    own_options: Mutex<BTreeMap<String, TargetOptions>>,
+    /// What each node last started.
+    processes: Mutex<BTreeMap<String, ProcessSpec>>,
 }
 
 impl Cluster {
@@ -89,7 +93,17 @@ impl Cluster {
         let addresses: Vec<NodeAddress> = nodes.iter().map(|handle| handle.address.clone()).collect();
         let names = addresses.iter().map(|address| address.name.to_string()).collect();
         let (starts, joining) = (watch::Sender::default(), Mutex::default());
-        Cluster { target, options, addresses, names, nodes, starts, joining }
+        Cluster {
+            target,
+            options,
+            addresses,
+            names,
+            nodes,
+            starts,
+            joining,
+            own_options: Mutex::default(),
+            processes: Mutex::default(),
+        }
     }
 
     /// Returns the node names, in order.
@@ -110,6 +124,24 @@ impl Cluster {
     /// Returns the options of the system under test.
     pub fn options(&self) -> &TargetOptions {
         &self.options
+    }
+
+    /// Sets the options for all later starts of one node's server.
+    pub(crate) fn set_options(&self, name: &str, options: TargetOptions) {
+        self.own_options.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), options);
+    }
+
+    pub(crate) fn options_of(&self, name: &str) -> TargetOptions {
+        self.own_options
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(name)
+            .unwrap_or(&self.options)
+            .clone()
+    }
+
+    pub(crate) fn last_process(&self, name: &str) -> Option<ProcessSpec> {
+        self.processes.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
     }
 
     /// Performs a task on a node and adds the node's name to the evidence.
@@ -232,8 +264,12 @@ impl Cluster {
             // Joining depends on the other members, so a failure is the system's.
             if self.joins(name) { StartError::Server(error) } else { StartError::Ours(error) }
         })?;
-        match handle.node.perform(Task::Start(process)).await? {
+        match handle.node.perform(Task::Start(process.clone())).await? {
             Answer::Done(_) => {
+                self.processes
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .insert(name.to_owned(), process);
                 self.starts.send_modify(|starts| {
                     starts.insert(name.to_owned(), began);
                 });
@@ -271,11 +307,11 @@ impl Cluster {
     }
 
     async fn process(&self, name: &str, handle: &NodeHandle) -> Result<ProcessSpec, OptionError> {
-        let joins = self.joins(name);
+        let (joins, options) = (self.joins(name), self.options_of(name));
         let (address, all, data) = (&handle.bound, &self.addresses, &handle.data_dir);
         match self.target.membership().filter(|_| joins) {
-            Some(membership) => membership.joining_process(address, all, data, &self.options).await,
-            None => self.target.process(address, all, data, &self.options),
+            Some(membership) => membership.joining_process(address, all, data, &options).await,
+            None => self.target.process(address, all, data, &options),
         }
     }
 

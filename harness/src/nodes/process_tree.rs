@@ -45,7 +45,7 @@ pub struct Threads {
 }
 
 impl Threads {
-    pub(super) fn of(pids: impl IntoIterator<Item = i32>) -> Self {
+    pub(crate) fn of(pids: impl IntoIterator<Item = i32>) -> Self {
         let mut threads = Threads::default();
         for pid in pids {
             let states = states(pid);

@@ -1,21 +1,28 @@
 //! Plans the faults of a run: which are requested, which are available, and when they occur.
 
+mod extra;
 mod triggers;
+mod upgrade;
 
 use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use targets::Target;
+use targets::{Target, TargetOptions};
 
 use super::PlanError;
 use crate::backend::BackendKind;
-use crate::backend::endpoints::FAULTS_UNSUPPORTED;
 use crate::cli::args::RunArgs;
 use crate::doctor;
+use crate::nemesis::any::Roll;
 use crate::nemesis::class::FaultClass;
+use crate::nemesis::extra::ExtraSpec;
 use crate::nemesis::profile::{Profile, every_class};
+use crate::nemesis::schedule::Timeline;
 use crate::nemesis::{FaultSpec, NodeFaultSpec, Schedule, ScheduleOptions};
 use crate::net::address::MAX_LANES;
+pub(crate) use extra::ExtraFaults;
+pub(super) use upgrade::take_new_binary;
 
 /// The default fault interval for runs that are long enough.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
@@ -31,6 +38,7 @@ pub(super) struct FaultPlan {
     /// The specific kinds that must take effect, as `class:kind`.
     pub(super) kinds: Vec<String>,
     pub(super) schedule: Schedule,
+    pub(super) extra: ExtraFaults,
     /// One message for each requested fault that is unavailable.
     pub(super) impossible: Vec<String>,
     pub(super) timing: FaultTiming,
@@ -67,31 +75,36 @@ pub(super) struct ClusterInfo<'a> {
     pub(super) backend_kind: BackendKind,
     pub(super) clients: u32,
     pub(super) seed: u64,
+    pub(super) options: &'a TargetOptions,
+    /// The second program of `--opt binary=OLD,NEW`.
+    pub(super) new_binary: Option<&'a str>,
+    pub(super) fault_files: &'a [PathBuf],
+}
+
+impl ClusterInfo<'_> {
+    /// Existing servers report their roles, although a run does not wait for them to elect a primary.
+    fn has_primaries(&self) -> bool {
+        self.target.elects_primary() || self.backend_kind == BackendKind::Endpoints
+    }
 }
 
 /// Loads or generates the schedule that the arguments request.
 pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanError> {
-    let ClusterInfo { target, nodes, backend_kind, clients, .. } = *cluster;
-    if backend_kind == BackendKind::Endpoints {
-        return without_faults(args);
-    }
-    let planned = match &args.schedule {
-        Some(path) => {
-            let schedule = Schedule::read(path, nodes)?;
-            let classes = schedule.classes();
-            let kinds: BTreeSet<(FaultClass, &str)> =
-                schedule.steps.iter().map(|step| (step.fault.class(), step.fault.kind())).collect();
-            let impossible = kinds.into_iter().filter_map(|(class, kind)| {
-                Some(unavailable_message(
-                    &format!("{class}:{kind}"),
-                    &unavailable_reason(class, Some(kind), target, backend_kind)?,
-                ))
-            });
-            let impossible = impossible.collect();
-            FaultPlan { classes, kinds: Vec::new(), schedule, impossible, timing: FaultTiming::default() }
-        }
-        None => drawn(args, cluster)?,
+    let clients = cluster.clients;
+    let extra = ExtraFaults::load(args, cluster)?;
+    let is_requested = args.faults.is_some() || args.profile.is_some() || !args.grudge.is_empty();
+    let mut planned = match &args.schedule {
+        Some(path) => replayed(path, cluster, extra)?,
+        None if cluster.backend_kind == BackendKind::Endpoints && !is_requested => without_faults(),
+        None => drawn(args, cluster, extra)?,
     };
+    planned.impossible.extend(planned.extra.unobservable());
+    if cluster.new_binary.is_some() && !planned.extra.steps.iter().any(|step| step.fault.is_upgrade()) {
+        return Err(PlanError::Bad(
+            "--opt binary=OLD,NEW: no fault upgrades the servers; add `rolling:upgrade` to the faults"
+                .to_owned(),
+        ));
+    }
     if let Some(client) =
         planned.schedule.lone_clients().and_then(|lone| lone.range(clients..).next().copied())
     {
@@ -105,16 +118,46 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
     Ok(planned)
 }
 
-/// Returns an empty schedule, because `--endpoint` does not support faults.
-fn without_faults(args: &RunArgs) -> Result<FaultPlan, PlanError> {
-    if args.faults.as_deref().is_some_and(|faults| faults.trim() != "none") {
-        return Err(PlanError::Bad(format!("--faults: {FAULTS_UNSUPPORTED}")));
-    }
-    let impossible = vec![format!("running without faults: {FAULTS_UNSUPPORTED}")];
-    Ok(FaultPlan {
+/// Existing servers get only the faults that the user names.
+fn without_faults() -> FaultPlan {
+    FaultPlan {
         classes: Vec::new(),
         kinds: Vec::new(),
         schedule: Schedule::empty(),
+        extra: ExtraFaults::default(),
+        impossible: vec!["running without faults: with --endpoint, name them with --faults".to_owned()],
+        timing: FaultTiming::default(),
+    }
+}
+
+fn replayed(path: &Path, cluster: &ClusterInfo<'_>, mut extra: ExtraFaults) -> Result<FaultPlan, PlanError> {
+    let (schedule, mut steps) = Timeline::read(path, cluster.nodes)?.split();
+    for step in &mut steps {
+        extra.complete(&mut step.fault, cluster)?;
+        if step.fault.nodes().is_none()
+            && step.fault.selector().is_some_and(|aim| !aim.is_resolved_at_injection())
+        {
+            return Err(PlanError::Bad(format!(
+                "--schedule: step {}: `{}` needs `nodes`",
+                step.id,
+                step.fault.label()
+            )));
+        }
+    }
+    let kinds: BTreeSet<(FaultClass, &str)> =
+        schedule.steps.iter().map(|step| (step.fault.class(), step.fault.kind())).collect();
+    let impossible = kinds.into_iter().filter_map(|(class, kind)| {
+        let why = unavailable_reason(class, Some(kind), cluster.target, cluster.backend_kind)?;
+        Some(unavailable_message(&format!("{class}:{kind}"), &why))
+    });
+    let impossible = impossible.collect();
+    let kinds = Vec::from_iter(steps.iter().map(|step| step.fault.label()).collect::<BTreeSet<_>>());
+    extra.steps = steps;
+    Ok(FaultPlan {
+        classes: schedule.classes(),
+        kinds,
+        schedule,
+        extra,
         impossible,
         timing: FaultTiming::default(),
     })
@@ -128,15 +171,12 @@ pub(super) fn require_available(impossible: &[String], required: bool) -> Result
     }
 }
 
-fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanError> {
-    let ClusterInfo { target, nodes, backend_kind, clients, seed } = *cluster;
-    let FaultRequest { specs, strictness } = request(args, nodes)?;
-    triggers::validate(&specs, args, target)?;
+fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>, mut extra: ExtraFaults) -> Result<FaultPlan, PlanError> {
+    let ClusterInfo { target, nodes, backend_kind, clients, seed, .. } = *cluster;
+    let FaultRequest { specs, mut extra_specs, strictness, is_profile } = request(args, cluster)?;
+    extra_specs.iter_mut().try_for_each(|spec| extra.complete(&mut spec.fault, cluster))?;
+    triggers::validate(&specs, &extra_specs, args, target.name(), cluster.has_primaries())?;
     let (mut faults, mut unavailable) = (Vec::new(), Vec::new());
-    let is_profile = args
-        .faults
-        .as_deref()
-        .map_or(args.profile.is_some() || args.grudge.is_empty(), |list| list.trim() == "all");
     for spec in specs {
         if is_profile && spec.classes().into_iter().any(|class| has_no_effect(class, args, target)) {
             continue;
@@ -150,7 +190,11 @@ fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanErr
             .find_map(|class| unavailable_reason(class, kind, target, backend_kind));
         if let Some(why) = &why {
             let kind = kind.map_or_else(String::new, |kind| format!(":{kind}"));
-            unavailable.push(unavailable_message(&format!("{}{kind}", spec.classes()[0]), why));
+            let message = unavailable_message(&format!("{}{kind}", spec.classes()[0]), why);
+            if backend_kind == BackendKind::Endpoints && !is_profile {
+                return Err(PlanError::Bad(format!("--faults: {message}")));
+            }
+            unavailable.push(message);
         }
         // A required fault stays in the schedule even if unavailable, so that the run reports it as
         // missing.
@@ -180,33 +224,35 @@ fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanErr
         },
         failpoints: target.failpoints().iter().map(|point| point.name.to_owned()).collect(),
     };
-    let asked = classes.iter().map(|class| (*class, None));
-    let asked: Vec<_> =
-        asked.chain(narrowed.iter().map(|(class, kind)| (*class, Some(kind.as_str())))).collect();
-    let left_out = |schedule: &Schedule| -> Vec<(FaultClass, Option<&str>)> {
-        asked.iter().copied().filter(|(class, kind)| !contains(schedule, *class, *kind)).collect()
+    let kinds = narrowed.iter().map(|(class, kind)| format!("{class}:{kind}"));
+    let kinds: Vec<String> = kinds.chain(extra_specs.iter().map(|spec| spec.fault.label())).collect();
+    let asked: Vec<String> = classes.iter().map(ToString::to_string).chain(kinds.clone()).collect();
+    let draw = |interval: Duration| Timeline::draw(&options(interval), &extra_specs, nodes, seed);
+    let left_out = |timeline: &Timeline| -> Vec<&String> {
+        asked.iter().filter(|name| !contains(timeline, name)).collect()
     };
     let mut interval = args.fault_interval;
     if interval.is_zero() {
-        let fits =
-            |interval: &Duration| left_out(&Schedule::draw(&options(*interval), nodes, seed)).is_empty();
+        let fits = |interval: &Duration| left_out(&draw(*interval)).is_empty();
         interval = default_intervals(args.time_limit).find(fits).unwrap_or(MIN_INTERVAL);
     }
-    let schedule = Schedule::draw(&options(interval), nodes, seed);
+    let timeline = draw(interval);
+    let left_out = left_out(&timeline);
+    let schedule;
+    (schedule, extra.steps) = timeline.split();
     if let Some(reason) = schedule.steps.iter().find_map(|step| step.fault.check().err()) {
         return Err(PlanError::Bad(format!("--faults: {reason}")));
     }
-    for (class, kind) in left_out(&schedule) {
-        let message = no_room(args, interval, class, kind);
+    for name in left_out {
+        let message = no_room(args, interval, name);
         if strictness == Strictness::Required {
             return Err(PlanError::Bad(message));
         }
         unavailable.push(message);
-        classes.retain(|other| *other != class);
+        classes.retain(|class| name.split(':').next() != Some(class.name()));
     }
-    let kinds = narrowed.iter().map(|(class, kind)| format!("{class}:{kind}")).collect();
     let timing = FaultTiming { interval: Some(interval), limits_downtime: is_profile };
-    Ok(FaultPlan { classes, kinds, schedule, impossible: unavailable, timing })
+    Ok(FaultPlan { classes, kinds, schedule, extra, impossible: unavailable, timing })
 }
 
 /// Returns whether this class would have no effect. Profiles omit such classes, as they omit partitions
@@ -231,16 +277,15 @@ fn default_intervals(time_limit: Duration) -> impl Iterator<Item = Duration> {
     shrinking.map(Duration::from_millis).take_while(|interval| *interval >= MIN_INTERVAL)
 }
 
-fn contains(schedule: &Schedule, class: FaultClass, kind: Option<&str>) -> bool {
-    let mut faults = schedule.steps.iter().map(|step| &step.fault);
-    faults.any(|fault| fault.class() == class && kind.is_none_or(|kind| fault.kind() == kind))
+/// Returns whether a step has the fault `name`, which is `class` or `class:kind`.
+fn contains(timeline: &Timeline, name: &str) -> bool {
+    timeline.steps.iter().any(|step| step.fault.is_named(name))
 }
 
-fn no_room(args: &RunArgs, interval: Duration, class: FaultClass, kind: Option<&str>) -> String {
-    let kind = kind.map(|kind| format!(":{kind}")).unwrap_or_default();
+fn no_room(args: &RunArgs, interval: Duration, name: &str) -> String {
     let most = args.max_faults.map(|most| format!(" and --max-faults {most}")).unwrap_or_default();
     format!(
-        "--time-limit {:?} leaves no room for {class}{kind} with --fault-interval {:?}{most}; increase \
+        "--time-limit {:?} leaves no room for {name} with --fault-interval {:?}{most}; increase \
          the time limit or shorten the interval",
         args.time_limit, interval
     )
@@ -248,7 +293,10 @@ fn no_room(args: &RunArgs, interval: Duration, class: FaultClass, kind: Option<&
 
 struct FaultRequest {
     specs: Vec<FaultSpec>,
+    extra_specs: Vec<ExtraSpec>,
     strictness: Strictness,
+    /// Whether the faults come from a profile or `all`.
+    is_profile: bool,
 }
 
 /// How strictly the requested faults are required.
@@ -263,14 +311,22 @@ enum Strictness {
 }
 
 /// Returns the faults from `--faults` and `--partition`, defaulting to the profile's.
-fn request(args: &RunArgs, nodes: &[String]) -> Result<FaultRequest, PlanError> {
+fn request(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultRequest, PlanError> {
+    let nodes = cluster.nodes;
+    let mut extra_specs = Vec::new();
+    if cluster.new_binary.is_some() && args.faults.as_deref().is_none_or(|list| list.trim() == "all") {
+        extra_specs.push(ExtraSpec::rolling(Roll::Upgrade));
+    }
+    let replaces_default = !args.grudge.is_empty() || !extra_specs.is_empty();
+    let is_profile = args
+        .faults
+        .as_deref()
+        .map_or(args.profile.is_some() || !replaces_default, |list| list.trim() == "all");
     let possible = |specs: Vec<FaultSpec>| -> Vec<FaultSpec> {
         specs.into_iter().filter(|spec| nodes.len() >= spec.min_nodes()).collect()
     };
-    let mut request = match (args.faults.as_deref().map(str::trim), args.profile) {
-        (None, None) if !args.grudge.is_empty() => {
-            FaultRequest { specs: Vec::new(), strictness: Strictness::Required }
-        }
+    let (mut specs, strictness) = match (args.faults.as_deref().map(str::trim), args.profile) {
+        (None, None) if replaces_default => (Vec::new(), Strictness::Required),
         (None, profile) => {
             let profile = profile.unwrap_or(Profile::Default);
             let strictness = match profile {
@@ -279,10 +335,10 @@ fn request(args: &RunArgs, nodes: &[String]) -> Result<FaultRequest, PlanError> 
                 Profile::Gentle | Profile::Clock | Profile::Disk => Strictness::Profile,
                 Profile::Brutal => Strictness::Optional,
             };
-            FaultRequest { specs: possible(profile.faults()), strictness }
+            (possible(profile.faults()), strictness)
         }
-        (Some("all"), _) => FaultRequest { specs: possible(every_class()), strictness: Strictness::Optional },
-        (Some("none"), _) => FaultRequest { specs: Vec::new(), strictness: Strictness::Required },
+        (Some("all"), _) => (possible(every_class()), Strictness::Optional),
+        (Some("none"), _) => (Vec::new(), Strictness::Required),
         (Some(list), _) => {
             let names: Vec<&str> = list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
             if names.is_empty() {
@@ -295,15 +351,21 @@ fn request(args: &RunArgs, nodes: &[String]) -> Result<FaultRequest, PlanError> 
                     "--faults {list}: `{alone}` cannot be combined with other faults"
                 )));
             }
-            let specs = names.into_iter().map(str::parse).collect::<Result<Vec<FaultSpec>, _>>()?;
-            FaultRequest { specs, strictness: Strictness::Required }
+            let mut specs = Vec::new();
+            for name in names {
+                match ExtraSpec::parse(name)? {
+                    Some(spec) => extra_specs.push(spec),
+                    None => specs.push(name.parse()?),
+                }
+            }
+            (specs, Strictness::Required)
         }
     };
     for partition in &args.grudge {
         partition.validate(nodes)?;
-        request.specs.push(FaultSpec::Custom(partition.clone()));
+        specs.push(FaultSpec::Custom(partition.clone()));
     }
-    Ok(request)
+    Ok(FaultRequest { specs, extra_specs, strictness, is_profile })
 }
 
 /// Rejects a fault that needs more nodes or names an unknown failpoint.

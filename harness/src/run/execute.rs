@@ -109,6 +109,7 @@ pub fn execute(
         Arc::clone(recorder),
         Arc::clone(&expected_crashes),
     );
+    let runner = runner.with_definitions(&plan.extra_faults.commands, plan.extra_faults.upgrade.clone());
     let runner = Arc::new(runner.with_partitioned_clients(plan.partitioned_clients));
     progress.watch(Arc::clone(recorder), Arc::clone(&runner));
 
@@ -326,7 +327,7 @@ impl Phases<'_> {
         let began = self.recorder.now();
         let status = Arc::new(LoadStatus::new(pacing::of(self.plan), began));
         let (stop, stopped) = watch::channel(false);
-        let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
+        let (runner, schedule) = (Arc::clone(self.runner), self.plan.timeline());
         let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
         let end = began + self.plan.time_limit.as_nanos() as u64;
         let mut generator = UnderFaults::new(generator, status, end);

@@ -11,8 +11,8 @@ use results::service::ProgressMeasure;
 use serde_json::json;
 use workloads::{Context, Generator, Next, Thread};
 
-use crate::nemesis::Schedule;
 use crate::nemesis::runner::{self, Delays, LoadStatus, Pacing};
+use crate::nemesis::schedule::Timeline;
 use crate::plan::Plan;
 use crate::recorder::Recorder;
 
@@ -145,7 +145,7 @@ pub(super) fn record(recorder: &Recorder, delays: Delays, extension: Duration, n
         notes: notes.to_vec(),
     };
     runner::record_event(recorder, &event);
-    let actual = json!(Schedule { steps: delays.begun, ..Schedule::empty() });
+    let actual = json!(Timeline::new(delays.begun));
     // The history has the same facts, so the verdict does not depend on this file.
     if let Err(error) = std::fs::write(recorder.beside(ACTUAL_SCHEDULE), format!("{actual:#}\n")) {
         tracing::warn!(%error, "cannot write {ACTUAL_SCHEDULE}");

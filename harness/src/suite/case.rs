@@ -84,9 +84,20 @@ pub struct SuiteError {
 pub(super) struct Source<'a> {
     pub(super) file: &'a Path,
     pub(super) text: &'a str,
+    /// Whether the file has `[fault.NAME]` tables.
+    pub(super) defines_faults: bool,
 }
 
 impl Source<'_> {
+    /// Gives the suite's faults to a run that may use them. As a flag, they are part of "run again".
+    pub(super) fn with_faults(&self, mut words: Vec<String>) -> Vec<String> {
+        let may_use = |word: &String| word.contains("command:") || word.starts_with("--schedule");
+        if self.defines_faults && words.iter().any(may_use) {
+            words.push(format!("--fault-file={}", self.file.display()));
+        }
+        words
+    }
+
     pub(super) fn error(&self, at: usize, reason: impl ToString) -> SuiteError {
         let before = self.text.get(..at).unwrap_or(self.text);
         let line = before.matches('\n').count() + 1;

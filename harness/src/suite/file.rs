@@ -9,6 +9,7 @@ use glob::Pattern;
 use results::suite::{Expectation, KnownIssue};
 use serde::Deserialize;
 use targets::Bug;
+use targets::file::FileError;
 use targets::user_file::{self, CONFIG_MIB};
 use toml::Spanned;
 
@@ -38,6 +39,8 @@ struct SuiteFile {
     matrix: Vec<MatrixTable>,
     #[serde(default)]
     known: Vec<KnownTable>,
+    /// Each run reads these tables itself.
+    fault: Option<serde::de::IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -93,9 +96,17 @@ impl Suite {
     }
 
     fn parse(file: &Path, text: &str, now: SystemTime) -> Result<Self, SuiteError> {
-        let source = Source { file, text };
+        let mut source = Source { file, text, defines_faults: false };
         let table: SuiteFile = toml::from_str(text)
             .map_err(|error| source.error(error.span().map_or(0, |span| span.start), error.message()))?;
+        if table.fault.is_some() {
+            source.defines_faults = true;
+            targets::file::load_faults(file).map_err(|FileError { place, reason }| SuiteError {
+                file: file.to_owned(),
+                line: place.line,
+                reason: format!("{}: {reason}", place.field),
+            })?;
+        }
         within(table.known.len(), MAX_PATTERNS, "known issues").map_err(|reason| source.error(0, reason))?;
         within(table.cases.len(), MAX_CASES, "cases").map_err(|reason| source.error(0, reason))?;
         let (mut cases, mut size) = (Vec::new(), Size::default());
@@ -200,6 +211,7 @@ fn parse_case(source: &Source<'_>, table: &CaseTable) -> Result<Case, SuiteError
 fn words(source: &Source<'_>, text: &Spanned<String>) -> Result<(Vec<String>, Estimate), SuiteError> {
     let at = text.span().start;
     let words = shlex::split(text.get_ref()).ok_or_else(|| source.error(at, "unclosed quote"))?;
+    let words = source.with_faults(words);
     let estimate = validate_run(&words).map_err(|error| source.error(at, error))?;
     Ok((words, estimate))
 }

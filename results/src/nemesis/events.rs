@@ -95,7 +95,7 @@ values! {
         /// The parameters of a `disk` fault.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub disk: Option<Json>,
-        /// When healing began, in nanoseconds. The event's own time is when it ended.
+        /// When the action began, in nanoseconds. The event's own time is when it ended.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub began: Option<u64>,
     }

@@ -33,6 +33,7 @@ const FIELDS: &[&str] = &[
     "primary",
     "membership",
     "packages",
+    "fault",
 ];
 
 /// A parsed target file whose templates have not been rendered yet.

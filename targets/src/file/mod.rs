@@ -10,10 +10,12 @@
 //! | `template` | template rendering and variables |
 //! | `probes` | readiness and primary probes |
 //! | `client`, `http`, `primary_client` | the `[client]` table and its clients |
+//! | `faults` | the `[fault.NAME]` tables |
 //! | `members` | membership changes |
 
 mod client;
 mod definition;
+mod faults;
 mod fields;
 mod http;
 mod members;
@@ -36,7 +38,9 @@ use workloads::Client;
 
 use crate::clients::external::{self, ExternalClient, Hello};
 use crate::clients::store_client::StoreClient;
+use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::endpoints::Kind;
+use crate::fault_command::CommandContext;
 use crate::locks::StoreAndLock;
 use crate::membership::Membership;
 use crate::target::{
@@ -46,6 +50,7 @@ use crate::target::{
 use crate::user_file::{self, CONFIG_MIB};
 use client::Transport;
 use definition::{Definition, OptionDefinition};
+pub use faults::load_faults;
 use fields::Source;
 pub use fields::{FileError, Location};
 use node::{Content, NodeDefinition};
@@ -89,13 +94,18 @@ enum FileClient {
 /// # Errors
 /// Fails if the file is unreadable or invalid. The error names the line and the field.
 pub fn load(path: &Path) -> Result<FileTarget, FileError> {
-    let file: Arc<Path> = Arc::from(path);
-    let whole = Location { file: Arc::clone(&file), line: 0, field: String::new() };
+    let (text, base_dir) = read_file(path)?;
+    FileTarget::read(Arc::from(path), &text, base_dir)
+}
+
+/// Returns the text of a file and its directory.
+fn read_file(path: &Path) -> Result<(String, PathBuf), FileError> {
+    let whole = Location { file: Arc::from(path), line: 0, field: String::new() };
     let read_error = |error: std::io::Error| whole.error(format!("cannot read the file: {error}"));
     let text = user_file::read_text(path, CONFIG_MIB).map_err(read_error)?;
     let base_dir =
         std::path::absolute(path).map_err(read_error)?.parent().map(Path::to_owned).unwrap_or_default();
-    FileTarget::read(file, &text, base_dir)
+    Ok((text, base_dir))
 }
 
 /// The name and contents of each file in `built-in/`, collected by `build.rs`.
@@ -524,6 +534,25 @@ impl Target for FileTarget {
             FileClient::Store(_) => Ok(()),
             FileClient::Program(mut client) => client.try_to_start().await,
         }
+    }
+
+    fn drills(&self, options: &TargetOptions) -> Vec<Drill> {
+        self.drill_protocol(&placeholder_cluster(options), options)
+            .map_or_else(Vec::new, |it| it.drills().to_vec())
+    }
+
+    async fn drill(
+        &self,
+        request: &DrillRequest,
+        cluster: &[NodeAddress],
+        options: &TargetOptions,
+    ) -> DrillOutcome {
+        let Some(protocol) = self.drill_protocol(cluster, options) else { return request.unsupported() };
+        protocol.drill(request, &self.client_addresses(cluster)).await
+    }
+
+    fn command_context(&self, cluster: &[NodeAddress], options: &TargetOptions) -> CommandContext {
+        CommandContext { addresses: self.client_addresses(cluster), options: self.option_values(options) }
     }
 
     fn membership(&self) -> Option<&dyn Membership> {

@@ -13,7 +13,7 @@ use super::FaultRunner;
 use super::events::record_event;
 use super::outcome::Injection;
 use super::pacer::{Pacer, Pacing};
-use crate::nemesis::schedule::Step;
+use crate::nemesis::schedule::AnyStep;
 
 /// How often the pacer is updated with the clients' progress.
 const TICK: Duration = Duration::from_millis(10);
@@ -66,7 +66,7 @@ impl LoadStatus {
 pub(crate) struct Delays {
     pub(crate) steps_planned: usize,
     /// The steps that began, with their actual times.
-    pub(crate) begun: Vec<Step>,
+    pub(crate) begun: Vec<AnyStep>,
     pub(crate) waited_seconds: f64,
     pub(crate) slowest_recovery_seconds: f64,
 }
@@ -79,7 +79,7 @@ impl FaultRunner {
 
     pub(super) async fn dispatch(
         self: &Arc<Self>,
-        steps: Vec<Step>,
+        steps: Vec<AnyStep>,
         stop: &watch::Receiver<bool>,
         load: Option<&LoadStatus>,
     ) -> Result<Delays, JoinError> {
@@ -95,7 +95,7 @@ impl FaultRunner {
                 pacer.observe_refusal();
             }
             while let Some((step, waited)) = pacer.start_next(now) {
-                delays.begun.push(Step { at_ms: now.as_millis() as u64, ..step.clone() });
+                delays.begun.push(AnyStep { at_ms: now.as_millis() as u64, ..step.clone() });
                 running.start(self, step, waited);
             }
             for id in pacer.to_heal_early(now) {
@@ -126,7 +126,7 @@ impl FaultRunner {
         if let Some(wait) = waiting {
             for step in pacer.never_begun() {
                 let reason = format!("the load ended while it waited for {wait}");
-                self.report_install(step, &step.fault, Injection::Skipped(reason));
+                self.report_install(step, &step.fault, Injection::Skipped(reason), None);
             }
         }
         running.panic.map_or(Ok(delays), Err)
@@ -143,7 +143,7 @@ struct RunningSteps {
 }
 
 impl RunningSteps {
-    fn start(&mut self, runner: &Arc<FaultRunner>, step: Step, waited: Duration) {
+    fn start(&mut self, runner: &Arc<FaultRunner>, step: AnyStep, waited: Duration) {
         let (stop, stopped) = watch::channel(false);
         let (runner, id) = (Arc::clone(runner), step.id);
         let task = self.tasks.spawn(async move { runner.run_step(step, waited, stopped).await });

@@ -4,6 +4,7 @@ use checkers::{Event, EventType, Extra, Process, Value};
 use results::nemesis::events::{Action, FaultEvent, Payload};
 use serde_json::{Value as Json, json};
 
+use crate::nemesis::any::AnyFault;
 use crate::nemesis::fault::Fault;
 use crate::recorder::Recorder;
 
@@ -28,14 +29,15 @@ pub fn record(recorder: &Recorder, f: &str, value: Json, outcome: Option<&str>, 
 }
 
 /// Returns the event for an action on a step's fault.
-pub(super) fn describe(id: u64, action: Action, fault: &Fault) -> FaultEvent {
+pub(super) fn describe(id: u64, action: Action, fault: &AnyFault) -> FaultEvent {
     let mut event = FaultEvent {
         id: Some(id as i64),
         action: Some(action),
-        kind: Some(fault.kind().to_owned()),
-        nodes: fault.selector().map(|_| fault.nodes().map(<[String]>::to_vec)),
+        kind: Some(fault.kind()),
+        nodes: fault.nodes().map(|nodes| Some(nodes.to_vec())).or(fault.selector().map(|_| None)),
         ..FaultEvent::default()
     };
+    let AnyFault::Basic(fault) = fault else { return event };
     match fault {
         Fault::Partition { grudge, .. } => event.grudge = Some(json!(grudge)),
         Fault::Network { conditions, .. } => event.conditions = Some(json!(conditions)),

@@ -89,7 +89,9 @@ impl Members {
         if change == Change::Add {
             return match self.change_each(SPARE, nodes, Change::Remove).await {
                 Injection::Installed(evidence) => Healing::done(evidence),
-                Injection::Skipped(reason) => Healing::done(json!({"nothing_to_heal": reason})),
+                Injection::Skipped(reason) | Injection::Refused(reason) => {
+                    Healing::done(json!({"nothing_to_heal": reason}))
+                }
                 Injection::Indeterminate(reason, found) => Healing::indeterminate(&reason, found),
             };
         }

@@ -11,15 +11,23 @@ use crate::nodes::{Answer, NodeError};
 pub(super) enum Injection {
     Installed(Json),
     Skipped(String),
+    /// Like `Skipped`, but another attempt would not help.
+    Refused(String),
     Indeterminate(String, Json),
 }
 
 impl Injection {
+    pub(super) fn is_skipped(&self) -> bool {
+        matches!(self, Injection::Skipped(_) | Injection::Refused(_))
+    }
+
     /// Returns the outcome and the evidence to record.
     pub(super) fn into_record(self) -> (EventOutcome, Json) {
         match self {
             Injection::Installed(evidence) => (EventOutcome::Installed, evidence),
-            Injection::Skipped(reason) => (EventOutcome::Skipped, failure(reason, None)),
+            Injection::Skipped(reason) | Injection::Refused(reason) => {
+                (EventOutcome::Skipped, failure(reason, None))
+            }
             Injection::Indeterminate(reason, found) => {
                 (EventOutcome::Indeterminate, failure(reason, Some(found)))
             }
@@ -41,6 +49,14 @@ pub(super) struct Healing {
 }
 
 impl Healing {
+    /// Returns the outcome and the evidence to record.
+    pub(super) fn into_record(self) -> (EventOutcome, Json) {
+        match self.error {
+            None => (EventOutcome::Healed, self.evidence),
+            Some(error) => (EventOutcome::Indeterminate, failure(error, Some(self.evidence))),
+        }
+    }
+
     pub(super) fn done(evidence: Json) -> Self {
         Healing { error: None, evidence }
     }

@@ -9,7 +9,7 @@ use std::fmt;
 use std::time::Duration;
 
 use super::uptime::Uptime;
-use crate::nemesis::schedule::Step;
+use crate::nemesis::schedule::AnyStep;
 use crate::nemesis::{FaultClass, NodeSelector};
 
 /// The load never lasts more than this beyond its time limit.
@@ -42,7 +42,7 @@ pub(crate) struct Pacing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wait {
     FirstSuccess,
-    Healing(FaultClass),
+    Healing(&'static str),
     Service,
     Uptime,
 }
@@ -72,11 +72,11 @@ pub(super) struct Pacer {
     pacing: Pacing,
     /// `None` without a load: steps then wait for each other only.
     uptime: Option<Uptime>,
-    pending: VecDeque<Step>,
-    running: Vec<Step>,
+    pending: VecDeque<AnyStep>,
+    running: Vec<AnyStep>,
     /// The last healed step of each class.
-    healed: BTreeMap<FaultClass, Healed>,
-    retries: BTreeMap<FaultClass, usize>,
+    healed: BTreeMap<&'static str, Healed>,
+    retries: BTreeMap<&'static str, usize>,
     /// The sum of all waits: how far the schedule is behind.
     delay: Duration,
     waiting: Option<Wait>,
@@ -89,7 +89,7 @@ pub(super) struct Pacer {
 }
 
 impl Pacer {
-    pub(super) fn new(mut steps: Vec<Step>, pacing: Option<Pacing>) -> Self {
+    pub(super) fn new(mut steps: Vec<AnyStep>, pacing: Option<Pacing>) -> Self {
         let uptime = pacing.as_ref().map(|pacing| Uptime::at_rate(pacing.rate));
         let pacing = pacing.unwrap_or(Pacing { time_limit: Duration::MAX, ..Pacing::default() });
         steps.retain(|step| Duration::from_millis(step.at_ms) < pacing.time_limit);
@@ -131,7 +131,7 @@ impl Pacer {
     }
 
     /// Returns the step to begin now, if any, and how long it has waited.
-    pub(super) fn start_next(&mut self, now: Duration) -> Option<(Step, Duration)> {
+    pub(super) fn start_next(&mut self, now: Duration) -> Option<(AnyStep, Duration)> {
         while self.pending.front().is_some_and(|step| self.leaves_out(step, now)) {
             self.pending.pop_front();
         }
@@ -166,7 +166,7 @@ impl Pacer {
         self.healed.insert(class, Healed { planned_end_ms: end_ms(&step), at: now, served_at: None });
         if took_effect && self.is_required(&step) {
             self.required_healed_at = Some(now);
-            self.pacing.required.retain(|name| !is_named(&step, name));
+            self.pacing.required.retain(|name| !step.fault.is_named(name));
         } else if !took_effect && now >= self.pacing.time_limit {
             *self.retries.entry(class).or_default() += 1;
         }
@@ -190,7 +190,7 @@ impl Pacer {
             return false;
         }
         // A step that is scheduled to outlast the load is healed when the load ends.
-        let outlasts = |step: &Step| Duration::from_millis(end_ms(step)) > self.pacing.time_limit;
+        let outlasts = |step: &AnyStep| Duration::from_millis(end_ms(step)) > self.pacing.time_limit;
         if self.running.iter().any(outlasts) {
             return false;
         }
@@ -216,19 +216,19 @@ impl Pacer {
     }
 
     /// Returns the first pending step of each required fault that has not taken effect.
-    pub(super) fn never_begun(&self) -> Vec<&Step> {
-        let first = |name: &String| self.pending.iter().find(|step| is_named(step, name));
-        let by_id: BTreeMap<u64, &Step> =
+    pub(super) fn never_begun(&self) -> Vec<&AnyStep> {
+        let first = |name: &String| self.pending.iter().find(|step| step.fault.is_named(name));
+        let by_id: BTreeMap<u64, &AnyStep> =
             self.pacing.required.iter().filter_map(first).map(|step| (step.id, step)).collect();
         by_id.into_values().collect()
     }
 
-    fn is_required(&self, step: &Step) -> bool {
-        (self.pacing.requires_every_step || self.pacing.required.iter().any(|name| is_named(step, name)))
-            && self.retries.get(&step.fault.class()).is_none_or(|retries| *retries < MAX_RETRIES)
+    fn is_required(&self, step: &AnyStep) -> bool {
+        (self.pacing.requires_every_step || self.pacing.required.iter().any(|name| step.fault.is_named(name)))
+            && self.retries.get(step.fault.class()).is_none_or(|retries| *retries < MAX_RETRIES)
     }
 
-    fn leaves_out(&self, step: &Step, now: Duration) -> bool {
+    fn leaves_out(&self, step: &AnyStep, now: Duration) -> bool {
         // When a profile is behind schedule, no class repeats until every class has begun once.
         let delays_others = || {
             let is_behind = self.pacing.limits_downtime && self.delay >= self.pacing.time_limit / 4;
@@ -249,8 +249,8 @@ impl Pacer {
             && !causes_awaited_event()
     }
 
-    fn has_begun(&self, class: FaultClass) -> bool {
-        self.healed.contains_key(&class) || self.running.iter().any(|step| step.fault.class() == class)
+    fn has_begun(&self, class: &str) -> bool {
+        self.healed.contains_key(class) || self.running.iter().any(|step| step.fault.class() == class)
     }
 
     fn is_downtime_used_up(&self, now: Duration) -> bool {
@@ -258,14 +258,15 @@ impl Pacer {
         self.pacing.limits_downtime && self.uptime.as_ref().is_some_and(|uptime| uptime.is_used_up(load))
     }
 
-    fn wait_reason(&self, step: &Step, now: Duration) -> Option<Wait> {
+    fn wait_reason(&self, step: &AnyStep, now: Duration) -> Option<Wait> {
         let class = step.fault.class();
         // A membership change needs a quorum, and a cluster that lacks a member tolerates one fault
         // less.
-        let excludes = |other: &Step| {
-            self.pacing.limits_downtime && [class, other.fault.class()].contains(&FaultClass::Membership)
+        let excludes = |other: &AnyStep| {
+            self.pacing.limits_downtime
+                && [class, other.fault.class()].contains(&FaultClass::Membership.name())
         };
-        let precedes = |other: &Step| {
+        let precedes = |other: &AnyStep| {
             let may_overlap = selects_recovering(step) || awaits_event(step) && other.fault.class() != class;
             end_ms(other) <= step.at_ms && !may_overlap
         };
@@ -301,22 +302,16 @@ impl Pacer {
 
 /// Returns whether the step targets an event, such as an election or a restart, that is over once the
 /// system is available.
-fn awaits_event(step: &Step) -> bool {
+fn awaits_event(step: &AnyStep) -> bool {
     step.after.is_some() || selects_recovering(step)
 }
 
-fn selects_recovering(step: &Step) -> bool {
+fn selects_recovering(step: &AnyStep) -> bool {
     step.fault.selector() == Some(NodeSelector::Recovering)
 }
 
-fn end_ms(step: &Step) -> u64 {
+fn end_ms(step: &AnyStep) -> u64 {
     step.at_ms.saturating_add(step.for_ms)
-}
-
-/// Returns whether `name` is the step's `class` or `class:kind`.
-fn is_named(step: &Step, name: &str) -> bool {
-    let (class, kind) = name.split_once(':').map_or((name, None), |(class, kind)| (class, Some(kind)));
-    class == step.fault.class().name() && kind.is_none_or(|kind| kind == step.fault.kind())
 }
 
 #[cfg(test)]

@@ -49,19 +49,28 @@ pub(super) async fn new_primary(cluster: &Cluster, before: &BTreeSet<Claim>) -> 
 
 /// Fills in the nodes or links of a fault. They are empty if no node matches.
 pub(super) async fn resolve(cluster: &Cluster, id: u64, fault: Fault) -> Fault {
-    let primaries =
-        || async { claims(cluster).await.into_iter().map(|claim| claim.name).collect::<Vec<_>>() };
     match fault {
         Fault::Partition { kind, grudge: None } => {
-            let partition = partition_around(&primaries().await, cluster.names(), &kind, id, &[]);
+            let partition = partition_around(&primaries(cluster).await, cluster.names(), &kind, id, &[]);
             Fault::Partition { kind, grudge: Some(partition) }
         }
         fault => match (fault.selector(), fault.nodes()) {
-            (Some(NodeSelector::Recovering), None) => fault.on(cluster.just_started(RECOVERY_WINDOW)),
-            (Some(selector), None) => fault.on(selected(selector, primaries().await, cluster.names())),
+            (Some(selector), None) => fault.on(select(cluster, selector).await),
             _ => fault,
         },
     }
+}
+
+/// Returns the nodes for a selector that is resolved at injection.
+pub(super) async fn select(cluster: &Cluster, selector: NodeSelector) -> Vec<String> {
+    match selector {
+        NodeSelector::Recovering => cluster.just_started(RECOVERY_WINDOW),
+        _ => selected(selector, primaries(cluster).await, cluster.names()),
+    }
+}
+
+async fn primaries(cluster: &Cluster) -> Vec<String> {
+    claims(cluster).await.into_iter().map(|claim| claim.name).collect()
 }
 
 fn selected(selector: NodeSelector, primaries: Vec<String>, names: &[String]) -> Vec<String> {

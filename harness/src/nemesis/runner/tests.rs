@@ -6,6 +6,7 @@ use async_trait::async_trait;
 
 use super::*;
 use crate::nemesis::mechanism::NodeFault;
+use crate::nemesis::schedule::Step;
 use crate::nodes::fake::{FakeTarget, cluster_of, done};
 use crate::nodes::links::{LinkCheck, LinkConditions};
 use crate::nodes::{Limits, LocalNode, Node, NodeError};

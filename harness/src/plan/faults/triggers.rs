@@ -1,8 +1,7 @@
 //! Rejects triggers that would never fire and node selectors that would never match.
 
-use targets::Target;
-
 use crate::cli::args::RunArgs;
+use crate::nemesis::extra::ExtraSpec;
 use crate::nemesis::{FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, Trigger};
 use crate::plan::PlanError;
 
@@ -15,11 +14,16 @@ pub(super) fn trigger(args: &RunArgs) -> Option<Trigger> {
 ///
 /// # Errors
 /// Returns the reason and a suggested alternative.
-pub(super) fn validate(specs: &[FaultSpec], args: &RunArgs, target: &dyn Target) -> Result<(), PlanError> {
+pub(super) fn validate(
+    specs: &[FaultSpec],
+    extra: &[ExtraSpec],
+    args: &RunArgs,
+    name: &str,
+    has_primaries: bool,
+) -> Result<(), PlanError> {
     let bad = |message: String| Err(PlanError::Bad(message));
     let trigger = trigger(args);
-    if !target.elects_primary() {
-        let name = target.name();
+    if !has_primaries {
         if trigger == Some(Trigger::NewPrimary) {
             return bad(format!("--when election: {name} has no primary and holds no elections"));
         }
@@ -31,17 +35,20 @@ pub(super) fn validate(specs: &[FaultSpec], args: &RunArgs, target: &dyn Target)
         return bad("--when cannot be combined with a pattern such as `half-open`, which has its own timing"
             .to_owned());
     }
-    let has_restarts = specs.iter().any(|spec| restarts_servers(spec) && !selects_recovering(spec));
-    if specs.iter().any(selects_recovering) && !has_restarts {
+    let has_restarts = specs.iter().any(|spec| restarts_servers(spec) && !selects_recovering(spec))
+        || extra.iter().any(|spec| spec.fault.brings_down());
+    let has_others = specs.iter().any(|spec| !restarts_servers(spec))
+        || extra.iter().any(|spec| !spec.fault.brings_down());
+    let needs_restarts = specs.iter().any(selects_recovering)
+        || extra.iter().any(|spec| spec.fault.selector() == Some(NodeSelector::Recovering));
+    if needs_restarts && !has_restarts {
         return bad(
             "--faults: no node would ever be `recovering`; add a fault that restarts servers, such as \
              `kill`, or use `crash-loop`, which kills them during recovery"
                 .to_owned(),
         );
     }
-    if trigger == Some(Trigger::Recovery)
-        && !(has_restarts && specs.iter().any(|spec| !restarts_servers(spec)))
-    {
+    if trigger == Some(Trigger::Recovery) && !(has_restarts && has_others) {
         return bad(
             "--when recovery needs a fault that restarts servers, such as `kill`, and a different fault \
              to inject when they restart"
@@ -89,7 +96,9 @@ mod tests {
         let faults = args.faults.as_deref().unwrap_or_default().split(',');
         let specs: Vec<FaultSpec> = faults.map(|fault| fault.parse().expect("a fault")).collect();
         let target = crate::plan::target_by_name(&args.target).expect("a target");
-        validate(&specs, &args, target.as_ref()).err().map(|error| error.to_string())
+        validate(&specs, &[], &args, target.name(), target.elects_primary())
+            .err()
+            .map(|error| error.to_string())
     }
 
     #[test]

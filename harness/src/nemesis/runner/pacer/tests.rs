@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::nemesis::profile::Profile;
+use crate::nemesis::schedule::Step;
 use crate::nemesis::{Fault, FaultSpec, Schedule, ScheduleOptions, Trigger};
 
 const TICK_MS: u64 = 20;
@@ -18,20 +19,21 @@ const INSTANT: System = System { first_success_ms: 0, restart_ms: 0, election_ms
 
 struct Run {
     /// Each step with the times at which it began and was healed.
-    steps: Vec<(Step, u64, u64)>,
+    steps: Vec<(AnyStep, u64, u64)>,
     load_ms: u64,
     served_ms: u64,
     pacer: Pacer,
 }
 
 fn simulate(steps: Vec<Step>, seconds: u64, limits_downtime: bool, system: System) -> Run {
+    let steps: Vec<AnyStep> = steps.into_iter().map(Step::into_any).collect();
     let time_limit = Duration::from_secs(seconds);
     let required = steps.iter().map(|step| step.fault.class().to_string()).collect();
     let recovery_limit = Duration::from_secs(20);
     let pacing = Pacing { time_limit, recovery_limit, required, limits_downtime, ..Pacing::default() };
     let mut run = Run { steps: Vec::new(), load_ms: 0, served_ms: 0, pacer: Pacer::new(steps, Some(pacing)) };
-    let stops = |step: &Step| step.fault.brings_down() || step.fault.class() == FaultClass::Pause;
-    let restart = |step: &Step| if step.fault.brings_down() { system.restart_ms } else { 0 };
+    let stops = |step: &AnyStep| step.fault.brings_down() || step.fault.class() == "pause";
+    let restart = |step: &AnyStep| if step.fault.brings_down() { system.restart_ms } else { 0 };
     let mut served = None;
     for ms in (0..(time_limit + MAX_EXTENSION).as_millis() as u64).step_by(TICK_MS as usize) {
         let now = Duration::from_millis(ms);
@@ -132,9 +134,7 @@ fn profiles_inject_every_class_and_keep_half_uptime() {
             let case = format!("{profile:?}, seed {seed}: {} of {} ms", run.served_ms, run.load_ms);
             assert!(2 * run.served_ms >= run.load_ms, "{case}");
             assert_eq!(run.pacer.pacing.required, BTreeSet::new(), "{case}");
-            for (change, from, to) in
-                run.steps.iter().filter(|(s, ..)| s.fault.class() == FaultClass::Membership)
-            {
+            for (change, from, to) in run.steps.iter().filter(|(s, ..)| s.fault.class() == "membership") {
                 let mut others = run.steps.iter().filter(|(step, ..)| step.id != change.id);
                 assert!(others.all(|(_, began, healed)| healed <= from || to <= began), "{case}");
             }
