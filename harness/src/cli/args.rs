@@ -301,7 +301,7 @@ pub struct DoctorArgs {
 }
 
 /// The SSH settings for the hosts given with `--node`.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub struct LoginArgs {
     /// Private key to log in with (repeatable) [default: the keys in ssh-agent and the standard keys in
     /// ~/.ssh]

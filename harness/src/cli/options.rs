@@ -4,7 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::args::LoginArgs;
 use super::values::{FieldValues, field_values};
+use crate::backend::ssh::SshHost;
 
 /// Additional flags of `stormglass run`.
 #[derive(Debug, Clone, Default, Args)]
@@ -48,4 +50,11 @@ pub struct CheckOptions {
 /// Additional flags of `stormglass clean`.
 #[derive(Debug, Clone, Default, Args)]
 #[non_exhaustive]
-pub struct CleanOptions {}
+pub struct CleanOptions {
+    /// Remove node directories and uploaded binaries from this SSH host (repeatable)
+    #[arg(long = "node", value_name = "HOST", conflicts_with = "images", help_heading = "SSH")]
+    pub hosts: Vec<SshHost>,
+    /// The SSH settings for `hosts`.
+    #[command(flatten)]
+    pub login: LoginArgs,
+}
