@@ -18,6 +18,8 @@ use workloads::{Client, Op, Outcome};
 use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::lock_service::perceived_lease;
 pub use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
+use crate::clients::redis::RedisProtocol;
+use crate::clients::redis::lock::PrimaryLock;
 use crate::clients::store::Protocol;
 use crate::clients::store_client::StoreClient;
 
@@ -146,6 +148,8 @@ pub struct StoreAndLock {
     /// The locks used so far, by name. Only the lock with the empty name protects a resource.
     locks: BTreeMap<String, LockClient>,
     make: MakeLock,
+    /// The node that served the last operation, if that was on a lock that chooses its node.
+    lock_node: Option<Name>,
 }
 
 /// Creates the client for a named lock, or returns `None` if the system has no locks.
@@ -154,7 +158,7 @@ pub type MakeLock = Box<dyn Fn(&str) -> Option<LockClient> + Send>;
 impl StoreAndLock {
     /// Wraps `store`. Each lock is created with `make` on first use.
     pub fn new(store: Box<dyn Client>, make: MakeLock) -> Self {
-        StoreAndLock { store, locks: BTreeMap::new(), make }
+        StoreAndLock { store, locks: BTreeMap::new(), make, lock_node: None }
     }
 
     /// Combines `store` with the locks of `protocol`, which use the server at `address`.
@@ -172,6 +176,22 @@ impl StoreAndLock {
         Self::new(Box::new(store), Box::new(make))
     }
 
+    /// Creates a Redis client whose locks follow the primary. `store` creates a client for a timeout.
+    pub(crate) fn with_redis_locks(
+        store: impl Fn(Duration) -> StoreClient + Send + 'static,
+        protocol: RedisProtocol,
+        process: Process,
+        op_timeout: Duration,
+    ) -> Self {
+        let data = store(op_timeout);
+        let make = move |name: &str| {
+            // The inner client must give up first, because its error names the cause.
+            let lock = PrimaryLock::new(store(op_timeout.mul_f64(0.9)), &protocol, name, process);
+            Some(LockClient::new(Box::new(lock), op_timeout))
+        };
+        Self::new(Box::new(data), Box::new(make))
+    }
+
     fn lock(&mut self, name: &str) -> Option<&mut LockClient> {
         if !self.locks.contains_key(name) {
             self.locks.insert(name.to_owned(), (self.make)(name)?);
@@ -183,6 +203,7 @@ impl StoreAndLock {
 #[async_trait]
 impl Client for StoreAndLock {
     async fn invoke(&mut self, op: &Op) -> Outcome {
+        self.lock_node = None;
         let is_lock_op = ["acquire", "renew", "release", "leader"].contains(&op.f.as_str());
         if !is_lock_op && op.value.get("token").is_none() {
             return self.store.invoke(op).await;
@@ -192,14 +213,16 @@ impl Client for StoreAndLock {
         let Some(lock) = self.lock(name) else {
             return Outcome::Fail(Value::from("this system does not support locks"));
         };
-        match lock.invoke(&Op { f: op.f.clone(), value: inner.clone() }).await {
+        let outcome = lock.invoke(&Op { f: op.f.clone(), value: inner.clone() }).await;
+        self.lock_node = lock.service.last_node().cloned();
+        match outcome {
             Outcome::Ok(answer) if named.is_some() => Outcome::Ok(Value::pair(name, answer)),
             other => other,
         }
     }
 
     fn last_node(&self) -> Option<&Name> {
-        self.store.last_node()
+        self.lock_node.as_ref().or(self.store.last_node())
     }
 }
 

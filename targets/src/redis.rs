@@ -4,6 +4,7 @@
 //! asynchronous, so `--workload set` can reveal lost acknowledged writes.
 
 mod assembly;
+pub(crate) mod binary;
 mod config;
 pub(crate) mod login;
 mod settled;
@@ -17,13 +18,14 @@ use checkers::Process;
 use tokio::time::timeout;
 use workloads::{Capability, Client};
 
-use crate::clients::redis::{DRIVER, Redis as RedisProtocol};
+use crate::clients::redis::usage::{self, Usage};
+use crate::clients::redis::{DRIVER, RedisProtocol};
 use crate::clients::store::Protocol;
 use crate::clients::store_client::{Route, StoreClient};
 use crate::endpoints::Kind;
+use crate::locks::StoreAndLock;
 use crate::target::{
     Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, Target, TargetOption, TargetOptions,
-    is_installed,
 };
 use config::{Reads, Settings, Topology};
 
@@ -42,7 +44,8 @@ pub struct Redis {
 
 static WORKLOADS: LazyLock<Vec<&str>> = LazyLock::new(|| {
     // `set` is the default because it shows lost writes. Sentinels report elections.
-    let capabilities = [vec![Capability::Set], DRIVER.without_replica_reads(), vec![Capability::Election]];
+    let coordination = vec![Capability::Election, Capability::Lock, Capability::NamedLocks];
+    let capabilities = [vec![Capability::Set], DRIVER.without_replica_reads(), coordination];
     workloads::supported_by(&capabilities.concat())
 });
 
@@ -66,7 +69,7 @@ const OPTIONS: &[TargetOption] = &[
         "down-after",
         "time without contact after which a primary is considered down (default: 1s)",
     ),
-    TargetOption::new("binary", "redis-server program to run"),
+    binary::OPTION,
 ];
 
 fn client_address(node: &NodeAddress) -> String {
@@ -101,7 +104,7 @@ impl Target for Redis {
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {
-        OPTIONS.to_vec()
+        [OPTIONS, usage::OPTIONS].concat()
     }
 
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
@@ -109,9 +112,9 @@ impl Target for Redis {
     }
 
     fn missing(&self, options: &TargetOptions) -> Option<String> {
-        let binary = Settings::read(options).ok()?.binary;
-        let installed = is_installed(&binary);
-        (!installed).then(|| format!("cannot find `{binary}`; install the package `redis-server`"))
+        let Settings { binary, usage, .. } = Settings::read(options).ok()?;
+        binary::missing(&binary)
+            .or_else(|| usage.acknowledgements.needs_fsync().then(|| binary::lacks_waitaof(&binary))?)
     }
 
     fn process(
@@ -161,7 +164,7 @@ impl Target for Redis {
         &self,
         cluster: &[NodeAddress],
         home: usize,
-        _process: Process,
+        process: Process,
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
         let settings = Settings::read(options).map_err(|error| error.reason)?;
@@ -173,8 +176,18 @@ impl Target for Redis {
             (_, Reads::Home) => (false, Route::Anywhere),
         };
         let node = cluster.get(home).ok_or("the cluster has no such node")?;
-        let protocol = RedisProtocol { primaries_only, ..login::protocol(node) };
-        let nodes = cluster.iter().map(|node| (node.name.clone(), client_address(node)));
-        Ok(Box::new(StoreClient::new(Arc::new(protocol), nodes, home, route, options.op_timeout)))
+        let protocol =
+            RedisProtocol { primaries_only, usage: settings.usage, ..login::protocol(node).protocol() };
+        let nodes: Vec<_> = cluster.iter().map(|node| (node.name.clone(), client_address(node))).collect();
+        let shared: Arc<dyn Protocol> = Arc::new(protocol.clone());
+        let store = move |timeout| StoreClient::new(Arc::clone(&shared), nodes.clone(), home, route, timeout);
+        Ok(Box::new(StoreAndLock::with_redis_locks(store, protocol, process, options.op_timeout)))
+    }
+
+    async fn try_client(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
+        let Some(first) = cluster.first() else { return Ok(()) };
+        let usage = Usage::read(options).map_err(|error| error.reason)?;
+        let addresses: Vec<_> = cluster.iter().map(client_address).collect();
+        usage.acknowledgements.check_servers(&login::protocol(first).protocol().dialer, &addresses).await
     }
 }

@@ -5,24 +5,22 @@ mod resource;
 mod service;
 
 use std::path::Path;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::Process;
 use serving::bugs::Bug as _;
 use serving::server::parse_duration;
-use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use workloads::{Capability, Client};
 
-use crate::clients::redis::Redis;
 use crate::clients::store::Protocol;
 use crate::in_repo;
 use crate::locks::LockClient;
+use crate::redis::{binary, login};
 use crate::target::{
     Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, Target, TargetOption, TargetOptions,
-    is_installed,
 };
 use bugs::LockBug;
 use resource::Resource;
@@ -34,18 +32,17 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_RESTART_DELAY: Duration = Duration::from_secs(10);
 /// Replaces the shell with the server, after a delay if this is a restart. A restarted server has
 /// forgotten its grants, so it must not serve until they have expired.
-const START: &str = "if [ -e started ]; then sleep \"$1\"; fi; : > started; shift; exec redis-server \"$@\"";
+const START: &str = r#"if [ -e started ]; then sleep "$1"; fi; : > started; exec "$0" "$2""#;
 
 /// The target `redis-lock`.
 #[derive(Default)]
 pub struct RedisLock {
-    /// The protected resource, started when the first client opens.
-    resource: OnceCell<Resource>,
+    resource: Arc<Resource>,
 }
 
 static WORKLOADS: LazyLock<Vec<&str>> = LazyLock::new(|| workloads::supported_by(&[Capability::Lock]));
 
-const OPTIONS: &[TargetOption] = &[
+const CLIENT_OPTIONS: &[TargetOption] = &[
     TargetOption::new(
         "algorithm",
         "redlock (a majority of nodes; default) or, with --nodes 1, owned or naive (releases without \
@@ -53,6 +50,14 @@ const OPTIONS: &[TargetOption] = &[
     ),
     TargetOption::new("ttl", "time after which a server expires a lock that is not renewed (default: 1s)"),
     TargetOption::new("drift", "part of the ttl that a holder reserves for clock drift (default: a tenth)"),
+    TargetOption::new(
+        "server-timeout",
+        "time that a client waits for one server (default: a twentieth of the ttl)",
+    ),
+];
+
+const SERVER_OPTIONS: &[TargetOption] = &[
+    binary::OPTION,
     TargetOption::new(
         "restart-delay",
         "time that a restarted server waits before serving; 0 disables the wait (default: 1.2 times the \
@@ -88,11 +93,7 @@ impl Settings {
                 parse_duration(text).map_err(|error| OptionError { reason: format!("--opt {name}: {error}") })
             }
         };
-        let algorithm = options.get("algorithm").unwrap_or("redlock");
-        let Some((_, algorithm)) = ALGORITHMS.into_iter().find(|(name, _)| *name == algorithm) else {
-            let known = ALGORITHMS.map(|(name, _)| name).join(", ");
-            return reject(format!("--opt algorithm={algorithm}: expected one of: {known}"));
-        };
+        let algorithm = options.choice("algorithm", &ALGORITHMS)?.unwrap_or(Algorithm::Redlock);
         let ttl = time("ttl", Duration::from_secs(1))?;
         let drift = time("drift", ttl / 10)?;
         let restart_delay = time("restart-delay", ttl + ttl / 5)?;
@@ -105,13 +106,17 @@ impl Settings {
         if drift >= ttl {
             return reject("--opt drift must be less than the ttl".to_owned());
         }
+        let server_timeout = time("server-timeout", ttl / 20)?;
+        if server_timeout.is_zero() || server_timeout >= ttl {
+            return reject("--opt server-timeout must be more than 0 and less than the ttl".to_owned());
+        }
         if restart_delay > MAX_RESTART_DELAY {
             let most = MAX_RESTART_DELAY.as_secs();
             return reject(format!("--opt restart-delay exceeds {most} s; lower it, or use a ttl below 8 s"));
         }
         let named = |name: &String| LockBug::named(name).map_err(|reason| OptionError { reason });
         let bugs = options.bugs.iter().map(named).collect::<Result<_, _>>()?;
-        let rules = Rules { ttl, drift, checks_owner: algorithm != Algorithm::Naive, bugs };
+        let rules = Rules { ttl, drift, server_timeout, checks_owner: algorithm != Algorithm::Naive, bugs };
         Ok(Settings { algorithm, restart_delay, rules })
     }
 }
@@ -139,16 +144,15 @@ impl Target for RedisLock {
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {
-        OPTIONS.to_vec()
+        [CLIENT_OPTIONS, SERVER_OPTIONS].concat()
     }
 
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
         Settings::read(options).map(drop)
     }
 
-    fn missing(&self, _options: &TargetOptions) -> Option<String> {
-        let installed = is_installed("redis-server");
-        (!installed).then(|| "cannot find `redis-server`; install the package `redis-server`".to_owned())
+    fn missing(&self, options: &TargetOptions) -> Option<String> {
+        binary::missing(&binary::chosen(options))
     }
 
     fn has_independent_servers(&self) -> bool {
@@ -171,15 +175,15 @@ impl Target for RedisLock {
         options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError> {
         let delay = Settings::read(options)?.restart_delay.as_secs_f64().to_string();
-        let (address, port) = (node.client.to_string(), PORT.to_string());
-        let server = ["--bind", &address, "--port", &port, "--protected-mode", "no"];
-        let no_persistence = ["--save", "", "--appendonly", "no"];
-        let args = ["-c", START, "sh", &delay].into_iter().chain(server).chain(no_persistence);
-        Ok(ProcessSpec::new(Program::Path("sh".into()), args.map(str::to_owned).collect()))
+        let lines = vec![format!("bind {}", node.client), format!("port {PORT}"), "save \"\"".to_owned()];
+        let config = login::config_file(node, "redis.conf", lines, &[])?;
+        let args =
+            vec!["-c".to_owned(), START.to_owned(), binary::chosen(options), delay, config.path.clone()];
+        Ok(ProcessSpec { files: vec![config], ..ProcessSpec::new(Program::Path("sh".into()), args) })
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        let redis = Redis::default();
+        let redis = login::protocol(node);
         let status = timeout(STATUS_TIMEOUT, redis.status(&client_address(node))).await;
         match status.map_err(|_| "no response".to_owned())? {
             // Every independent server reports itself as primary, so the role is meaningless.
@@ -196,14 +200,11 @@ impl Target for RedisLock {
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
         let rules = Settings::read(options).map_err(|error| error.reason)?.rules;
-        let resource = self.resource.get_or_try_init(Resource::start).await?;
+        let protocol = login::protocol(cluster.first().ok_or("the cluster has no nodes")?).protocol();
         let servers = cluster.iter().map(client_address).collect();
-        let service = RedisLockService::new(servers, &resource.address, rules, process.to_string());
+        let service =
+            RedisLockService::new(servers, &protocol, Arc::clone(&self.resource), rules, process.to_string());
         Ok(Box::new(LockClient::new(Box::new(service), options.op_timeout)))
-    }
-
-    async fn try_client(&self, _cluster: &[NodeAddress], _options: &TargetOptions) -> Result<(), String> {
-        self.resource.get_or_try_init(Resource::start).await.map(drop)
     }
 }
 
@@ -233,6 +234,7 @@ mod tests {
             (5, "algorithm", "owned", "--nodes 1"),
             (1, "ttl", "soon", "300ms"),
             (1, "drift", "2s", "less than the ttl"),
+            (3, "server-timeout", "0", "more than 0"),
             (3, "restart-delay", "1000s", "10 s"),
         ] {
             let error = settings(nodes, &[(option, value)]).unwrap_err().reason;

@@ -63,22 +63,24 @@ enum Delivery {
     AtMost,
 }
 
-/// The `queue` workload with the settings `promise` and `settle`.
+/// The `queue` workload with the settings `promise`, `redelivers` and `settle`.
 #[derive(Debug)]
 pub struct ConfigurableQueue {
     delivery: Delivery,
+    redelivers: bool,
     settle: Duration,
 }
 
 impl Default for ConfigurableQueue {
     fn default() -> Self {
-        ConfigurableQueue { delivery: Delivery::Exactly, settle: SETTLE }
+        ConfigurableQueue { delivery: Delivery::Exactly, redelivers: false, settle: SETTLE }
     }
 }
 
 impl ConfigurableQueue {
     /// Both checkers reject elements that were never enqueued.
     fn checkers_with(&self, losses: invariants::TotalQueue) -> Vec<Box<dyn Checker>> {
+        let losses = invariants::TotalQueue { redelivers: self.redelivers, ..losses };
         match self.delivery {
             Delivery::Exactly => vec![Box::new(invariants::Queue), Box::new(losses), Box::new(StatsChecker)],
             Delivery::AtLeast => vec![Box::new(losses), Box::new(StatsChecker)],
@@ -107,6 +109,11 @@ impl Workload for ConfigurableQueue {
                 summary: "delivery guarantee: exactly-once (default), at-least-once or at-most-once",
             },
             Setting {
+                name: "redelivers",
+                summary: "whether an element stays in the queue if the outcome of its dequeue is unknown: true \
+                     or false (default)",
+            },
+            Setting {
                 name: "settle",
                 summary: "seconds to wait for redeliveries before the final drain (default: 5, maximum: 20)",
             },
@@ -120,6 +127,10 @@ impl Workload for ConfigurableQueue {
             ("promise", "at-most-once") => self.delivery = Delivery::AtMost,
             ("promise", _) => {
                 return Err(format!("{name}={value}: expected exactly-once, at-least-once or at-most-once"));
+            }
+            ("redelivers", _) => {
+                self.redelivers =
+                    value.parse().map_err(|_| format!("{name}={value}: expected true or false"))?;
             }
             ("settle", _) => {
                 let time = value.parse().ok().map(Duration::from_secs).filter(|time| *time <= MAX_SETTLE);

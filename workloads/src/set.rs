@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use checkers::invariants::FinalSet;
 use checkers::stats::StatsChecker;
 use checkers::{Checker, Name, SetFull, SetGuarantee, Value};
 use rand::Rng;
@@ -41,17 +42,19 @@ impl Default for SetOptions {
 }
 
 /// The values of the `promise` setting.
-const GUARANTEES: [(&str, SetGuarantee); 3] = [
-    ("linearizable", SetGuarantee::Linearizable),
-    ("per-element", SetGuarantee::PerElement),
-    ("durable", SetGuarantee::Durable),
+const GUARANTEES: [(&str, Option<SetGuarantee>); 4] = [
+    ("linearizable", Some(SetGuarantee::Linearizable)),
+    ("per-element", Some(SetGuarantee::PerElement)),
+    ("durable", Some(SetGuarantee::Durable)),
+    ("acknowledged", None),
 ];
 
 /// The `set` workload.
 #[derive(Debug)]
 pub struct Set {
     options: SetOptions,
-    promise: SetGuarantee,
+    /// The guarantee of every read, or `None` if only the final reads are checked.
+    promise: Option<SetGuarantee>,
 }
 
 impl Default for Set {
@@ -63,7 +66,7 @@ impl Default for Set {
 impl Set {
     /// Creates the workload for a linearizable set, with custom options.
     pub fn new(options: SetOptions) -> Self {
-        Set { options, promise: SetGuarantee::Linearizable }
+        Set { options, promise: Some(SetGuarantee::Linearizable) }
     }
 }
 
@@ -84,8 +87,8 @@ impl Workload for Set {
         &[Setting {
             name: "promise",
             summary: "guarantee to check: linearizable (default), per-element (a read sees all earlier \
-                 adds, and concurrent ones in any order) or durable (nothing is lost, but reads may be \
-                 stale)",
+                 adds, and concurrent ones in any order), durable (nothing is lost, but reads may be \
+                 stale) or acknowledged (the final reads have every acknowledged add)",
         }]
     }
 
@@ -123,7 +126,10 @@ impl Workload for Set {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(SetFull { promise: self.promise }), Box::new(StatsChecker)]
+        match self.promise {
+            Some(promise) => vec![Box::new(SetFull { promise }), Box::new(StatsChecker)],
+            None => vec![Box::new(FinalSet), Box::new(StatsChecker)],
+        }
     }
 }
 

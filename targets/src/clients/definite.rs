@@ -51,6 +51,7 @@ impl ClientError {
 
     /// Classifies a Redis error reply, including its leading error code.
     pub fn redis(text: &str) -> Self {
+        let text = script_error(text).unwrap_or(text);
         Self::classify(REDIS, text, text.to_owned())
     }
 
@@ -71,6 +72,12 @@ impl ClientError {
             None => ClientError { meaning: Doubtful, reason: format!("unclassified: {reason}") },
         }
     }
+}
+
+/// Returns the error of a command inside a script, which Redis 6 wraps in a generic error.
+fn script_error(text: &str) -> Option<&str> {
+    let (_, located) = text.strip_prefix("ERR Error running script")?.rsplit_once("@user_script:")?;
+    Some(located.split_once(": ")?.1.trim_start_matches('-').trim_end())
 }
 
 /// Maps error prefixes to classes. The first match wins.
@@ -102,6 +109,14 @@ const REDIS: ErrorTable = &[
     ("ERR AUTH", Refused),
     ("EXECABORT", Refused),
     ("CROSSSLOT", Refused),
+    ("NOGROUP", Refused),
+    ("DENIED", NotHere),
+    ("ERR value is not an integer", Refused),
+    ("ERR increment or decrement would overflow", Refused),
+    // A forbidden command inside a script, in Redis 6, 7.0 and later.
+    ("The user executing the script can't", Refused),
+    ("ERR The user executing the script can't", Refused),
+    ("ERR ACL failure in script", Refused),
 ];
 
 /// The messages in etcd's `rpctypes`. The gRPC codes are too coarse: `Unavailable` covers both a request

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use checkers::Name;
 use workloads::Op;
 
 use super::definite::ClientError;
@@ -69,6 +70,11 @@ pub trait LockService: Send {
     /// # Errors
     /// Returns [`stale_token`] if fencing rejects the write. Other errors may be indeterminate.
     async fn write(&mut self, write: ResourceWrite) -> Result<(), ClientError>;
+
+    /// Returns the node that the last call used. `None` means the client's home node.
+    fn last_node(&self) -> Option<&Name> {
+        None
+    }
 }
 
 /// Returns the error for renewing or releasing a lock that is no longer held.

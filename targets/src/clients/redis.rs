@@ -1,14 +1,20 @@
 //! A client for Redis and compatible servers.
 
+mod acknowledgements;
 mod cleanup;
 mod connection;
 mod data;
+pub(crate) mod keys;
+pub(crate) mod lock;
+mod queue;
 mod redirect;
+mod transactions;
+pub(crate) mod usage;
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use workloads::Capability;
+use workloads::{Capability, Op};
 
 use super::definite::ClientError;
 use super::driver::{ANY_OR_PRIMARY, Driver};
@@ -70,9 +76,10 @@ impl Redis {
         self.protocol().dialer.dial(address).await
     }
 
-    fn protocol(&self) -> RedisProtocol {
+    pub(crate) fn protocol(&self) -> RedisProtocol {
         let Redis { user, password, prefix, primaries_only, security } = self.clone();
-        RedisProtocol { dialer: Dialer { user, password, database: 0, security }, prefix, primaries_only }
+        let dialer = Dialer { user, password, database: 0, security };
+        RedisProtocol { dialer, prefix, primaries_only, ..RedisProtocol::default() }
     }
 }
 
@@ -103,6 +110,7 @@ pub(crate) struct RedisProtocol {
     pub(crate) prefix: String,
     /// Whether to send all requests, including reads, to primaries only.
     pub(crate) primaries_only: bool,
+    pub(crate) usage: usage::Usage,
 }
 
 #[async_trait]
@@ -116,6 +124,10 @@ impl Protocol for RedisProtocol {
             return Err(ClientError::unsent(IS_REPLICA));
         }
         Ok(Box::new(RedisConnection::new(connection, self)))
+    }
+
+    fn supports_custom(&self, op: &Op) -> bool {
+        op.f == *data::EVAL
     }
 
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {

@@ -18,6 +18,28 @@ pub enum Reply {
     List(Vec<Reply>),
 }
 
+impl Reply {
+    pub fn as_int(&self) -> Option<i64> {
+        if let Reply::Int(number) = self { Some(*number) } else { None }
+    }
+
+    pub fn as_text(&self) -> Option<&str> {
+        if let Reply::Text(text) = self { Some(text) } else { None }
+    }
+
+    pub fn as_error(&self) -> Option<&str> {
+        if let Reply::Error(text) = self { Some(text) } else { None }
+    }
+
+    /// Returns the item at a path of indices into nested lists.
+    pub fn at(&self, path: &[usize]) -> Option<&Reply> {
+        path.iter().try_fold(self, |reply, &index| match reply {
+            Reply::List(items) => items.get(index),
+            _ => None,
+        })
+    }
+}
+
 /// Encodes a command.
 pub fn request(args: &[&str]) -> Vec<u8> {
     let mut bytes = format!("*{}\r\n", args.len()).into_bytes();

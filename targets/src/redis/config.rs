@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use serving::server::parse_duration;
 
-use super::{PORT, SENTINEL_PORT, login};
-use crate::target::{NodeAddress, NodeFile, OptionError, TargetOptions, resolve_program};
+use super::{PORT, SENTINEL_PORT, binary, login};
+use crate::clients::redis::usage::Usage;
+use crate::target::{NodeAddress, NodeFile, OptionError, TargetOptions};
 
 /// The name by which sentinels know the primary.
 pub(super) const PRIMARY: &str = "main";
@@ -49,6 +50,7 @@ pub(super) struct Settings {
     pub(super) topology: Topology,
     pub(super) reads: Reads,
     pub(super) binary: String,
+    pub(super) usage: Usage,
     persistence: Persistence,
     min_replicas: u32,
     down_after: Duration,
@@ -59,7 +61,7 @@ impl Settings {
         let reject = |reason: String| Err(OptionError { reason });
         let nodes = options.nodes;
         let default = if nodes == 1 { Topology::Single } else { Topology::Sentinel };
-        let topology = choice("topology", options.get("topology"), TOPOLOGIES, default)?;
+        let topology = options.choice("topology", TOPOLOGIES)?.unwrap_or(default);
         match topology {
             Topology::Single if nodes > 1 => {
                 return reject(format!("--opt topology=single needs one node, not {nodes}; use --nodes 1"));
@@ -83,7 +85,7 @@ impl Settings {
             _ => {}
         }
         let all = [("primary", Reads::Primary), ("home", Reads::Home)];
-        let reads = choice("reads", options.get("reads"), &all, Reads::Primary)?;
+        let reads = options.choice("reads", &all)?.unwrap_or(Reads::Primary);
         if reads == Reads::Home && topology == Topology::Cluster {
             return reject(
                 "--opt reads=home: a cluster redirects reads to the primary; omit the option".to_owned(),
@@ -96,8 +98,7 @@ impl Settings {
             ("snapshots", Persistence::Snapshots),
             ("off", Persistence::None),
         ];
-        let persistence =
-            choice("appendfsync", options.get("appendfsync"), &all, Persistence::Log("always"))?;
+        let persistence = options.choice("appendfsync", &all)?.unwrap_or(Persistence::Log("always"));
         let min_replicas = options.get("min-replicas").unwrap_or("0").parse().map_err(|_| OptionError {
             reason: format!(
                 "--opt min-replicas={}: expected a number",
@@ -106,16 +107,22 @@ impl Settings {
         })?;
         let down_after = parse_duration(options.get("down-after").unwrap_or("1s"))
             .map_err(|error| OptionError { reason: format!("--opt down-after: {error}") })?;
-        let binary = resolve_program(options.get("binary").unwrap_or("redis-server"));
-        Ok(Settings { topology, reads, binary, persistence, min_replicas, down_after })
+        let usage = Usage::read(options)?;
+        if usage.acknowledgements.needs_fsync()
+            && !matches!(persistence, Persistence::Log("always" | "everysec"))
+        {
+            return reject(
+                "--opt waitaof needs servers that fsync; use --opt appendfsync=always or everysec".into(),
+            );
+        }
+        let replicas = if topology == Topology::Cluster { 1 } else { nodes.saturating_sub(1) };
+        usage
+            .acknowledgements
+            .check_replicas("a primary", replicas, replicas)
+            .map_err(|reason| OptionError { reason })?;
+        let binary = binary::chosen(options);
+        Ok(Settings { topology, reads, binary, usage, persistence, min_replicas, down_after })
     }
-}
-
-fn choice<T: Copy>(name: &str, given: Option<&str>, all: &[(&str, T)], default: T) -> Result<T, OptionError> {
-    let Some(given) = given else { return Ok(default) };
-    let known = || all.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
-    let found = all.iter().find(|(name, _)| *name == given).map(|(_, value)| *value);
-    found.ok_or_else(|| OptionError { reason: format!("--opt {name}={given}: expected one of: {}", known()) })
 }
 
 /// Returns the configuration file of a node's server, followed by that of its sentinel if it has one.
@@ -223,6 +230,15 @@ mod tests {
             (5, "appendfsync", "later", "everysec"),
             (5, "min-replicas", "most", "number"),
             (5, "down-after", "soon", "300ms"),
+            (3, "wait", "3", "needs 3 replicas, but a primary has 2"),
+            (3, "wait", "-1", "number of replicas"),
+            (1, "waitaof", "1,1", "needs 1 replica with"),
+            (3, "waitaof", "2,0", "0 or 1"),
+            (3, "waitaof", "1,1,100", "LOCAL,REPLICAS"),
+            (3, "transactions", "multi", "watch"),
+            (3, "queue", "topic", "stream"),
+            (3, "delivery", "exactly-once", "at-most-once"),
+            (3, "ttl", "1ms", "10 ms"),
         ] {
             let error = settings(nodes, &[(option, value)]).unwrap_err().reason;
             assert!(error.contains(expected), "{option}={value}: {error}");

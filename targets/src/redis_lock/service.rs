@@ -2,33 +2,21 @@
 //!
 //! <https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/>
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 
 use super::bugs::{Bugs, LockBug};
+use super::resource::Resource;
+use crate::clients::connect_limit;
 use crate::clients::definite::{ClientError, ErrorClass};
-use crate::clients::redis::{Redis, RespConnection, unexpected};
+use crate::clients::redis::lock::{RELEASE_OWN, RENEW_OWN};
+use crate::clients::redis::{Dialer, RedisProtocol, RespConnection, keys};
 use crate::clients::resp::Reply;
 use crate::locks::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
-
-/// The key of the lock on each server.
-const LOCK: &str = "lock";
-/// The key on the resource's server that issues fencing tokens.
-const TOKEN_COUNTER: &str = "tickets";
-const RESOURCE: &str = "resource";
-/// The timeout for a request to the resource.
-const RESOURCE_LIMIT: Duration = Duration::from_millis(500);
-
-const RELEASE_OWN: &str =
-    "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0";
-const RENEW_OWN: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then \
-                         return redis.call('PEXPIRE', KEYS[1], ARGV[2]) end return 0";
-/// Nothing in this script can fail after its only write. Error classification depends on that.
-const WRITE_FENCED: &str = "local seen = redis.call('HGET', KEYS[1], 'token') \
-                            if tonumber(seen or '0') > tonumber(ARGV[1]) then return 0 end \
-                            redis.call('HSET', KEYS[1], 'token', ARGV[1], 'value', ARGV[2]) return 1";
 
 /// The parameters that all clients of a lock share.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +25,8 @@ pub struct Rules {
     pub ttl: Duration,
     /// The part of `ttl` that a holder reserves for clock drift.
     pub drift: Duration,
+    /// The timeout for one server. It is short, so that a slow server cannot use up the lease.
+    pub server_timeout: Duration,
     /// Whether a release checks the owner first.
     pub checks_owner: bool,
     pub bugs: Bugs,
@@ -45,7 +35,9 @@ pub struct Rules {
 /// One client's handle to a lock on independent Redis servers.
 pub struct RedisLockService {
     servers: Vec<Server>,
-    resource: Server,
+    /// The key of the lock on each server.
+    key: Arc<str>,
+    resource: Arc<Resource>,
     rules: Rules,
     /// The unique name of this client process.
     name: String,
@@ -66,12 +58,19 @@ struct Votes {
 }
 
 impl RedisLockService {
-    /// Creates a handle to the lock on `servers`. `resource` is the address of the protected resource.
-    pub fn new(servers: Vec<String>, resource: &str, rules: Rules, name: String) -> Self {
-        let servers = servers.into_iter().map(Server::new).collect();
-        let resource = Server::new(resource.to_owned());
+    /// Creates a handle to the lock on `servers`.
+    pub fn new(
+        servers: Vec<String>,
+        protocol: &RedisProtocol,
+        resource: Arc<Resource>,
+        rules: Rules,
+        name: String,
+    ) -> Self {
+        let servers =
+            servers.into_iter().map(|address| Server::new(address, protocol.dialer.clone())).collect();
+        let key = format!("{}{}", protocol.prefix, keys::REDLOCK).into();
         let owner = String::new();
-        RedisLockService { servers, resource, rules, name, asked: 0, owner, expiry_pending: false }
+        RedisLockService { servers, key, resource, rules, name, asked: 0, owner, expiry_pending: false }
     }
 
     fn has(&self, bug: LockBug) -> bool {
@@ -85,9 +84,8 @@ impl RedisLockService {
     }
 
     /// Sends a command to each server in turn. All clients use the same order, which avoids split votes.
-    /// The per-server timeout is short, so that a slow server cannot use up the lease.
     async fn call_all(&mut self, args: &[&str]) -> Votes {
-        let limit = self.rules.ttl / 20;
+        let limit = self.rules.server_timeout;
         let mut votes = Votes::default();
         for server in &mut self.servers {
             match server.call(args, limit).await {
@@ -111,14 +109,14 @@ impl RedisLockService {
     /// Deletes the lock on the servers where this client owns it.
     async fn release_owned(&mut self) -> Votes {
         let owner = self.owner.clone();
-        self.call_all(&["EVAL", RELEASE_OWN, "1", LOCK, &owner]).await
+        self.call_all(&["EVAL", RELEASE_OWN, "1", &self.key.clone(), &owner]).await
     }
 
     /// Sets the TTL if that is still pending.
     async fn set_expiry(&mut self) {
         if std::mem::take(&mut self.expiry_pending) {
             let ttl = self.rules.ttl.as_millis().to_string();
-            self.call_all(&["PEXPIRE", LOCK, &ttl]).await;
+            self.call_all(&["PEXPIRE", &self.key.clone(), &ttl]).await;
         }
     }
 
@@ -142,15 +140,12 @@ impl LockService for RedisLockService {
         // BUG lock.expiry-set-later: the TTL is set only by the holder's next operation.
         self.expiry_pending = self.has(LockBug::ExpirySetLater);
         let (owner, ttl) = (self.owner.clone(), self.rules.ttl.as_millis().to_string());
-        let args = ["SET", LOCK, &owner, "NX", "PX", &ttl];
+        let args = ["SET", &self.key.clone(), &owner, "NX", "PX", &ttl];
         let began = Instant::now();
         let votes = self.call_all(if self.expiry_pending { &args[..4] } else { &args[..] }).await;
         let lease = self.lease(began);
         if votes.yes >= self.quorum() && began.elapsed() < lease {
-            let token = match self.resource.call(&["INCR", TOKEN_COUNTER], RESOURCE_LIMIT).await? {
-                Reply::Int(token) => token,
-                other => return Err(unexpected(&other)),
-            };
+            let token = self.resource.issue_token();
             // If the lease has expired, the next holder may have received a smaller token.
             if began.elapsed() < lease {
                 return Ok(Some(Grant { token, lease, kept: None }));
@@ -171,9 +166,9 @@ impl LockService for RedisLockService {
         let began = Instant::now();
         // BUG lock.renews-without-owner-check: this extends any client's lock.
         let votes = if self.has(LockBug::RenewsWithoutOwnerCheck) {
-            self.call_all(&["PEXPIRE", LOCK, &ttl]).await
+            self.call_all(&["PEXPIRE", &self.key.clone(), &ttl]).await
         } else {
-            self.call_all(&["EVAL", RENEW_OWN, "1", LOCK, &owner, &ttl]).await
+            self.call_all(&["EVAL", RENEW_OWN, "1", &self.key.clone(), &owner, &ttl]).await
         };
         self.require_quorum(votes)?;
         Ok(self.lease(began))
@@ -185,48 +180,45 @@ impl LockService for RedisLockService {
         let votes = if self.rules.checks_owner && !self.has(LockBug::ReleasesWithoutOwnerCheck) {
             self.release_owned().await
         } else {
-            self.call_all(&["DEL", LOCK]).await
+            self.call_all(&["DEL", &self.key.clone()]).await
         };
         self.require_quorum(votes)
     }
 
     async fn write(&mut self, write: ResourceWrite) -> Result<(), ClientError> {
         self.set_expiry().await;
-        let (token, value) = (write.token.to_string(), write.value.to_string());
         // BUG lock.resource-ignores-tokens: the token is stored but never compared.
-        let answer = if write.fenced && !self.has(LockBug::ResourceIgnoresTokens) {
-            let args = ["EVAL", WRITE_FENCED, "1", RESOURCE, &token, &value];
-            self.resource.call(&args, RESOURCE_LIMIT).await?
-        } else {
-            let args = ["HSET", RESOURCE, "token", &token, "value", &value];
-            self.resource.call(&args, RESOURCE_LIMIT).await?;
-            Reply::Int(1)
-        };
-        match answer {
-            Reply::Int(1) => Ok(()),
-            Reply::Int(0) => Err(stale_token()),
-            other => Err(unexpected(&other)),
-        }
+        let fenced = write.fenced && !self.has(LockBug::ResourceIgnoresTokens);
+        if self.resource.admit(write.token) || !fenced { Ok(()) } else { Err(stale_token()) }
     }
 }
 
 struct Server {
     address: String,
+    dialer: Dialer,
+    /// A connection attempt. With TLS and login it can outlast a request, and the next one continues it.
+    connecting: Option<BoxFuture<'static, Result<RespConnection, ClientError>>>,
     /// `None` during a request, so that cancelling the request drops the connection.
     connection: Option<RespConnection>,
 }
 
 impl Server {
-    fn new(address: String) -> Self {
-        Server { address, connection: None }
+    fn new(address: String, dialer: Dialer) -> Self {
+        Server { address, dialer, connecting: None, connection: None }
     }
 
     async fn call(&mut self, args: &[&str], limit: Duration) -> Result<Reply, ClientError> {
-        let Server { address, connection: kept } = self;
+        let Server { address, dialer, connecting, connection: kept } = self;
         let asked = async {
             let mut connection = match kept.take().filter(RespConnection::is_open) {
                 Some(connection) => connection,
-                None => Redis::default().dial(address).await?,
+                None => {
+                    let (address, dialer) = (address.clone(), dialer.clone());
+                    let dial = async move { connect_limit::within(&address, dialer.dial(&address)).await };
+                    let connected = connecting.get_or_insert_with(|| Box::pin(dial)).await;
+                    *connecting = None;
+                    connected?
+                }
             };
             let reply = connection.call(args).await;
             if !matches!(&reply, Err(error) if error.meaning == ErrorClass::Doubtful) {
@@ -235,7 +227,10 @@ impl Server {
             reply
         };
         let late = |_| {
-            ClientError::unanswered(format!("no response from {address} within {} ms", limit.as_millis()))
+            let ms = limit.as_millis();
+            ClientError::unanswered(format!(
+                "no response from {address} within {ms} ms (--opt server-timeout)"
+            ))
         };
         timeout(limit, asked).await.unwrap_or_else(|elapsed| Err(late(elapsed)))
     }

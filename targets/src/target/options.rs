@@ -25,6 +25,16 @@ impl TargetOptions {
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.options.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
+
+    /// Returns the value of an option that must be one of the names in `all`.
+    pub(crate) fn choice<T: Copy>(&self, name: &str, all: &[(&str, T)]) -> Result<Option<T>, OptionError> {
+        let Some(given) = self.get(name) else { return Ok(None) };
+        let known = || all.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+        let found = all.iter().find(|(name, _)| *name == given).map(|(_, value)| Some(*value));
+        found.ok_or_else(|| OptionError {
+            reason: format!("--opt {name}={given}: expected one of: {}", known()),
+        })
+    }
 }
 
 /// An option that a target accepts with `--opt`.

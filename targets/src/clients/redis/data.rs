@@ -1,88 +1,45 @@
-//! The data operations. Registers are strings, the set is a set, and the queue is a list.
+//! Translates the operations of workloads into Redis commands.
 
 use async_trait::async_trait;
 use checkers::Value;
+use workloads::Op;
 
-use super::{RedisProtocol, RespConnection, unexpected};
+use super::queue::Consumer;
+use super::usage::Usage;
+use super::{RedisProtocol, RespConnection, keys, unexpected};
 use crate::clients::definite::ClientError;
 use crate::clients::resp::Reply;
-use crate::clients::store::{Connection, Request, Step, from_text, to_text, with_read_results};
+use crate::clients::store::{Connection, Request, from_text, to_text};
 
-const SET_KEY: &str = "set";
-const QUEUE_KEY: &str = "queue";
-/// This hash tag puts all lists in one cluster slot, which transactions require.
-const LIST_PREFIX: &str = "{txn}:";
-/// Redis has no compare-and-set command, but it runs scripts atomically. Nothing in this script can fail
-/// after its only write. Error classification depends on that.
-const COMPARE_AND_SET: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then \
-                                redis.call('SET', KEYS[1], ARGV[2]) return 1 end return 0";
+/// The custom operation that runs a script. Its value lists the arguments of `EVAL`. The script returns a
+/// number, which is zero if it wrote nothing.
+pub(super) const EVAL: &str = "eval";
 
 pub(super) struct RedisConnection {
-    connection: RespConnection,
+    pub(super) connection: RespConnection,
+    pub(super) usage: Usage,
+    pub(super) consumer: Consumer,
     prefix: String,
 }
 
 #[async_trait]
 impl Connection for RedisConnection {
     async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
-        let name = |key: &str| format!("{}{key}", self.prefix);
-        match request {
-            Request::Read { key } => match self.connection.call(&["GET", &name(key)]).await? {
-                Reply::Text(text) => Ok(from_text(&text)),
-                Reply::Nil => Ok(Value::Nil),
-                other => Err(unexpected(&other)),
-            },
-            Request::Write { key, value } => {
-                match self.connection.call(&["SET", &name(key), &to_text(value)]).await? {
-                    Reply::Text(_) => Ok(Value::Nil),
-                    other => Err(unexpected(&other)),
-                }
-            }
-            Request::CompareAndSet { key, from, to } => {
-                let args = ["EVAL", COMPARE_AND_SET, "1", &name(key), &to_text(from), &to_text(to)];
-                match self.connection.call(&args).await? {
-                    Reply::Int(1) => Ok(Value::Nil),
-                    Reply::Int(0) => Err(ClientError::cas_mismatch()),
-                    other => Err(unexpected(&other)),
-                }
-            }
-            Request::Add { element } => {
-                match self.connection.call(&["SADD", &name(SET_KEY), &to_text(element)]).await? {
-                    Reply::Int(_) => Ok(Value::Nil),
-                    other => Err(unexpected(&other)),
-                }
-            }
-            Request::Elements => match self.connection.call(&["SMEMBERS", &name(SET_KEY)]).await? {
-                Reply::List(members) => members
-                    .iter()
-                    .map(|member| match member {
-                        Reply::Text(text) => Ok(from_text(text)),
-                        other => Err(unexpected(other)),
-                    })
-                    .collect::<Result<Vec<Value>, _>>()
-                    .map(Value::from),
-                other => Err(unexpected(&other)),
-            },
-            Request::Increment { key, by } => {
-                match self.connection.call(&["INCRBY", &name(key), &by.to_string()]).await? {
-                    Reply::Int(_) => Ok(Value::Nil),
-                    other => Err(unexpected(&other)),
-                }
-            }
-            Request::Enqueue { element } => {
-                match self.connection.call(&["RPUSH", &name(QUEUE_KEY), &to_text(element)]).await? {
-                    Reply::Int(_) => Ok(Value::Nil),
-                    other => Err(unexpected(&other)),
-                }
-            }
-            Request::Dequeue => match self.connection.call(&["LPOP", &name(QUEUE_KEY)]).await? {
-                Reply::Text(text) => Ok(from_text(&text)),
-                Reply::Nil => Ok(Value::Nil),
-                other => Err(unexpected(&other)),
-            },
-            Request::Transact { steps } => self.transact(steps).await,
-            Request::Publish { .. } | Request::Watch { .. } => Err(request.unsupported()),
+        let result = self.execute(request).await?;
+        let found_empty_queue = request == Request::Dequeue && result.is_nil();
+        if !request.is_read_only() && !found_empty_queue {
+            self.usage.acknowledgements.confirm(&mut self.connection).await?;
         }
+        Ok(result)
+    }
+
+    async fn perform_custom(&mut self, op: &Op) -> Result<Value, ClientError> {
+        let args = op.value.as_list().unwrap_or_default().iter().filter_map(Value::as_str);
+        let result = self.number(&["EVAL"].into_iter().chain(args).collect::<Vec<_>>()).await?;
+        if result != 0 {
+            self.usage.acknowledgements.confirm(&mut self.connection).await?;
+        }
+        Ok(Value::Int(result))
     }
 
     fn set_asking(&mut self, asking: bool) {
@@ -96,49 +53,64 @@ impl Connection for RedisConnection {
 
 impl RedisConnection {
     pub(super) fn new(connection: RespConnection, protocol: &RedisProtocol) -> Self {
-        RedisConnection { connection, prefix: protocol.prefix.clone() }
+        let (usage, prefix) = (protocol.usage, protocol.prefix.clone());
+        RedisConnection { connection, usage, consumer: Consumer::new(), prefix }
     }
 
-    /// Runs the steps between `MULTI` and `EXEC`. Redis executes them without interleaving other
-    /// commands, and executes none if it rejects one while queueing.
-    async fn transact(&mut self, steps: &[Value]) -> Result<Value, ClientError> {
-        let commands = steps.iter().filter_map(Step::of).map(|step| {
-            let list = format!("{}{LIST_PREFIX}{}", self.prefix, step.key());
-            match step {
-                Step::Read { .. } => vec!["LRANGE".to_owned(), list, "0".to_owned(), "-1".to_owned()],
-                Step::Append { element, .. } => vec!["RPUSH".to_owned(), list, to_text(element)],
-            }
-        });
-        let args = |word: &str| vec![word.to_owned()];
-        let commands: Vec<_> = [args("MULTI")].into_iter().chain(commands).chain([args("EXEC")]).collect();
-        let mut replies = self.connection.call_all(&commands).await?;
-        let done = match replies.pop() {
-            Some(Reply::List(done)) => done,
-            Some(Reply::Error(end)) => {
-                // The first error explains why the transaction was aborted.
-                let first_error = replies.iter().find_map(|reply| match reply {
-                    Reply::Error(text) if end.starts_with("EXECABORT") => Some(text.as_str()),
-                    _ => None,
-                });
-                return Err(ClientError::redis(first_error.unwrap_or(&end)));
-            }
-            other => return Err(unexpected(&other.unwrap_or(Reply::Nil))),
-        };
-        let mut lists = Vec::new();
-        for reply in &done {
-            match reply {
-                Reply::Int(_) => {}
-                Reply::List(elements) => {
-                    let element = |reply: &Reply| match reply {
-                        Reply::Text(text) => Ok(from_text(text)),
-                        other => Err(unexpected(other)),
-                    };
-                    lists.push(Value::from(elements.iter().map(element).collect::<Result<Vec<_>, _>>()?));
-                }
-                // Redis does not roll back the earlier steps, so the outcome is indeterminate.
-                other => return Err(unexpected(other)),
-            }
-        }
-        Ok(with_read_results(steps, lists))
+    /// Adds the run's prefix to the name of a key.
+    pub(super) fn key(&self, name: &str) -> String {
+        format!("{}{name}", self.prefix)
     }
+
+    /// Sends a command that returns a number.
+    pub(super) async fn number(&mut self, args: &[&str]) -> Result<i64, ClientError> {
+        let reply = self.connection.call(args).await?;
+        reply.as_int().ok_or_else(|| unexpected(&reply))
+    }
+
+    /// Sends a command that returns a string.
+    pub(super) async fn text(&mut self, args: &[&str]) -> Result<String, ClientError> {
+        match self.connection.call(args).await? {
+            Reply::Text(text) => Ok(text),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn execute(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
+        match request {
+            Request::Read { key } => return value(&self.connection.call(&["GET", &self.key(key)]).await?),
+            Request::Elements => {
+                return values(&self.connection.call(&["SMEMBERS", &self.key(keys::SET)]).await?)
+                    .map(Value::from);
+            }
+            Request::Dequeue => return self.dequeue().await,
+            Request::Transact { steps } => return self.transact(steps).await,
+            Request::Write { key, value } => {
+                self.text(&["SET", &self.key(key), &to_text(value)]).await.map(drop)
+            }
+            Request::Add { element } => {
+                self.number(&["SADD", &self.key(keys::SET), &to_text(element)]).await.map(drop)
+            }
+            Request::CompareAndSet { key, from, to } => self.compare_and_set(&self.key(key), from, to).await,
+            Request::Increment { key, by } => self.increment(&self.key(key), by).await,
+            Request::Enqueue { element } => self.enqueue(&to_text(element)).await,
+            Request::Publish { .. } | Request::Watch { .. } => Err(request.unsupported()),
+        }
+        .map(|()| Value::Nil)
+    }
+}
+
+/// Decodes a stored value, which may be absent.
+pub(super) fn value(reply: &Reply) -> Result<Value, ClientError> {
+    match reply {
+        Reply::Text(text) => Ok(from_text(text)),
+        Reply::Nil => Ok(Value::Nil),
+        other => Err(unexpected(other)),
+    }
+}
+
+/// Decodes the elements of a list or set.
+pub(super) fn values(reply: &Reply) -> Result<Vec<Value>, ClientError> {
+    let Reply::List(items) = reply else { return Err(unexpected(reply)) };
+    items.iter().map(|item| item.as_text().map(from_text).ok_or_else(|| unexpected(item))).collect()
 }

@@ -1,0 +1,29 @@
+//! The server program that `--opt binary` selects.
+
+use std::process::{Command, Stdio};
+
+use crate::target::{TargetOption, TargetOptions, is_installed, resolve_program};
+
+pub(crate) const OPTION: TargetOption =
+    TargetOption::new("binary", "server program to run, such as valkey-server (default: redis-server)");
+
+pub(crate) fn chosen(options: &TargetOptions) -> String {
+    resolve_program(options.get(OPTION.name).unwrap_or("redis-server"))
+}
+
+/// Returns a message if `binary` is not installed.
+pub(crate) fn missing(binary: &str) -> Option<String> {
+    (!is_installed(binary))
+        .then(|| format!("cannot find `{binary}`; install the package `redis-server`, or set --opt binary"))
+}
+
+/// Returns a message if `binary` reports a version from before `WAITAOF`.
+pub(super) fn lacks_waitaof(binary: &str) -> Option<String> {
+    let output = Command::new(binary).arg("--version").stdin(Stdio::null()).output().ok()?;
+    let output = String::from_utf8_lossy(&output.stdout);
+    let mut numbers = output.strip_prefix("Redis server v=")?.split('.').map(str::parse::<u32>);
+    let (major, minor) = (numbers.next()?.ok()?, numbers.next()?.ok()?);
+    ((major, minor) < (7, 2)).then(|| {
+        format!("--opt waitaof needs Redis 7.2 or later, but `{binary}` is {major}.{minor}; set --opt binary")
+    })
+}
