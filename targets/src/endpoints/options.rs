@@ -3,6 +3,7 @@
 use super::login::Login;
 use crate::clients::etcd::{self, Etcd, EtcdClient, Modes};
 use crate::clients::redis::RedisProtocol;
+use crate::clients::redis::usage::{self, Usage};
 use crate::target::options::Kind;
 use crate::target::{TargetOption, TargetOptions};
 
@@ -42,9 +43,18 @@ const REDIS_OPTIONS: &[TargetOption] = &[
 
 pub(super) fn all(kind: Kind) -> Vec<TargetOption<'static>> {
     match kind {
-        Kind::Redis => [OPTIONS, REDIS_OPTIONS].concat(),
+        Kind::Redis => [OPTIONS, REDIS_OPTIONS, usage::OPTIONS].concat(),
         Kind::Etcd => [OPTIONS, etcd::OPTIONS].concat(),
     }
+}
+
+/// Returns the options for Redlock, whose servers have no replicas or Sentinels to find.
+pub(super) fn for_redlock() -> Vec<TargetOption<'static>> {
+    let mut all = [OPTIONS, REDIS_OPTIONS, crate::redis_lock::CLIENT_OPTIONS].concat();
+    all.retain(|option| {
+        !["reads", "discover"].contains(&option.name) && !option.name.starts_with("sentinel")
+    });
+    all
 }
 
 /// The configured client for one kind of server.
@@ -70,7 +80,13 @@ pub(super) fn store(
     let (prefix, local_reads) = (prefix.to_owned(), reads == read_modes[1]);
     Ok(match kind {
         Kind::Redis => {
-            Store::Redis(RedisProtocol { dialer: login.dialer()?, prefix, primaries_only: !local_reads })
+            let usage = Usage::read(options).map_err(|error| error.reason)?;
+            Store::Redis(RedisProtocol {
+                dialer: login.dialer()?,
+                prefix,
+                primaries_only: !local_reads,
+                usage,
+            })
         }
         Kind::Etcd => {
             let Login { user, password, .. } = login.clone();
