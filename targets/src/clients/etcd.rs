@@ -12,6 +12,7 @@
 
 mod api;
 mod digest;
+mod drills;
 mod encoding;
 mod errors;
 mod grpc;
@@ -31,7 +32,7 @@ mod watch;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use checkers::Value;
+use checkers::{Name, Value};
 use workloads::Capability;
 
 use super::definite::ClientError;
@@ -40,6 +41,7 @@ use super::store::{Connection, Protocol, from_text, to_text};
 use super::stream::TlsConfig;
 use crate::ServerInfo;
 use crate::clients::lock_service::LockService;
+use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::target::NodeStatus;
 use crate::target::options::Kind;
 use api::{KeyValue, Put, Range};
@@ -173,6 +175,14 @@ impl Protocol for EtcdClient {
 
     fn lock(&self, address: &str, name: &str) -> Option<Box<dyn LockService>> {
         Some(Box::new(EtcdLock::with_client(address, name, self.clone())))
+    }
+
+    fn drills(&self) -> &'static [Drill] {
+        drills::DRILLS
+    }
+
+    async fn drill(&self, request: &DrillRequest, servers: &[(Name, String)]) -> DrillOutcome {
+        drills::perform(self, request, servers).await
     }
 }
 

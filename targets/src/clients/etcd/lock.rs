@@ -11,8 +11,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use super::api::{Compare, KeyValue, PUT, Put, Txn, UNLOCK, Unlock, WRITE_TXN};
+use super::errors::{self, LEASE_NOT_FOUND};
 use super::session::Session;
 use super::{Etcd, EtcdClient, Locks, services};
+use crate::clients::connect_limit;
 use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
@@ -46,7 +48,7 @@ impl EtcdLock {
     async fn take_session(&mut self) -> Result<Session, ClientError> {
         match self.session.take().filter(Session::is_open) {
             Some(session) => Ok(session),
-            None => self.client.dial(&self.address).await,
+            None => connect_limit::within(&self.address, self.client.dial(&self.address)).await,
         }
     }
 
@@ -141,7 +143,9 @@ async fn renew(session: &mut Session, held: &KeyValue) -> Result<Option<Duration
 
 async fn release(session: &mut Session, held: KeyValue) -> Result<(), ClientError> {
     if session.client.0.modes.locks == Locks::Keys {
-        return session.revoke(held.lease).await;
+        let revoked = session.revoke(held.lease).await;
+        return revoked
+            .map_err(|error| if errors::is(&error, LEASE_NOT_FOUND) { lock_lost() } else { error });
     }
     // `Unlock` also succeeds if the key has expired.
     session.get(&held.key).await?.ok_or_else(lock_lost)?;
