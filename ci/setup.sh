@@ -25,6 +25,9 @@ want etcdctl etcd-client
 compgen -G "/usr/lib/postgresql/*/bin/postgres" >/dev/null || missing+=(postgresql)
 want java default-jre-headless
 [ -e /usr/share/java/zookeeper.jar ] || missing+=(libzookeeper-java)
+# Validates the metrics. Debian 13 has promtool in a separate package.
+want prometheus prometheus
+grep -q '^12' /etc/debian_version || want promtool promtool
 # Hosts and containers for nodes that are not here.
 want sshd openssh-server
 want ssh-keygen openssh-client
