@@ -21,6 +21,8 @@ use crate::nodes::proc_scan::{ProcessId, ProcessInfo};
 
 /// Lists the agent's processes and marks the directory as an agent's.
 const PID_FILE: &str = ".stormglass/agent.json";
+/// The name of the agent's host, since several hosts may share a home directory.
+const HOST: &str = ".stormglass/host";
 /// Commands that undo changes to the host, one per line. They run in reverse order.
 const UNDO: &str = ".stormglass/undo.jsonl";
 /// Exists while there may be an nftables table that outlives the agent.
@@ -99,6 +101,8 @@ impl Home {
         let dir = dir.canonicalize().map_err(io_error)?;
         std::fs::create_dir(dir.join(RESERVED)).map_err(io_error)?;
         std::fs::write(dir.join(PID_FILE), "null\n").map_err(io_error)?;
+        let host = nix::unistd::gethostname().unwrap_or_default();
+        std::fs::write(dir.join(HOST), host.as_encoded_bytes()).map_err(io_error)?;
         Ok(Home { dir })
     }
 
@@ -203,6 +207,7 @@ pub fn clean(dir: &Path) -> Result<String, HomeError> {
             terminate(pid_file.guard);
         }
         match kill_all(|seen| pid_file.include(seen), KILL_TIMEOUT) {
+            Ok(0) => {}
             Ok(killed) => {
                 let _ = write!(found, "{killed} processes, ");
             }

@@ -205,6 +205,10 @@ impl Agent {
             )),
             prober: Prober::open(prober::PORT)
                 .await
+                .map_err(|error| match error.kind() {
+                    std::io::ErrorKind::AddrInUse => prober::PORT_TAKEN.to_owned(),
+                    _ => error.to_string(),
+                })
                 .map_err(|error| format!("UDP port {} cannot be used for probes: {error}", prober::PORT)),
             home: home.clone(),
             outbox,

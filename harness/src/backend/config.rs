@@ -18,7 +18,6 @@ use super::ssh::{self, SshHost, SshNode, SshOptions};
 use crate::interrupt::Interrupt;
 use crate::nemesis::FaultClass;
 use crate::nodes::OnCrash;
-use crate::nodes::cluster::futures_all;
 use crate::sandbox::{self, Sandbox};
 
 #[doc(hidden)]
@@ -110,10 +109,8 @@ impl Backend {
             return Ok(Vec::new());
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let asked = hosts.iter().map(async |host| (host, ssh::examine(host, options).await));
         let mut missing = Vec::new();
-        for (host, found) in runtime.block_on(futures_all(asked)) {
-            let found = found?;
+        for (host, found) in hosts.iter().zip(runtime.block_on(ssh::examine_all(hosts, options))?) {
             let faults = found["faults"].as_array().into_iter().flatten();
             missing.extend(faults.filter_map(|fault| {
                 let class = FaultClass::named(fault["fault"].as_str()?)?;

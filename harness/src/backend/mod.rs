@@ -10,7 +10,7 @@
 //! | [`docker`] | containers |
 //! | [`ssh`] | remote hosts, each with an agent |
 //! | [`endpoints`] | existing servers |
-//! | `libraries` | the shared libraries that the agent needs on other machines |
+//! | `executable`, `libraries` | the stripped binary and the shared libraries that the agent needs on other machines |
 //! | [`agents`], [`agent_links`] | code shared by the Docker and SSH backends |
 
 pub mod agent_links;
@@ -18,6 +18,7 @@ pub mod agents;
 pub mod config;
 pub mod docker;
 pub mod endpoints;
+mod executable;
 mod libraries;
 pub mod local;
 pub mod ssh;

@@ -1,5 +1,7 @@
 //! `stormglass clean`: removes the Docker resources of aborted runs.
 
+mod hosts;
+
 use crate::backend::docker::DockerError;
 use crate::backend::docker::leftovers::{self, RunResources};
 use crate::backend::docker::owner::ControllerState;
@@ -15,13 +17,16 @@ pub fn clean(args: &CleanArgs) -> Exit {
 }
 
 /// Like [`clean`], with the additional flags.
-pub fn clean_with(args: &CleanArgs, _options: &CleanOptions) -> Exit {
+pub fn clean_with(args: &CleanArgs, options: &CleanOptions) -> Exit {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
             return print_error(Exit::HarnessFailure, &format_args!("cannot start the runtime: {error}"));
         }
     };
+    if !options.hosts.is_empty() {
+        return runtime.block_on(hosts::clean(args, options));
+    }
     match runtime.block_on(remove_leftovers(args)) {
         Ok(exit) => exit,
         Err(error) => print_error(Exit::HarnessFailure, &error),

@@ -72,14 +72,18 @@ pub(super) fn root() -> Result<String, String> {
     if nix::unistd::geteuid().is_root() {
         Ok("running as root".to_owned())
     } else {
-        Err("not running as root, which the host's packet filter requires".to_owned())
+        Err("not running as root, which the host's packet filter requires; log in as root or add --sudo"
+            .to_owned())
     }
 }
 
 pub(super) fn packet_queue() -> Result<String, String> {
     enter_namespaces()?;
-    net::packet_queue().map_err(|error| error.to_string())?;
-    Ok("opened a queue".to_owned())
+    // The queue has a thread, which a process cannot start after it has unshared its PID namespace.
+    super::probe::in_child(|| {
+        net::packet_queue().map_err(|error| error.to_string())?;
+        Ok("opened a queue".to_owned())
+    })
 }
 
 pub(super) fn fuse() -> Result<String, String> {

@@ -107,7 +107,10 @@ pub enum SandboxError {
         source: nix::Error,
     },
     /// The user or group mapping of the user namespace could not be written.
-    #[error("could not write {content:?} to {path}: {source}; run as root instead")]
+    #[error(
+        "could not write {content:?} to {path}: {source}; run as root, or on Ubuntu set the sysctl \
+         kernel.apparmor_restrict_unprivileged_userns to 0"
+    )]
     UserMap {
         /// The file below `/proc/self`.
         path: &'static str,

@@ -5,6 +5,7 @@
 
 mod agents;
 mod cleanup;
+mod hosts;
 mod machines;
 mod programs;
 mod runs;
@@ -39,6 +40,9 @@ const TESTS: &[(&str, Test)] = &[
     ("runs_on_a_host_behind_nat", runs::behind_nat),
     ("controller_killed_during_faults_leaves_nothing", runs::killed_during_faults),
     ("login_requires_known_host_and_credentials", ssh::authentication),
+    ("follows_aliases_and_proxies_of_ssh_config", hosts::user_config),
+    ("second_run_on_a_host_is_named_as_such", hosts::second_run),
+    ("removes_old_builds_and_stale_directories", hosts::old_builds_and_directories),
     ("explains_unusable_hosts", ssh::unusable_hosts),
     ("agent_runs_with_uploaded_libraries", ssh::bundled_libraries),
     ("interrupted_upload_leaves_nothing", ssh::broken_installation),

@@ -24,7 +24,7 @@ fn run_on(servers: &Servers, hosts: &[String]) -> Command {
 }
 
 /// Returns a `stormglass` command with the arguments and environment to log in to `hosts`.
-fn command_for(servers: &Servers, words: &[&str], hosts: &[String]) -> Command {
+pub fn command_for(servers: &Servers, words: &[&str], hosts: &[String]) -> Command {
     let options = servers.options();
     let home = servers.dir().join("user");
     fs::create_dir_all(home.join(".ssh")).expect("a home");
@@ -149,6 +149,8 @@ pub fn doctor() -> Result<(), Skip> {
     let faults = answers.values().next().expect("one host")["faults"].as_array().expect("faults").clone();
     let kill = faults.iter().find(|fault| fault["fault"] == "kill").expect("an entry for kill");
     assert!(kill["missing"].is_null(), "{kill}");
+    let network = faults.iter().find(|fault| fault["fault"] == "network").expect("an entry for network");
+    assert_eq!(network["missing"].is_null(), network::support::packet_queue().is_ok(), "{network}");
     // The text output has the same findings, one per line.
     let text = ask(&["doctor"]);
     for fault in &faults {

@@ -23,7 +23,11 @@ const NAMES: [&str; 3] = ["n1", "n2", "n3"];
 pub const CONTROLLER: &str = "--controller";
 
 /// Creates an environment on the given hosts.
-async fn make(servers: &Servers, hosts: &[SshHost], options: &SshOptions) -> Result<Environment, SshError> {
+pub async fn make(
+    servers: &Servers,
+    hosts: &[SshHost],
+    options: &SshOptions,
+) -> Result<Environment, SshError> {
     let dirs: Vec<PathBuf> = NAMES.iter().map(|name| servers.dir().join("here").join(name)).collect();
     let nodes: Vec<SshNode<'_>> = std::iter::zip(NAMES, hosts)
         .zip(&dirs)
@@ -152,6 +156,11 @@ pub fn unusable_hosts() -> Result<(), Skip> {
     let folder = Some(small.display().to_string());
     let text = setup_error(&servers, &guest, &SshOptions { folder, ..options.clone() });
     assert!(text.contains("MB left in") && text.contains("--remote-dir"), "{text}");
+    let none = None::<&str>;
+    mount(none, &small, none, MsFlags::MS_REMOUNT | MsFlags::MS_NOEXEC, none).expect("a remount");
+    let folder = Some(small.display().to_string());
+    let text = setup_error(&servers, &guest, &SshOptions { folder, ..options.clone() });
+    assert!(text.contains("`noexec`") && text.contains("--remote-dir"), "{text}");
     umount(&small).expect("a mount");
 
     let folder = Some("/proc/nowhere".to_owned());
@@ -206,7 +215,9 @@ pub fn broken_installation() -> Result<(), Skip> {
     let (host, mut options) = (servers.host(0, "root"), servers.options());
     // The file is large enough for the test to interrupt its upload.
     let program = servers.dir().join("long");
-    std::fs::File::create(&program).and_then(|file| file.set_len(64 << 20)).expect("a sparse file");
+    let mut incompressible = vec![0; 1 << 20];
+    rand::fill(&mut incompressible[..]);
+    std::fs::write(&program, incompressible.repeat(64)).expect("a file");
     options.program = Some(program);
     let folder = install_dir(&servers, "root");
     let parts = || {

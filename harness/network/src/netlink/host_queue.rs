@@ -80,14 +80,19 @@ impl HostQueue {
         let failed = |source| NetlinkError::new("open a packet queue (NFQUEUE)", source);
         let mut netlink = Netlink::open_netfilter()?;
         let first = seed as u16 | 1;
+        let mut taken = Errno::EBUSY;
         let number = (0..TRIES).find_map(|at| {
             let number = first.wrapping_add(at.wrapping_mul(2));
             match configure(&mut netlink, number) {
-                Err(Errno::EBUSY) => None,
+                // The kernel answers EPERM if another socket has the number.
+                Err(errno @ (Errno::EBUSY | Errno::EPERM)) => {
+                    taken = errno;
+                    None
+                }
                 configured => Some(configured.map(|()| number)),
             }
         });
-        let number = number.unwrap_or(Err(Errno::EBUSY)).map_err(failed)?;
+        let number = number.unwrap_or(Err(taken)).map_err(failed)?;
         // A smaller buffer still works, but may lose a burst of packets.
         let _ = setsockopt(&netlink, sockopt::RcvBufForce, &SOCKET_BUFFER_BYTES);
         let wake = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK).map_err(failed)?;

@@ -5,6 +5,7 @@ use std::io;
 
 use sha2::{Digest, Sha256};
 
+use crate::backend::executable;
 use crate::backend::libraries::{self, Library};
 
 /// The directory of the bundle in a container.
@@ -24,7 +25,7 @@ impl AgentBundle {
     pub(super) fn of_this_program() -> io::Result<Self> {
         Ok(AgentBundle {
             // This is the running binary, even if the file has been replaced on disk.
-            program: std::fs::read("/proc/self/exe")?,
+            program: executable::strip(std::fs::read("/proc/self/exe")?),
             libraries: libraries::of_this_program()?,
         })
     }

@@ -19,6 +19,12 @@ impl Node for ContainerNode {
     async fn perform(&self, task: Task) -> Result<Answer, NodeError> {
         match task {
             Task::Disk(_) | Task::PowerFailure(_) | Task::Damage(_) => Ok(Answer::Cannot(NO_DISK.to_owned())),
+            Task::Start(_) => self.agent.perform(task).await.map_err(|mut error| {
+                if error.reason.contains("cannot start `") && error.reason.contains("No such file") {
+                    error.reason.push_str("; give an image that contains the server with --image");
+                }
+                error
+            }),
             task => self.agent.perform(task).await,
         }
     }

@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use crate::agent::AgentError;
+use crate::agent::{AgentError, PROBE_PORT};
 use crate::backend::{LinkError, TeardownError};
 
 /// An error in setting up hosts as nodes. Unless the message says otherwise, no Stormglass process
@@ -160,6 +160,39 @@ pub enum SshError {
         said: String,
         /// The command that removes the agent's leftovers.
         clean: String,
+    },
+    /// OpenSSH rejects the user's configuration.
+    #[error("cannot use {file}: {reason}")]
+    Config {
+        /// The path of the configuration file.
+        file: String,
+        /// The error output of `ssh`.
+        reason: String,
+    },
+    /// The installation directory does not allow programs to run.
+    #[error("{folder} on {host} is mounted with `noexec`; choose another directory with --remote-dir")]
+    NoExec {
+        /// The host, as `[user@]host[:port]`.
+        host: String,
+        /// The installation directory.
+        folder: String,
+    },
+    /// Another agent holds the host's probe port.
+    #[error(
+        "another run is using {host}, or two --node values lead to that host (UDP port {PROBE_PORT} is \
+         taken); wait for the run, or end it with `stormglass clean --all --node {host}`"
+    )]
+    Busy {
+        /// The host, as `[user@]host[:port]`.
+        host: String,
+    },
+    /// The leftovers of earlier runs cannot be listed or removed.
+    #[error("cannot clean {host}: {reason}; if the run used --sudo, add it here too")]
+    Clean {
+        /// The host, as `[user@]host[:port]`.
+        host: String,
+        /// A description of the failure.
+        reason: String,
     },
     /// The nodes cannot reach each other.
     #[error("the hosts cannot reach each other: {}", .0.reason())]

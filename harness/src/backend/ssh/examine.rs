@@ -8,6 +8,7 @@ use tokio::time::timeout;
 
 use super::session::ExitStatus;
 use super::{Connector, SshError, SshHost, SshOptions};
+use crate::nodes::cluster::futures_all;
 
 /// The timeout for all checks on a host.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -18,10 +19,18 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// # Errors
 /// Fails if the login or installation fails, or the host returns no valid report.
 pub async fn examine(host: &SshHost, options: &SshOptions) -> Result<Json, SshError> {
-    let (session, installed) = Connector::new(options)?.connect(host).await?;
-    let sudo: &[&str] = if installed.by_sudo { &["sudo", "-n"] } else { &[] };
-    let program: Vec<&str> = installed.program.iter().map(String::as_str).collect();
-    let words = [sudo, &program, &["doctor", "--as-node", "--json"]].concat();
+    ask(&Connector::new(options)?, host).await
+}
+
+/// Like [`examine`] for several hosts at once, for which the binary is read and compressed once.
+pub(crate) async fn examine_all(hosts: &[SshHost], options: &SshOptions) -> Result<Vec<Json>, SshError> {
+    let connector = Connector::new(options)?;
+    futures_all(hosts.iter().map(|host| ask(&connector, host))).await.into_iter().collect()
+}
+
+async fn ask(connector: &Connector<'_>, host: &SshHost) -> Result<Json, SshError> {
+    let (session, installed) = connector.connect(host).await?;
+    let words = installed.command(&["doctor", "--as-node", "--json"]);
     let result = timeout(LIMIT, session.run(r#"exec "$@""#, &words, Bytes::new())).await;
     session.close().await;
     let unreachable = |reason: String| SshError::Unreachable { host: host.to_string(), reason };

@@ -13,6 +13,7 @@ use targets::user_file::{self, CONFIG_MIB};
 use super::error::SshError;
 use super::host::SshHost;
 use super::session::{HostKeyCheck, LoginError};
+use super::user_config::HostConfig;
 
 /// The environment variable for the login password.
 const PASSWORD: &str = "STORMGLASS_SSH_PASSWORD";
@@ -38,11 +39,15 @@ pub(super) struct Credentials {
 }
 
 impl Credentials {
-    /// Reads the `named` keys, or else the default keys, and takes secrets from the environment.
+    /// Reads the `named` keys, or else the configured or default keys, and takes secrets from the environment.
     ///
     /// # Errors
     /// Fails if a named key cannot be read.
-    pub(super) fn gather(named: &[PathBuf], home: Option<&Path>) -> Result<Self, SshError> {
+    pub(super) fn gather(
+        named: &[PathBuf],
+        config: &HostConfig,
+        home: Option<&Path>,
+    ) -> Result<Self, SshError> {
         let secret = |name| std::env::var(name).ok().filter(|secret| !secret.is_empty());
         let passphrase = secret(PASSPHRASE);
         let mut credentials = Credentials {
@@ -57,13 +62,16 @@ impl Credentials {
             credentials.keys.push((file.display().to_string(), Arc::new(key)));
         }
         let usual = DEFAULT_KEYS.iter().filter_map(|name| Some(home?.join(".ssh").join(name)));
-        for file in usual.filter(|file| named.is_empty() && file.exists()) {
+        let files = if config.identities.is_empty() { usual.collect() } else { config.identities.clone() };
+        for file in files.into_iter().filter(|file| named.is_empty() && file.exists()) {
             let name = file.display().to_string();
             match read_key(&file, passphrase.as_deref()) {
                 Ok(key) => credentials.keys.push((name, Arc::new(key))),
                 Err(reason) => credentials.unread.push(format!("{name} ({reason})")),
             }
         }
+        // A key that cannot be read here may be unlocked in ssh-agent.
+        credentials.with_agent &= !config.identities_only || !credentials.unread.is_empty();
         Ok(credentials)
     }
 }

@@ -5,17 +5,23 @@
 //! | [`host`] | the syntax of `--node` |
 //! | [`error`] | errors and their remedies |
 //! | `known_hosts`, `login` | host key verification and authentication |
-//! | `session` | runs remote commands |
+//! | `user_config` | `~/.ssh/config` |
+//! | `transport`, `session` | connects, and runs remote commands |
 //! | `install` | uploads the agent |
 //! | `examine` | asks a host which faults it supports |
+//! | `leftovers`, `clean` | removes what earlier runs left |
 
+mod clean;
 pub mod error;
 mod examine;
 pub mod host;
 mod install;
 mod known_hosts;
+mod leftovers;
 mod login;
 mod session;
+mod transport;
+mod user_config;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -25,20 +31,24 @@ use std::time::Duration;
 use async_trait::async_trait;
 use targets::NodeAddress;
 
+pub(crate) use clean::{CleanScope, clean};
 pub use error::SshError;
 pub use examine::examine;
+pub(crate) use examine::examine_all;
 pub use host::{HostError, SshHost};
 
 use super::agents::{AgentHandle, Agents};
 use super::{AgentHost, AgentLinks, Environment, Teardown, TeardownError};
+use crate::agent::prober::PORT_TAKEN;
 use crate::agent::{AgentNode, HostClockUse};
-use crate::nodes::OnCrash;
 use crate::nodes::cluster::{NodeHandle, futures_all};
 use crate::nodes::local::{DATA, LOG};
+use crate::nodes::{Answer, Node, OnCrash, Task};
 use install::{Installed, Package, install};
 use known_hosts::KnownHosts;
 use login::Credentials;
 use session::Session;
+use user_config::HostConfig;
 
 /// Starts the agent and exempts its SSH connection from network faults.
 const START_AGENT: &str = r#"exec "$@" --spare "$SSH_CONNECTION""#;
@@ -117,6 +127,11 @@ pub async fn create(
             Err(error) => errors.push(error),
         }
     }
+    for host in &hosts {
+        if host.is_busy().await {
+            errors.push(SshError::Busy { host: host.session.host.to_string() });
+        }
+    }
     let hosts = Hosts(hosts);
     let agent_hosts = hosts.0.iter().map(Host::agent_host).collect();
     if errors.is_empty() {
@@ -133,26 +148,32 @@ pub async fn create(
 
 /// Logs in to hosts and installs the binary.
 struct Connector<'a> {
-    known: KnownHosts,
-    credentials: Credentials,
     package: Package,
     options: &'a SshOptions,
 }
 
 impl<'a> Connector<'a> {
     fn new(options: &'a SshOptions) -> Result<Self, SshError> {
+        Ok(Connector { package: Package::read(options.program.as_deref(), options.libraries)?, options })
+    }
+
+    async fn log_in(&self, host: &SshHost) -> Result<Session, SshError> {
         let home = std::env::home_dir();
-        let file = options.known_hosts.clone().or_else(|| Some(home.as_ref()?.join(".ssh/known_hosts")));
-        Ok(Connector {
-            known: KnownHosts { file: file.unwrap_or_default(), accept_new: options.accept_new },
-            credentials: Credentials::gather(&options.identities, home.as_deref())?,
-            package: Package::read(options.program.as_deref(), options.libraries)?,
-            options,
-        })
+        let config = HostConfig::read(host, home.as_deref()).await?;
+        let file = self.options.known_hosts.clone().or_else(|| config.known_hosts.clone());
+        let known = KnownHosts {
+            file: file.or_else(|| Some(home.as_ref()?.join(".ssh/known_hosts"))).unwrap_or_default(),
+            accept_new: self.options.accept_new || config.accept_new,
+        };
+        let credentials = Credentials::gather(&self.options.identities, &config, home.as_deref())?;
+        let mut session = Session::open(&config, known, &credentials).await?;
+        // Suggested commands need the name that the user gave, since the configuration depends on it.
+        session.host = host.clone();
+        Ok(session)
     }
 
     async fn connect(&self, host: &SshHost) -> Result<(Session, Installed), SshError> {
-        let session = Session::open(host, self.known.clone(), &self.credentials).await?;
+        let session = self.log_in(host).await?;
         let installed = install(&session, &self.package, self.options).await?;
         Ok((session, installed))
     }
@@ -183,12 +204,10 @@ impl HostSetup<'_> {
     ) -> Result<AgentNode, SshError> {
         let dir = format!("{}/{}-{name}", installed.dir, self.run);
         let lease = format!("{}ms", self.options.lease.as_millis());
-        let sudo: &[&str] = if installed.by_sudo { &["sudo", "-n"] } else { &[] };
-        let program: Vec<&str> = installed.program.iter().map(String::as_str).collect();
         let agent = ["agent", "--dir", &dir, "--name", name, "--lease", &lease];
         let clock = self.options.host_clock.map_or(Vec::new(), |when| vec!["--host-clock", when.name()]);
         let (host, typed) = (session.host.to_string(), manual_command(&session.host, installed));
-        let started = session.start(START_AGENT, &[sudo, &program, &agent, &clock].concat()).await;
+        let started = session.start(START_AGENT, &[installed.command(&agent), clock].concat()).await;
         let (pipe, result) = started
             .map_err(|error| SshError::Unreachable { host: host.clone(), reason: error.to_string() })?;
         match AgentNode::connect(pipe, name, Arc::clone(self.on_crash)).await {
@@ -219,6 +238,11 @@ struct Host {
 }
 
 impl Host {
+    /// Returns whether the agent found its probe port in use.
+    async fn is_busy(&self) -> bool {
+        matches!(self.agent.node.perform(Task::Probe(Vec::new())).await, Ok(Answer::Cannot(reason)) if reason.contains(PORT_TAKEN))
+    }
+
     fn agent_host(&self) -> AgentHost {
         let address = self.session.address;
         AgentHost {

@@ -9,13 +9,15 @@ use russh::client::{self, Handle};
 use russh::keys::PublicKeyOrCertificate;
 use russh::{Channel, ChannelMsg, Preferred};
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
+use tokio::process::Child;
 use tokio::time::timeout;
 
 use super::error::SshError;
 use super::host::SshHost;
 use super::known_hosts::KnownHosts;
 use super::login::{Credentials, log_in};
+use super::transport::Transport;
+use super::user_config::HostConfig;
 use crate::agent::Pipe;
 
 /// The timeout for the TCP connection.
@@ -38,6 +40,7 @@ pub(super) struct Session {
     pub(super) host: SshHost,
     /// The resolved address of the host.
     pub(super) address: IpAddr,
+    _proxy: Option<Child>,
 }
 
 /// How a remote command ended.
@@ -63,28 +66,28 @@ pub(super) type SharedResult = Arc<Mutex<CommandResult>>;
 
 impl Session {
     pub(super) async fn open(
-        host: &SshHost,
+        settings: &HostConfig,
         known: KnownHosts,
         credentials: &Credentials,
     ) -> Result<Self, SshError> {
+        let host = &settings.host;
         let unreachable = |reason: String| SshError::Unreachable { host: host.to_string(), reason };
-        let stream = match timeout(CONNECT_LIMIT, TcpStream::connect((host.host.as_str(), host.port))).await {
-            Ok(stream) => stream.map_err(|error| unreachable(error.to_string()))?,
+        let Transport { pipe, address, proxy } = match timeout(CONNECT_LIMIT, Transport::open(settings)).await
+        {
+            Ok(opened) => opened.map_err(|error| unreachable(error.to_string()))?,
             Err(_) => return Err(unreachable(format!("no answer within {} s", CONNECT_LIMIT.as_secs()))),
         };
-        let address = stream.peer_addr().map_err(|error| unreachable(error.to_string()))?.ip().to_canonical();
-        // Requests are small and wait for their replies, so Nagle's algorithm would only add latency.
-        let _ = stream.set_nodelay(true);
+        let stream = tokio::io::join(pipe.reader, pipe.writer);
         let config = client::Config {
             keepalive_interval: Some(KEEP_ALIVE_EVERY),
             keepalive_max: MAX_MISSED_KEEP_ALIVES,
             preferred: Preferred {
-                key: known.prefer(host, &Preferred::DEFAULT.key).into(),
+                key: known.prefer(&settings.known_as, &Preferred::DEFAULT.key).into(),
                 ..Preferred::DEFAULT
             },
             ..client::Config::default()
         };
-        let key_check = HostKeyCheck { host: host.clone(), known };
+        let key_check = HostKeyCheck { host: settings.known_as.clone(), known };
         let login = async {
             let mut handle = client::connect_stream(Arc::new(config), stream, key_check).await?;
             log_in(&mut handle, host, credentials).await?;
@@ -98,7 +101,7 @@ impl Session {
                 return Err(unreachable(format!("the login timed out after {} s", LOGIN_LIMIT.as_secs())));
             }
         };
-        Ok(Session { handle, host: host.clone(), address })
+        Ok(Session { handle, host: host.clone(), address, _proxy: proxy })
     }
 
     /// Runs a POSIX shell script to completion, with `input` as its standard input.

@@ -1,0 +1,19 @@
+//! `stormglass clean --node`: removes what runs left on SSH hosts.
+
+use crate::backend::ssh::{self, CleanScope, SshOptions};
+use crate::cli::args::CleanArgs;
+use crate::cli::options::CleanOptions;
+use crate::commands::print_error;
+use crate::exit::Exit;
+
+/// Cleans one host after another, since they may share a home directory.
+pub(super) async fn clean(args: &CleanArgs, options: &CleanOptions) -> Exit {
+    let scope = CleanScope { run: args.run.as_deref(), all: args.all, dry_run: args.dry_run };
+    let mut exit = Exit::Valid;
+    for host in &options.hosts {
+        if let Err(error) = ssh::clean(host, &SshOptions::from(&options.login), &scope).await {
+            exit = print_error(Exit::HarnessFailure, &error);
+        }
+    }
+    exit
+}
