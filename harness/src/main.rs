@@ -1,5 +1,6 @@
 //! The `stormglass` binary: parses the command line, runs the command, and returns its exit code.
 
+use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Parser;
@@ -19,7 +20,12 @@ fn main() -> ExitCode {
         Err(error) => {
             // Clap returns help and version as errors, but prints them to standard output.
             let exit = if error.use_stderr() { Exit::BadInput } else { Exit::Valid };
-            let _ = error.print();
+            let words: Vec<_> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
+            let masked = harness::plan::message_without_secrets(&error.to_string(), &words);
+            let _ = match error.use_stderr() && masked != error.to_string() {
+                true => std::io::stderr().write_all(masked.as_bytes()),
+                false => error.print(),
+            };
             return exit.into();
         }
     };

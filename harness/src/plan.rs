@@ -1,8 +1,10 @@
 //! Validates the arguments of `run` and turns them into a plan, so that bad input is rejected before the
 //! run starts.
 
+pub(crate) mod endpoints;
 mod faults;
 pub(crate) mod initial;
+pub(crate) mod secrets;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,7 +12,8 @@ use std::time::Duration;
 
 use checkers::initial::Initial;
 use serde_json::{Value as Json, json};
-use targets::endpoints::Endpoints;
+use targets::endpoints::redact;
+use targets::target::Contact;
 use targets::{Target, TargetOptions};
 use thiserror::Error;
 use workloads::{Workload, WorkloadOptions};
@@ -20,6 +23,7 @@ use crate::backend::local::LocalOptions;
 use crate::backend::ssh::SshOptions;
 use crate::backend::{Backend, BackendKind};
 use crate::cli::args::{Concurrency, RunArgs};
+use crate::cli::opt_file::OptFile;
 use crate::cli::options::RunOptions;
 use crate::cli::rerun;
 use crate::disk::NameRule;
@@ -28,6 +32,9 @@ use crate::nemesis::schedule::ScheduleError;
 use crate::nemesis::spec::FaultError;
 use crate::nemesis::{FaultClass, Schedule};
 use crate::net::PartitionError;
+use endpoints::Servers;
+use secrets::mask_secret;
+pub use secrets::{message_without_secrets, without_secrets};
 
 /// The version of `plan.json` that this program writes.
 pub const FORMAT: u32 = 1;
@@ -78,6 +85,12 @@ pub struct Plan {
     pub rerun: String,
     /// The state of the system before the first operation.
     pub(crate) initial: Initial,
+    /// The addresses of the nodes, if they are existing servers.
+    pub(crate) endpoints: Vec<String>,
+    /// What the first contact with existing servers found.
+    pub(crate) warnings: Vec<String>,
+    /// The time limit for a client's connection.
+    pub(crate) connect_timeout: Duration,
     faults_arg: Option<String>,
     pub(crate) extra_faults: faults::ExtraFaults,
     pub(crate) fault_timing: faults::FaultTiming,
@@ -135,6 +148,12 @@ impl PlanError {
 /// # Errors
 /// Fails if the name is unknown or the file is invalid.
 pub fn target_by_name(name: &str) -> Result<Arc<dyn Target>, PlanError> {
+    if name.contains("://") {
+        return Err(PlanError::Bad(
+            "a URL is not a target; write `stormglass run redis --endpoint URL`, or the same with etcd"
+                .to_owned(),
+        ));
+    }
     if is_file_name(name) {
         let target =
             targets::file::load(Path::new(name)).map_err(|error| PlanError::Bad(error.to_string()))?;
@@ -166,21 +185,39 @@ impl Plan {
     /// # Errors
     /// Fails if an argument is invalid or a required program is missing.
     pub fn new(args: &RunArgs, program: &str, drawn_seed: u64) -> Result<Self, PlanError> {
-        Self::with_options(args, &RunOptions::default(), program, drawn_seed)
+        Self::build(args, &RunOptions::default(), program, drawn_seed, Servers::Assume)
     }
 
-    /// Like [`Plan::new`], with the additional flags.
+    /// Like [`Plan::new`], with the additional flags. Faults may name servers that are yet to be discovered.
     pub(crate) fn with_options(
         args: &RunArgs,
         run_options: &RunOptions,
         program: &str,
         drawn_seed: u64,
     ) -> Result<Self, PlanError> {
+        let build = |servers| Self::build(args, run_options, program, drawn_seed, servers);
+        build(Servers::Assume).or_else(|error| {
+            match args.endpoint.is_empty() && run_options.opt_file.is_none() {
+                true => Err(error),
+                false => build(Servers::AssumeMany).map_err(|_| error),
+            }
+        })
+    }
+
+    /// Like [`Plan::with_options`], but can take the nodes from existing servers.
+    pub(crate) fn build(
+        typed_args: &RunArgs,
+        typed_options: &RunOptions,
+        program: &str,
+        drawn_seed: u64,
+        servers: Servers,
+    ) -> Result<Self, PlanError> {
+        let (args, run_options) = &with_opt_file(typed_args, typed_options)?;
         let bad = |message: String| Err(PlanError::Bad(message));
         let seed = args.seed.unwrap_or(drawn_seed);
         let target = match target_by_name(&args.target)? {
             target if args.endpoint.is_empty() => target,
-            target => at_endpoints(target.as_ref(), &args.endpoint, seed)?,
+            target => endpoints::target(target.as_ref(), &args.endpoint, seed)?,
         };
         let mut workload = match &args.workload {
             Some(name) => {
@@ -198,12 +235,23 @@ impl Plan {
             }
             (Some(nodes), _) => nodes,
             (None, 0) => DEFAULT_NODES.clamp(*target.nodes().start(), *target.nodes().end()),
+            (None, _) if servers == Servers::AssumeMany => crate::net::address::MAX_NODES,
             (None, named) => named,
         };
         if node_count > crate::net::address::MAX_NODES {
             return bad(format!("--nodes {node_count}: the maximum is {}", crate::net::address::MAX_NODES));
         }
-        let nodes: Vec<String> = (1..=node_count).map(|n| format!("n{n}")).collect();
+        let SplitOptions { mut options, settings } = split_options(target.as_ref(), workload.as_mut(), args)?;
+        let new_binary = faults::take_new_binary(&mut options, args)?;
+        let mut options = target_options(target.as_ref(), args, options, node_count, seed)?;
+        let connect_timeout = endpoints::connect_timeout(args, run_options)?;
+        let mut contact = Contact::default();
+        if servers == Servers::Contact && !args.endpoint.is_empty() {
+            contact = endpoints::contact(target.as_ref(), &options, connect_timeout)?;
+            options.nodes = contact.addresses.len();
+        }
+        let node_count = options.nodes;
+        let nodes = node_names(node_count);
         let concurrency = match args.concurrency {
             Concurrency::Clients(count) => u64::from(count),
             Concurrency::PerNode(count) => u64::from(count) * node_count as u64,
@@ -219,9 +267,6 @@ impl Plan {
         if !args.rate.is_finite() || args.rate < 0.0 {
             return bad(format!("--rate {}: expected operations per second, or 0 for no limit", args.rate));
         }
-        let SplitOptions { mut options, settings } = split_options(target.as_ref(), workload.as_mut(), args)?;
-        let new_binary = faults::take_new_binary(&mut options, args)?;
-        let options = target_options(target.as_ref(), args, options, node_count, seed)?;
         let seed = options.seed;
         let backend_kind = backend_kind(args);
         if let Some(missing) = target.missing(&options).filter(|_| backend_kind == BackendKind::Local) {
@@ -242,7 +287,7 @@ impl Plan {
         let partitioned_clients =
             faults::partitioned_clients(target.as_ref(), &fault_plan.classes, concurrency);
         let backend = backend(args, backend_kind, &fault_plan, partitioned_clients, seed)?;
-        let rerun = rerun_command(program, args, run_options, target.as_ref(), seed);
+        let rerun = rerun_command(program, typed_args, typed_options, target.as_ref(), seed);
         let initial = initial::for_run(args, &run_options.initial, workload.as_ref())?;
         Ok(Plan {
             backend,
@@ -266,6 +311,9 @@ impl Plan {
             out: args.out.clone(),
             rerun,
             initial,
+            endpoints: contact.addresses,
+            warnings: contact.warnings,
+            connect_timeout,
             faults_arg: args.faults.clone(),
             fault_timing: fault_plan.timing,
             partitioned_clients,
@@ -304,6 +352,7 @@ impl Plan {
             "target": self.target.name(),
             "workload": self.workload.name(),
             "nodes": self.nodes,
+            "endpoints": self.endpoints,
             "concurrency": self.concurrency,
             "rate": self.rate,
             "time_limit_ms": ms(self.time_limit),
@@ -318,6 +367,7 @@ impl Plan {
             }).collect::<Vec<_>>(),
             "workload_options": self.settings,
             "op_timeout_ms": ms(self.op_timeout),
+            "connect_timeout_ms": ms(self.connect_timeout),
             "recovery_limit_ms": ms(self.recovery_limit),
             "check_limit_ms": ms(self.check_limit),
             "seed": self.seed,
@@ -333,14 +383,26 @@ impl Plan {
     }
 }
 
-/// Returns a target that connects to running servers of the same system.
-fn at_endpoints(target: &dyn Target, addresses: &[String], seed: u64) -> Result<Arc<dyn Target>, PlanError> {
-    let Some(kind) = target.elsewhere() else {
-        let name = target.name();
-        return Err(PlanError::Bad(format!("--endpoint supports redis and etcd, not {name}")));
-    };
-    let target = Endpoints::new(kind, addresses, seed).map_err(|error| PlanError::Bad(error.to_string()))?;
-    Ok(Arc::new(target))
+fn node_names(count: usize) -> Vec<String> {
+    (1..=count).map(|n| format!("n{n}")).collect()
+}
+
+/// Returns the arguments with the contents of `--opt-file` added.
+fn with_opt_file(args: &RunArgs, options: &RunOptions) -> Result<(RunArgs, RunOptions), PlanError> {
+    let (mut args, mut options) = (args.clone(), options.clone());
+    let Some(path) = options.opt_file.clone() else { return Ok((args, options)) };
+    let file = OptFile::read(&path).map_err(PlanError::Bad)?;
+    file.apply(&mut args.endpoint, &mut args.opt);
+    if file.has_faults && !options.fault_file.contains(&path) {
+        options.fault_file.push(path.clone());
+    }
+    // Parsing again finds the flags that conflict with the file's endpoints.
+    if let Err(error) = rerun::parse(rerun::arguments(&args, &options).iter().map(String::as_str)) {
+        let error = error.to_string();
+        let cause = error.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
+        return Err(PlanError::Bad(format!("--opt-file {}: {cause}", path.display())));
+    }
+    Ok((args, options))
 }
 
 /// Returns the selected backend. `--endpoint`, `--node` and `--image` each imply one.
@@ -440,9 +502,10 @@ fn split_options(
         }
     }
     for text in &args.opt {
-        let Some((name, value)) = text.split_once('=') else {
+        let Some((name, value)) = text.split_once('=').filter(|(name, _)| !name.contains("://")) else {
             return Err(PlanError::Bad(format!(
-                "--opt {text}: write name=value; the names are: {}",
+                "--opt {}: write name=value; the names are: {}",
+                secrets::mask_urls(text),
                 known.join(", ")
             )));
         };
@@ -477,19 +540,6 @@ fn target_options(
     Ok(options)
 }
 
-/// Returns `option` (`name=value`) with the value masked if it is a secret.
-fn mask_secret(target: &dyn Target, option: &str) -> String {
-    let (name, value) = option.split_once('=').unwrap_or((option, ""));
-    // A reference to a secret is not itself secret.
-    let is_reference = value.starts_with("env:") || value.starts_with("file:");
-    let is_secret = target.options().iter().any(|option| option.name == name && option.secret);
-    if is_secret && !(is_reference && target.refers_to_secrets()) {
-        format!("{name}=***")
-    } else {
-        option.to_owned()
-    }
-}
-
 /// Returns the shell command that repeats the run, with its seed and without secrets.
 fn rerun_command(
     program: &str,
@@ -499,35 +549,9 @@ fn rerun_command(
     seed: u64,
 ) -> String {
     let opt = args.opt.iter().map(|option| mask_secret(target, option)).collect();
-    let args = RunArgs { seed: Some(seed), opt, ..args.clone() };
+    let endpoint = args.endpoint.iter().map(|endpoint| redact(endpoint)).collect();
+    let args = RunArgs { seed: Some(seed), opt, endpoint, ..args.clone() };
     format!("{} run {}", quote(program), shell_words(&rerun::arguments(&args, run_options)))
-}
-
-/// Returns the arguments of a run with the values of secret options masked.
-pub fn without_secrets(words: &[String]) -> Vec<String> {
-    let target = words.iter().find_map(|name| target_by_name(name).ok());
-    let mask = |option: &str| {
-        let (name, value) = option.split_once('=').unwrap_or((option, ""));
-        // A reference to a secret is not itself secret.
-        if value.starts_with("env:") || value.starts_with("file:") {
-            return option.to_owned();
-        }
-        // `--endpoint` adds a `password` option that the target itself does not declare.
-        match &target {
-            Some(target) if name != "password" => mask_secret(target.as_ref(), option),
-            _ if name == "password" => format!("{name}=***"),
-            _ => option.to_owned(),
-        }
-    };
-    let mut is_option = false;
-    let word = |word: &String| match (std::mem::replace(&mut is_option, word == "--opt"), word) {
-        (true, option) => mask(option),
-        (false, word) => match word.strip_prefix("--opt=") {
-            Some(option) => format!("--opt={}", mask(option)),
-            None => word.clone(),
-        },
-    };
-    words.iter().map(word).collect()
 }
 
 /// Joins arguments into a shell command line, quoting them where needed.

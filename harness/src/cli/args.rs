@@ -136,11 +136,13 @@ pub struct RunArgs {
     /// Number of nodes [default: 5, or the nearest number that the target supports]
     #[arg(short, long, value_name = "N", help_heading = "Cluster")]
     pub nodes: Option<usize>,
-    /// Test a running Redis or etcd server at HOST:PORT instead of starting nodes (repeatable)
+    /// Test a running Redis or etcd instead of starting nodes: HOST:PORT, a URL, a socket path, a
+    /// comma-separated list, or `env:NAME` (repeatable)
     ///
-    /// No faults are injected. Configure the connection with the options `user`, `password`, `tls` and
-    /// `prefix`, for example `--opt password=env:DB_PASSWORD`.
-    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["nodes", "hosts", "backend", "image", "bug", "profile", "grudge", "when", "at_elections", "pcap", "mtu"], help_heading = "Cluster")]
+    /// Without a value, reads REDIS_URL or ETCDCTL_ENDPOINTS. The other servers of the system are
+    /// discovered. Configure the connection with options such as `user`, `password`, `tls`, `sentinel` and
+    /// `discover`, for example `--opt password=env:DB_PASSWORD`.
+    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = targets::endpoints::FROM_ENVIRONMENT, conflicts_with_all = ["nodes", "hosts", "backend", "image", "bug", "profile", "grudge", "when", "at_elections", "pcap", "mtu"], help_heading = "Cluster")]
     pub endpoint: Vec<String>,
     /// Number of clients: `10` in total, or `2n` for two per node
     #[arg(short, long, default_value = "2n", value_name = "N", help_heading = "Workload")]

@@ -2,6 +2,7 @@
 
 pub mod args;
 mod line;
+pub(crate) mod opt_file;
 pub mod options;
 pub(crate) mod rerun;
 mod values;

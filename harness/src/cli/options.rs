@@ -1,6 +1,7 @@
 //! The flags that [`CommandLine`](super::CommandLine) adds to the commands. A new flag is a new field here.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 
@@ -12,6 +13,13 @@ use crate::backend::ssh::SshHost;
 #[derive(Debug, Clone, Default, Args)]
 #[non_exhaustive]
 pub struct RunOptions {
+    /// Read `endpoint` and options from a TOML file; `--endpoint` and `--opt` take precedence
+    #[arg(long, value_name = "FILE", help_heading = "Cluster")]
+    pub opt_file: Option<PathBuf>,
+    /// Timeout for a client's connection, including TLS and login [default: a quarter of --op-timeout, or
+    /// half with --endpoint, and at least 500ms]
+    #[arg(long, value_parser = super::args::duration, value_name = "TIME", help_heading = "Workload")]
+    pub connect_timeout: Option<Duration>,
     /// Read `[fault.NAME]` tables from a TOML file, for `--faults command:NAME` (repeatable)
     #[arg(long, value_name = "FILE", help_heading = "Faults")]
     pub fault_file: Vec<PathBuf>,
@@ -24,7 +32,7 @@ pub struct RunOptions {
 impl RunOptions {
     /// Returns the values that "run again" must repeat.
     pub(super) fn values(&self) -> FieldValues {
-        field_values!(self, RunOptions { fault_file, initial })
+        field_values!(self, RunOptions { opt_file, connect_timeout, fault_file, initial })
     }
 }
 

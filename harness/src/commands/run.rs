@@ -25,6 +25,7 @@ use crate::interrupt::{Interrupt, Interrupted};
 use crate::nemesis::runner::{self, expected_crashes::ExpectedCrashes};
 use crate::output;
 use crate::plan::Plan;
+use crate::plan::endpoints::Servers;
 use crate::recorder::Recorder;
 use crate::run::execute::crash_recorder;
 use crate::run::{Progress, Verbosity, execute};
@@ -45,7 +46,7 @@ pub fn run(args: &RunArgs) -> ExitCode {
 pub fn run_with(args: &RunArgs, options: &RunOptions) -> ExitCode {
     // A 32-bit seed is random enough and short enough to type.
     let drawn_seed = u64::from(rand::random::<u32>());
-    let mut plan = match Plan::with_options(args, options, &program(), drawn_seed) {
+    let mut plan = match Plan::build(args, options, &program(), drawn_seed, Servers::Contact) {
         Ok(plan) => plan,
         Err(error) => return print_error(Exit::BadInput, &error).into(),
     };
@@ -97,6 +98,7 @@ fn run_on(backend: PreparedBackend, args: &RunArgs, plan: &Plan) -> Result<(RunD
     }
 
     let recorder = Arc::new(Recorder::create(&dir.join(results::store::file::HISTORY))?);
+    plan.warnings.iter().for_each(|warning| progress.warn(&recorder, warning));
     let runtime = nemesis_runtime()?;
     let expected_crashes = Arc::new(ExpectedCrashes::default());
     let sandbox = backend.record();

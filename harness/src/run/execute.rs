@@ -22,7 +22,7 @@ use workloads::{Capability, Generator, GeneratorExt};
 use super::cpu_usage::Stopwatch;
 use super::load::{Load, LoadError, LoadOptions, Servers, compared};
 use super::monitor;
-use super::opener::TargetClients;
+use super::opener::{TargetClients, WithConnectLimit};
 use super::pacing::{self, UnderFaults};
 use super::progress::Progress;
 use super::rate::Rate;
@@ -357,18 +357,21 @@ impl Phases<'_> {
                 op_timeout: self.plan.op_timeout,
             },
             Arc::clone(self.recorder),
-            compared(
-                self.plan.workload.as_ref(),
-                TargetClients {
-                    target: Arc::clone(&self.plan.target),
-                    cluster: self.cluster.addresses().to_vec(),
-                    options: self.plan.options.clone(),
-                    links: Arc::clone(self.links),
-                    concurrency: self.plan.concurrency,
-                    ask_for_leaders: self.plan.workload.requires() == [Capability::Election]
-                        && self.plan.target.tells_leaders(),
-                },
-            ),
+            Arc::new(WithConnectLimit(
+                self.plan.connect_timeout,
+                compared(
+                    self.plan.workload.as_ref(),
+                    TargetClients {
+                        target: Arc::clone(&self.plan.target),
+                        cluster: self.cluster.addresses().to_vec(),
+                        options: self.plan.options.clone(),
+                        links: Arc::clone(self.links),
+                        concurrency: self.plan.concurrency,
+                        ask_for_leaders: self.plan.workload.requires() == [Capability::Election]
+                            && self.plan.target.tells_leaders(),
+                    },
+                ),
+            )),
             rng,
         )
     }

@@ -3,12 +3,25 @@
 use async_trait::async_trait;
 use checkers::Process;
 use std::sync::Arc;
+use std::time::Duration;
+use targets::clients::connect_limit;
 use targets::election::ElectionClient;
 use targets::{NodeAddress, Target, TargetOptions};
 use workloads::Client;
 
 use super::load::OpenClient;
 use crate::backend::Links;
+
+/// Sets the time limit for the connections of all clients that an opener creates.
+pub(super) struct WithConnectLimit(pub(super) Duration, pub(super) Arc<dyn OpenClient>);
+
+#[async_trait]
+impl OpenClient for WithConnectLimit {
+    async fn open(&self, home: usize, process: Process) -> Result<Box<dyn Client>, String> {
+        let opening = async { self.1.open(home, process).await.map(connect_limit::inherit) };
+        connect_limit::scope(self.0, opening).await
+    }
+}
 
 /// Opens the target's clients on a cluster.
 pub struct TargetClients {

@@ -78,6 +78,10 @@ impl<'a> Settled<'a> {
 
     async fn check(&self, nodes: &[NodeAddress]) -> Result<(), String> {
         let target = self.cluster.target();
+        // Existing servers may stay down, and two addresses may lead to one server.
+        if nodes.iter().any(|node| target.endpoint(node).is_some()) {
+            return target.settled(nodes, self.cluster.options()).await;
+        }
         let mut primaries = Vec::new();
         for (node, status) in
             nodes.iter().zip(futures_all(nodes.iter().map(|node| target.status(node))).await)

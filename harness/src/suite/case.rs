@@ -10,7 +10,7 @@ use thiserror::Error;
 use super::limits::{MAX_RUNS, within};
 use crate::cli::args::RunArgs;
 use crate::cli::rerun;
-use crate::plan::{Plan, PlanError};
+use crate::plan::{Plan, PlanError, message_without_secrets};
 use crate::run::rate::Rate;
 
 const DEFAULT_RUNS: usize = 1;
@@ -143,7 +143,7 @@ pub(super) struct Estimate {
 /// Validates the arguments of a run by planning it. A missing program is not an error.
 pub(super) fn validate_run(words: &[String]) -> Result<Estimate, PlanError> {
     let (args, options) = rerun::parse(words.iter().map(String::as_str)).map_err(|error| {
-        let text = error.to_string();
+        let text = message_without_secrets(&error.to_string(), words);
         let first = text.lines().next().unwrap_or_default();
         PlanError::Bad(first.trim_start_matches("error: ").to_owned())
     })?;

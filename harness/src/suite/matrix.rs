@@ -7,7 +7,7 @@ use toml::Spanned;
 
 use super::case::{Case, Estimate, Source, SuiteError, seeds_and_minimum, validate_run};
 use super::limits::{MAX_PATTERNS, Size, within};
-use crate::plan::PlanError;
+use crate::plan::{PlanError, secrets::mask_command};
 
 /// The `what` of the plan error for a workload that the target does not support.
 const UNSUPPORTED_WORKLOAD: &str = "workload for this target";
@@ -138,7 +138,9 @@ impl MatrixTable {
 
     /// Returns every combination.
     fn cells(&self) -> Result<Vec<Cell>, String> {
-        let split = |text: &str| shlex::split(text).ok_or_else(|| format!("unclosed quote in `{text}`"));
+        let split = |text: &str| {
+            shlex::split(text).ok_or_else(|| format!("unclosed quote in `{}`", mask_command(text)))
+        };
         let common = split(&self.run)?;
         let flagged = |flag: &str, value: &str| vec![flag.to_owned(), value.to_owned()];
         let axes: [Axis<'_>; 4] = [
@@ -155,8 +157,11 @@ impl MatrixTable {
             let mut next = Vec::new();
             for (name, known) in &cells {
                 for value in values {
-                    let part =
-                        if value.is_empty() { "plain".to_owned() } else { value.replace("--opt ", "") };
+                    let part = if value.is_empty() {
+                        "plain".to_owned()
+                    } else {
+                        mask_command(value).replace("--opt ", "")
+                    };
                     let name = if name.is_empty() { part } else { format!("{name}/{part}") };
                     next.push((name, [known.clone(), words(value)?].concat()));
                 }
