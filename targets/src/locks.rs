@@ -15,6 +15,7 @@ use checkers::{Name, Process, Value};
 use tokio::time::{Instant, sleep, timeout_at};
 use workloads::{Client, Op, Outcome};
 
+use crate::clients::backoff;
 use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::lock_service::perceived_lease;
 pub use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
@@ -66,7 +67,7 @@ impl LockClient {
         let longest = MAX_ACQUIRE_WAIT.min(self.time_limit / 2);
         loop {
             let asked = Instant::now();
-            let reason = match timeout_at(deadline, self.service.acquire()).await {
+            let (reason, pause) = match timeout_at(deadline, self.service.acquire()).await {
                 Ok(Ok(Some(Grant { token, lease, kept }))) => {
                     // Round down, as for the lease, so that the recorded hold is never too long.
                     let waited = whole_ms(asked - began);
@@ -78,13 +79,17 @@ impl LockClient {
                     ];
                     return Outcome::Ok(map(&kept.into_iter().chain(rest).collect::<Vec<_>>()));
                 }
-                Ok(Ok(None)) => "held by another client".to_owned(),
-                Ok(Err(error)) => error.reason,
+                Ok(Ok(None)) => {
+                    backoff::served();
+                    ("held by another client".to_owned(), Duration::ZERO)
+                }
+                Ok(Err(error)) => (error.reason, backoff::due().saturating_duration_since(Instant::now())),
                 Err(_) => return Outcome::Fail(Value::from("the request timed out")),
             };
             self.failed_attempts += 1;
             // The factor is coprime with the range, so a client cycles through all delays.
             let wait = MIN_RETRY_DELAY + Duration::from_millis(self.failed_attempts * 7 % RETRY_JITTER_MS);
+            let wait = wait.max(pause);
             if began.elapsed() + wait >= longest {
                 return Outcome::Fail(Value::from(reason));
             }

@@ -198,6 +198,15 @@ values! {
         pub reason: Option<StrictString>,
     }
 
+    /// An existing server evicted keys, which may include those of the run.
+    #[non_exhaustive]
+    pub struct EvictionEvent = "eviction" {
+        /// The address of the server.
+        pub server: String,
+        /// The number of keys since the last such event.
+        pub keys: u64,
+    }
+
     /// The teardown could not fetch or remove something.
     pub struct TeardownFailureEvent = "left-behind" {
         /// One message per problem.
@@ -216,6 +225,13 @@ impl WarningEvent {
     /// Creates a warning with this message.
     pub fn new(text: impl Into<String>) -> Self {
         WarningEvent { text: text.into() }
+    }
+}
+
+impl EvictionEvent {
+    /// Creates the event.
+    pub fn new(server: String, keys: u64) -> Self {
+        EvictionEvent { server, keys }
     }
 }
 

@@ -10,6 +10,7 @@ use checkers::{Name, Value};
 use tokio::time::{Instant, sleep_until, timeout_at};
 use workloads::{Client, Op, Outcome};
 
+use super::backoff;
 use super::connect_limit;
 use super::definite::{ClientError, ErrorClass};
 use super::redis::{IS_REPLICA, Redirect};
@@ -17,8 +18,6 @@ use super::store::{Connection, Protocol, Request};
 
 /// The pause after every node has been tried once.
 const ROUND_PAUSE: Duration = Duration::from_millis(50);
-/// The same pause for existing servers, which other applications use too.
-const SHARED_ROUND_PAUSE: Duration = Duration::from_millis(100);
 /// The redirections that one round follows. Nodes that disagree about a slot redirect to each other.
 const MAX_REDIRECTS: usize = 3;
 
@@ -156,14 +155,12 @@ impl StoreClient {
             if let Some(answer) = self.round(op, request, key, deadline, &mut failure).await {
                 return answer;
             }
-            let mut pause = ROUND_PAUSE;
             if let Some(directory) = self.directory.clone() {
-                pause = SHARED_ROUND_PAUSE;
                 for server in directory.refresh() {
                     self.index_of(server);
                 }
             }
-            sleep_until(deadline.min(Instant::now() + pause)).await;
+            sleep_until(deadline.min(backoff::due().max(Instant::now() + ROUND_PAUSE))).await;
             if Instant::now() >= deadline {
                 break;
             }

@@ -18,7 +18,7 @@ const OPTIONS: &[TargetOption] = &[
     TargetOption::new("tls-ca", "PEM file of trusted CA certificates (default: the system's)"),
     TargetOption::new("tls-cert", "PEM file with the client certificate"),
     TargetOption::new("tls-key", "PEM file with the client's private key"),
-    TargetOption::new("prefix", "prefix for all keys; it must be unused (default: random)"),
+    TargetOption::new("prefix", "text before the unique prefix of the run's keys (default: none)"),
     TargetOption::new(
         "reads",
         "read mode: primary (default) or home for Redis; linearizable (default) or serializable for etcd",

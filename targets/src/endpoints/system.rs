@@ -260,6 +260,11 @@ impl System {
         self.settings.kind
     }
 
+    /// Returns the time limit for one request of the harness.
+    pub(super) fn limit(&self) -> Duration {
+        self.settings.limit
+    }
+
     /// Returns the prefix of the run's keys.
     pub(crate) fn prefix(&self) -> &str {
         &self.settings.prefix

@@ -152,7 +152,7 @@ fn wait_and_clean_up(watch: OwnedFd, owner: &Owner) -> i32 {
 }
 
 /// Shields the process from Ctrl-C, SIGHUP and SIGTERM. It exits on its own soon after the controller.
-fn detach() {
+pub(crate) fn detach() {
     // With a different name, this process survives a kill of `stormglass` by name.
     let _ = nix::sys::prctl::set_name(c"storm-caretaker");
     let _ = setsid();

@@ -20,7 +20,7 @@
 //! | `cleanup` | the process that removes them when the controller exits |
 
 mod bundle;
-mod cleanup;
+pub(crate) mod cleanup;
 mod container;
 mod engine;
 mod image;

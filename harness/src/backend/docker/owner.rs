@@ -45,7 +45,7 @@ pub enum ControllerState {
 
 impl Owner {
     /// Creates a new run id owned by the current process.
-    pub(super) fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         let pid = std::process::id();
         Ok(Owner {
             run: format!("{:08x}", rand::random::<u32>()),
@@ -58,7 +58,7 @@ impl Owner {
     }
 
     /// Returns the labels for the run's resources.
-    pub(super) fn labels(&self) -> HashMap<String, String> {
+    pub(crate) fn labels(&self) -> HashMap<String, String> {
         let labels = [
             (RUN, self.run.clone()),
             (PID, self.pid.to_string()),
@@ -70,7 +70,7 @@ impl Owner {
     }
 
     /// Parses the labels. Returns `None` if they have no run id.
-    pub(super) fn of(labels: &HashMap<String, String>) -> Option<Self> {
+    pub(crate) fn of(labels: &HashMap<String, String>) -> Option<Self> {
         let text = |name: &str| labels.get(name).cloned().unwrap_or_default();
         let run = labels.get(RUN)?.clone();
         let (pid, began) = (text(PID).parse().unwrap_or(0), text(BEGAN).parse().unwrap_or(0));
@@ -80,7 +80,7 @@ impl Owner {
     /// Determines whether the controller is alive. `active` says whether one of the run's containers is
     /// running. Containers exit with their controller, so this is the only evidence about a controller
     /// on another machine.
-    pub(super) fn controller_state(&self, active: bool) -> ControllerState {
+    pub(crate) fn controller_state(&self, active: bool) -> ControllerState {
         let same_boot = boot_id().is_ok_and(|boot| boot == self.boot);
         let same_namespace = pid_namespace().is_ok_and(|namespace| namespace == self.namespace);
         match (same_boot, same_namespace) {

@@ -2,6 +2,7 @@
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use crate::clients::backoff;
 use crate::clients::definite::ClientError;
 use crate::clients::resp::{self, Reply};
 use crate::clients::socket::Socket;
@@ -29,7 +30,8 @@ impl Dialer {
     /// sent yet.
     pub(crate) async fn dial(&self, address: &str) -> Result<RespConnection, ClientError> {
         let stream = Socket::connect(address, self.security.as_ref()).await?;
-        let mut connection = RespConnection { stream, received: Vec::new(), asking: false };
+        let mut connection =
+            RespConnection { stream, address: address.to_owned(), received: Vec::new(), asking: false };
         if let Some(password) = &self.password {
             let args: Vec<&str> =
                 ["AUTH"].into_iter().chain(self.user.as_deref()).chain([password.as_str()]).collect();
@@ -78,6 +80,7 @@ pub(crate) fn field<'a>(reply: &'a Reply, name: &str) -> Option<&'a str> {
 /// A buffered connection to a Redis server.
 pub(crate) struct RespConnection {
     stream: Socket,
+    address: String,
     received: Vec<u8>,
     /// Whether `ASKING` precedes the commands.
     asking: bool,
@@ -109,6 +112,7 @@ impl RespConnection {
             let command: Vec<String> = args.iter().map(|word| (*word).to_owned()).collect();
             return Ok(self.call_all(&[command]).await?.pop().unwrap_or(Reply::Nil));
         }
+        backoff::count(&self.address, 1);
         self.send(&resp::request(args)).await?;
         self.reply().await
     }
@@ -132,6 +136,7 @@ impl RespConnection {
                 _ => {}
             }
         }
+        backoff::count(&self.address, commands.len() + asked.iter().filter(|asks| **asks).count());
         self.send(&bytes).await?;
         let mut replies = Vec::with_capacity(commands.len());
         for asks in asked {
