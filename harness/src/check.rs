@@ -108,13 +108,14 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
         unfinished::retract_unproven(&mut checker_results);
     }
     check_run(&input, &log, &mut checker_results, &mut coverage);
-    let results = RunResults {
+    let mut results = RunResults {
         headline: Headline::of(&checker_results, input.history, &log),
         stats: Stats::of(input.history),
         seed: input.seed,
         plan: input.plan,
         ..RunResults::new(checker_results, coverage, recovery(&log), &input.trouble)
     };
+    results::overview::clarify(&mut results, history, &log);
     CheckOutput { results, counterexample }
 }
 
@@ -160,7 +161,7 @@ fn incomplete_reason(log: &NemesisLog, plan: &Json) -> Option<String> {
     }
     let Recovery { recovered, reason, .. } = recovery(log);
     recovered.is_none().then(|| {
-        let unknown = "could not determine whether the system recovered after the faults";
+        let unknown = "could not determine whether the system recovered";
         if reason.is_empty() { unknown.to_owned() } else { format!("{unknown}: {reason}") }
     })
 }
@@ -336,7 +337,7 @@ mod tests {
         assert_eq!(checked(COMPLETE_RUN).verdict, Verdict::Valid, "{}", checked(COMPLETE_RUN).reason);
         for (lines, reason) in [
             (without("done"), "the run did not finish; it ended in the phase `final-reads`"),
-            (without("\"recovery\""), "could not determine whether the system recovered after the faults"),
+            (without("\"recovery\""), "could not determine whether the system recovered"),
             (
                 COMPLETE_RUN.to_owned() + &mark("settle", r#"{"missing":"no node is primary"}"#),
                 "did not settle",

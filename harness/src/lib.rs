@@ -23,6 +23,7 @@
 //! | [`sandbox`] | namespaces that keep anything from outliving the run |
 //! | [`suite`] | executes suite files |
 //! | [`serve`] | the web interface for stored runs |
+//! | `metrics` | metrics for Prometheus |
 //! | [`doctor`] | probes the machine's capabilities |
 //! | [`host_info`] | kernel and Git details for `plan.json` |
 //! | [`interrupt`] | Ctrl-C handling |
@@ -43,6 +44,7 @@ pub mod exit;
 pub mod host_info;
 pub mod interrupt;
 pub mod memory;
+mod metrics;
 pub mod nearest;
 pub mod nemesis;
 pub mod nodes;

@@ -5,6 +5,7 @@
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
+use std::os::fd::AsRawFd;
 
 /// The width to which lists and tables are wrapped.
 const COLUMNS: usize = 80;
@@ -22,6 +23,16 @@ pub fn out(line: impl Display) {
 /// Prints a line to standard error.
 pub fn err(line: impl Display) {
     let _ = writeln!(std::io::stderr(), "{line}");
+}
+
+/// Returns the width for a summary on `stream`: `COLUMNS`, else the terminal's width, else a default.
+pub(crate) fn width(stream: &impl AsRawFd) -> usize {
+    let mut size = libc::winsize { ws_row: 0, ws_col: 0, ws_xpixel: 0, ws_ypixel: 0 };
+    // SAFETY: TIOCGWINSZ writes one `winsize` through the pointer, or fails and writes nothing.
+    unsafe { libc::ioctl(stream.as_raw_fd(), libc::TIOCGWINSZ, &raw mut size) };
+    let requested = std::env::var("COLUMNS").ok().and_then(|text| text.parse::<usize>().ok());
+    let mut widths = requested.into_iter().chain([usize::from(size.ws_col)]);
+    widths.find(|width| *width > 0).unwrap_or(results::summary::WIDTH)
 }
 
 /// Returns `prefix` followed by `text`, wrapped at spaces. Continuation lines are indented by `indent`,

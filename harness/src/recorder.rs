@@ -10,10 +10,14 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use checkers::{Event, EventType, jsonl};
+use results::nemesis::events::WallClockEvent;
+use results::overview::Addresses;
 use thiserror::Error;
+
+use crate::metrics::{Snapshot, Tally};
 
 /// How long an event may wait in memory before it is written.
 const LINGER: Duration = Duration::from_millis(5);
@@ -59,6 +63,7 @@ struct Shared {
 struct State {
     next_index: u64,
     pending: Vec<u8>,
+    tally: Tally,
     closed: bool,
     error: Option<RecorderError>,
 }
@@ -113,6 +118,7 @@ impl Recorder {
         }
         let mut state = self.shared.lock();
         event.time = self.now();
+        state.tally.add(&event);
         let index = state.next_index;
         let start = state.pending.len();
         match jsonl::write_event(&mut state.pending, index, &event) {
@@ -141,6 +147,23 @@ impl Recorder {
     /// Returns the counts of the client events recorded so far.
     pub fn counts(&self) -> &Counts {
         &self.shared.counts
+    }
+
+    pub(crate) fn snapshot(&self) -> Snapshot {
+        self.shared.lock().tally.snapshot()
+    }
+
+    /// Returns the addresses of the existing servers recorded so far.
+    pub(crate) fn addresses(&self) -> Addresses {
+        self.shared.lock().tally.addresses()
+    }
+
+    /// Returns the event that relates the run's clock to the wall clock.
+    pub(crate) fn wall_clock(&self) -> WallClockEvent {
+        let start = UNIX_EPOCH.elapsed().ok().map(|now| now.saturating_sub(self.began.elapsed()));
+        let mut event = WallClockEvent::default();
+        event.unix_ms = start.map(|start| start.as_millis() as u64);
+        event
     }
 
     /// Returns the first write error, if any.

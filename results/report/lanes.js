@@ -6,7 +6,7 @@
 const LANE = {height: 40, bar: 24, gutter: 74, gap: 16, letter: 7.05, top: 12};
 
 /** Where each event goes: from left to right, with room for the label of each bar. */
-function placeEvents(operations) {
+function placeEvents(operations, extra) {
   const events = operations.flatMap(op => [
     {position: op.call, time: op.call_time, op, begins: true},
     ...(op.ret === null || op.ret === undefined ? [] : [{position: op.ret, time: op.ret_time, op}]),
@@ -23,12 +23,12 @@ function placeEvents(operations) {
   const open = operations.filter(op => op.right === undefined);
   const edge = Math.max(x + LANE.gap, ...open.map(op => op.left + op.width + LANE.gap));
   open.forEach(op => { op.right = edge; op.open = true; });
-  return {events, edge: spread(operations, events, edge)};
+  return {events, edge: spread(operations, events, edge, extra)};
 }
 
 /** Takes the room that there is, for few operations. */
-function spread(operations, events, edge) {
-  const room = Math.min(innerWidth, 1240) - 170;
+function spread(operations, events, edge, extra) {
+  const room = Math.min(innerWidth, 1240) - 170 - extra;
   const factor = Math.min(2, (room - LANE.gutter) / (edge - LANE.gutter));
   if (factor <= 1) return edge;
   const wide = x => LANE.gutter + (x - LANE.gutter) * factor;
@@ -61,12 +61,14 @@ function laneDrawing(data, quoted, blocked, order) {
     op.width = op.label.length * LANE.letter + 16 + (op.order ? 20 : 0);
   });
   const processes = [...new Set(operations.map(op => op.process))].sort((a, b) => a - b);
-  const {events, edge} = placeEvents(operations);
+  // Addresses need more room than node names.
+  const extra = Math.min(240, LANE.letter * Math.max(0, ...operations.map(op => (nodeOf(data, op) || "").length - 2)));
+  const {events, edge} = placeEvents(operations, extra);
   const height = LANE.top + processes.length * LANE.height + 40;
   const width = edge + 64 - LANE.gutter;
   const y = process => LANE.top + processes.indexOf(process) * LANE.height;
   // The names stay where they are when the lanes are scrolled.
-  const names = svg("svg", {class: "names", width: LANE.gutter, height, "aria-hidden": "true"});
+  const names = svg("svg", {class: "names", width: LANE.gutter + extra, height, "aria-hidden": "true"});
   const drawing = svg("svg", {width, height, viewBox: `${LANE.gutter} 0 ${width} ${height}`, role: "group", "aria-label": "Operations of the failing window, one lane per process"});
   for (const process of processes) {
     const middle = y(process) + LANE.height / 2;

@@ -1,7 +1,8 @@
 // Puts the sections together and follows links into them.
 
 function contents(data, sections) {
-  const names = {rerun: "Run again", evidence: "Evidence", coverage: "Coverage", recovery: "Recovery", statistics: "Statistics",
+  const names = {warnings: "Warnings", rerun: "Run again", evidence: "Evidence", outages: "Outages", servers: "Servers",
+    coverage: "Coverage", recovery: "Recovery", statistics: "Statistics",
     charts: "Charts", timeline: "Timeline", crashes: "Crashes", errors: "Errors", logs: "Logs", checkers: "Checkers", files: "Data"};
   return el("nav", {"aria-label": "Sections"}, el("div", {},
     el("a", {class: "brand", href: "#verdict"}, "Stormglass"),
@@ -27,8 +28,10 @@ function main() {
   const data = loadRun();
   const {section: shownTimeline, timeline} = timelineSection(data);
   const {section: shownLogs, logs} = logsSection(data);
+  const dom = {el, section, table};
   const sections = [
-    verdictSection(data), rerunSection(data), evidenceSection(data), coverageSection(data), recoverySection(data),
+    verdictSection(data), warningsSection(data.overview, dom), rerunSection(data), evidenceSection(data),
+    data.ops.count && outagesSection(data.overview, dom), serversSection(data.overview, dom), coverageSection(data), recoverySection(data),
     statisticsSection(data), chartsSection(data), shownTimeline, crashesSection(data), errorsSection(data), shownLogs,
     checkersSection(data), filesSection(data),
   ].filter(Boolean);

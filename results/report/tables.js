@@ -46,14 +46,14 @@ function impactPanel(data) {
   const rows = impacts.map(impact => {
     const from = impact.from / 1e9;
     return [
-      el("a", {href: "#t=" + from.toFixed(3) + "s"}, clockText(data, from, 0.01)), impact.fault,
+      [el("a", {href: "#t=" + from.toFixed(3) + "s"}, clockText(data, from, 0.01)), " ", el("span", {class: "muted"}, timeOfDay(data.overview, impact.from))], impact.fault,
       impact.to === null ? "until the end" : milliseconds((impact.to - impact.from) / 1e6),
       impact.completed ? percent(impact.ok, impact.completed) : "none completed", milliseconds(impact.longest_gap_ms),
       impact.recovery_ms === null ? el("span", {class: "muted"}, impact.to === null ? "" : "unknown: another fault was active, or the run ended") : milliseconds(impact.recovery_ms),
     ];
   });
-  const list = table([{head: "Start", number: true}, {head: "Fault"}, {head: "Duration", number: true}, {head: "Success rate", number: true},
-    {head: "Longest outage", number: true}, {head: "All clients recovered after", number: true}], rows);
+  const list = table([{head: "Start", number: true}, {head: "Fault", wide: true}, {head: "Duration", number: true}, {head: "Success rate", number: true},
+    {head: "Longest time without ok", number: true}, {head: "All clients recovered after", number: true}], rows);
   return el("div", {class: "panel"}, el("h3", {}, "Impact of each fault on clients"),
     rows.length > 12 ? el("details", {}, el("summary", {}, plural(rows.length, "fault")), list) : list,
     note(impacts_omitted, "more fault", " in results.json."));
@@ -88,9 +88,11 @@ function attemptList(data, attempts) {
 function recoverySection(data) {
   const {recovered, seconds, reason} = data.recovery;
   if (recovered === null || recovered === undefined) return null;
+  if (recovered && !data.faults.length) return null;
+  const after = data.faults.length ? "after the last fault was healed." : "after the load. Stormglass injected no faults.";
   const took = seconds === null || seconds === undefined ? "" : (recovered ? " Recovery took " : " Stormglass waited ") + seconds.toFixed(2) + " s.";
   return section("recovery", "Recovery", el("div", {class: "panel"},
-    el("p", {}, el("b", {class: recovered ? "word-valid" : "word-invalid"}, recovered ? "✓ The system recovered after the last fault was healed." : "✕ The system did not recover after the last fault was healed."), took),
+    el("p", {}, el("b", {class: recovered ? "word-valid" : "word-invalid"}, recovered ? "✓ The system recovered " + after : "✕ The system did not recover " + after), took),
     reason ? el("p", {class: "muted"}, reason) : null));
 }
 
@@ -112,7 +114,7 @@ function statisticsSection(data) {
       timed ? tile(count(Math.round(all.ok.count / stats.duration_ms * 1e3)), "ok per second") : null,
       stats.messages_per_operation ? tile(stats.messages_per_operation.toFixed(1), "network messages per successful operation") : null,
       timed && served ? tile(percent(served.share, 1), `availability: ${milliseconds(served.interval_ms)} intervals with at least one success`) : null,
-      timed && gap ? tile(el("a", {href: "#t=" + (gap.start_time / 1e9).toFixed(3) + "s"}, milliseconds(gap.length_ms)), "longest outage") : null),
+      timed && gap ? tile(el("a", {href: "#t=" + (gap.start_time / 1e9).toFixed(3) + "s"}, milliseconds(gap.length_ms)), "longest time without ok") : null),
     functionsPanel(stats, timed), nodesPanel(availability));
 }
 

@@ -37,7 +37,8 @@ function whereAndWhen(data) {
   const when = at === null ? null : [since, el("a", {href: "#op=" + at}, timed ? clockText(data, found.time / 1e9) : "event " + count(at))];
   const element = data.evidence.length && "element" in data.evidence[0];
   const during = found.faults.length ? found.faults.join(", ") : data.coverage.faults.length && found.time !== null ? "none" : null;
-  return facts([["Anomaly", found.anomaly], ["When", when], [element ? "Element" : "Key", found.key === null ? null : oneLine(found.key)],
+  return facts([["Anomaly", found.anomaly], ["When", when], ["Seen at", timed ? timeOfDay(data.overview, found.time) : null],
+    ["Seen on", data.overview.violation_server], [element ? "Element" : "Key", found.key === null ? null : oneLine(found.key)],
     ["Expected", found.expected], ["Extent", found.extent], [since ? "Faults in that interval" : "Active or recent faults", during], ["Checker", found.checker]]);
 }
 
@@ -50,7 +51,7 @@ function verdictSection(data) {
   return el("header", {class: "verdict is-" + data.verdict, id: "verdict"},
     el("div", {class: "icon", "aria-hidden": "true"}, ICONS[data.verdict] || "?"),
     el("div", {},
-      el("div", {class: "class"}, [data.title, seededBugs(data), "exit code " + data.exit_code].filter(Boolean).join(" · ")),
+      el("div", {class: "class"}, [data.title, seededBugs(data), data.overview.start, "exit code " + data.exit_code].filter(Boolean).join(" · ")),
       el("h1", {}, headline(data)),
       el("p", {}, reason), more, failure, whereAndWhen(data)));
 }

@@ -86,7 +86,9 @@ impl Headline {
                 _ => None,
             },
             extent: extent(result, anomaly(evidence)),
-            faults: time.map(|time| active_faults(log, since.unwrap_or(time), time)).unwrap_or_default(),
+            faults: time
+                .map(|time| active_faults(log, since.unwrap_or(time), time, FAULT_LOOKBACK))
+                .unwrap_or_default(),
         })
     }
 }
@@ -144,12 +146,12 @@ fn last_event(evidence: &Evidence) -> Option<usize> {
     quoted(evidence).iter().map(end).max()
 }
 
-/// Returns the labels of the faults that were active between the two times, or shortly before.
-fn active_faults(log: &NemesisLog, since: u64, time: u64) -> Vec<String> {
+/// Returns the labels of the faults that were active between the two times, or up to `lookback` before.
+pub(crate) fn active_faults(log: &NemesisLog, since: u64, time: u64, lookback: u64) -> Vec<String> {
     let mut named = BTreeSet::new();
     let relevant = log.attempts.iter().filter(|attempt| {
         let healed = attempt.heal.as_ref().filter(|heal| heal.healed);
-        let end = healed.map_or(u64::MAX, |heal| heal.time.saturating_add(FAULT_LOOKBACK));
+        let end = healed.map_or(u64::MAX, |heal| heal.time.saturating_add(lookback));
         attempt.outcome != Outcome::Skipped && attempt.time <= time && since <= end
     });
     let labels = relevant

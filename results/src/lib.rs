@@ -15,6 +15,7 @@
 //! | [`nemesis`] | faults, phases and crashes, read from the history |
 //! | [`headline`] | a summary of the first violation |
 //! | [`impact`] | the effect of each fault on clients |
+//! | [`overview`] | servers, outages, errors and warnings |
 //! | [`store`] | writing and reading run directories |
 //! | [`report`] | `report.html` |
 //! | [`summary`] | a short summary for terminals and as Markdown |
@@ -63,6 +64,7 @@ pub mod headline;
 pub mod impact;
 mod lanes;
 pub mod nemesis;
+pub mod overview;
 mod page;
 pub mod report;
 pub mod run_results;

@@ -1,17 +1,22 @@
 //! Renders a short summary of a run for a terminal or as Markdown.
 
+mod overview;
+
 use std::fmt::Write as _;
 
 use checkers::Verdict;
 
 use crate::compose::exit_code;
 use crate::coverage::{CoverageVerdict, FaultCoverage};
+use crate::overview::Overview;
 use crate::run_results::{CheckerResult, HARNESS, RunResults};
 use crate::service::Served;
 use crate::text::{shorten, visible};
 
-/// The line width. Longer paths and command arguments are never split.
-const WIDTH: usize = 100;
+/// The line width if the output is not a terminal. Longer paths and command arguments are never split.
+pub const WIDTH: usize = 100;
+const MIN_WIDTH: usize = 40;
+const MAX_WIDTH: usize = 160;
 /// The offset of the second column.
 const INDENT: usize = 13;
 /// The maximum number of checkers, and of fault classes, to list.
@@ -26,6 +31,14 @@ pub struct Summary<'a> {
     pub results: &'a RunResults,
     /// The path of the report as it should be displayed.
     pub report: Option<&'a str>,
+}
+
+/// A [`Summary`] that also shows servers, outages and warnings.
+#[derive(Clone, Copy, Debug)]
+pub struct FullSummary<'a> {
+    results: &'a RunResults,
+    report: Option<&'a str>,
+    overview: &'a Overview,
 }
 
 /// Whether to color terminal output.
@@ -45,7 +58,7 @@ struct Row {
 }
 
 enum RowKind {
-    /// Wrapped, and truncated after this many lines.
+    /// Wrapped, and truncated after this many lines of the default width.
     Prose(usize),
     /// Wrapped with shell line continuations.
     Command,
@@ -53,9 +66,27 @@ enum RowKind {
     Path,
 }
 
-impl Summary<'_> {
+impl<'a> Summary<'a> {
+    /// Adds the overview of the run.
+    pub fn with(self, overview: &'a Overview) -> FullSummary<'a> {
+        FullSummary { results: self.results, report: self.report, overview }
+    }
+
     /// Renders at most 25 newline-terminated lines for a terminal.
     pub fn terminal(&self, color: Color) -> String {
+        self.with(&Overview::default()).terminal(color, WIDTH)
+    }
+
+    /// Renders the summary as a Markdown section.
+    pub fn markdown(&self) -> String {
+        self.with(&Overview::default()).markdown()
+    }
+}
+
+impl FullSummary<'_> {
+    /// Renders newline-terminated lines for a terminal with this many columns.
+    pub fn terminal(&self, color: Color, width: usize) -> String {
+        let width = width.clamp(MIN_WIDTH, MAX_WIDTH);
         let results = self.results;
         let (icon, code) = match results.verdict {
             Verdict::Valid => ("✓", "32"),
@@ -64,35 +95,39 @@ impl Summary<'_> {
         };
         let head = format!("{icon} {}", results.verdict.as_str().to_uppercase());
         let head = if color == Color::On { format!("\x1b[1;{code}m{head}\x1b[0m") } else { head };
-        let title = wrap(&results.title(), 60, 1).remove(0);
+        let title = wrap(&results.title(), width - "? UNKNOWN    (exit code 255)".len(), 1).remove(0);
         let mut out = format!("{head}  {title}  (exit code {})\n", results.exit_code);
-        for line in self.reason_lines() {
+        for line in self.reason_lines(width) {
             let _ = writeln!(out, "  {line}");
         }
         out.push('\n');
         for row in self.rows() {
-            row.write(&mut out);
+            row.write(&mut out, width);
         }
         out
     }
 
     /// Wraps the reason. If a harness failure quotes a log, keeps the last lines, which usually name the
     /// cause.
-    fn reason_lines(&self) -> Vec<String> {
+    fn reason_lines(&self, width: usize) -> Vec<String> {
         let reason = self.results.reason.as_str();
         let parts = reason.split_once('\n').filter(|_| self.results.exit_code == exit_code::HARNESS_FAILURE);
         let (sentence, log) = parts.unwrap_or((reason, ""));
         let log: Vec<&str> = log.lines().collect();
         let tail = &log[log.len().saturating_sub(QUOTED_LINES)..];
-        let quoted: Vec<String> = tail.iter().flat_map(|line| wrap(line, WIDTH - 4, 3)).collect();
+        let quoted: Vec<String> = tail.iter().flat_map(|line| wrap(line, width - 4, 3)).collect();
         let quoted =
             quoted[quoted.len().saturating_sub(QUOTED_LINES)..].iter().map(|line| format!("| {line}"));
-        wrap(sentence, WIDTH - 2, 3).into_iter().chain(quoted).collect()
+        wrap(sentence, width - 2, scaled(4, width)).into_iter().chain(quoted).collect()
     }
 
     /// Returns the most frequent error if it may explain an `unknown` verdict or a failed recovery.
     fn error_line(&self) -> Option<String> {
-        let group = self.results.stats.operations.errors.first()?;
+        let operations = &self.results.stats.operations;
+        // In a run, the overview has the errors, except those that look like contention.
+        let never_succeeded = |f| operations.by_f.get(f).is_some_and(|outcomes| outcomes.ok.count == 0);
+        let group =
+            operations.errors.iter().find(|group| !self.overview.is_run || never_succeeded(&group.f))?;
         matches!(self.results.exit_code, exit_code::UNKNOWN | exit_code::NOT_RECOVERED)
             .then(|| format!("{}× {}: {}", group.count, group.f, group.error))
     }
@@ -103,6 +138,15 @@ impl Summary<'_> {
         let mut add = |label, text: String, kind| rows.push(Row { label, text, kind });
         if let Some(evidence) = self.other_evidence() {
             add("evidence", evidence, RowKind::Prose(2));
+        }
+        if let Some(line) = self.violation_line() {
+            add("when", line, RowKind::Prose(2));
+        }
+        for warning in limited(self.overview.warnings.clone()) {
+            add("warning", warning, RowKind::Prose(6));
+        }
+        for (n, line) in limited(self.server_lines()).into_iter().enumerate() {
+            add(if n == 0 { "servers" } else { "" }, line, RowKind::Prose(3));
         }
         // Without a violation, the reason already states the failure.
         if let Some(failure) = results.checker(HARNESS).filter(|_| results.verdict == Verdict::Invalid) {
@@ -127,7 +171,9 @@ impl Summary<'_> {
             RowKind::Prose(if insufficient { 2 } else { 1 }),
         );
         for fault in coverage.faults.iter().take(MAX_LISTED) {
-            add("", fault_line(fault, Served::under(&fault.class, results)), RowKind::Prose(1));
+            let line =
+                fault_line(&self.fault_name(&fault.class), fault, Served::under(&fault.class, results));
+            add("", line, RowKind::Prose(if self.overview.is_run { 3 } else { 1 }));
         }
         if coverage.faults.len() > MAX_LISTED {
             add("", format!("… and {} more", coverage.faults.len() - MAX_LISTED), RowKind::Prose(1));
@@ -137,8 +183,10 @@ impl Summary<'_> {
             let share = 100.0 * effort.share();
             add("", format!("the harness used {share:.0} % of {} cores", effort.cores), RowKind::Prose(1));
         }
-        if let Some(line) = self.error_line() {
-            add("top error", line, RowKind::Prose(1));
+        for (label, lines) in [("outages", self.outage_lines()), ("errors", self.error_lines())] {
+            for (n, line) in lines.into_iter().enumerate() {
+                add(if n == 0 { label } else { "" }, line, RowKind::Prose(3));
+            }
         }
         if let Some(line) = self.recovery_line() {
             add("recovery", line, RowKind::Prose(2));
@@ -180,6 +228,10 @@ impl Summary<'_> {
 
     fn recovery_line(&self) -> Option<String> {
         let recovery = &self.results.recovery;
+        let had_faults = self.results.coverage.faults.iter().any(|it| it.installed + it.indeterminate > 0);
+        if !had_faults && recovery.recovered? {
+            return None;
+        }
         let time = recovery.seconds.map(|seconds| format!("{seconds:.1} s")).unwrap_or_default();
         let line = match (recovery.recovered?, time.as_str()) {
             (true, "") => "recovered".to_owned(),
@@ -206,6 +258,9 @@ impl Summary<'_> {
         );
         if let Some(evidence) = self.other_evidence() {
             let _ = writeln!(out, "> {}\n", markdown(&evidence, 1000));
+        }
+        for warning in &self.overview.warnings {
+            let _ = writeln!(out, "**Warning:** {}\n", markdown(warning, 1000));
         }
         if !results.checkers.0.is_empty() {
             out.push_str("| checker | verdict | algorithm | time |\n|---|---|---|---:|\n");
@@ -235,7 +290,7 @@ impl Summary<'_> {
                 let _ = writeln!(
                     out,
                     "| {} | {} | {} | {} | {} | {} | {served} |",
-                    markdown(&fault.class, 80),
+                    markdown(&self.fault_name(&fault.class), 200),
                     if fault.requested { "yes" } else { "no" },
                     fault.installed,
                     fault.skipped,
@@ -245,12 +300,22 @@ impl Summary<'_> {
             }
             out.push('\n');
         }
+        self.write_outage_table(&mut out);
+        if let Some(start) = self.overview.clock.start() {
+            let _ = writeln!(out, "- Started: {start}");
+        }
+        if let Some(line) = self.violation_line() {
+            let _ = writeln!(out, "- Violation: {}", markdown(&line, 400));
+        }
+        for line in self.server_lines() {
+            let _ = writeln!(out, "- Servers: {}", markdown(&line, 1000));
+        }
         let _ = writeln!(out, "- Operations: {}", markdown(&self.operations_line(), 300));
         if let Some(line) = self.recovery_line() {
             let _ = writeln!(out, "- Recovery: {}", markdown(&line, 500));
         }
-        if let Some(line) = self.error_line() {
-            let _ = writeln!(out, "- Most frequent error: {}", markdown(&line, 300));
+        for line in self.error_lines() {
+            let _ = writeln!(out, "- Error: {}", markdown(&line, 500));
         }
         let _ = writeln!(out, "- Exit code: {}", results.exit_code);
         if let Some(seed) = results.seed {
@@ -267,10 +332,14 @@ impl Summary<'_> {
 }
 
 impl Row {
-    fn write(&self, out: &mut String) {
+    fn write(&self, out: &mut String, width: usize) {
         let lines = match self.kind {
-            RowKind::Prose(max_lines) => wrap(&self.text, WIDTH - INDENT, max_lines),
-            RowKind::Command => wrap_command(&self.text),
+            RowKind::Prose(max_lines) => {
+                let indent = if self.text.starts_with("  ") { "  " } else { "" };
+                let lines = wrap(&self.text, width - INDENT - indent.len(), scaled(max_lines, width));
+                lines.iter().map(|line| format!("{indent}{line}")).collect()
+            }
+            RowKind::Command => wrap_command(&self.text, width - INDENT),
             RowKind::Path => vec![self.text.clone()],
         };
         for (n, line) in lines.iter().enumerate() {
@@ -279,6 +348,17 @@ impl Row {
             let _ = writeln!(out, "  {label:<width$}{line}");
         }
     }
+}
+
+/// Returns how many lines of `width` hold as much text as `lines` lines of the default width.
+fn scaled(lines: usize, width: usize) -> usize {
+    if width < WIDTH { (lines * (WIDTH - INDENT)).div_ceil(width - INDENT) + 1 } else { lines }
+}
+
+fn limited(mut lines: Vec<String>) -> Vec<String> {
+    let others = lines.split_off(lines.len().min(MAX_LISTED)).len();
+    lines.extend((others > 0).then(|| format!("… and {others} more in the report")));
+    lines
 }
 
 fn checker_line(name: &str, result: &CheckerResult) -> String {
@@ -291,8 +371,8 @@ fn checker_line(name: &str, result: &CheckerResult) -> String {
     format!("{icon} {name}: {} ({}, {took:.1} s)", result.verdict, result.algorithm)
 }
 
-fn fault_line(fault: &FaultCoverage, served: Option<Served>) -> String {
-    let mut line = format!("{}: {} installed, {} healed", fault.class, fault.installed, fault.healed);
+fn fault_line(name: &str, fault: &FaultCoverage, served: Option<Served>) -> String {
+    let mut line = format!("{name}: {} installed, {} healed", fault.installed, fault.healed);
     for (count, what) in [(fault.skipped, "skipped"), (fault.indeterminate, "indeterminate")] {
         if count > 0 {
             let _ = write!(line, ", {count} {what}");
@@ -344,15 +424,27 @@ fn wrap(text: &str, width: usize, max_lines: usize) -> Vec<String> {
 }
 
 /// Wraps a command using shell line continuations.
-fn wrap_command(command: &str) -> Vec<String> {
+fn wrap_command(command: &str, width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
-    // A line break inside quotes would change the command, so such a command stays on one line.
-    if command.contains(['\'', '"', '\\']) || command.chars().count() <= WIDTH - INDENT {
+    if command.chars().count() <= width {
         return vec![command.to_owned()];
     }
-    for word in command.split(' ') {
+    // A line break inside quotes would change the command.
+    let (mut quote, mut is_escaped) = (None, false);
+    let ends_word = |c: char| {
+        match (quote, c) {
+            _ if is_escaped => is_escaped = false,
+            (None, ' ') => return true,
+            (None | Some('"'), '\\') => is_escaped = true,
+            (None, '\'' | '"') => quote = Some(c),
+            _ if quote == Some(c) => quote = None,
+            _ => {}
+        }
+        false
+    };
+    for word in command.split(ends_word) {
         let Some(line) = lines.last_mut() else { break };
-        if !line.is_empty() && line.chars().count() + word.chars().count() + 3 > WIDTH - INDENT {
+        if !line.is_empty() && line.chars().count() + word.chars().count() + 3 > width {
             line.push_str(" \\");
             lines.push(format!("  {word}"));
         } else {

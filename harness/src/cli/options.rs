@@ -27,12 +27,15 @@ pub struct RunOptions {
     /// key [default: empty]
     #[arg(long, value_name = "VALUE", allow_negative_numbers = true, help_heading = "Checking")]
     pub initial: Vec<String>,
+    /// Write Prometheus metrics to FILE every second, for node_exporter's textfile collector
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    pub metrics_file: Option<PathBuf>,
 }
 
 impl RunOptions {
     /// Returns the values that "run again" must repeat.
     pub(super) fn values(&self) -> FieldValues {
-        field_values!(self, RunOptions { opt_file, connect_timeout, fault_file, initial })
+        field_values!(self, RunOptions { opt_file, connect_timeout, fault_file, initial } skip { metrics_file })
     }
 }
 

@@ -21,7 +21,7 @@ static DEFAULTS: LazyLock<FieldValues> = LazyLock::new(|| {
 });
 
 /// Returns the arguments of `stormglass run` that parse to `args` and `options`. Omits default values and
-/// the flags that only affect terminal output.
+/// the flags that only affect terminal output or monitoring.
 pub(crate) fn arguments(args: &RunArgs, options: &RunOptions) -> Vec<String> {
     let mut changed = values(args, options);
     changed.retain(|field| !DEFAULTS.contains(field));
@@ -80,7 +80,8 @@ mod tests {
         let samples =
             ["1400", "-7", "3n", "1.5ms", "7m", "n1:n2,clients", "log:a b", "u@h:2222,peer=10.0.0.1"];
         for arg in DEFINITIONS.iter() {
-            let Some(flag) = arg.get_long().filter(|flag| !["json", "verbose", "quiet"].contains(flag))
+            let Some(flag) =
+                arg.get_long().filter(|flag| !["json", "verbose", "quiet", "metrics-file"].contains(flag))
             else {
                 continue;
             };

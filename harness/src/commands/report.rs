@@ -5,6 +5,7 @@ use std::time::Duration;
 use checkers::Verdict;
 use results::compose::RunError;
 use results::coverage::Requirements;
+use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::RunDir;
 use serde_json::Value as Json;
@@ -80,7 +81,7 @@ fn write_report(args: &ReportArgs) -> Result<String, AnyError> {
     if damaged && dir.join(results::store::file::REPORT).exists() {
         return Err(format!("{}; the existing report is unchanged", notes.join("; ")).into());
     }
-    write_pages(&dir, &results, &history)?;
+    write_pages(&dir, &results, &Overview::of(&results, &history), &history)?;
     Ok(dir.join(results::store::file::REPORT).display().to_string())
 }
 

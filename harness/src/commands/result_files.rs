@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use checkers::{History, jsonl};
+use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::RunDir;
 use results::summary::Summary;
@@ -12,8 +13,13 @@ use crate::check::CheckOutput;
 type AnyError = Box<dyn std::error::Error>;
 
 /// Writes `results.json`, the counterexample, the report and the summary.
-pub(crate) fn write_results(dir: &RunDir, checked: &CheckOutput, history: &History) -> Result<(), AnyError> {
-    dir.write_results(&checked.results)?;
+pub(crate) fn write_results(
+    dir: &RunDir,
+    checked: &CheckOutput,
+    overview: &Overview,
+    history: &History,
+) -> Result<(), AnyError> {
+    dir.write_file(results::store::file::RESULTS, &results_json(&checked.results, overview)?)?;
     let name = results::store::file::COUNTEREXAMPLE;
     match &checked.counterexample {
         Some(part) => dir.write_file(name, &lines(part)?)?,
@@ -23,15 +29,25 @@ pub(crate) fn write_results(dir: &RunDir, checked: &CheckOutput, history: &Histo
             _ => {}
         },
     }
-    write_pages(dir, &checked.results, history)
+    write_pages(dir, &checked.results, overview, history)
 }
 
 /// Writes `report.html` and `summary.md`.
-pub(crate) fn write_pages(dir: &RunDir, results: &RunResults, history: &History) -> Result<(), AnyError> {
+pub(crate) fn write_pages(
+    dir: &RunDir,
+    results: &RunResults,
+    overview: &Overview,
+    history: &History,
+) -> Result<(), AnyError> {
     results::report::write(dir, results, history)?;
-    let summary = Summary { results, report: Some(results::store::file::REPORT) };
+    let summary = Summary { results, report: Some(results::store::file::REPORT) }.with(overview);
     dir.write_file(results::store::file::SUMMARY, summary.markdown().as_bytes())?;
     Ok(())
+}
+
+/// Returns the contents of `results.json`.
+pub(crate) fn results_json(results: &RunResults, overview: &Overview) -> serde_json::Result<Vec<u8>> {
+    Ok((serde_json::to_string_pretty(&overview.with_results(results))? + "\n").into_bytes())
 }
 
 /// Encodes a history as JSON lines.

@@ -9,6 +9,7 @@ use std::time::SystemTime;
 use results::compose::RunError;
 use results::coverage::Requirements;
 use results::nemesis::events::{HarnessFailureEvent, StrictString};
+use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::{RunDir, RunName};
 use results::summary::{Color, Summary};
@@ -22,6 +23,7 @@ use crate::commands::result_files::write_results;
 use crate::commands::{print_error, print_json};
 use crate::exit::Exit;
 use crate::interrupt::{Interrupt, Interrupted};
+use crate::metrics::Exporter;
 use crate::nemesis::runner::{self, expected_crashes::ExpectedCrashes};
 use crate::output;
 use crate::plan::Plan;
@@ -44,6 +46,16 @@ pub fn run(args: &RunArgs) -> ExitCode {
 
 /// Like [`run`], with the additional flags.
 pub fn run_with(args: &RunArgs, options: &RunOptions) -> ExitCode {
+    let mut metrics = match Exporter::new(options.metrics_file.as_deref()) {
+        Ok(metrics) => metrics,
+        Err(error) => return print_error(Exit::BadInput, &error).into(),
+    };
+    let exit = plan_and_run(args, options, &mut metrics);
+    metrics.finish(exit);
+    exit
+}
+
+fn plan_and_run(args: &RunArgs, options: &RunOptions, metrics: &mut Exporter) -> ExitCode {
     // A 32-bit seed is random enough and short enough to type.
     let drawn_seed = u64::from(rand::random::<u32>());
     let mut plan = match Plan::build(args, options, &program(), drawn_seed, Servers::Contact) {
@@ -62,8 +74,8 @@ pub fn run_with(args: &RunArgs, options: &RunOptions) -> ExitCode {
         Ok(backend) => backend,
         Err(error) => return print_error(Exit::HarnessFailure, &error).into(),
     };
-    match run_on(backend, args, &plan) {
-        Ok((dir, results)) => print_outcome(args, &dir, &results),
+    match run_on(backend, args, &plan, metrics) {
+        Ok((dir, results, overview)) => print_outcome(args, &dir, &results, &overview),
         Err(error) => print_error(Exit::HarnessFailure, &error).into(),
     }
 }
@@ -75,7 +87,12 @@ fn program() -> String {
 
 type AnyError = Box<dyn std::error::Error>;
 
-fn run_on(backend: PreparedBackend, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunResults), AnyError> {
+fn run_on(
+    backend: PreparedBackend,
+    args: &RunArgs,
+    plan: &Plan,
+    metrics: &mut Exporter,
+) -> Result<(RunDir, RunResults, Overview), AnyError> {
     let name = RunName {
         target: plan.target.name(),
         workload: plan.workload.name(),
@@ -99,6 +116,8 @@ fn run_on(backend: PreparedBackend, args: &RunArgs, plan: &Plan) -> Result<(RunD
 
     let recorder = Arc::new(Recorder::create(&dir.join(results::store::file::HISTORY))?);
     plan.warnings.iter().for_each(|warning| progress.warn(&recorder, warning));
+    runner::record_event(&recorder, &recorder.wall_clock());
+    metrics.follow(&recorder, plan)?;
     let runtime = nemesis_runtime()?;
     let expected_crashes = Arc::new(ExpectedCrashes::default());
     let sandbox = backend.record();
@@ -155,7 +174,9 @@ fn run_on(backend: PreparedBackend, args: &RunArgs, plan: &Plan) -> Result<(RunD
             seed: Some(plan.seed),
         },
     );
-    let results = match write_results(&dir, &checked, &history) {
+    let overview = Overview::of(&checked.results, &history);
+    metrics.set_outages(&overview);
+    let results = match write_results(&dir, &checked, &overview, &history) {
         Ok(()) => checked.results,
         Err(error) => handle_write_error(&dir, checked.results, &error)?,
     };
@@ -165,7 +186,7 @@ fn run_on(backend: PreparedBackend, args: &RunArgs, plan: &Plan) -> Result<(RunD
     if let Err(left) = cleanup {
         output::err(format_args!("warning: after the run, {left}"));
     }
-    Ok((dir, results))
+    Ok((dir, results, overview))
 }
 
 /// Creates the runtime for faults and server processes.
@@ -229,30 +250,37 @@ fn start_log(dir: &RunDir, verbose: bool) -> Result<(), AnyError> {
     Ok(())
 }
 
-fn print_outcome(args: &RunArgs, dir: &RunDir, results: &RunResults) -> ExitCode {
+fn print_outcome(args: &RunArgs, dir: &RunDir, results: &RunResults, overview: &Overview) -> ExitCode {
     let report = dir.join(results::store::file::REPORT);
     let report = report.exists().then(|| display_path(&report));
     if args.quiet && !args.json {
         output::out(format_args!("{}: {}", results.verdict, results.reason));
     } else {
-        print_results(results, report.as_deref(), Some(&display_path(dir.path())), args.json);
+        print_results(results, overview, report.as_deref(), Some(&display_path(dir.path())), args.json);
     }
     ExitCode::from(results.exit_code)
 }
 
 /// Prints the summary. With `json`, prints the full result to standard output and the summary to
 /// standard error.
-pub(crate) fn print_results(results: &RunResults, report: Option<&str>, run: Option<&str>, json: bool) {
-    let summary = Summary { results, report };
+pub(crate) fn print_results(
+    results: &RunResults,
+    overview: &Overview,
+    report: Option<&str>,
+    run: Option<&str>,
+    json: bool,
+) {
+    let summary = Summary { results, report }.with(overview);
     if json {
-        let mut object = serde_json::json!(results);
+        let mut object = serde_json::json!(overview.with_results(results));
         object["run"] = serde_json::json!(run);
         object["report"] = serde_json::json!(report);
         print_json(&object);
-        output::err(summary.terminal(Color::Off).trim_end());
+        output::err(summary.terminal(Color::Off, output::width(&std::io::stderr())).trim_end());
     } else {
         let plain = !std::io::stdout().is_terminal() || std::env::var_os("NO_COLOR").is_some();
-        output::out(summary.terminal(if plain { Color::Off } else { Color::On }).trim_end());
+        let color = if plain { Color::Off } else { Color::On };
+        output::out(summary.terminal(color, output::width(&std::io::stdout())).trim_end());
     }
 }
 

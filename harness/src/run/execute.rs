@@ -27,6 +27,7 @@ use super::pacing::{self, UnderFaults};
 use super::progress::Progress;
 use super::rate::Rate;
 use super::recovery::UntilServing;
+use super::servers::ServerLog;
 use super::settle::Settled;
 use crate::backend::{Backend, Environment, Links, TeardownError};
 use crate::interrupt::Interrupt;
@@ -113,7 +114,9 @@ pub fn execute(
     let runner = Arc::new(runner.with_partitioned_clients(plan.partitioned_clients));
     progress.watch(Arc::clone(recorder), Arc::clone(&runner));
 
+    let servers = ServerLog::new(&cluster, recorder);
     let phases = Phases {
+        servers: &servers,
         plan,
         cluster: &cluster,
         links: &links,
@@ -125,10 +128,13 @@ pub fn execute(
         clients_started: Cell::default(),
     };
     let monitor = fault_runtime.spawn(monitor::watch(Arc::clone(&cluster), Arc::clone(recorder)));
+    let versions = fault_runtime.spawn(Arc::clone(&servers).watch());
     let result = load_runtime.map_err(ExecuteError::from).and_then(|load| {
         LocalSet::new().block_on(&load, phases.supervise(fault_runtime.handle(), interrupt))
     });
     monitor.abort();
+    versions.abort();
+    servers.note_addresses();
     if let Some(traffic) = links.traffic() {
         runner::record(recorder, Traffic::NAME, traffic, None, None);
     }
@@ -170,6 +176,7 @@ pub fn crash_recorder(recorder: &Arc<Recorder>, expected_crashes: &Arc<ExpectedC
 }
 
 struct Phases<'a> {
+    servers: &'a ServerLog,
     plan: &'a Plan,
     cluster: &'a Arc<Cluster>,
     links: &'a Arc<dyn Links>,
@@ -242,6 +249,7 @@ impl Phases<'_> {
             () = self.interrupt.raised() => return Ok(()),
         }
 
+        self.servers.refresh().await;
         let settled = Settled::from_healthy(self.cluster).await;
         let mut prepare = {
             let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
@@ -312,6 +320,7 @@ impl Phases<'_> {
         }
         // An interrupted run has no `done` phase, so that a later check sees that it is incomplete.
         if !self.interrupt.is_raised() {
+            self.servers.refresh().await;
             self.phase(phase::DONE);
         }
         Ok(())
@@ -410,7 +419,7 @@ impl Phases<'_> {
         let down = lost.iter().filter_map(down).collect::<Vec<_>>().join("; ");
         let served_at = until_serving.served_at().map(|_| began + until_serving.unavailable_for());
         let (recovered, at, reason) = match served_at {
-            Some(at) if lost.is_empty() => (Some(true), at, "every client was served again".to_owned()),
+            Some(at) if lost.is_empty() => (Some(true), at, "every client was served".to_owned()),
             Some(at) => (Some(true), at, format!("{down}; the clients of the other nodes were served again")),
             None if !lost.is_empty() => (None, now, down),
             None => match (until_serving.refused(), until_serving.never_asked()) {

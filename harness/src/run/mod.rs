@@ -21,6 +21,7 @@ mod pacing;
 pub mod progress;
 pub(crate) mod rate;
 pub mod recovery;
+mod servers;
 mod settle;
 
 pub use execute::{ExecuteError, execute};

@@ -49,6 +49,10 @@ struct Shared {
 
 impl Shared {
     fn println(&self, line: &str) {
+        let line = match &*self.watched.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some((recorder, _)) => recorder.addresses().replace(line),
+            None => line.to_owned(),
+        };
         match (&self.bar, self.verbosity) {
             (_, Verbosity::Quiet) => {}
             (Some(bar), _) => bar.println(line),
@@ -162,7 +166,7 @@ fn tick(shared: &Shared) {
                 let faults = runner.active_faults();
                 let faults = if faults.is_empty() { "no faults".to_owned() } else { faults.join(", ") };
                 let waiting = runner.waiting_for().map(|what| format!("; next fault waits for {what}"));
-                let faults = faults + &waiting.unwrap_or_default();
+                let faults = recorder.addresses().replace(&(faults + &waiting.unwrap_or_default()));
                 format!(
                     "{:6.1}s  {phase:<12} {rate:>7.0} ops/s   ok {ok}  fail {fail}  info {info}   {faults}",
                     shared.began.elapsed().as_secs_f64()

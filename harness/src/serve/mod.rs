@@ -6,6 +6,7 @@
 //! | `files` | serves the files of runs |
 //! | `archive` | streams a run as a zip file |
 //! | `live` | streams the statistics of a running test |
+//! | `metrics` | serves metrics to Prometheus |
 //!
 //! The server is read-only.
 
@@ -28,6 +29,7 @@ mod archive;
 mod files;
 pub mod guard;
 mod live;
+mod metrics;
 
 use guard::Guard;
 
@@ -37,6 +39,7 @@ pub(crate) struct Site {
     root: PathBuf,
     catalog: Mutex<Catalog>,
     guard: Guard,
+    metrics: metrics::Cache,
 }
 
 /// Serves the runs in `root` until `stop` completes, without waiting for open live streams.
@@ -50,10 +53,12 @@ pub async fn serve(
     stop: impl Future<Output = ()>,
 ) -> std::io::Result<()> {
     let root = root.canonicalize()?;
-    let site = Arc::new(Site { catalog: Mutex::new(Catalog::new(&root)), root, guard });
+    let site =
+        Arc::new(Site { catalog: Mutex::new(Catalog::new(&root)), root, guard, metrics: Arc::default() });
     let app = Router::new()
         .route("/", get(|| async { Html(results::site::page()) }))
         .route("/runs", get(runs))
+        .route("/metrics", get(metrics::metrics))
         .route("/results/{*run}", get(run_results))
         .route("/files/{*path}", get(files::file))
         .route("/zip/{*run}", get(archive::zip))

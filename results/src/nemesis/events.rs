@@ -213,6 +213,28 @@ values! {
         pub what: Vec<String>,
     }
 
+    /// Relates the times of the history to the wall clock of the harness.
+    #[non_exhaustive]
+    pub struct WallClockEvent = "wall-clock" {
+        /// The Unix time in milliseconds at time 0 of the history.
+        pub unix_ms: Option<u64>,
+    }
+
+    /// A server became known, or reported another version or role.
+    #[non_exhaustive]
+    pub struct ServerEvent = "server" {
+        /// The name of the server's node.
+        pub node: String,
+        /// The address, if Stormglass did not start the server.
+        pub address: Option<String>,
+        /// The name of the product, once the server has answered.
+        pub product: Option<String>,
+        /// The version of the product.
+        pub version: Option<String>,
+        /// The role in the product's own terms.
+        pub role: Option<String>,
+    }
+
     /// The user should know of a risk or a problem that does not change the verdict.
     #[non_exhaustive]
     pub struct WarningEvent = "warning" {

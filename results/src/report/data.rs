@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 use super::ReportInput;
 use super::operations::{TimeScale, table};
 use super::trim::{Limits, last_lines, trimmed, trimmed_text};
-use crate::nemesis::events::PacingEvent;
+use crate::nemesis::events::{PacingEvent, Payload, ServerEvent, WallClockEvent, WarningEvent};
 use crate::nemesis::{Attempt, NemesisLog};
+use crate::overview::{Addresses, Overview};
 use crate::page::script_json;
 use crate::run_results::RunResults;
 use crate::stats::Stats;
@@ -24,6 +25,17 @@ const DRAWN_WITH_CONTEXT: usize = 9;
 const FAULTS_WITH_EVIDENCE: usize = 400;
 /// The maximum number of nemesis events of each type.
 const MARKS_SHOWN: usize = 5000;
+/// Events that have their own section, or are too frequent for a line across the timeline.
+const UNDRAWN_MARKS: [&str; 4] = [WallClockEvent::NAME, ServerEvent::NAME, WarningEvent::NAME, "client"];
+/// The parts of the data that contain node names. The sentences of the results already have addresses.
+const WITH_NODES: [&str; 6] = [
+    "/bands",
+    "/primaries",
+    "/coverage/faults",
+    "/stats/availability/nodes",
+    "/operations/dictionaries/node",
+    "/operations/dictionaries/error",
+];
 
 /// The maximum number of rows in a table of functions or nodes.
 const ROWS_SHOWN: usize = 60;
@@ -128,6 +140,7 @@ fn value(input: &ReportInput<'_>) -> Value {
     data["marks"] = log
         .marks
         .iter()
+        .filter(|mark| !UNDRAWN_MARKS.contains(&mark.f.as_str()))
         .take(MARKS_SHOWN)
         .map(|mark| {
             json!({
@@ -141,6 +154,13 @@ fn value(input: &ReportInput<'_>) -> Value {
     data["pacing"] = trimmed(&json!(pacing.unwrap_or_default()), SMALL);
     data["logs"] = input.logs.iter().map(|log| log.json(scale)).collect();
     data["files"] = input.files.iter().map(|file| json!(file)).collect();
+    data["overview"] = super::overview::json(&Overview::of(results, history));
+    let addresses = Addresses::of(&log);
+    for path in WITH_NODES {
+        if let Some(part) = data.pointer_mut(path) {
+            addresses.replace_in_json(part);
+        }
+    }
     data
 }
 

@@ -6,6 +6,7 @@ mod columns;
 mod data;
 mod logs;
 mod operations;
+mod overview;
 mod trim;
 
 use std::fs;
@@ -21,7 +22,7 @@ pub use logs::Log;
 
 const MAX_LINKED_FILES: usize = 200;
 
-const SCRIPTS: [&str; 15] = [
+const SCRIPTS: [&str; 16] = [
     include_str!("../../report/errors.js"),
     include_str!("../../report/dom.js"),
     include_str!("../../report/data.js"),
@@ -30,6 +31,7 @@ const SCRIPTS: [&str; 15] = [
     include_str!("../../report/lanes.js"),
     include_str!("../../report/cycle.js"),
     include_str!("../../report/tables.js"),
+    include_str!("../../report/overview.js"),
     include_str!("../../report/charts.js"),
     include_str!("../../report/latency.js"),
     include_str!("../../report/logs.js"),

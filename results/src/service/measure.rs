@@ -32,7 +32,7 @@ impl ProgressMeasure {
         }
     }
 
-    pub(super) fn of(history: &History) -> Self {
+    pub(crate) fn of(history: &History) -> Self {
         history.operations().fold(ProgressMeasure::default(), |measure, operation| {
             measure.after(operation.invocation.f.as_str())
         })
@@ -48,7 +48,7 @@ impl ProgressMeasure {
     }
 
     /// Returns whether this request would count as progress if it succeeded.
-    pub(super) fn is_attempt<V: Borrow<Value>>(self, f: &str, request: impl Fn() -> V) -> bool {
+    pub(crate) fn is_attempt<V: Borrow<Value>>(self, f: &str, request: impl Fn() -> V) -> bool {
         let writes = |step: &Value| step.as_list().and_then(|step| step.first()?.as_str()) != Some("r");
         match (self, f) {
             (ProgressMeasure::Grants, _) => matches!(f, "acquire" | "renew"),

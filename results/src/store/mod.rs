@@ -24,7 +24,7 @@ use crate::run_results::RunResults;
 pub use atomic::write_atomic;
 pub use error::StoreError;
 pub use load::{StoredRun, read_file};
-pub(crate) use time::day;
+pub(crate) use time::{day, timestamp};
 
 use atomic::replace_link;
 use error::{IoContext, at};
@@ -52,6 +52,8 @@ pub mod file {
     pub const COUNTEREXAMPLE: &str = "counterexample.jsonl";
     /// Timestamped samples of the length of each server log.
     pub const LOG_TIMES: &str = "log-times.jsonl";
+    /// The latest counters of the run, from which `stormglass serve` builds its metrics.
+    pub const METRICS: &str = "metrics.json";
     /// A directory with one subdirectory per node.
     pub const NODES: &str = "nodes";
     /// A directory with one subdirectory per later check.

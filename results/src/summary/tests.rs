@@ -47,7 +47,6 @@ fn terminal_summary_matches_snapshot() {
   coverage   insufficient: The fault `kill` was requested but never tried.
              kill: 0 installed, 0 healed
   operations 33: 90.9 % ok, 6.1 % fail, 3.0 % info in 0.0 s; write p50 1.0 ms, p99 1.0 ms
-  recovery   recovered after 1.2 s
   report     runs/latest/report.html
   run again  stormglass run raft-kv --seed 7
 ";
@@ -78,10 +77,11 @@ fn hostile_text_is_escaped_and_truncated() {
 #[test]
 fn wraps_long_command_with_line_continuations() {
     let command = format!("stormglass run {}", ["--faults partition,kill"; 6].join(" "));
-    let lines = wrap_command(&command);
+    let lines = wrap_command(&command, WIDTH - INDENT);
     assert_eq!(lines.len(), 3);
     assert!(lines.iter().all(|line| line.chars().count() <= WIDTH - INDENT));
     let joined = lines.join("\n").replace(" \\\n  ", " ");
     assert_eq!(joined, command);
+    assert_eq!(wrap_command(r#"a 'b c' "d\" e""#, 5), ["a \\", "  'b c' \\", r#"  "d\" e""#]);
     assert_eq!(fenced("a ```` b"), "`````sh\na ```` b\n`````\n");
 }

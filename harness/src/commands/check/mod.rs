@@ -10,6 +10,7 @@ use checkers::formats::Format;
 use checkers::initial::Initial;
 use results::compose::RunError;
 use results::coverage::Requirements;
+use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::RunDir;
 use results::text::visible;
@@ -160,10 +161,11 @@ impl Subject {
             plan[CHECK_FLAGS_FIELD] = json!(check_flags);
         }
 
+        let overview = Overview::of(&checked.results, &history);
         let mut run_report = None;
         match &run {
             Some(run) if is_original_check => {
-                run_report = stored::refresh(run, stored.as_ref(), &checked, &history)
+                run_report = stored::refresh(run, stored.as_ref(), &checked, &overview, &history)
             }
             Some(_) if !outputs.has_dir() => stored::note_unchanged(stored.as_ref()),
             _ => {}
@@ -171,15 +173,21 @@ impl Subject {
         Ok(print_outcome(
             args,
             &checked.results,
-            outputs.write(&checked, &history).map(|report| report.or(run_report)),
+            &overview,
+            outputs.write(&checked, &overview, &history).map(|report| report.or(run_report)),
         ))
     }
 }
 
 /// Prints the verdict even if a requested file was not written. That error replaces only the exit code 0.
-fn print_outcome(args: &CheckArgs, results: &RunResults, written: Result<Option<PathBuf>, AnyError>) -> u8 {
+fn print_outcome(
+    args: &CheckArgs,
+    results: &RunResults,
+    overview: &Overview,
+    written: Result<Option<PathBuf>, AnyError>,
+) -> u8 {
     let report = written.as_ref().ok().and_then(Option::as_deref).map(Path::to_string_lossy);
-    print_results(results, report.as_deref(), Some(&args.path.to_string_lossy()), args.json);
+    print_results(results, overview, report.as_deref(), Some(&args.path.to_string_lossy()), args.json);
     match written.map_err(|error| print_error(Exit::BadInput, &error)) {
         Err(exit) if results.exit_code == Exit::Valid.code() => exit.code(),
         _ => results.exit_code,

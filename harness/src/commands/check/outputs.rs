@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use checkers::{History, Verdict};
+use results::overview::Overview;
 use results::report::{self, ReportInput};
 use results::store::{RunDir, file, write_atomic};
 use results::summary::Summary;
@@ -14,7 +15,7 @@ use super::AnyError;
 use crate::check::CheckOutput;
 use crate::cli::args::CheckArgs;
 use crate::cli::options::CheckOptions;
-use crate::commands::result_files::lines;
+use crate::commands::result_files::{lines, results_json};
 use crate::output;
 
 /// The files that a check produces.
@@ -105,6 +106,7 @@ impl Outputs<'_> {
     pub(super) fn write(
         &self,
         checked: &CheckOutput,
+        overview: &Overview,
         history: &History,
     ) -> Result<Option<PathBuf>, AnyError> {
         let page = || match self.run {
@@ -132,7 +134,7 @@ impl Outputs<'_> {
             None => self.options.out.clone(),
         };
         if let Some(dir) = &dir {
-            write_dir(dir, checked, &page())?;
+            write_dir(dir, checked, overview, &page())?;
         }
         Ok(dir.map(|dir| dir.join(file::REPORT)).or_else(|| self.args.report.clone()))
     }
@@ -140,7 +142,7 @@ impl Outputs<'_> {
 
 /// Writes the result files. The plan and history are omitted so that `serve` does not list the directory
 /// as a run.
-fn write_dir(dir: &Path, checked: &CheckOutput, page: &str) -> Result<(), AnyError> {
+fn write_dir(dir: &Path, checked: &CheckOutput, overview: &Overview, page: &str) -> Result<(), AnyError> {
     fs::create_dir_all(dir).map_err(|error| unwritable(dir, &error))?;
     let earlier = dir.join(file::COUNTEREXAMPLE);
     match &checked.counterexample {
@@ -152,11 +154,11 @@ fn write_dir(dir: &Path, checked: &CheckOutput, page: &str) -> Result<(), AnyErr
         None => {}
     }
     let results = &checked.results;
-    write_atomic(dir, file::RESULTS, (serde_json::to_string_pretty(results)? + "\n").as_bytes())?;
+    write_atomic(dir, file::RESULTS, &results_json(results, overview)?)?;
     write_atomic(dir, file::REPORT, page.as_bytes())?;
     Ok(write_atomic(
         dir,
         file::SUMMARY,
-        Summary { results, report: Some(file::REPORT) }.markdown().as_bytes(),
+        Summary { results, report: Some(file::REPORT) }.with(overview).markdown().as_bytes(),
     )?)
 }

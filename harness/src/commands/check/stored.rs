@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use checkers::{History, Verdict};
+use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::{RunDir, file};
 
@@ -16,6 +17,7 @@ pub(super) fn refresh(
     run: &RunDir,
     stored: Option<&RunResults>,
     checked: &CheckOutput,
+    overview: &Overview,
     history: &History,
 ) -> Option<PathBuf> {
     let loses_evidence = checked.counterexample.is_none() && run.join(file::COUNTEREXAMPLE).exists();
@@ -23,7 +25,7 @@ pub(super) fn refresh(
         note_unchanged(stored);
         return None;
     }
-    match write_results(run, checked, history) {
+    match write_results(run, checked, overview, history) {
         Ok(()) => Some(run.join(file::REPORT)),
         Err(error) => {
             output::err(format_args!("note: this result is not stored: {error}"));

@@ -1,0 +1,182 @@
+//! What an operator needs besides the verdict: servers, outages, errors and warnings, with wall-clock
+//! times.
+//!
+//! Everything here follows from the history and the check results, and nothing affects the verdict.
+
+mod addresses;
+mod answers;
+mod errors;
+mod outages;
+mod servers;
+
+use checkers::History;
+use serde::Serialize;
+
+use crate::compose::exit_code;
+use crate::nemesis::events::{FromValue, TeardownFailureEvent, WallClockEvent, WarningEvent};
+use crate::nemesis::{NemesisLog, Outcome};
+use crate::run_results::RunResults;
+use crate::store::timestamp;
+pub use addresses::Addresses;
+use answers::Answers;
+pub(crate) use errors::ErrorCount;
+pub(crate) use outages::Outage;
+pub(crate) use servers::Server;
+
+const MAX_OUTAGES: usize = 1000;
+const MAX_WARNINGS: usize = 100;
+
+/// The fields that `results.json` has in addition to [`RunResults`].
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Overview {
+    #[serde(rename = "started_at")]
+    pub(crate) clock: WallClock,
+    pub(crate) servers: Vec<Server>,
+    pub(crate) outages: Vec<Outage>,
+    pub(crate) outages_omitted: usize,
+    pub(crate) errors: Vec<ErrorCount>,
+    pub(crate) warnings: Vec<String>,
+    /// The faults that took effect.
+    #[serde(skip)]
+    pub(crate) faults: Vec<Fault>,
+    /// The server whose answer revealed the first violation.
+    #[serde(skip)]
+    pub(crate) violation_server: Option<String>,
+    #[serde(skip)]
+    pub(crate) is_run: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Fault {
+    pub(crate) class: String,
+    pub(crate) kind: Option<String>,
+}
+
+impl Overview {
+    /// Analyzes the history of a run. The overview of another tool's history has only warnings.
+    pub fn of(results: &RunResults, history: &History) -> Self {
+        let log = NemesisLog::of(history);
+        let addresses = Addresses::of(&log);
+        let warnings = warnings(results, &log, &addresses);
+        if log.phases.is_empty() {
+            return Overview { warnings, ..Overview::default() };
+        }
+        let clock = WallClock::of(&log);
+        let answers = Answers::of(history, &log);
+        let mut outages = outages::find(&answers, &log, &addresses, clock);
+        let outages_omitted = outages.len().saturating_sub(MAX_OUTAGES);
+        outages.sort_by_key(|outage| std::cmp::Reverse(outage.to - outage.from));
+        outages.truncate(MAX_OUTAGES);
+        outages.sort_by_key(|outage| outage.from);
+        let installed = log.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Installed);
+        let node = results.headline.as_ref().and_then(|headline| history.get(headline.position?)?.node);
+        Overview {
+            clock,
+            servers: servers::all(&log, clock),
+            outages,
+            outages_omitted,
+            errors: errors::count(&answers.problems, &addresses),
+            warnings,
+            faults: installed.map(|it| Fault { class: it.class.clone(), kind: it.kind.clone() }).collect(),
+            violation_server: node.map(|node| addresses.replace(node.as_str())),
+            is_run: true,
+        }
+    }
+
+    /// Returns the complete contents of `results.json`.
+    pub fn with_results<'a>(&'a self, results: &'a RunResults) -> impl Serialize + 'a {
+        #[derive(Serialize)]
+        struct Both<'a> {
+            #[serde(flatten)]
+            results: &'a RunResults,
+            #[serde(flatten)]
+            overview: &'a Overview,
+        }
+        Both { results, overview: self }
+    }
+
+    /// Returns the number of outages, including partial ones.
+    pub fn outage_count(&self) -> usize {
+        self.outages.len() + self.outages_omitted
+    }
+
+    /// Returns the length of the longest outage in seconds, or 0.
+    pub fn longest_outage(&self) -> f64 {
+        self.outages.iter().map(|outage| outage.seconds).fold(0.0, f64::max)
+    }
+}
+
+/// Puts addresses into the sentences of `results`. If a run without faults was inconclusive or did not
+/// recover, also adds the servers' error to the reason, which is all that `--quiet` and suites show.
+pub fn clarify(results: &mut RunResults, history: &History, log: &NemesisLog) {
+    let addresses = Addresses::of(log);
+    addresses.replace_in_results(results);
+    if matches!(results.exit_code, exit_code::UNKNOWN | exit_code::NOT_RECOVERED)
+        && log.attempts.is_empty()
+        && !log.phases.is_empty()
+        && let Some(first) = errors::count(&Answers::of(history, log).problems, &addresses).first()
+        && !results.reason.contains(&first.error)
+    {
+        results.reason += &format!(" Operations failed with: {}.", first.error);
+    }
+}
+
+fn warnings(results: &RunResults, log: &NemesisLog, addresses: &Addresses) -> Vec<String> {
+    // Leftovers come first, because the user must act on them.
+    let left = log.marks_of::<TeardownFailureEvent>();
+    let left = left.flat_map(|mark| TeardownFailureEvent::read(&mark.value).what);
+    let recorded = log.marks_of::<WarningEvent>().map(|mark| WarningEvent::read(&mark.value).text);
+    let of_checkers = results.checkers.0.iter().filter_map(|(_, result)| result.details.get("warning"));
+    let of_checkers = of_checkers.filter_map(|text| text.as_str().map(str::to_owned));
+    let mut warnings = Vec::new();
+    for text in left.chain(recorded).chain(of_checkers).map(|text| addresses.replace(&text)) {
+        if !text.is_empty() && warnings.len() < MAX_WARNINGS && !warnings.contains(&text) {
+            warnings.push(text);
+        }
+    }
+    warnings
+}
+
+/// The Unix time in ms at which a run's clock started. Runs of version 0.1 did not record it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct WallClock(pub(crate) Option<u64>);
+
+impl WallClock {
+    fn of(log: &NemesisLog) -> Self {
+        /// The year 9000. Later times would not fit the format.
+        const LATEST_MS: u64 = 221_845_392_000_000;
+        WallClock(log.first::<WallClockEvent>().and_then(|event| event.unix_ms).filter(|ms| *ms < LATEST_MS))
+    }
+
+    /// Formats a time of the history as `2026-11-21T00:56:08.250Z`.
+    pub(crate) fn timestamp(self, time: u64) -> Option<String> {
+        Some(timestamp(self.0? + time / 1_000_000))
+    }
+
+    /// Formats a time of the history as `00:56:08.2 UTC`, or else relative to the start of the run.
+    pub(crate) fn time_of_day(self, time: u64) -> String {
+        match self.timestamp(time) {
+            Some(timestamp) => format!("{} UTC", &timestamp[11..21]),
+            None => format!("{:.1} s", time as f64 / 1e9),
+        }
+    }
+
+    /// Formats an interval as `00:56:08.2 to 00:56:11.0 UTC`.
+    pub(crate) fn interval(self, from: u64, to: u64) -> String {
+        format!("{} to {}", self.time_of_day(from).trim_end_matches(" UTC"), self.time_of_day(to))
+    }
+
+    /// Formats the start of the run as `2026-11-21 00:56:08 UTC`.
+    pub(crate) fn start(self) -> Option<String> {
+        Some(format!("{} UTC", self.timestamp(0)?[..19].replace('T', " ")))
+    }
+}
+
+impl Serialize for WallClock {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.timestamp(0).serialize(serializer)
+    }
+}
+
+#[cfg(test)]
+mod tests;

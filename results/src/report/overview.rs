@@ -1,0 +1,49 @@
+//! Prepares the [`Overview`] for `overview.js`.
+
+use serde_json::{Value, json};
+
+use super::trim::{Limits, trimmed};
+use crate::overview::{ErrorCount, Overview};
+
+const LIMITS: Limits = Limits { characters: 1000, elements: 1000 };
+const ERRORS_PER_OUTAGE: usize = 3;
+
+pub(super) fn json(overview: &Overview) -> Value {
+    let clock = overview.clock;
+    let changes = |changes: Vec<(u64, String)>| -> Vec<String> {
+        let mut changes = changes.into_iter();
+        let first = changes.next().map(|(_, text)| text);
+        let later = changes.map(|(time, text)| format!("then {text}, seen at {}", clock.time_of_day(time)));
+        first.into_iter().chain(later).collect()
+    };
+    let servers = overview.servers.iter().map(|server| {
+        json!({
+            "node": server.node,
+            "address": server.address,
+            "versions": changes(server.versions()),
+            "roles": changes(server.roles()),
+        })
+    });
+    let outages = overview.outages.iter().map(|outage| {
+        json!({
+            "from": outage.from as f64 / 1e9,
+            "interval": clock.interval(outage.from, outage.to),
+            "length": outage.length(),
+            "affected": outage.affected(),
+            "counts": outage.counts(),
+            "errors": outage.errors.iter().take(ERRORS_PER_OUTAGE).map(ErrorCount::line).collect::<Vec<_>>(),
+            "faults": outage.faults,
+        })
+    });
+    let data = json!({
+        "is_run": overview.is_run,
+        "start": clock.start(),
+        "unix_ms": clock.0,
+        "violation_server": overview.violation_server,
+        "warnings": overview.warnings,
+        "servers": servers.collect::<Vec<_>>(),
+        "outages": outages.collect::<Vec<_>>(),
+        "outages_omitted": overview.outages_omitted,
+    });
+    trimmed(&data, LIMITS)
+}

@@ -1,0 +1,103 @@
+//! The parts of a summary that show the [`Overview`](crate::overview::Overview).
+
+use std::cmp::Reverse;
+use std::fmt::Write as _;
+
+use super::{FullSummary, MAX_LISTED, markdown};
+use crate::overview::{ErrorCount, Outage};
+
+const MAX_ERRORS: usize = 3;
+const MAX_TABLE_ROWS: usize = 30;
+
+impl FullSummary<'_> {
+    /// Returns when the first violation happened and which server revealed it.
+    pub(super) fn violation_line(&self) -> Option<String> {
+        let (headline, clock) = (self.results.headline.as_ref()?, self.overview.clock);
+        let time = headline.time.filter(|_| clock.0.is_some())?;
+        let when = match headline.since.filter(|since| time.saturating_sub(*since) > 1_000_000_000) {
+            Some(since) => clock.interval(since, time),
+            None => clock.time_of_day(time),
+        };
+        let server = self.overview.violation_server.as_ref();
+        Some(when + &server.map(|server| format!(", seen on {server}")).unwrap_or_default())
+    }
+
+    /// Returns one line for each group of servers with the same versions.
+    pub(super) fn server_lines(&self) -> Vec<String> {
+        let mut groups: Vec<(String, Vec<&str>)> = Vec::new();
+        for server in &self.overview.servers {
+            let versions: Vec<String> = server.versions().into_iter().map(|(_, version)| version).collect();
+            let versions = versions.join(", then ");
+            match groups.iter_mut().find(|(known, _)| *known == versions) {
+                Some((_, names)) => names.push(server.name()),
+                None => groups.push((versions, vec![server.name()])),
+            }
+        }
+        groups.iter().map(|(versions, names)| format!("{versions}: {}", names.join(", "))).collect()
+    }
+
+    /// Returns the longest outages in order of time, and a note about the others.
+    fn longest_outages(&self, limit: usize) -> (Vec<&Outage>, Option<String>) {
+        let mut outages: Vec<&Outage> = self.overview.outages.iter().collect();
+        outages.sort_by_key(|outage| Reverse(outage.to - outage.from));
+        outages.truncate(limit);
+        outages.sort_by_key(|outage| outage.from);
+        let others = self.overview.outage_count() - outages.len();
+        (outages, (others > 0).then(|| format!("… and {others} shorter in the report")))
+    }
+
+    pub(super) fn outage_lines(&self) -> Vec<String> {
+        let (outages, others) = self.longest_outages(MAX_LISTED);
+        if outages.is_empty() && self.overview.is_run && self.results.coverage.operations.ok > 0 {
+            return vec!["none".to_owned()];
+        }
+        let lines = outages.into_iter().flat_map(|outage| {
+            let interval = self.overview.clock.interval(outage.from, outage.to);
+            let error = outage.errors.first().map(|first| format!("; {}", first.error)).unwrap_or_default();
+            [
+                format!("{interval} ({}): {}", outage.length(), outage.affected()),
+                format!("  {}{error}", outage.counts()),
+            ]
+        });
+        lines.chain(others).collect()
+    }
+
+    pub(super) fn error_lines(&self) -> Vec<String> {
+        let lines: Vec<_> = self.overview.errors.iter().take(MAX_ERRORS).map(ErrorCount::line).collect();
+        if lines.is_empty() { self.error_line().into_iter().collect() } else { lines }
+    }
+
+    /// Returns a fault class with the names of its commands or drills, which say more than the class.
+    pub(super) fn fault_name(&self, class: &str) -> String {
+        let faults = self.overview.faults.iter().filter(|fault| fault.class == class);
+        let is_named = matches!(class, "command" | "drill" | "rolling" | "network");
+        let kinds = faults.filter_map(|fault| fault.kind.as_deref());
+        let mut kinds: Vec<&str> = kinds.filter(|kind| is_named || kind.starts_with("clients")).collect();
+        kinds.sort_unstable();
+        kinds.dedup();
+        if kinds.is_empty() { class.to_owned() } else { format!("{class} ({})", kinds.join(", ")) }
+    }
+
+    pub(super) fn write_outage_table(&self, out: &mut String) {
+        let (outages, others) = self.longest_outages(MAX_TABLE_ROWS);
+        if outages.is_empty() {
+            return;
+        }
+        out.push_str(
+            "| outage | length | affected | operations | errors | faults |\n|---|---:|---|---|---|---|\n",
+        );
+        for outage in outages {
+            let errors: Vec<String> = outage.errors.iter().take(MAX_ERRORS).map(ErrorCount::line).collect();
+            let cells = [
+                self.overview.clock.interval(outage.from, outage.to),
+                outage.length(),
+                outage.affected(),
+                outage.counts(),
+                errors.join("; "),
+                outage.faults.join("; "),
+            ];
+            let _ = writeln!(out, "| {} |", cells.map(|cell| markdown(&cell, 600)).join(" | "));
+        }
+        let _ = writeln!(out, "{}", others.map(|note| format!("\n{note}\n")).unwrap_or_default());
+    }
+}
