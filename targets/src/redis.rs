@@ -25,7 +25,8 @@ use crate::clients::store_client::{Route, StoreClient};
 use crate::endpoints::Kind;
 use crate::locks::StoreAndLock;
 use crate::target::{
-    Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, Target, TargetOption, TargetOptions,
+    Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, ServerInfo, Target, TargetOption,
+    TargetOptions,
 };
 use config::{Reads, Settings, Topology};
 
@@ -149,6 +150,10 @@ impl Target for Redis {
         };
         let status = timeout(STATUS_TIMEOUT, asked).await.map_err(|_| "no response".to_owned())?;
         status.map_err(|error: crate::clients::ClientError| error.reason)
+    }
+
+    async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
+        login::protocol(node).describe(&client_address(node)).await
     }
 
     async fn assemble(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {

@@ -20,7 +20,8 @@ use crate::in_repo;
 use crate::locks::LockClient;
 use crate::redis::{binary, login};
 use crate::target::{
-    Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, Target, TargetOption, TargetOptions,
+    Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, ServerInfo, Target, TargetOption,
+    TargetOptions,
 };
 use bugs::LockBug;
 use resource::Resource;
@@ -190,6 +191,11 @@ impl Target for RedisLock {
             Ok(_) => Ok(NodeStatus { primary: false, term: None, leader: None, applied: None }),
             Err(error) => Err(error.reason),
         }
+    }
+
+    async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
+        let server = login::protocol(node).describe(&client_address(node)).await?;
+        Some(ServerInfo { role: None, ..server })
     }
 
     async fn open(

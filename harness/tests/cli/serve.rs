@@ -9,13 +9,13 @@ use serde_json::Value as Json;
 
 use crate::program::{CLEANUP_TIMEOUT, LIMIT, Running, TestDir, finish, skip_missing, stormglass};
 
-struct Server {
+pub struct Server {
     running: Running,
-    address: String,
+    pub address: String,
 }
 
 impl Server {
-    fn start(dir: &TestDir, more: &[&str]) -> Self {
+    pub fn start(dir: &TestDir, more: &[&str]) -> Self {
         let mut command = stormglass(["serve", "--listen", "127.0.0.1:0"]);
         command.args(more).arg(dir.out()).env_remove("STORMGLASS_TOKEN");
         let mut running = Running::start(command);
@@ -27,7 +27,7 @@ impl Server {
     }
 
     /// Sends a request and returns the head and body of the response.
-    fn request(&self, request: &str, headers: &str) -> (String, Vec<u8>) {
+    pub fn request(&self, request: &str, headers: &str) -> (String, Vec<u8>) {
         let mut stream = TcpStream::connect(&self.address).expect("a server");
         stream.set_read_timeout(Some(LIMIT)).unwrap();
         write!(stream, "{request} HTTP/1.0\r\n{headers}\r\n").unwrap();
@@ -37,7 +37,7 @@ impl Server {
         (String::from_utf8_lossy(&answer[..end]).into_owned(), answer[end + 4..].to_vec())
     }
 
-    fn get(&self, path: &str) -> (String, Vec<u8>) {
+    pub fn get(&self, path: &str) -> (String, Vec<u8>) {
         self.request(&format!("GET {path}"), "Host: localhost\r\n")
     }
 

@@ -70,7 +70,8 @@ fn value(input: &ReportInput<'_>) -> Value {
         .take(MARKS_SHOWN)
         .enumerate()
         .map(|(n, attempt)| {
-            let from = ticks(attempt.position);
+            // A command or drill begins before its event is recorded.
+            let from = if scale.timed { attempt.time / scale.tick_ns } else { ticks(attempt.position) };
             let to = attempt.heal.as_ref().map(|heal| ticks(heal.position));
             band(attempt, from, to, n < FAULTS_WITH_EVIDENCE)
         })

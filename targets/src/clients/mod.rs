@@ -8,6 +8,7 @@
 //! | [`store`] | requests, and the traits that a protocol implements |
 //! | [`definite`] | which errors prove that a request had no effect |
 //! | [`backoff`] | the limit on requests to a server that refuses them |
+//! | `describe` | the product and version of a server |
 //! | `driver` | what a protocol declares about itself |
 //! | `lock_service` | the trait that a lock implements |
 //! | [`store_client`] | a workload client on top of any protocol |
@@ -20,6 +21,7 @@ pub(crate) mod address;
 pub mod backoff;
 pub mod connect_limit;
 pub mod definite;
+mod describe;
 pub(crate) mod driver;
 pub mod etcd;
 pub mod external;

@@ -18,7 +18,7 @@ use super::definite::ClientError;
 use super::driver::{ANY_OR_PRIMARY, Driver};
 use super::store::{Connection, Protocol, Request, from_text, to_text};
 use crate::clients::lock_service::LockService;
-use crate::target::NodeStatus;
+use crate::target::{NodeStatus, ServerInfo};
 use lock::RowLock;
 
 pub(crate) const DRIVER: Driver = Driver {
@@ -79,6 +79,13 @@ impl Protocol for Postgres {
         Ok(Box::new(self.dial(address).await?))
     }
 
+    async fn describe(&self, address: &str) -> Option<ServerInfo> {
+        let connection = self.dial(address).await.ok()?;
+        let rows = connection.client.query_typed("SELECT version()", &[]).await.ok()?;
+        let server = super::describe::postgres(rows.first()?.try_get(0).ok()?)?;
+        Some(server.with_role(if connection.is_primary().await.ok()? { "primary" } else { "standby" }))
+    }
+
     /// A server is primary unless it is in recovery.
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         let primary = self.dial(address).await?.is_primary().await?;
@@ -102,6 +109,10 @@ impl Protocol for PrimaryOnly {
             return Err(ClientError::unsent("the server is a standby"));
         }
         Ok(Box::new(connection))
+    }
+
+    async fn describe(&self, address: &str) -> Option<ServerInfo> {
+        self.0.describe(address).await
     }
 
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {

@@ -21,8 +21,8 @@ use super::driver::{ANY_OR_PRIMARY, Driver};
 use super::resp::Reply;
 use super::store::{Connection, Protocol};
 use super::stream::TlsConfig;
-use crate::target::NodeStatus;
 use crate::target::options::Kind;
+use crate::target::{NodeStatus, ServerInfo};
 pub(crate) use connection::{Dialer, Info, RespConnection, field, is_withheld, unexpected};
 use data::RedisConnection;
 pub(crate) use redirect::Redirect;
@@ -89,6 +89,10 @@ impl Protocol for Redis {
         self.protocol().connect(address).await
     }
 
+    async fn describe(&self, address: &str) -> Option<ServerInfo> {
+        self.protocol().describe(address).await
+    }
+
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         self.protocol().status(address).await
     }
@@ -128,6 +132,10 @@ impl Protocol for RedisProtocol {
 
     fn supports_custom(&self, op: &Op) -> bool {
         op.f == *data::EVAL
+    }
+
+    async fn describe(&self, address: &str) -> Option<ServerInfo> {
+        super::describe::redis(&self.dialer, address).await
     }
 
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {

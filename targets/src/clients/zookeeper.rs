@@ -18,7 +18,7 @@ use super::definite::{ClientError, ErrorClass};
 use super::driver::Driver;
 use super::store::{Connection, Protocol, Request, from_text, to_text};
 use crate::clients::lock_service::LockService;
-use crate::target::NodeStatus;
+use crate::target::{NodeStatus, ServerInfo};
 use lock::ZooKeeperLock;
 use wire::{Code, CreateMode, Node, Session};
 
@@ -62,12 +62,13 @@ impl Protocol for ZooKeeper {
         Ok(Box::new(ZooKeeperConnection { session, sync: self.sync }))
     }
 
+    async fn describe(&self, address: &str) -> Option<ServerInfo> {
+        super::describe::zookeeper(&srvr(address).await.ok()?)
+    }
+
     /// Runs the `srvr` command. The epoch is the upper 32 bits of the last zxid.
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
-        let mut stream = TcpStream::connect(address).await.map_err(ClientError::unsent)?;
-        stream.write_all(b"srvr").await.map_err(ClientError::unanswered)?;
-        let mut answer = String::new();
-        stream.take(MAX_RESPONSE_BYTES).read_to_string(&mut answer).await.map_err(ClientError::unanswered)?;
+        let answer = srvr(address).await?;
         let field = |name: &str| answer.lines().find_map(|line| line.strip_prefix(name));
         let mode = field("Mode: ").ok_or_else(|| {
             ClientError::unanswered(answer.lines().next().unwrap_or("the response is empty").to_owned())
@@ -84,6 +85,14 @@ impl Protocol for ZooKeeper {
     fn lock(&self, address: &str, name: &str) -> Option<Box<dyn LockService>> {
         Some(Box::new(ZooKeeperLock::new(address, name)))
     }
+}
+
+async fn srvr(address: &str) -> Result<String, ClientError> {
+    let mut stream = TcpStream::connect(address).await.map_err(ClientError::unsent)?;
+    stream.write_all(b"srvr").await.map_err(ClientError::unanswered)?;
+    let mut answer = String::new();
+    stream.take(MAX_RESPONSE_BYTES).read_to_string(&mut answer).await.map_err(ClientError::unanswered)?;
+    Ok(answer)
 }
 
 struct ZooKeeperConnection {

@@ -45,7 +45,7 @@ use crate::locks::StoreAndLock;
 use crate::membership::Membership;
 use crate::target::{
     Bug, FileContent, NodeAddress, NodeFile, NodeStatus, OptionError, ProcessSpec, Program, READY_WITHIN,
-    Target, TargetOption, TargetOptions, is_installed,
+    ServerInfo, Target, TargetOption, TargetOptions, is_installed,
 };
 use crate::user_file::{self, CONFIG_MIB};
 use client::Transport;
@@ -440,6 +440,12 @@ impl Target for FileTarget {
         let addresses: Vec<String> = started.iter().map(|started| started.address.clone()).collect();
         let digests = protocol.digests(&addresses).await?;
         Some(cluster.iter().map(|node| node.name.clone()).zip(digests).collect())
+    }
+
+    async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
+        let started = self.last_start(&node.name).ok()?;
+        let Transport::Store(protocol) = &started.transport else { return None };
+        protocol.describe(&started.address).await
     }
 
     fn tells_leaders(&self) -> bool {

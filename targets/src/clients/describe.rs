@@ -1,0 +1,88 @@
+//! Reads the product and version from the answers of Redis, PostgreSQL and ZooKeeper servers.
+
+use super::redis::{Dialer, field};
+use crate::target::ServerInfo;
+
+/// The `INFO` field of each product. Redis is last, because the others also report the version of Redis
+/// that they imitate.
+const REDIS_PRODUCTS: [(&str, &str); 5] = [
+    ("dragonfly_version", "Dragonfly"),
+    ("garnet_version", "Garnet"),
+    ("kvrocks_version", "Kvrocks"),
+    ("valkey_version", "Valkey"),
+    ("redis_version", "Redis"),
+];
+
+/// Asks with `INFO`, or else with `HELLO`, which needs no permission.
+pub(super) async fn redis(dialer: &Dialer, address: &str) -> Option<ServerInfo> {
+    let mut connection = dialer.dial(address).await.ok()?;
+    let info = connection.info("server").await.ok();
+    let server = match info.and_then(|info| redis_info(|name| info.get(name))) {
+        Some(server) => server,
+        None => {
+            let hello = connection.call(&["HELLO", "2"]).await.ok()?;
+            let name = field(&hello, "server")?;
+            let mut products = REDIS_PRODUCTS.into_iter().map(|(_, product)| product);
+            ServerInfo::new(products.find(|product| product.eq_ignore_ascii_case(name)).unwrap_or(name))
+                .with_version(field(&hello, "version")?)
+        }
+    };
+    Some(match connection.role().await {
+        Ok(status) => server.with_role(if status.primary { "primary" } else { "replica" }),
+        Err(_) => server,
+    })
+}
+
+fn redis_info<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Option<ServerInfo> {
+    let (version, product) =
+        REDIS_PRODUCTS.into_iter().find_map(|(name, product)| Some((get(name)?, product)))?;
+    Some(ServerInfo::new(product).with_version(version.trim_start_matches("df-v")))
+}
+
+/// Reads the result of `SELECT version()`.
+pub(super) fn postgres(text: &str) -> Option<ServerInfo> {
+    let mut words = text.split([' ', ',']).filter(|word| !word.is_empty());
+    let server = ServerInfo::new(words.next()?);
+    let mut numbers = words.map(|word| word.trim_start_matches('v'));
+    let version = numbers.find(|word| word.starts_with(|c: char| c.is_ascii_digit()));
+    Some(ServerInfo { version: version.map(str::to_owned), ..server })
+}
+
+/// Reads the answer to `srvr`. A server without a quorum reports no version.
+pub(super) fn zookeeper(answer: &str) -> Option<ServerInfo> {
+    let field = |name: &str| answer.lines().find_map(|line| line.strip_prefix(name));
+    let version = field("Zookeeper version: ")?.split(['-', ',']).next()?;
+    let server = ServerInfo::new("ZooKeeper").with_version(version);
+    Some(ServerInfo { role: field("Mode: ").map(str::to_owned), ..server })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compatible_products_are_told_apart() {
+        let redis =
+            |text: &str| redis_info(|name| text.split(' ').find_map(|it| it.strip_prefix(name)?.get(1..)));
+        for (found, expected) in [
+            (redis("gcc_version:12.2.0 redis_version:6.0.16"), "Redis 6.0.16"),
+            (redis("redis_version:7.2.4 valkey_version:9.1.0"), "Valkey 9.1.0"),
+            (redis("redis_version:7.4.0 dragonfly_version:df-v1.30.2"), "Dragonfly 1.30.2"),
+            (postgres("PostgreSQL 15.3 (Debian 15.3-1) on x86_64"), "PostgreSQL 15.3"),
+            (postgres("PostgreSQL 18beta1, compiled by Visual C++"), "PostgreSQL 18beta1"),
+            (postgres("CockroachDB CCL v24.2.3 (x86_64)"), "CockroachDB 24.2.3"),
+            (
+                zookeeper("Zookeeper version: 3.8.0-${id}, built on 2024-01-02\nMode: leader"),
+                "ZooKeeper 3.8.0",
+            ),
+            (zookeeper("Zookeeper version: 3.9.1\r\n"), "ZooKeeper 3.9.1"),
+        ] {
+            let found = found.unwrap();
+            assert_eq!(format!("{} {}", found.product, found.version.unwrap()), expected);
+        }
+        assert_eq!(
+            [redis(""), postgres(" "), zookeeper("not currently serving requests")],
+            [None, None, None]
+        );
+    }
+}
