@@ -43,7 +43,7 @@ pub struct RedisLock {
 
 static WORKLOADS: LazyLock<Vec<&str>> = LazyLock::new(|| workloads::supported_by(&[Capability::Lock]));
 
-const CLIENT_OPTIONS: &[TargetOption] = &[
+pub(crate) const CLIENT_OPTIONS: &[TargetOption] = &[
     TargetOption::new(
         "algorithm",
         "redlock (a majority of nodes; default) or, with --nodes 1, owned or naive (releases without \
