@@ -67,6 +67,11 @@ pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result
             if settings.addresses.contains(&peer.address) { "the endpoint" } else { "the announced server" };
         warnings.push(format!("the run starts without {origin} {}: {}", peer.address, problem.text()));
     }
+    if let (Store::Redis(_), Some(user), None) = (&access.store, &access.login.user, &access.login.password) {
+        warnings.push(format!(
+            "the user `{user}` has no password here, so the run uses the default user; add --opt password"
+        ));
+    }
     let is_slow = |member: &&Report| connect_limit::chosen().is_some_and(|limit| member.connect_time > limit);
     warnings.extend(survey.members.iter().find(is_slow).map(|slow| {
         format!(

@@ -73,6 +73,8 @@ struct Known {
     hints: BTreeSet<String>,
     /// The announced addresses that refused the login or are otherwise wrong.
     excluded: BTreeSet<String>,
+    /// The addresses of the members in the latest survey.
+    answering: BTreeSet<String>,
     is_refreshing: bool,
     refreshed: Option<Instant>,
 }
@@ -93,6 +95,7 @@ impl Known {
 
     /// Takes in the result of a survey, and returns its members.
     fn update(&mut self, survey: &Survey<'_>) -> Vec<Server> {
+        self.answering = survey.members.iter().map(|member| member.address.clone()).collect();
         self.aliases.extend(survey.all_aliases());
         for (peer, problem) in &survey.problems {
             if matches!(problem, Problem::Refused(_)) {
@@ -287,6 +290,13 @@ impl System {
         self.known().servers.clone()
     }
 
+    /// Returns the index of the first server from `start` on that answered the latest survey, or `start`.
+    pub(super) fn next_answering(&self, start: usize) -> usize {
+        let known = self.known();
+        let mut order = (0..known.servers.len()).map(|step| (start + step) % known.servers.len());
+        order.find(|index| known.answering.contains(&known.servers[*index].address)).unwrap_or(start)
+    }
+
     /// Returns the address of the node `name`.
     pub(crate) fn address(&self, name: &str) -> Option<String> {
         self.known()
@@ -356,6 +366,7 @@ impl Directory for Arc<System> {
             return Some((server.name.clone(), address));
         }
         if self.settings.discover && known.hints.len() < MAX_SERVERS && known.hints.insert(address) {
+            // A new node is needed at once.
             known.refreshed = None;
         }
         drop(known);

@@ -163,6 +163,10 @@ impl Given {
 
     fn add_host(&mut self, kind: Kind, place: &str) -> Result<(), String> {
         let (host, path) = place.split_once('/').unwrap_or((place, ""));
+        // The connection strings of .NET clients mix addresses and settings.
+        if host.contains('=') {
+            return Err(expected(kind));
+        }
         match (kind, path.trim_end_matches('/')) {
             (_, "") => {}
             (Kind::Redis, number) if number.parse::<u32>().is_ok() => self.set("db", number.to_owned())?,

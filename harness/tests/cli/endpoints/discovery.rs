@@ -144,7 +144,7 @@ fn announced_address_of_an_unrelated_server_is_left_out() {
 #[test]
 fn unrelated_servers_are_refused_but_two_names_of_one_are_not() {
     let hidden =
-        ["INFO", "ROLE", "HELLO"].map(|command| format!("--rename-command {command} x{command}")).join(" ");
+        ["INFO", "ROLE", "HELLO"].map(|command| format!("--rename-command {command} my-{command}")).join(" ");
     for (args, evidence, nodes) in
         [("", "their replication ids are", 1), (hidden.as_str(), "did not appear", 2)]
     {
