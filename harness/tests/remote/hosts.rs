@@ -24,7 +24,8 @@ pub fn user_config() -> Result<(), Skip> {
     let [first, second, third] = [0, 1, 2].map(|machine| servers.machines.network.node(machine).ctl_addr());
     fs::create_dir(servers.dir().join(".ssh")).unwrap();
     let config = format!(
-        "Host db1\n HostName {first}\nHost db2\n HostName {second}\n ProxyJump root@{second}:22\n\
+        "Host db1\n HostName {first}\nHost db2\n HostName {second}\n ProxyJump root@jump:22\n\
+         Host jump\n HostName {second}\n\
          Host db3\n HostName {third}\n ProxyCommand ssh -F {dir}/.ssh/config -W %h:%p %r@%h\n\
          Host *\n User root\n IdentityFile {dir}/id\n UserKnownHostsFile {dir}/known_hosts\n"
     );
