@@ -15,6 +15,10 @@
 //! | `deadlock` | the lock was reported as held after all leases had expired, and was never granted again |
 //!
 //! A lock without a lease may be held forever, so it never causes a finding.
+//!
+//! The details list the grants of each process, and have a `warning` if a client starved.
+
+mod starvation;
 
 use super::findings::{Findings, valid_unless};
 use super::lock_safety::{FUNCTIONS, lease_ns, ms};
@@ -27,6 +31,7 @@ use crate::history::History;
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
+use starvation::Starvation;
 
 const ALGORITHM: &str = "lock-progress";
 /// The number of extra lease periods for which an expired lock may still appear held.
@@ -88,9 +93,16 @@ impl LockProgress {
         let mut free_at = 0;
         let mut longest = 0;
         let mut rejected: Option<(usize, usize)> = None;
+        let mut starvation = Starvation::default();
         for (position, event) in history.events().enumerate() {
             meter.scanned(1)?;
             let f = Some(event.f_number);
+            match event.event_type {
+                EventType::Ok if f == acquire => starvation.grant(event.process),
+                EventType::Fail if f == acquire && is_held(&event) => starvation.refuse(event.process),
+                EventType::Info => starvation.crash(event.process),
+                _ => {}
+            }
             // A lock that renews itself does so until its holder is killed.
             if event.event_type == EventType::Info
                 && let Some(grant) = last.as_ref().filter(|grant| grant.process == event.process)
@@ -146,6 +158,6 @@ impl LockProgress {
             };
             valid_unless(ALGORITHM, reason.map(str::to_owned))
         });
-        Ok(result.with("acquired_count", grants))
+        Ok(starvation.describe(result).with("acquired_count", grants))
     }
 }

@@ -9,12 +9,20 @@
 //! these acquires. The verdict is `unknown` if they are the majority, or if one without `waited_ms`
 //! appears to overlap another holder. Times may be fractional; a negative lease has already expired.
 //!
+//! An acquire with `"mode": "read"` in its request shares the lock with other readers. A nested acquire
+//! of a reentrant lock needs its own release, and extends the lease only if it states one. The tokens
+//! of readers and semaphores are not compared.
+//!
+//! A nemesis event `client` with the value `{"process": n, "state": s}` ends that client's hold if `s`
+//! is `killed` or `lost`. `paused` ends only a hold without a lease, and voids the `waited_ms` of the
+//! operation in progress.
+//!
 //! Fencing follows M. Kleppmann, How to do distributed locking (2016): each grant has a larger token
 //! than all earlier grants, and a resource that has seen a token rejects smaller ones.
 //!
 //! | operation | value | answer |
 //! |---|---|---|
-//! | `acquire` | nil, or `{"lease_ms": n}` | nil, a token, or `{"token": n, "lease_ms": n, "waited_ms": n}` |
+//! | `acquire` | nil, or `{"lease_ms": n, "mode": "read" or "write"}` | nil, a token, or `{"token": n, "lease_ms": n, "waited_ms": n}` |
 //! | `renew` | nil, or `{"lease_ms": n}` | `ok`: a new lease starts at the invocation, by default as long as the previous one |
 //! | `crash` | nil | `info`: the client was killed and may no longer hold the lock |
 //! | `release` | anything | anything |
@@ -23,8 +31,10 @@
 //! | anomaly | meaning |
 //! |---|---|
 //! | `two-holders` | an acquire or a renewal succeeded while another client definitely held the lock |
+//! | `too-many-holders` | the same while other clients held all permits of a semaphore |
+//! | `reader-with-writer` | the same for a reader and a writer |
 //! | `held-twice` | a client acquired a non-reentrant lock that it definitely held already |
-//! | `renewed-after-loss` | a renewal succeeded although another client had the lock since the previous grant (reported if there is no `two-holders`) |
+//! | `renewed-after-loss` | a renewal succeeded although another client had the lock since the previous grant (reported if no holds overlap) |
 //! | `token-reused` | two acquires returned the same token |
 //! | `token-not-increasing` | an acquire returned a smaller token than one that completed before it began |
 //! | `stale-token-accepted` | the resource accepted a token after it had accepted a larger one |
@@ -34,11 +44,16 @@
 //! locks.
 
 mod holds;
+pub(super) mod notices;
+mod table;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::num::NonZeroU16;
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{Undecided, field, or_unknown, require_invocations, shape_error, validate_operations};
+use super::shape::{
+    Undecided, field, or_unknown, require_invocations, shape_error, validate_operations, word,
+};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::{ValueRef, View};
@@ -68,6 +83,13 @@ pub struct LockSafety {
     pub lease_ms: Option<u64>,
 }
 
+/// [`LockSafety`] for a semaphore, of which each client holds at most one permit.
+#[derive(Clone, Copy, Debug)]
+pub struct SemaphoreSafety {
+    rules: LockSafety,
+    permits: NonZeroU16,
+}
+
 /// The largest token so far, and its operation.
 type Largest = Option<(i64, usize)>;
 
@@ -89,8 +111,35 @@ impl Checker for LockSafety {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        or_unknown(ALGORITHM, self.try_check(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, 1, budget))
     }
+}
+
+impl Checker for SemaphoreSafety {
+    fn name(&self) -> &str {
+        self.rules.name()
+    }
+
+    fn understands(&self, history: &History) -> Result<(), DecodeError> {
+        self.rules.understands(history)
+    }
+
+    fn state(&self) -> Option<State> {
+        self.rules.state()
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        self.rules.compare_answer(f, request, answer)
+    }
+
+    fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
+        or_unknown(ALGORITHM, self.rules.try_check(history, self.permits.get().into(), budget))
+    }
+}
+
+/// Returns whether an acquire asks for the read side of a read-write lock.
+fn is_shared(request: ValueRef<'_>) -> bool {
+    matches!(field(request, "mode").and_then(word), Some("read" | "shared"))
 }
 
 fn token(value: ValueRef<'_>) -> Option<i64> {
@@ -119,7 +168,17 @@ fn has_readable_times(value: ValueRef<'_>) -> bool {
 }
 
 impl LockSafety {
-    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    /// Returns a checker that allows `permits` holders at once.
+    pub fn with_permits(self, permits: NonZeroU16) -> SemaphoreSafety {
+        SemaphoreSafety { rules: self, permits }
+    }
+
+    fn try_check(
+        &self,
+        history: &History,
+        permits: usize,
+        budget: &Budget<'_>,
+    ) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
         let mut meter = BudgetMeter::for_scan(budget);
@@ -127,8 +186,10 @@ impl LockSafety {
         let mut losses = Findings::new(history);
         let [acquire, renew, release, write, crash] =
             ["acquire", "renew", "release", "write", "crash"].map(|f| history.f_number(f));
-        let mut holds = Holds::new(history, *self);
+        let mut holds = Holds::new(history, *self, permits);
         let mut granted: HashMap<i64, usize, FastHash> = HashMap::default();
+        // The tokens of clients that hold the lock together with others.
+        let mut unordered: HashSet<i64, FastHash> = HashSet::default();
         let mut largest_granted: Largest = None;
         let mut largest_used: Largest = None;
         // The largest token at the start of each open operation, by invocation position.
@@ -137,24 +198,31 @@ impl LockSafety {
         let mut open_acquires = 0_usize;
         for (position, event) in history.events().enumerate() {
             if event.process.is_nemesis() {
+                if let Some((process, notice)) = notices::read(&event) {
+                    holds.notice(process, notice, position);
+                }
                 continue;
             }
             meter.scanned(1)?;
             let f = Some(event.f_number);
             if event.event_type == EventType::Invoke {
+                let answered = history.partner(position).map(|at| history.event(at).event_type);
+                // A run also kills a holder whose operation ends in `info`.
+                let as_holder = f == renew || f == write || holds.reenters(event.process);
+                if f == crash || as_holder && answered == Some(EventType::Info) {
+                    holds.crash(event.process);
+                }
                 if f == release {
                     holds.release(&event);
                     continue;
                 }
                 let largest = if f == acquire { largest_granted } else { largest_used };
                 begun.insert(position, largest);
-                let answered = history.partner(position).map(|at| history.event(at).event_type);
                 if f == acquire && !matches!(answered, Some(EventType::Ok | EventType::Fail)) {
                     open_acquires += 1;
                 }
-                // A run also kills a client whose `renew` or `write` ends in `info`.
-                if f == crash || (f == renew || f == write) && answered == Some(EventType::Info) {
-                    holds.crash(event.process);
+                if f == acquire && answered == Some(EventType::Fail) {
+                    holds.refuse(event.process);
                 }
                 continue;
             }
@@ -199,7 +267,13 @@ impl LockSafety {
                 holds.renew(call, position, &mut findings, &mut losses);
                 continue;
             }
-            if let Some(number) = token(event.value) {
+            let is_repeated = |number: &i64| {
+                holds.reenters(event.process)
+                    && granted.get(number).is_some_and(|first| history.event(*first).process == event.process)
+            };
+            if permits > 1 || is_shared(invocation.value) {
+                unordered.extend(token(event.value));
+            } else if let Some(number) = token(event.value).filter(|number| !is_repeated(number)) {
                 if let Some(other) = granted.insert(number, call) {
                     findings.add("token-reused", &[other, call], || {
                         format!(
@@ -225,12 +299,16 @@ impl LockSafety {
             holds.acquire(call, position, &mut findings);
         }
         // Overlapping holders also renew after each other. One defect should have one name.
-        if findings.count("two-holders") == 0 {
+        if ["two-holders", "too-many-holders", "reader-with-writer"]
+            .iter()
+            .all(|name| findings.count(name) == 0)
+        {
             findings.append(losses);
         }
-        let acquired = holds.acquired;
+        let acquired = holds.acquired();
         if open_acquires == 0 && !granted.is_empty() {
-            for (number, call) in used.iter().filter(|(number, _)| !granted.contains_key(number)) {
+            let is_issued = |number| granted.contains_key(number) || unordered.contains(number);
+            for (number, call) in used.iter().filter(|(number, _)| !is_issued(number)) {
                 findings.add("unissued-token", &[*call], || {
                     format!(
                         "token {number} was accepted by the operation invoked at event {}, but no \

@@ -25,6 +25,7 @@
 //! | rows written in sequence, read backwards | [`SequentialWrites`] `sequential-writes` | CockroachDB's `sequential` |
 //! | sends to and polls of partitioned logs | [`Kafka`] `kafka` | Jepsen, `tests/kafka` |
 //! | acquire, release, use of a fenced resource | [`LockSafety`] `lock-safety` | Kleppmann 2016 |
+//! | the same for a semaphore with leases | [`SemaphoreSafety`] | Dijkstra 1965 |
 //! | clients that take several locks | [`LockWaits`] `lock-waits` | Coffman et al. 1971 |
 //! | a lock whose holders crash | [`LockProgress`] `lock-progress` | Redis, Distributed locks (liveness property A) |
 //! | asking nodes for their leader | [`LeaderElection`] `leader-election` | Ongaro and Ousterhout 2014, figure 3 |
@@ -72,7 +73,7 @@ pub use durability::Durability;
 pub use kafka::{Kafka, Subscription};
 pub use leader_election::LeaderElection;
 pub use lock_progress::LockProgress;
-pub use lock_safety::LockSafety;
+pub use lock_safety::{LockSafety, SemaphoreSafety};
 pub use lock_waits::LockWaits;
 pub use long_fork::LongFork;
 pub use monotonic::Monotonic;

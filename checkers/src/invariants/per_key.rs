@@ -4,6 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::answers::without_key;
+use super::lock_safety::notices;
 use super::shape::{Numbering, Undecided, decode_error, or_unknown};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
@@ -83,6 +84,10 @@ fn split<'h>(history: &'h History, budget: &Budget<'_>) -> Result<Split<'h>, Und
             owners.push((at as u32, number));
         }
     }
+    for (position, event) in history.nemesis() {
+        let locks = notices::locks(&event).filter_map(|lock| keys.find(lock));
+        owners.extend(locks.map(|number| (position as u32, number as u32)));
+    }
     owners.sort_unstable();
     let mut starts = vec![0; keys.len() + 1];
     for (_, number) in &owners {
@@ -128,6 +133,7 @@ fn part(history: &History, split: &Split<'_>, number: usize) -> Result<History, 
         let event = history.event(position);
         let inner = match event.value.as_pair() {
             Some((same, inner)) if same == key => inner,
+            _ if event.process.is_nemesis() => event.value,
             _ => ValueRef::NIL,
         };
         builder.value().copy(inner);

@@ -52,6 +52,8 @@ pub const ANOMALIES: &[Listed] = &[
     listed("unexplained-balance", "no combination of transfers explains a balance"),
     // Locks and leaders.
     listed("two-holders", "two clients held one lock"),
+    listed("too-many-holders", "more clients held a semaphore than it has permits"),
+    listed("reader-with-writer", "a reader and a writer held a read-write lock at once"),
     listed("held-twice", "a client acquired a non-reentrant lock that it already held"),
     listed("renewed-after-loss", "a client renewed a lock that another client had held in between"),
     listed("deadlock", "clients waited indefinitely for a lock"),

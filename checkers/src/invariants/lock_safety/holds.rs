@@ -1,149 +1,197 @@
-//! Tracks which client definitely holds the lock at each point of a history.
+//! Derives from each client's operations when it definitely holds the lock.
 
 use std::collections::HashMap;
 
-use super::{LockSafety, NS_PER_MS, lease_ns, ms};
+use super::notices::Notice;
+use super::table::{Grant, Hold, Table};
+use super::{LockSafety, is_shared, lease_ns, ms};
 use crate::event::{EventRef, Process};
 use crate::hash::FastHash;
 use crate::history::History;
-use crate::invariants::findings::Findings;
+use crate::invariants::findings::{Findings, MAX_REPORTED};
 use crate::invariants::shape::field;
 use crate::verdict::CheckResult;
 
-/// An acquire or a renewal that succeeded.
-#[derive(Clone, Copy)]
-struct Grant {
-    process: Process,
-    call: usize,
-    answered: usize,
-    /// The completion time, in nanoseconds.
-    time: u64,
-    /// The earliest time at which the lease can end, in nanoseconds.
-    until: u64,
-}
-
-/// An interval in which a client definitely holds the lock.
-struct Hold {
-    grant: Grant,
-    /// The invocation of the latest renewal.
-    renewed: Option<usize>,
-    /// Nesting depth of a reentrant lock; 0 once it is released.
-    depth: u32,
-}
-
-impl Hold {
-    fn certain(&self, time: u64) -> bool {
-        self.depth > 0 && time < self.grant.until
-    }
-
-    /// Returns the operations that prove that the one invoked at `call` succeeded too early.
-    fn against(&self, call: usize) -> Vec<usize> {
-        [Some(self.grant.call), self.renewed, Some(call)].into_iter().flatten().collect()
-    }
-}
+/// The length of the lease of a lock that is held until its release.
+const ENDLESS: u64 = u64::MAX;
 
 /// The state of a client that was granted the lock.
+#[derive(Clone, Copy)]
 struct Client {
     /// Its latest grant.
     grant: Grant,
     lease: u64,
-    /// Its latest hold, in `Holds::holds`.
+    /// Its latest hold, in the table.
     hold: Option<usize>,
     /// Holds from this index on began after `grant`, so they belong to other clients.
     later_holds: usize,
     /// Set if the start of its lease is unknown: the number of acquires up to its own.
     unplaced: Option<usize>,
+    /// The number of acquires that it has not released, whether or not their leases have expired.
+    unreleased: u32,
+}
+
+/// The positions of a client's latest notices.
+#[derive(Clone, Copy, Default)]
+struct Notices {
+    paused: Option<usize>,
+    lost: Option<usize>,
+}
+
+/// Numbers of acquires.
+#[derive(Clone, Copy, Default)]
+struct Counts {
+    acquired: usize,
+    /// Took longer than their lease and did not report its start.
+    unplaced: usize,
+    /// Are `unplaced` and appear to overlap another holder.
+    suspect: usize,
+    /// Have a response which shows that the lease may have expired.
+    expired: usize,
+    /// Prove no hold because of a notice.
+    interrupted: usize,
+    /// Were granted to a holder of a reentrant lock.
+    nested: usize,
+    /// Were refused to a holder of a reentrant lock.
+    nested_refused: usize,
+    /// Gave a holder a second permit or another mode. A release does not say which one it returns.
+    ambiguous: usize,
 }
 
 /// The holds of one lock. Events are applied in the order of the history.
 pub(super) struct Holds<'h> {
     history: &'h History,
     rules: LockSafety,
-    holds: Vec<Hold>,
+    permits: usize,
+    table: Table,
     clients: HashMap<Process, Client, FastHash>,
-    /// Holds that may still be active. Ended ones are removed lazily.
-    live: Vec<usize>,
+    notices: HashMap<Process, Notices, FastHash>,
     /// The last acquire invoked among those that completed too late to prove a hold.
     last_late: Option<Grant>,
-    /// The number of successful acquires.
-    pub(super) acquired: usize,
-    /// The number of acquires that took longer than their lease and did not report its start.
-    unplaced: usize,
-    /// How many `unplaced` acquires appear to overlap another holder.
-    suspect: usize,
-    /// The number of acquires whose response shows that the lease may have expired.
-    expired: usize,
+    counts: Counts,
 }
 
 impl<'h> Holds<'h> {
-    pub(super) fn new(history: &'h History, rules: LockSafety) -> Self {
+    pub(super) fn new(history: &'h History, rules: LockSafety, permits: usize) -> Self {
         Holds {
             history,
             rules,
-            holds: Vec::new(),
+            permits,
+            table: Table::default(),
             clients: HashMap::default(),
-            live: Vec::new(),
+            notices: HashMap::default(),
             last_late: None,
-            acquired: 0,
-            unplaced: 0,
-            suspect: 0,
-            expired: 0,
+            counts: Counts::default(),
         }
+    }
+
+    /// Returns the number of successful acquires.
+    pub(super) fn acquired(&self) -> usize {
+        self.counts.acquired
+    }
+
+    /// Returns whether an acquire by `process` would enter a reentrant lock again.
+    pub(super) fn reenters(&self, process: Process) -> bool {
+        self.rules.reentrant && self.clients.get(&process).is_some_and(|client| client.unreleased > 0)
+    }
+
+    fn active_hold(&self, process: Process) -> Option<usize> {
+        self.clients.get(&process)?.hold.filter(|at| self.table.holds[*at].ended.is_none())
     }
 
     /// A release was invoked. The lock may be free from here on, whatever the answer is.
     pub(super) fn release(&mut self, event: &EventRef<'_>) {
-        let mut own = None;
         if let Some(client) = self.clients.get_mut(&event.process) {
             let in_time = event.time < client.grant.time.saturating_add(client.lease);
-            let overtaken = client.unplaced.take().is_some_and(|acquired| acquired < self.acquired);
-            self.suspect += usize::from(in_time && overtaken);
-            own = client.hold.filter(|at| self.holds[*at].depth > 0);
+            let overtaken = client.unplaced.take().is_some_and(|acquired| acquired < self.counts.acquired);
+            self.counts.suspect += usize::from(in_time && overtaken);
+            client.unreleased = client.unreleased.saturating_sub(1);
         }
-        if let Some(at) = own.or_else(|| self.live.last().copied().filter(|_| self.rules.anyone_releases)) {
-            self.holds[at].depth = self.holds[at].depth.saturating_sub(1);
+        let other = || self.table.active(false).next().filter(|_| self.rules.anyone_releases);
+        if let Some(at) = self.active_hold(event.process).or_else(other) {
+            self.table.holds[at].depth -= 1;
+            if self.table.holds[at].depth == 0 {
+                self.table.end(at);
+            }
         }
     }
 
     /// The client may be dead from here on, which frees a lock that is bound to its connection.
     pub(super) fn crash(&mut self, process: Process) {
-        if let Some(at) = self.clients.get(&process).and_then(|client| client.hold) {
-            self.holds[at].depth = 0;
+        if let Some(at) = self.active_hold(process) {
+            self.table.end(at);
         }
+    }
+
+    /// Applies the notice at `position`. A lease also holds during a pause, but a session may not.
+    pub(super) fn notice(&mut self, process: Process, notice: Notice, position: usize) {
+        let notices = self.notices.entry(process).or_default();
+        match notice {
+            Notice::Paused => notices.paused = Some(position),
+            Notice::Lost => notices.lost = Some(position),
+        }
+        let ends = |at: &usize| notice == Notice::Lost || self.table.holds[*at].grant.until == ENDLESS;
+        if let Some(at) = self.active_hold(process).filter(ends) {
+            self.table.end(at);
+        }
+    }
+
+    /// An acquire failed.
+    pub(super) fn refuse(&mut self, process: Process) {
+        self.counts.nested_refused += usize::from(self.reenters(process));
     }
 
     /// The acquire invoked at `call` succeeded at `answered`.
     pub(super) fn acquire(&mut self, call: usize, answered: usize, findings: &mut Findings<'_>) {
         let (grant, lease) = self.grant(call, answered, None);
-        self.acquired += 1;
-        let mut hold = self.clients.get(&grant.process).and_then(|client| client.hold);
-        let mut unplaced = None;
-        if grant.time >= grant.until {
-            unplaced = self.count_late(grant, lease);
-        } else {
-            match hold.map(|at| &mut self.holds[at]).filter(|own| own.certain(grant.time)) {
-                Some(own) if self.rules.reentrant => {
-                    own.depth += 1;
-                    own.grant.until = own.grant.until.max(grant.until);
-                }
-                own => {
-                    if let Some(own) = own {
-                        own.depth = 0;
-                        let [shown, first] = [answered, own.grant.answered].map(|at| self.history.origin(at));
-                        findings.add("held-twice", &own.against(call), || {
-                            let holder = grant.process;
-                            format!(
-                                "process {holder} acquired the lock again at event {shown} while it \
-                                 still held it (acquired at event {first}, not released or expired)"
-                            )
-                        });
+        self.table.expire(grant.time);
+        let (before, own) = (self.clients.get(&grant.process).copied(), self.active_hold(grant.process));
+        let same_mode = before.is_some_and(|client| client.grant.shared == grant.shared);
+        let nests = same_mode && (self.reenters(grant.process) || grant.shared && own.is_some());
+        let unreleased = before.filter(|_| nests).map_or(0, |client| client.unreleased) + 1;
+        self.counts.acquired += 1;
+        self.counts.nested += usize::from(nests);
+        if let Some(at) = own.filter(|_| nests) {
+            self.table.holds[at].depth += 1;
+        }
+        // Without a new lease, the library may only have counted the acquire.
+        if let Some(before) = before.filter(|_| nests && (lease == ENDLESS || grant.time >= grant.until)) {
+            // It may also have acquired a lost lock anew, so earlier holders do not contradict a renewal.
+            let (grant, later_holds) = (Grant { call, answered, ..before.grant }, self.table.holds.len());
+            self.clients.insert(grant.process, Client { grant, later_holds, unreleased, ..before });
+            return;
+        }
+        let (mut hold, mut unplaced) = (before.and_then(|client| client.hold), None);
+        if let Some(at) = own.filter(|_| !nests && (!same_mode || self.permits > 1)) {
+            self.counts.ambiguous += 1;
+            self.table.end(at);
+        }
+        match self.active_hold(grant.process) {
+            _ if grant.time >= grant.until => unplaced = self.count_late(grant, lease),
+            Some(at) if nests => self.table.extend(at, grant),
+            own => {
+                if let Some(at) = own {
+                    self.table.end(at);
+                    if !self.rules.reentrant {
+                        self.report_held_twice(&self.table.holds[at], grant, findings);
                     }
-                    hold = Some(self.begin(grant, "acquired", findings));
                 }
+                hold = Some(self.begin(grant, "acquired", findings));
             }
         }
-        let client = Client { grant, lease, hold, later_holds: self.holds.len(), unplaced };
-        self.clients.insert(grant.process, client);
+        let later_holds = self.table.holds.len();
+        self.clients.insert(grant.process, Client { grant, lease, hold, later_holds, unplaced, unreleased });
+    }
+
+    fn report_held_twice(&self, own: &Hold, grant: Grant, findings: &mut Findings<'_>) {
+        findings.add("held-twice", &own.calls().chain([grant.call]).collect::<Vec<_>>(), || {
+            let [shown, first] = [grant.answered, own.grant.answered].map(|at| self.history.origin(at));
+            let holder = grant.process;
+            format!(
+                "process {holder} acquired the lock again at event {shown} while it still held it \
+                 (acquired at event {first}, not released or expired)"
+            )
+        });
     }
 
     /// The renewal invoked at `call` succeeded at `answered`.
@@ -154,17 +202,19 @@ impl<'h> Holds<'h> {
         overlaps: &mut Findings<'_>,
         losses: &mut Findings<'_>,
     ) {
-        let before = self.clients.remove(&self.history.event(answered).process);
-        let (grant, lease) = self.grant(call, answered, before.as_ref().map(|client| client.lease));
-        let mut hold = before.as_ref().and_then(|client| client.hold);
-        if let Some(own) = hold.map(|at| &mut self.holds[at]).filter(|own| own.certain(grant.time)) {
-            if grant.until > own.grant.until {
-                (own.grant.until, own.renewed) = (grant.until, Some(call));
-            }
+        let before = self.clients.get(&self.history.event(answered).process).copied();
+        let (grant, lease) = self.grant(call, answered, before.as_ref());
+        if self.is_void(grant, lease) {
+            return;
+        }
+        self.table.expire(grant.time);
+        let mut hold = before.and_then(|client| client.hold);
+        if let Some(at) = self.active_hold(grant.process) {
+            self.table.extend(at, grant);
         } else {
             let in_time = grant.time < grant.until;
-            // An overlap is reported as `two-holders`, and only once.
-            if !(in_time && self.holder_at(grant.time).is_some())
+            // An overlap is reported as such, and only once.
+            if !(in_time && self.table.blocks(grant.shared, self.permits))
                 && let Some(before) = &before
             {
                 self.find_loss(before, grant, losses);
@@ -173,106 +223,189 @@ impl<'h> Holds<'h> {
                 hold = Some(self.begin(grant, "renewed", overlaps));
             }
         }
-        let client = Client { grant, lease, hold, later_holds: self.holds.len(), unplaced: None };
+        let (later_holds, unreleased) =
+            (self.table.holds.len(), before.map_or(0, |client| client.unreleased));
+        let client = Client { grant, lease, hold, later_holds, unplaced: None, unreleased };
         self.clients.insert(grant.process, client);
     }
 
-    /// Returns the grant and the length of its lease. `inherited` is the last fallback for the length.
-    fn grant(&self, call: usize, answered: usize, inherited: Option<u64>) -> (Grant, u64) {
+    fn notices(&self, process: Process) -> Notices {
+        self.notices.get(&process).copied().unwrap_or_default()
+    }
+
+    /// Returns whether a grant proves nothing because of a notice since its acquire. A paused client
+    /// may learn only later that its session has expired.
+    fn is_void(&self, grant: Grant, lease: u64) -> bool {
+        let Notices { paused, lost } = self.notices(grant.process);
+        lost > Some(grant.acquire) || lease == ENDLESS && paused > Some(grant.acquire)
+    }
+
+    /// Returns the grant and the length of its lease. A renewal inherits from `renewed`.
+    fn grant(&self, call: usize, answered: usize, renewed: Option<&Client>) -> (Grant, u64) {
         let (invocation, event) = (self.history.event(call), self.history.event(answered));
-        let default = self.rules.lease_ms.map(|lease| lease.saturating_mul(NS_PER_MS));
-        let lease =
-            lease_ns(event.value, invocation.value, None).or(default).or(inherited).unwrap_or(u64::MAX);
-        let waited = ms(field(event.value, "waited_ms")).filter(|_| lease > 0).unwrap_or(0);
-        let until = invocation.time.saturating_add(waited).saturating_add(lease);
-        (Grant { process: event.process, call, answered, time: event.time, until }, lease)
+        let stated = lease_ns(event.value, invocation.value, self.rules.lease_ms);
+        let lease = stated.or(renewed.map(|client| client.lease)).unwrap_or(ENDLESS);
+        // A client that times a blocking call cannot tell a pause after the grant from the wait for it.
+        let trusted = lease > 0 && self.notices(event.process).paused < Some(call);
+        let waited = ms(field(event.value, "waited_ms")).filter(|_| trusted).unwrap_or(0);
+        let grant = Grant {
+            process: event.process,
+            call,
+            answered,
+            acquire: renewed.map_or(call, |client| client.grant.acquire),
+            time: event.time,
+            until: invocation.time.saturating_add(waited).saturating_add(lease),
+            shared: renewed.map_or_else(|| is_shared(invocation.value), |client| client.grant.shared),
+        };
+        (if self.is_void(grant, lease) { Grant { until: 0, ..grant } } else { grant }, lease)
     }
 
     /// Counts an acquire whose lease may have ended before its answer. Returns [`Client::unplaced`].
     fn count_late(&mut self, grant: Grant, lease: u64) -> Option<usize> {
-        if lease > 0 && self.last_late.is_none_or(|late| late.call < grant.call) {
+        let Notices { paused, lost } = self.notices(grant.process);
+        if paused.max(lost) > Some(grant.call) {
+            self.counts.interrupted += 1;
+            return None;
+        }
+        let excludes_all = !grant.shared && self.permits == 1;
+        if lease > 0 && excludes_all && self.last_late.is_none_or(|late| late.call < grant.call) {
             self.last_late = Some(grant);
         }
         if lease == 0 || ms(field(self.history.event(grant.answered).value, "waited_ms")).is_some() {
-            self.expired += 1;
+            self.counts.expired += 1;
             return None;
         }
-        self.unplaced += 1;
-        if self.holder_at(grant.time).is_some_and(|hold| hold.grant.process != grant.process) {
-            self.suspect += 1;
+        self.counts.unplaced += 1;
+        if self.table.blocks(grant.shared, self.permits) && self.active_hold(grant.process).is_none() {
+            self.counts.suspect += 1;
             return None;
         }
-        Some(self.acquired)
-    }
-
-    fn holder_at(&mut self, time: u64) -> Option<&Hold> {
-        while self.live.last().is_some_and(|at| !self.holds[*at].certain(time)) {
-            self.live.pop();
-        }
-        self.live.last().map(|at| &self.holds[*at])
+        excludes_all.then_some(self.counts.acquired)
     }
 
     /// Starts a hold and returns its index.
     fn begin(&mut self, grant: Grant, verb: &str, findings: &mut Findings<'_>) -> usize {
-        let history = self.history;
-        if let Some(hold) = self.holder_at(grant.time) {
-            findings.add("two-holders", &hold.against(grant.call), || {
-                let [shown, answered] = [grant.answered, hold.grant.answered].map(|at| history.origin(at));
-                let (holder, first) = (grant.process, hold.grant.process);
-                format!(
-                    "process {holder} {verb} the lock at event {shown} while process {first} still \
-                     held it (acquired at event {answered}, not released or expired)"
-                )
-            });
+        let Holds { history, table, permits, .. } = &*self;
+        let (holder, shown) = (grant.process, history.origin(grant.answered));
+        let calls = |others: &[&Hold]| -> Vec<usize> {
+            others.iter().flat_map(|hold| hold.calls()).chain([grant.acquire, grant.call]).collect()
+        };
+        let overlap = |other: &Hold, [mode, other_mode]: [&str; 2]| {
+            let (first, answered) = (other.grant.process, history.origin(other.grant.answered));
+            format!(
+                "process {holder} {verb} the lock{mode} at event {shown} while process {first} still \
+                 held it{other_mode} (acquired at event {answered}, not released or expired)"
+            )
+        };
+        if let Some(other) = table.active(!grant.shared).next().map(|at| &table.holds[at]) {
+            let mode = |shared| if shared { " for reading" } else { " for writing" };
+            let modes = [grant.shared, !grant.shared].map(mode);
+            findings.add("reader-with-writer", &calls(&[other]), || overlap(other, modes));
         }
-        let at = self.holds.len();
-        self.holds.push(Hold { grant, renewed: None, depth: 1 });
-        self.live.push(at);
-        at
+        if !grant.shared && table.count(false) >= *permits {
+            let others: Vec<&Hold> = table.active(false).take(*permits).map(|at| &table.holds[at]).collect();
+            match others[..] {
+                [other] => findings.add("two-holders", &calls(&others), || overlap(other, ["", ""])),
+                _ => findings.add("too-many-holders", &calls(&others), || {
+                    let names: Vec<String> =
+                        others.iter().map(|hold| hold.grant.process.to_string()).collect();
+                    format!(
+                        "process {holder} {verb} a permit at event {shown} while processes {} still held \
+                         all {permits} permits",
+                        names.join(", ")
+                    )
+                }),
+            }
+        }
+        self.table.begin(grant, self.permits)
     }
 
     /// A renewal claims that the client has held the lock without interruption since its previous grant.
     fn find_loss(&self, client: &Client, renewal: Grant, findings: &mut Findings<'_>) {
-        let held = self.holds.get(client.later_holds).map(|hold| hold.grant);
+        const PROBLEM: &str = "renewed-after-loss";
+        // While the client's own hold lasted, it accounted for one of the permits.
+        let own_end = client.hold.and_then(|at| self.table.holds[at].ended).unwrap_or(0);
+        let blocking = self.table.first_blocking(renewal.shared, client.later_holds.max(own_end));
+        let held = blocking.map(|at| self.table.holds[at].grant);
         let late = self.last_late.filter(|late| late.call > client.grant.answered);
         let between = |other: &Grant| other.answered < renewal.call || other.time < renewal.until;
         let Some(other) = held.into_iter().chain(late).find(between) else { return };
-        findings.add("renewed-after-loss", &[client.grant.call, other.call, renewal.call], || {
+        let mut calls = vec![renewal.acquire, client.grant.call, other.acquire, other.call, renewal.call];
+        if let Some(at) = blocking.filter(|_| findings.count(PROBLEM) < MAX_REPORTED) {
+            calls.extend(self.table.exclusive_before(at).take(self.permits - 1).flat_map(Hold::calls));
+        }
+        findings.add(PROBLEM, &calls, || {
             let [had, lost, renewed] =
                 [client.grant, other, renewal].map(|grant| self.history.origin(grant.answered));
             let (holder, other) = (renewal.process, other.process);
-            format!("process {holder} had the lock at event {had} and renewed it successfully at event {renewed}, but process {other} got the lock in between, at event {lost}")
+            let (own, taken) =
+                if self.permits > 1 { ("a permit", "the last permit") } else { ("the lock", "the lock") };
+            format!(
+                "process {holder} had {own} at event {had} and renewed it successfully at event {renewed}, \
+                 but process {other} got {taken} in between, at event {lost}"
+            )
         });
     }
 
     /// Describes the acquires that could not be checked, if there are any.
     fn left_out(&self) -> Option<String> {
-        let Holds { acquired, unplaced, expired, .. } = *self;
-        let unplaced = (unplaced > 0).then(|| {
-            format!("{unplaced} of {acquired} acquires took longer than their lease and could not be checked (add `waited_ms` to the answer of an acquire that waits)")
-        });
-        let expired = (expired > 0).then(|| {
-            format!("{expired} of {acquired} leases were expired when given and could not be checked")
-        });
-        unplaced.into_iter().chain(expired).reduce(|first, second| format!("{first}; {second}"))
+        let Counts { acquired, unplaced, expired, interrupted, .. } = self.counts;
+        let kinds = [
+            (
+                unplaced,
+                "acquires took longer than their lease and could not be checked (add `waited_ms` to the \
+                 answer of an acquire that waits)",
+            ),
+            (expired, "leases were expired when given and could not be checked"),
+            (
+                interrupted,
+                "acquires overlap a pause of the client or a reported loss and could not be checked",
+            ),
+        ];
+        let kinds = kinds.into_iter().filter(|(count, _)| *count > 0);
+        kinds
+            .map(|(count, what)| format!("{count} of {acquired} {what}"))
+            .reduce(|first, second| format!("{first}; {second}"))
     }
 
     /// Returns the reason, if any, that a lack of findings does not prove mutual exclusion.
     pub(super) fn unknown_reason(&self) -> Option<String> {
-        let left_out = self.left_out()?;
-        if self.suspect > 0 {
-            return Some(format!("{left_out}; {} of them may overlap another holder", self.suspect));
+        let Counts { acquired, unplaced, suspect, expired, interrupted, nested, nested_refused, ambiguous } =
+            self.counts;
+        let (permits, most) = (self.permits, self.table.most);
+        if suspect > 0 {
+            Some(format!("{}; {suspect} of them may overlap another holder", self.left_out()?))
+        } else if 2 * (unplaced + expired + interrupted) > acquired - nested {
+            self.left_out()
+        } else if ambiguous > 0 {
+            Some(format!(
+                "{ambiguous} acquires gave a holder a second permit or another mode, which cannot be \
+                 checked; use a separate process for each hold"
+            ))
+        } else if nested == 0 && nested_refused > 0 {
+            Some(format!("all {nested_refused} nested acquires failed, so the lock may not be reentrant"))
+        } else if permits > 1 && most < permits {
+            Some(format!(
+                "at most {most} of {permits} permits were held at once, so the limit was not tested"
+            ))
+        } else if permits > 1 && self.clients.len() <= permits {
+            Some(format!("only {permits} clients acquired a permit, so the limit was not tested"))
+        } else {
+            None
         }
-        (2 * (self.unplaced + self.expired) > self.acquired).then_some(left_out)
     }
 
     /// Adds the counts to the details of a check result.
     pub(super) fn describe(&self, result: CheckResult) -> CheckResult {
-        let result = result.with("acquired_count", self.acquired);
+        let mut result =
+            result.with("acquired_count", self.counts.acquired).with("most_holders", self.table.most);
+        if self.rules.reentrant {
+            result = result.with("nested_count", self.counts.nested);
+        }
         let Some(note) = self.left_out() else { return result };
         result
-            .with("longer_than_lease_count", self.unplaced)
-            .with("expired_when_given_count", self.expired)
+            .with("longer_than_lease_count", self.counts.unplaced)
+            .with("expired_when_given_count", self.counts.expired)
             .with("note", note)
     }
 }

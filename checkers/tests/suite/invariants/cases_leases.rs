@@ -1,6 +1,8 @@
 //! Leases as real lock libraries report them.
 
 use checkers::Verdict::{Invalid, Unknown, Valid};
+use checkers::invariants::LockSafety;
+use checkers::{Budget, Checker};
 
 use super::{assert_cases, run_checker, script};
 
@@ -110,4 +112,90 @@ fn a_killed_client_neither_holds_nor_renews() {
             ("a fraction", Invalid, "deadlock", &(acquire(0, "20.5", 0) + &rejected(700))),
         ],
     );
+}
+
+fn notice(state: &str) -> String {
+    format!("nemesis info client {{\"process\":0,\"state\":\"{state}\",\"locks\":[\"a\"]}}\n")
+}
+
+#[test]
+fn a_pause_ends_a_session_but_not_a_lease() {
+    let (session, leased, other) = (acquire(0, "null", 0), acquire(0, "20", 0), visit(1, 10));
+    let (paused, renew) = (notice("paused"), ok(0, "renew", "null", 50));
+    let slow =
+        |grant: &str| format!("0 invoke acquire\n{paused}{}0 ok acquire {grant} +60", acquire(1, "20", 50));
+    assert_cases(
+        "lock-safety",
+        &[
+            ("a lease", Invalid, "two-holders", &format!("{leased}{paused}{other}")),
+            ("a session", Valid, "", &format!("{session}{paused}{other}{renew}")),
+            (
+                "an earlier pause",
+                Invalid,
+                "two-holders",
+                &format!("{paused}{}{other}", acquire(0, "null", 1)),
+            ),
+            (
+                "a renewed lease",
+                Invalid,
+                "renewed-after-loss",
+                &format!("{leased}{paused}{}{renew}", visit(1, 25)),
+            ),
+            ("in the acquire of a session", Valid, "", &slow("null")),
+            ("in the acquire of a lease", Valid, "", &slow(r#"{"lease_ms":20}"#)),
+            ("reported as a wait", Valid, "", &slow(r#"{"lease_ms":20,"waited_ms":59}"#)),
+            ("killed", Valid, "", &format!("{leased}{}{other}", notice("killed"))),
+            ("lost", Valid, "", &format!("{leased}{}{other}", notice("lost"))),
+            ("lost too late", Invalid, "two-holders", &format!("{leased}{other}{}", notice("lost"))),
+        ],
+    );
+    for (lock, verdict) in [("a", Valid), ("b", Invalid)] {
+        let take = |client| {
+            format!("{client} invoke acquire [\"{lock}\",null]\n{client} ok acquire [\"{lock}\",null]\n")
+        };
+        let history = script(&format!("{}{paused}{}", take(0), take(1)));
+        assert_eq!(run_checker("per-key-lock-safety", &history).verdict, verdict);
+    }
+}
+
+#[test]
+fn a_nested_acquire_may_keep_its_token_and_its_lease() {
+    let first = ok(0, "acquire", r#"{"lease_ms":20,"token":1}"#, 0);
+    let nested = ok(0, "acquire", r#"{"token":1}"#, 2) + &ok(0, "release", "null", 4);
+    for (middle, next_at, verdict) in [
+        (nested.as_str(), 10, Invalid),
+        (&nested, 30, Valid),
+        (&killed("acquire", 2), 10, Valid),
+        ("0 invoke acquire\n0 fail acquire !held\n", 30, Unknown),
+    ] {
+        let history = script(&format!("{first}{middle}{}", visit(1, next_at)));
+        let result =
+            LockSafety { reentrant: true, ..LockSafety::default() }.check(&history, &Budget::default());
+        assert_eq!(result.verdict, verdict, "{middle}{}", result.reason);
+    }
+}
+
+#[test]
+fn a_semaphore_is_unknown_unless_its_limit_was_tested() {
+    let checker = LockSafety::default().with_permits(2.try_into().unwrap());
+    for (holders, reason) in [
+        ([(0, 0), (1, 30), (2, 60)], "at most 1 of 2"),
+        ([(0, 0), (1, 5), (0, 60)], "only 2 clients"),
+        ([(0, 0), (0, 5), (1, 10)], "second permit"),
+    ] {
+        let history = script(&holders.map(|(client, at)| acquire(client, "20", at)).concat());
+        let result = checker.check(&history, &Budget::default());
+        assert!(result.verdict == Unknown && result.reason.contains(reason), "{}", result.reason);
+    }
+}
+
+#[test]
+fn starvation_is_a_warning_with_the_grants_per_client() {
+    let refused = "1 invoke acquire\n1 fail acquire !held\n";
+    let starved: String = (0..12).map(|turn| visit(0, 10 * turn) + refused).collect();
+    let result = run_checker("lock-progress", &script(&starved));
+    assert_eq!(result.verdict, Valid);
+    assert!(result.details["warning"].as_str().unwrap().ends_with("0 to process 1, 12 to process 0"));
+    let one_long_hold = visit(0, 0) + &acquire(0, "20", 10) + &refused.repeat(100);
+    assert!(!run_checker("lock-progress", &script(&one_long_hold)).details.contains_key("warning"));
 }

@@ -17,6 +17,7 @@ mod mutation;
 pub mod oracle;
 mod oracle_coordination;
 mod oracle_databases;
+mod oracle_locks;
 mod oracle_sets;
 
 /// Returns the number of random histories per test.
@@ -36,7 +37,10 @@ pub fn script(text: &str) -> History {
         let (line, error) = line.rsplit_once(" !").map_or((line, None), |(line, error)| (line, Some(error)));
         let (line, node) = line.rsplit_once(" @").map_or((line, None), |(line, node)| (line, Some(node)));
         let mut words = line.splitn(4, ' ');
-        let process = words.next().and_then(|word| word.parse().ok()).expect("a process");
+        let process = match words.next().expect("a process") {
+            "nemesis" => Process::NEMESIS,
+            number => Process::client(number.parse().expect("a process")).unwrap(),
+        };
         let event_type = match words.next() {
             Some("invoke") => EventType::Invoke,
             Some("ok") => EventType::Ok,
@@ -49,7 +53,7 @@ pub fn script(text: &str) -> History {
             serde_json::from_str(json).unwrap_or_else(|error| panic!("{line}: {error}"))
         });
         time = at.unwrap_or(time + 1);
-        let mut event = Event::new(time, Process::client(process).unwrap(), event_type, f, value);
+        let mut event = Event::new(time, process, event_type, f, value);
         event.node = node.map(Into::into);
         event.extra = error.map(|error| Box::new(Extra { error: Some(error.into()), ..Extra::default() }));
         events.push(event);
