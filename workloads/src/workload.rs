@@ -94,6 +94,19 @@ pub trait Workload: Send + Sync {
         Err(format!("the workload `{}` has no option `{name}`", self.name()))
     }
 
+    /// Returns default settings, as names and values, for a run whose clients are programs.
+    fn program_settings(&self) -> &'static [(&'static str, &'static str)] {
+        &[]
+    }
+
+    /// Checks that the settings suit a run with this number and kind of clients.
+    ///
+    /// # Errors
+    /// The error starts with the offending setting.
+    fn validate(&self, _concurrency: u32, _has_programs: bool) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Returns an endless generator for the main phase. The runner limits its rate and duration.
     fn generator(&self, options: &WorkloadOptions) -> Box<dyn Generator>;
 

@@ -1,6 +1,5 @@
 //! The final phase of the lock workloads: holders release, then one client per node acquires once more.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -18,12 +17,12 @@ const TRIES: u32 = 50;
 /// the lease of a crashed holder.
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
-/// The locks that clients acquired and have not released, each as the argument of its `release`.
+/// The acquires that clients have not released, each as the argument of its `release`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Holders(Arc<Mutex<BTreeSet<(Thread, Value)>>>);
+pub(crate) struct Holders(Arc<Mutex<Vec<(Thread, Value)>>>);
 
 impl Holders {
-    fn held(&self) -> MutexGuard<'_, BTreeSet<(Thread, Value)>> {
+    fn held(&self) -> MutexGuard<'_, Vec<(Thread, Value)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -35,14 +34,14 @@ impl Holders {
 
     /// Applies an event of the main phase.
     pub(crate) fn update(&self, thread: Thread, event: &Event) {
-        let lock =
-            || event.value.as_pair().map_or(Value::Nil, |(name, _)| Value::pair(name.clone(), Value::Nil));
+        let entry = || (thread, release_argument(&event.value));
         match (event.event_type, event.f.as_str()) {
-            (EventType::Ok, "acquire") => {
-                self.held().insert((thread, lock()));
-            }
+            (EventType::Ok, "acquire") => self.held().push(entry()),
             (EventType::Invoke, "release") => {
-                self.held().remove(&(thread, lock()));
+                let (mut held, released) = (self.held(), entry());
+                if let Some(at) = held.iter().position(|entry| *entry == released) {
+                    held.remove(at);
+                }
             }
             (EventType::Info, _) => self.held().retain(|(holder, _)| *holder != thread),
             _ => {}
@@ -63,6 +62,11 @@ impl Holders {
         let turns = each_thread(move |_| Turn { lock: lock.clone(), tries: TRIES, due: 0, holds: false });
         phases(vec![releases.boxed(), turns.on_threads(options.one_thread_per_node()).boxed()]).boxed()
     }
+}
+
+/// Returns the argument that releases the lock of an operation with this value.
+fn release_argument(value: &Value) -> Value {
+    value.as_pair().map_or(Value::Nil, |(name, _)| Value::pair(name.clone(), Value::Nil))
 }
 
 /// The releases of one client, which end when it crashes.
@@ -91,7 +95,7 @@ struct Turn {
 impl Generator for Turn {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         match (self.holds, self.tries) {
-            (true, _) => ctx.invoke_with(|_| Op::new("release", self.lock.clone())),
+            (true, _) => ctx.invoke_with(|_| Op::new("release", release_argument(&self.lock))),
             (false, 0) => Next::Done,
             _ if ctx.time < self.due => Next::Pending(Some(self.due)),
             _ => ctx.invoke_with(|_| Op::new("acquire", self.lock.clone())),

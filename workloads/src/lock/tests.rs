@@ -1,9 +1,10 @@
-use checkers::{Budget, CheckResult, Evidence, Verdict};
+use checkers::{Budget, CheckResult, Event, EventType, Evidence, Verdict};
+use rand::Rng;
 
 use super::*;
-use crate::client::Outcome;
-use crate::generator::GeneratorExt;
+use crate::client::{CRASH, Outcome};
 use crate::generator::simulate::{Call, Response, Simulation};
+use crate::generator::{GeneratorExt, Thread};
 
 const LEASE_MS: u64 = 500;
 
@@ -150,4 +151,69 @@ fn applies_valid_settings_and_rejects_others() {
     let expected = LockOptions { fencing: false, stall_one_in: 0, crash_one_in: 7, ..LockOptions::default() };
     assert_eq!(lock.options, expected);
     assert!(lock.set("colour", "blue").is_err());
+}
+
+/// Simulates a lock with `setting` that admits a client if `admits` accepts its mode and those of the
+/// other holders. A release frees `released` levels.
+fn run_variant(setting: (&str, &str), admits: fn(bool, &[bool]) -> bool, released: u32) -> Vec<CheckResult> {
+    let mut workload = Lock::default();
+    for (name, value) in [setting, ("stalls", "stop")] {
+        workload.set(name, value).unwrap();
+    }
+    let run = WorkloadOptions { concurrency: 6, nodes: 1, compare_and_set: true };
+    let mut load = workload.generator(&run).time_limit(Duration::from_secs(20));
+    // For each holder: whether it is a reader, its depth, and the end of its lease.
+    let mut holders = std::collections::BTreeMap::<_, (bool, u32, u64)>::new();
+    let simulation = Simulation { max_operations: 1_000_000, ..Simulation::with_clients(6) };
+    let trace = simulation.run(&mut load, |call, _| {
+        holders.retain(|_, (_, depth, until)| *depth > 0 && call.time < *until);
+        let others: Vec<bool> = holders.values().map(|(reads, ..)| *reads).collect();
+        let (reads, until) = (call.op.value["mode"].as_str() == Some("read"), call.time + 100 * NS_PER_MS);
+        let entry = match (call.op.f.as_str(), holders.get(&call.process).copied()) {
+            ("acquire", None) if admits(reads, &others) => Ok((reads, 1, until)),
+            ("acquire", Some((reads, depth, _))) => Ok((reads, depth + 1, until)),
+            ("renew", Some((reads, depth, _))) => Ok((reads, depth, until)),
+            ("release", Some((reads, depth, until))) => Ok((reads, depth.saturating_sub(released), until)),
+            (CRASH, _) => Err(Outcome::Info(Value::Nil)),
+            _ => Err(Outcome::Fail(Value::from("held"))),
+        };
+        let outcome = entry.map(|entry| holders.insert(call.process, entry)).err();
+        let grant = || Outcome::Ok(generator::argument([("lease_ms", Some(Value::Int(100)))]));
+        Response::new(Duration::from_millis(1), outcome.unwrap_or_else(grant))
+    });
+    let history = trace.history().unwrap();
+    workload.checkers().iter().map(|checker| checker.check(&history, &Budget::default())).collect()
+}
+
+fn assert_only_the_bug_is_found(correct: &[CheckResult], broken: &[CheckResult], anomaly: &str) {
+    for result in correct {
+        assert_eq!(
+            (result.verdict, result.details.get("warning")),
+            (Verdict::Valid, None),
+            "{}",
+            result.reason
+        );
+    }
+    assert_eq!(problems(&broken[0]), [anomaly]);
+}
+
+#[test]
+fn inner_release_that_frees_a_reentrant_lock_causes_two_holders() {
+    let run = |released| run_variant(("reentrant", "true"), |_, others| others.is_empty(), released);
+    assert_only_the_bug_is_found(&run(1), &run(u32::MAX), "two-holders");
+}
+
+#[test]
+fn semaphore_with_an_extra_permit_has_too_many_holders() {
+    let correct = run_variant(("permits", "4"), |_, others| others.len() < 4, 1);
+    let broken = run_variant(("permits", "4"), |_, others| others.len() <= 4, 1);
+    assert_only_the_bug_is_found(&correct, &broken, "too-many-holders");
+}
+
+#[test]
+fn writer_that_ignores_readers_is_found() {
+    let setting = ("read-write", "true");
+    let correct = run_variant(setting, |reads, others| others.iter().all(|other| reads && *other), 1);
+    let broken = run_variant(setting, |_, others| others.iter().all(|other| *other), 1);
+    assert_only_the_bug_is_found(&correct, &broken, "reader-with-writer");
 }
