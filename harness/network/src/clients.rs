@@ -8,6 +8,9 @@
 //! A lane is cut at the sender by pointing a neighbour entry at an unused MAC address. Frames still
 //! cross the link, but the receiver ignores them. The cut is silent and needs no packet filter. Only the
 //! additional addresses need nftables; see [`Aliases`].
+//!
+//! Servers such as Redis Sentinel send clients to a node's peer address, so that address is also part
+//! of the lane. With several lanes it is unreachable, or a client could use it to bypass its partition.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -130,6 +133,10 @@ impl ControlLink {
             controller_netlink.add_route(ends.controller, there, here)?;
             node_netlink.set_neighbour(ends.node, here, Mac::controller(node))?;
         }
+        if let [lane] = lanes.all() {
+            controller_netlink.set_neighbour(ends.controller, address::peer(node), Mac::control(node))?;
+            controller_netlink.add_route(ends.controller, address::peer(node), lane.clients(node))?;
+        }
         let open =
             |&lane: &Lane| LaneState { lane, from_clients: LinkState::Open, to_clients: LinkState::Open };
         Ok(Self { netlink: node_netlink, ends, lanes: lanes.all().iter().map(open).collect() })
@@ -142,11 +149,14 @@ impl ControlLink {
         controller_netlink: &mut Netlink,
     ) -> Result<(), NetlinkError> {
         let end = Endpoint::Node(node);
+        let peer = (self.lanes.len() == 1).then(|| address::peer(node));
         for LaneState { lane, from_clients, to_clients } in &mut self.lanes {
             let wanted = partition.state(lane.users, end);
             if wanted != *from_clients {
                 let mac = neighbour_mac(wanted, Mac::control(node));
-                controller_netlink.set_neighbour(self.ends.controller, lane.node(node), mac)?;
+                for address in [lane.node(node)].into_iter().chain(peer) {
+                    controller_netlink.set_neighbour(self.ends.controller, address, mac)?;
+                }
                 *from_clients = wanted;
             }
             let wanted = partition.state(end, lane.users);
