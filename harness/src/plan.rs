@@ -1,6 +1,7 @@
 //! Validates the arguments of `run` and turns them into a plan, so that bad input is rejected before the
 //! run starts.
 
+mod client;
 pub(crate) mod endpoints;
 mod faults;
 pub(crate) mod initial;
@@ -91,6 +92,8 @@ pub struct Plan {
     pub(crate) warnings: Vec<String>,
     /// The time limit for a client's connection.
     pub(crate) connect_timeout: Duration,
+    /// The words of `--client`.
+    pub(crate) client: Option<Vec<String>>,
     faults_arg: Option<String>,
     pub(crate) extra_faults: faults::ExtraFaults,
     pub(crate) fault_timing: faults::FaultTiming,
@@ -219,10 +222,12 @@ impl Plan {
             target if args.endpoint.is_empty() => target,
             target => endpoints::target(target.as_ref(), &args.endpoint, seed)?,
         };
+        let client = run_options.client.as_deref().map(client::command).transpose()?;
+        let has_programs = client.is_some() || target.has_client_program();
         let mut workload = match &args.workload {
             Some(name) => {
                 let workload = workload_by_name(name)?;
-                if !target.workloads().contains(&workload.name()) {
+                if client.is_none() && !target.workloads().contains(&workload.name()) {
                     return Err(PlanError::unknown("workload for this target", name, target.workloads()));
                 }
                 workload
@@ -241,7 +246,8 @@ impl Plan {
         if node_count > crate::net::address::MAX_NODES {
             return bad(format!("--nodes {node_count}: the maximum is {}", crate::net::address::MAX_NODES));
         }
-        let SplitOptions { mut options, settings } = split_options(target.as_ref(), workload.as_mut(), args)?;
+        let SplitOptions { mut options, settings } =
+            split_options(target.as_ref(), workload.as_mut(), args, has_programs)?;
         let new_binary = faults::take_new_binary(&mut options, args)?;
         let mut options = target_options(target.as_ref(), args, options, node_count, seed)?;
         let connect_timeout = endpoints::connect_timeout(args, run_options)?;
@@ -272,7 +278,11 @@ impl Plan {
         if let Some(missing) = target.missing(&options).filter(|_| backend_kind == BackendKind::Local) {
             return Err(PlanError::Missing(missing));
         }
+        workload
+            .validate(concurrency, has_programs)
+            .map_err(|reason| PlanError::Bad(format!("--opt {reason}")))?;
         let cluster = faults::ClusterInfo {
+            has_programs,
             target: target.as_ref(),
             nodes: &nodes,
             backend_kind,
@@ -311,6 +321,7 @@ impl Plan {
             out: args.out.clone(),
             rerun,
             initial,
+            client,
             endpoints: contact.addresses,
             warnings: contact.warnings,
             connect_timeout,
@@ -490,12 +501,14 @@ fn split_options(
     target: &dyn Target,
     workload: &mut dyn Workload,
     args: &RunArgs,
+    has_programs: bool,
 ) -> Result<SplitOptions, PlanError> {
     let target_names: Vec<&str> = target.options().iter().map(|option| option.name).collect();
     let settings = workload.settings().iter().map(|setting| setting.name);
     let known: Vec<&str> = target_names.iter().copied().chain(settings).collect();
     let mut chosen = SplitOptions::default();
-    for (name, value) in target.settings(workload.name()) {
+    let for_programs = if has_programs { workload.program_settings() } else { &[] };
+    for (name, value) in target.settings(workload.name()).iter().chain(for_programs) {
         workload.set(name, value).map_err(PlanError::Bad)?;
         if !args.opt.iter().any(|typed| typed.split_once('=').is_some_and(|(typed, _)| typed == *name)) {
             chosen.settings.push(format!("{name}={value}"));

@@ -6,8 +6,10 @@
 //! | `report`, `probe_redis`, `probe_etcd`, `sentinel` | what one server says |
 //! | `survey`, `contact` | discovery, and the checks before a run |
 //! | `system` | the servers that are known so far |
+//! | `access` | what a client program is told |
 //! | `keys` | the keys of a run |
 
+mod access;
 mod contact;
 mod keys;
 mod login;
@@ -37,8 +39,8 @@ use crate::clients::{etcd, redis};
 use crate::locks::StoreAndLock;
 pub use crate::target::options::Kind;
 use crate::target::{
-    Bug, Contact, NodeAddress, NodeStatus, OptionError, ProcessSpec, ServerInfo, Target, TargetOption,
-    TargetOptions,
+    Access, Bug, Contact, NodeAddress, NodeStatus, OptionError, ProcessSpec, ServerInfo, Target,
+    TargetOption, TargetOptions,
 };
 pub(crate) use report::Role;
 pub use settings::FROM_ENVIRONMENT;
@@ -200,6 +202,11 @@ impl Target for Endpoints {
 
     async fn settled(&self, _nodes: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
         self.system(options).map_err(|error| error.reason)?.settled().await
+    }
+
+    fn access(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<Access, String> {
+        let system = self.system(options).map_err(|error| error.reason)?;
+        Ok(access::of(&system, cluster))
     }
 
     async fn open(

@@ -5,7 +5,7 @@
 //! | Module | Contents |
 //! |---|---|
 //! | [`target`], [`membership`] | the interface between a system and the harness |
-//! | [`drill`], [`fault_command`], [`client_process`] | what a system offers for drills, command faults and client faults |
+//! | [`drill`], [`fault_command`] | what a system offers for drills and command faults |
 //! | [`raft_kv`], [`quorum_kv`], [`primary_backup`] | the in-repo stores, with shared code in [`in_repo`] |
 //! | [`redis`] | Redis: standalone, with replicas, with Sentinel, or as a cluster |
 //! | [`redis_lock`], [`locks`] | locks on independent Redis servers, and the client for all locks |
@@ -16,7 +16,6 @@
 //! | [`clients`] | client protocols, and client programs that users supply |
 //! | [`user_file`] | reading user-supplied files with size limits |
 
-pub mod client_process;
 pub mod clients;
 mod compat;
 pub mod drill;

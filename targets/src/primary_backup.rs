@@ -17,7 +17,8 @@ use crate::clients::store_client::Route;
 use crate::in_repo::kv::{self, KvApi};
 use crate::in_repo::{self, unexpected};
 use crate::target::{
-    Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
+    Access, Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption,
+    TargetOptions,
 };
 
 /// The target `primary-backup`.
@@ -105,6 +106,10 @@ impl Target for PrimaryBackup {
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
         kv::status::<Node>(node).await
+    }
+
+    fn access(&self, cluster: &[NodeAddress], _options: &TargetOptions) -> Result<Access, String> {
+        Ok(Access::new(cluster.iter().map(in_repo::client_address)))
     }
 
     async fn open(

@@ -21,7 +21,8 @@ use crate::in_repo::members::{ChangesMembers, MembershipReply, Reconfigurable};
 use crate::in_repo::{self, unexpected};
 use crate::membership::Membership;
 use crate::target::{
-    Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
+    Access, Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption,
+    TargetOptions,
 };
 
 /// The target `quorum-kv`.
@@ -99,6 +100,10 @@ impl Target for QuorumKv {
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
         kv::status::<Node>(node).await
+    }
+
+    fn access(&self, cluster: &[NodeAddress], _options: &TargetOptions) -> Result<Access, String> {
+        Ok(Access::new(cluster.iter().map(in_repo::client_address)))
     }
 
     async fn open(

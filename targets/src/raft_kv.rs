@@ -19,7 +19,8 @@ use crate::locks::register::RegisterLock;
 use crate::locks::{LockClient, StoreAndLock};
 use crate::membership::Membership;
 use crate::target::{
-    Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
+    Access, Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption,
+    TargetOptions,
 };
 
 use client::RaftClient;
@@ -92,6 +93,10 @@ impl Target for RaftKv {
             }),
             other => Err(unexpected(&other)),
         }
+    }
+
+    fn access(&self, cluster: &[NodeAddress], _options: &TargetOptions) -> Result<Access, String> {
+        Ok(Access::new(cluster.iter().map(in_repo::client_address)))
     }
 
     async fn open(

@@ -24,9 +24,10 @@ use crate::clients::store::Protocol;
 use crate::clients::store_client::{Route, StoreClient};
 use crate::endpoints::Kind;
 use crate::locks::StoreAndLock;
+use crate::target::access::SentinelAccess;
 use crate::target::{
-    Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, ServerInfo, Target, TargetOption,
-    TargetOptions,
+    Access, Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, ServerInfo, Target,
+    TargetOption, TargetOptions,
 };
 use config::{Reads, Settings, Topology};
 
@@ -163,6 +164,19 @@ impl Target for Redis {
 
     async fn settled(&self, nodes: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
         settled::check(Settings::read(options).map_err(|error| error.reason)?.topology, nodes).await
+    }
+
+    fn access(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<Access, String> {
+        let topology = Settings::read(options).map_err(|error| error.reason)?.topology;
+        let access = login::access(cluster, client_address);
+        let sentinel = (topology == Topology::Sentinel).then(|| SentinelAccess {
+            name: config::PRIMARY.to_owned(),
+            addresses: cluster.iter().map(|node| format!("{}:{SENTINEL_PORT}", node.client)).collect(),
+            user: None,
+            password: access.password.clone(),
+        });
+        let is_sharded = topology == Topology::Cluster;
+        Ok(Access { primary: (!is_sharded).then_some(0), is_sharded, sentinel, ..access })
     }
 
     async fn open(

@@ -20,8 +20,8 @@ use crate::in_repo;
 use crate::locks::LockClient;
 use crate::redis::{binary, login};
 use crate::target::{
-    Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, ServerInfo, Target, TargetOption,
-    TargetOptions,
+    Access, Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, ServerInfo, Target,
+    TargetOption, TargetOptions,
 };
 use bugs::LockBug;
 use resource::Resource;
@@ -196,6 +196,10 @@ impl Target for RedisLock {
     async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
         let server = login::protocol(node).describe(&client_address(node)).await?;
         Some(ServerInfo { role: None, ..server })
+    }
+
+    fn access(&self, cluster: &[NodeAddress], _options: &TargetOptions) -> Result<Access, String> {
+        Ok(login::access(cluster, client_address))
     }
 
     async fn open(

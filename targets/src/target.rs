@@ -1,5 +1,6 @@
 //! The interface between a system under test and the harness.
 
+pub(crate) mod access;
 pub(crate) mod node;
 pub(crate) mod options;
 pub(crate) mod server;
@@ -7,7 +8,6 @@ pub(crate) mod server;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -15,10 +15,10 @@ use checkers::{Name, Process};
 use serde::Serialize;
 use workloads::Client;
 
-use crate::client_process::ClientProcess;
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::fault_command::CommandContext;
 use crate::membership::Membership;
+pub use access::Access;
 pub use node::{
     FileContent, NodeAddress, NodeFile, NodeStatus, ProcessSpec, Program, READY_WITHIN, RESERVED, StopSignal,
     is_installed, resolve_program,
@@ -307,9 +307,17 @@ pub trait Target: Send + Sync {
         CommandContext::default()
     }
 
-    /// Returns the programs that serve workload clients now, or `None` if clients run inside the harness.
-    fn client_processes(&self) -> Option<Vec<Arc<dyn ClientProcess>>> {
-        None
+    /// Returns whether the target's own clients are client programs.
+    fn has_client_program(&self) -> bool {
+        false
+    }
+
+    /// Returns how the program of `--client` connects to these nodes.
+    ///
+    /// # Errors
+    /// Fails if the target does not support client programs.
+    fn access(&self, _cluster: &[NodeAddress], _options: &TargetOptions) -> Result<Access, String> {
+        Err(format!("{} does not support --client", self.name()))
     }
 
     /// Returns the interface for membership changes, if the system supports them.

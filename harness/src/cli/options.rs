@@ -13,6 +13,10 @@ use crate::backend::ssh::SshHost;
 #[derive(Debug, Clone, Default, Args)]
 #[non_exhaustive]
 pub struct RunOptions {
+    /// Run this program in place of the target's client, such as 'python3 lock.py' (see
+    /// docs/client-protocol.md)
+    #[arg(long, value_name = "COMMAND", help_heading = "Workload")]
+    pub client: Option<String>,
     /// Read `endpoint` and options from a TOML file; `--endpoint` and `--opt` take precedence
     #[arg(long, value_name = "FILE", help_heading = "Cluster")]
     pub opt_file: Option<PathBuf>,
@@ -35,7 +39,7 @@ pub struct RunOptions {
 impl RunOptions {
     /// Returns the values that "run again" must repeat.
     pub(super) fn values(&self) -> FieldValues {
-        field_values!(self, RunOptions { opt_file, connect_timeout, fault_file, initial } skip { metrics_file })
+        field_values!(self, RunOptions { client, opt_file, connect_timeout, fault_file, initial } skip { metrics_file })
     }
 }
 

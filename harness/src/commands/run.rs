@@ -29,7 +29,7 @@ use crate::output;
 use crate::plan::Plan;
 use crate::plan::endpoints::Servers;
 use crate::recorder::Recorder;
-use crate::run::execute::crash_recorder;
+use crate::run::execute::{ExecuteError, crash_recorder};
 use crate::run::{Progress, Verbosity, execute};
 
 /// The message for the first Ctrl-C.
@@ -76,6 +76,7 @@ fn plan_and_run(args: &RunArgs, options: &RunOptions, metrics: &mut Exporter) ->
     };
     match run_on(backend, args, &plan, metrics) {
         Ok((dir, results, overview)) => print_outcome(args, &dir, &results, &overview),
+        Err(error) if is_bad_client(&error) => print_error(Exit::BadInput, &error).into(),
         Err(error) => print_error(Exit::HarnessFailure, &error).into(),
     }
 }
@@ -86,6 +87,10 @@ fn program() -> String {
 }
 
 type AnyError = Box<dyn std::error::Error>;
+
+fn is_bad_client(error: &AnyError) -> bool {
+    matches!(error.downcast_ref(), Some(ExecuteError::Program(_)))
+}
 
 fn run_on(
     backend: PreparedBackend,
@@ -142,6 +147,10 @@ fn run_on(
 
     let trouble = match (ran, closed) {
         (Err(error), _) if error.is::<Interrupted>() => RunError::Interrupted,
+        (Err(error), _) if is_bad_client(&error) && cleanup.is_ok() => {
+            progress.stop();
+            return Err(error);
+        }
         (Err(error), _) => RunError::Failed(error.to_string()),
         (Ok(()), Err(error)) => RunError::Failed(error.to_string()),
         (Ok(()), Ok(())) if interrupt.is_raised() => RunError::Interrupted,

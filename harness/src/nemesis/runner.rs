@@ -151,7 +151,7 @@ impl FaultRunner {
                 Arc::clone(&expected_crashes),
             ),
             commands: Commands::default(),
-            clients: Clients::new(Arc::clone(cluster.target())),
+            clients: Clients::default(),
             upgrade: None,
             processes,
             cluster,
@@ -165,6 +165,12 @@ impl FaultRunner {
     /// Makes partitions separate this many clients too, for servers that do not talk to each other.
     pub(crate) fn with_partitioned_clients(mut self, clients: u32) -> Self {
         self.partitions.include_clients(clients, self.cluster.names());
+        self
+    }
+
+    /// Sets the client programs that client faults affect.
+    pub(crate) fn with_programs(mut self, programs: Arc<targets::clients::external::Programs>) -> Self {
+        self.clients.programs = programs;
         self
     }
 

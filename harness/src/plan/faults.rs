@@ -74,6 +74,8 @@ pub(super) struct ClusterInfo<'a> {
     pub(super) nodes: &'a [String],
     pub(super) backend_kind: BackendKind,
     pub(super) clients: u32,
+    /// Whether the clients are client programs.
+    pub(super) has_programs: bool,
     pub(super) seed: u64,
     pub(super) options: &'a TargetOptions,
     /// The second program of `--opt binary=OLD,NEW`.

@@ -12,6 +12,7 @@ use results::nemesis::events::{
 };
 use results::nemesis::{HarnessCpu, Traffic};
 use results::run_results::Recovery;
+use targets::clients::external::Programs;
 use thiserror::Error;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
@@ -24,6 +25,7 @@ use super::load::{Load, LoadError, LoadOptions, Servers, compared};
 use super::monitor;
 use super::opener::{TargetClients, WithConnectLimit};
 use super::pacing::{self, UnderFaults};
+use super::program::{self, RunClients};
 use super::progress::Progress;
 use super::rate::Rate;
 use super::recovery::UntilServing;
@@ -58,6 +60,9 @@ pub enum ExecuteError {
     /// The initial test of a client failed.
     #[error("the client cannot use the system: {0}")]
     Client(String),
+    /// The program of `--client` did not complete its handshake.
+    #[error("--client: {0}")]
+    Program(String),
     /// The history could not be written.
     #[error(transparent)]
     Recorder(#[from] RecorderError),
@@ -111,6 +116,8 @@ pub fn execute(
         Arc::clone(&expected_crashes),
     );
     let runner = runner.with_definitions(&plan.extra_faults.commands, plan.extra_faults.upgrade.clone());
+    let programs = program::registry(plan, recorder);
+    let runner = runner.with_programs(Arc::clone(&programs));
     let runner = Arc::new(runner.with_partitioned_clients(plan.partitioned_clients));
     progress.watch(Arc::clone(recorder), Arc::clone(&runner));
 
@@ -121,6 +128,7 @@ pub fn execute(
         cluster: &cluster,
         links: &links,
         runner: &runner,
+        programs,
         recorder,
         progress,
         expected_crashes: &expected_crashes,
@@ -181,6 +189,7 @@ struct Phases<'a> {
     cluster: &'a Arc<Cluster>,
     links: &'a Arc<dyn Links>,
     runner: &'a Arc<FaultRunner>,
+    programs: Arc<Programs>,
     recorder: &'a Arc<Recorder>,
     progress: &'a Progress,
     expected_crashes: &'a ExpectedCrashes,
@@ -242,7 +251,7 @@ impl Phases<'_> {
         }
 
         tokio::select! {
-            tried = self.plan.target.try_client(self.cluster.addresses(), &self.plan.options) => {
+            tried = self.programs.scope(self.try_own_client()) => {
                 tried.map_err(ExecuteError::Client)?;
                 self.clients_started.set(true);
             }
@@ -250,6 +259,12 @@ impl Phases<'_> {
         }
 
         self.servers.refresh().await;
+        let clients = self.clients();
+        tokio::select! {
+            tried = self.programs.scope(clients.try_program()) => tried.map_err(ExecuteError::Program)?,
+            () = self.interrupt.raised() => return Ok(()),
+        }
+
         let settled = Settled::from_healthy(self.cluster).await;
         let mut prepare = {
             let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
@@ -355,11 +370,32 @@ impl Phases<'_> {
         Rate::new(self.plan.rate, self.plan.concurrency, self.plan.nodes.len())
     }
 
+    async fn try_own_client(&self) -> Result<(), String> {
+        if self.plan.client.is_some() && self.plan.target.has_client_program() {
+            return Ok(());
+        }
+        self.plan.target.try_client(self.cluster.addresses(), &self.plan.options).await
+    }
+
+    fn clients(&self) -> RunClients {
+        let own = TargetClients {
+            target: Arc::clone(&self.plan.target),
+            cluster: self.cluster.addresses().to_vec(),
+            options: self.plan.options.clone(),
+            links: Arc::clone(self.links),
+            concurrency: self.plan.concurrency,
+            ask_for_leaders: self.plan.workload.requires() == [Capability::Election]
+                && self.plan.target.tells_leaders(),
+        };
+        RunClients { own, command: self.plan.client.clone(), nodes_dir: self.recorder.beside("nodes") }
+    }
+
     fn start_load(&self) -> Load {
         let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
         rng.set_stream(LOAD_STREAM);
         Load::start_on(
             if matches!(self.plan.backend, Backend::Endpoints) { Servers::Shared } else { Servers::Own },
+            Arc::clone(&self.programs),
             LoadOptions {
                 concurrency: self.plan.concurrency,
                 nodes: self.cluster.addresses().iter().map(|address| address.name.clone()).collect(),
@@ -368,18 +404,7 @@ impl Phases<'_> {
             Arc::clone(self.recorder),
             Arc::new(WithConnectLimit(
                 self.plan.connect_timeout,
-                compared(
-                    self.plan.workload.as_ref(),
-                    TargetClients {
-                        target: Arc::clone(&self.plan.target),
-                        cluster: self.cluster.addresses().to_vec(),
-                        options: self.plan.options.clone(),
-                        links: Arc::clone(self.links),
-                        concurrency: self.plan.concurrency,
-                        ask_for_leaders: self.plan.workload.requires() == [Capability::Election]
-                            && self.plan.target.tells_leaders(),
-                    },
-                ),
+                compared(self.plan.workload.as_ref(), self.clients()),
             )),
             rng,
         )

@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use checkers::{Event, EventType, Extra, Name, Process, Value};
 use rand_chacha::ChaCha8Rng;
 use targets::clients::backoff;
+use targets::clients::external::Programs;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use workloads::client::CRASH;
@@ -69,6 +70,7 @@ pub enum LoadError {
 pub struct Load {
     options: LoadOptions,
     recorder: Arc<Recorder>,
+    programs: Arc<Programs>,
     rng: ChaCha8Rng,
     workers: Vec<mpsc::UnboundedSender<Call>>,
     completions: mpsc::UnboundedReceiver<Completion>,
@@ -108,11 +110,12 @@ impl Load {
         opener: Arc<dyn OpenClient>,
         rng: ChaCha8Rng,
     ) -> Self {
-        Self::start_on(Servers::Own, options, recorder, opener, rng)
+        Self::start_on(Servers::Own, Arc::default(), options, recorder, opener, rng)
     }
 
     pub(super) fn start_on(
         servers: Servers,
+        programs: Arc<Programs>,
         options: LoadOptions,
         recorder: Arc<Recorder>,
         opener: Arc<dyn OpenClient>,
@@ -130,6 +133,7 @@ impl Load {
                 op_timeout: options.op_timeout,
                 opener: Arc::clone(&opener),
                 recorder: Arc::clone(&recorder),
+                programs: Arc::clone(&programs),
                 client: None,
             };
             let serve = worker.serve(inbox, done.clone());
@@ -148,6 +152,7 @@ impl Load {
             threads,
             options,
             recorder,
+            programs,
             rng,
             workers,
             completions,
@@ -185,14 +190,18 @@ impl Load {
                     }
                     None
                 }
-                Next::Done if self.outstanding == 0 => return Ok(()),
-                Next::Done => None,
+                Next::Done if self.outstanding == 0 => break,
+                Next::Done => {
+                    self.programs.end_pauses();
+                    None
+                }
                 Next::Pending(until) => until,
             };
             let resume_at = self.paused.first().map(|(until, _)| *until);
             let until = [wake_at, resume_at, end].into_iter().flatten().min();
             self.wait_for_completions(generator, until, interrupt).await?;
         }
+        self.programs.end_pauses();
         self.drain(generator).await
     }
 
@@ -294,6 +303,7 @@ struct Worker {
     op_timeout: Duration,
     opener: Arc<dyn OpenClient>,
     recorder: Arc<Recorder>,
+    programs: Arc<Programs>,
     client: Option<Box<dyn Client>>,
 }
 
@@ -339,7 +349,7 @@ impl Worker {
         let client = match &mut self.client {
             Some(client) => client,
             slot => {
-                let open = self.opener.open(self.home, call.process);
+                let open = self.programs.scope(self.opener.open(self.home, call.process));
                 let problem = match tokio::time::timeout_at(deadline, open).await {
                     Ok(Ok(client)) => {
                         *slot = Some(client);
@@ -357,9 +367,9 @@ impl Worker {
                 }
             }
         };
-        match tokio::time::timeout_at(deadline, client.invoke(&call.op)).await {
-            Ok(outcome) => outcome,
-            Err(_) => Outcome::Info(Value::from("timeout")),
+        match self.programs.within(call.process, deadline, self.op_timeout, client.invoke(&call.op)).await {
+            Some(outcome) => outcome,
+            None => Outcome::Info(Value::from("timeout")),
         }
     }
 }

@@ -18,6 +18,7 @@ pub mod load;
 pub mod monitor;
 pub mod opener;
 mod pacing;
+mod program;
 pub mod progress;
 pub(crate) mod rate;
 pub mod recovery;

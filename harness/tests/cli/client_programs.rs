@@ -4,11 +4,11 @@ use std::process::Command;
 
 use crate::program::{Ended, TestDir, finish, skip_missing, stormglass};
 
-const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/tests/programs");
+pub const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/tests/programs");
 /// The interpreter that sees Debian's packages.
-const PYTHON: &str = "/usr/bin/python3";
+pub const PYTHON: &str = "/usr/bin/python3";
 
-fn installed() -> bool {
+pub fn installed() -> bool {
     let library = Command::new(PYTHON).args(["-c", "import redis"]).output();
     let found =
         library.is_ok_and(|ended| ended.status.success()) && targets::target::is_installed("redis-server");

@@ -3,40 +3,41 @@
 //!
 //! Each client process in the history is one OS process, with at most one operation in flight.
 
+mod attach;
 mod completion;
+mod greeting;
+mod handle;
+mod process;
+mod programs;
 
 use std::collections::BTreeMap;
-use std::fs::{File, OpenOptions};
-use std::io::Write;
 use std::path::PathBuf;
-use std::process::Stdio;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::{Name, Value};
-use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::process::{ChildStderr, ChildStdin, ChildStdout, Command};
-use tokio::task::JoinHandle;
+use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout};
+use workloads::lock::STALL_AFTER;
 use workloads::{Client, Op, Outcome};
 
-use crate::subprocess::Subprocess;
+use super::lock_service::lock_lost;
+use crate::target::NodeAddress;
+use greeting::Greeting;
+use handle::Cause;
+pub use handle::ProgramHandle;
+use process::{Answer, ClientProcess, Kind};
+pub use programs::{Hit, ProgramFault, Programs};
 
 /// The version of the client protocol.
 pub const PROTOCOL: u32 = 1;
-const MAX_LINE_BYTES: u64 = 16 << 20;
-/// The maximum amount of standard error to log per process.
-const MAX_LOG_BYTES: usize = 1 << 20;
 /// The pause after a failed start, which prevents a tight restart loop.
 const RESTART_PAUSE: Duration = Duration::from_millis(50);
 /// How long [`ExternalClient::try_to_start`] waits for the program to become ready.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of failed starts after which [`ExternalClient::try_to_start`] gives up.
 const STARTUP_ATTEMPTS: u32 = 3;
-/// How long to wait for an exiting program's status, and then for the rest of its standard error.
-const EXIT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How to start a client program.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,42 +80,12 @@ pub struct Server {
     pub address: String,
 }
 
-#[derive(Serialize)]
-struct Request<'a, V> {
-    id: u64,
-    f: &'a str,
-    value: V,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Answer {
-    id: u64,
-    #[serde(rename = "type")]
-    kind: Kind,
-    #[serde(default, deserialize_with = "present")]
-    value: Option<Value>,
-    error: Option<Value>,
-    node: Option<String>,
-}
-
-/// Distinguishes `null` from a missing field.
-fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Error> {
-    Value::deserialize(field).map(Some)
-}
-
-#[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
-#[serde(rename_all = "lowercase")]
-enum Kind {
-    Ok,
-    Fail,
-    Info,
-}
-
 /// A client that forwards operations to a user's program.
 pub struct ExternalClient {
     program: Program,
-    hello: Hello,
+    greeting: Greeting,
+    op_timeout: Duration,
+    programs: Arc<Programs>,
     running: Option<ClientProcess>,
     node: Option<Name>,
 }
@@ -122,7 +93,16 @@ pub struct ExternalClient {
 impl ExternalClient {
     /// Creates a client. The program starts with the first operation.
     pub fn new(program: Program, hello: Hello) -> Self {
-        ExternalClient { program, hello, running: None, node: None }
+        let (programs, op_timeout) = (Programs::current(), Duration::from_millis(hello.op_timeout_ms));
+        let mut greeting = Greeting::new(&hello);
+        greeting.extend(&programs.greeting);
+        ExternalClient { program, greeting, op_timeout, programs, running: None, node: None }
+    }
+
+    /// Adds both IP addresses of each node to the handshake.
+    pub(crate) fn with_ips(mut self, cluster: &[NodeAddress]) -> Self {
+        self.greeting.add_ips(cluster);
+        self
     }
 
     /// Starts the program and waits until it is ready, without sending an operation.
@@ -147,7 +127,7 @@ impl ExternalClient {
     async fn ready(&mut self) -> Result<&mut ClientProcess, String> {
         let mut running = match self.running.take().and_then(ClientProcess::if_alive) {
             Some(running) => running,
-            None => match ClientProcess::start(&self.program, &self.hello).await {
+            None => match ClientProcess::start(&self.program, &self.greeting, &self.programs).await {
                 Ok(running) => running,
                 Err(reason) => {
                     sleep(RESTART_PAUSE).await;
@@ -156,9 +136,11 @@ impl ExternalClient {
             },
         };
         if !running.handshake_done {
-            let time_limit = Duration::from_millis(self.hello.op_timeout_ms).mul_f64(0.75);
-            match timeout(time_limit, running.answer(0)).await {
-                Ok(Ok(answer)) if answer.kind == Kind::Ok => running.handshake_done = true,
+            match timeout(self.op_timeout.mul_f64(0.75), running.answer()).await {
+                Ok(Ok(answer)) if answer.kind == Kind::Ok => {
+                    running.handshake_done = true;
+                    self.programs.add(&running.handle);
+                }
                 Ok(failure) => {
                     sleep(RESTART_PAUSE).await;
                     let error = |answer: Answer| answer.error.unwrap_or_default();
@@ -181,11 +163,16 @@ impl ExternalClient {
 impl Client for ExternalClient {
     async fn invoke(&mut self, op: &Op) -> Outcome {
         let starting = self.running.as_ref().is_none_or(|running| !running.handshake_done).then(Instant::now);
-        let (startup, answer) = match self.ready().await {
-            Ok(running) => (starting.map_or(Duration::ZERO, |since| since.elapsed()), running.ask(op).await),
+        let running = match self.ready().await {
+            Ok(running) => running,
             Err(reason) => return Outcome::Fail(Value::from(reason)),
         };
-        let answer = match answer {
+        let startup = starting.map_or(Duration::ZERO, |since| since.elapsed());
+        let handle = Arc::clone(&running.handle);
+        if handle.has_lost(op) {
+            return Outcome::Fail(Value::from(lock_lost().reason));
+        }
+        let answer = match running.ask(op).await {
             Ok(answer) => answer,
             Err(reason) => {
                 // The operation may have taken effect. Kill the program, or it could still send it
@@ -194,6 +181,14 @@ impl Client for ExternalClient {
                 return Outcome::Info(Value::from(reason));
             }
         };
+        handle.complete(op, answer.kind == Kind::Ok);
+        let has_lease = |grant: &Value| !grant["lease_ms"].is_nil();
+        if op.value.get(STALL_AFTER).is_some()
+            && answer.kind == Kind::Ok
+            && answer.value.as_ref().is_some_and(has_lease)
+        {
+            self.programs.stop(&handle, Cause::Stall);
+        }
         self.node = answer.node.as_deref().map(Name::from);
         let error = || answer.error.clone().unwrap_or_else(|| Value::from("the client gave no reason"));
         match answer.kind {
@@ -206,139 +201,4 @@ impl Client for ExternalClient {
     fn last_node(&self) -> Option<&Name> {
         self.node.as_ref()
     }
-}
-
-struct ClientProcess {
-    process: Subprocess,
-    stdin: ChildStdin,
-    stdout: BufReader<ChildStdout>,
-    /// The part of the current line received so far.
-    line: Vec<u8>,
-    stderr: JoinHandle<()>,
-    last_stderr_line: Arc<Mutex<String>>,
-    handshake_done: bool,
-    last_id: u64,
-}
-
-impl Drop for ClientProcess {
-    fn drop(&mut self) {
-        self.stderr.abort();
-    }
-}
-
-impl ClientProcess {
-    /// Starts the program and sends the handshake.
-    async fn start(program: &Program, hello: &Hello) -> Result<Self, String> {
-        let (name, args) = program.command.split_first().ok_or("the client has no command")?;
-        let mut command = Command::new(name);
-        command.args(args).current_dir(&program.dir);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut process = Subprocess::start(&mut command)
-            .map_err(|error| format!("cannot start the client `{name}`: {error}"))?;
-        let child = &mut process.child;
-        let pipes = (child.stdin.take(), child.stdout.take(), child.stderr.take());
-        let (Some(stdin), Some(stdout), Some(stderr)) = pipes else {
-            return Err("the client has no standard streams".to_owned());
-        };
-        let log = program.log.as_ref().map(|path| OpenOptions::new().create(true).append(true).open(path));
-        let log = log.transpose().map_err(|error| format!("cannot open the client's log: {error}"))?;
-        let last_stderr_line = Arc::default();
-        let mut running = ClientProcess {
-            stderr: tokio::spawn(capture_stderr(stderr, log, Arc::clone(&last_stderr_line))),
-            stdout: BufReader::new(stdout),
-            process,
-            stdin,
-            line: Vec::new(),
-            last_stderr_line,
-            handshake_done: false,
-            last_id: 0,
-        };
-        running.send(&Request { id: 0, f: "hello", value: hello }).await?;
-        Ok(running)
-    }
-
-    /// Discards a process that exited between operations. It had nothing in flight, so it can be
-    /// replaced.
-    fn if_alive(self) -> Option<Self> {
-        (!self.handshake_done || !self.process.has_ended()).then_some(self)
-    }
-
-    async fn ask(&mut self, op: &Op) -> Result<Answer, String> {
-        self.last_id += 1;
-        self.send(&Request { id: self.last_id, f: op.f.as_str(), value: completion::argument(op) }).await?;
-        self.answer(self.last_id).await
-    }
-
-    async fn send<V: Serialize>(&mut self, request: &Request<'_, V>) -> Result<(), String> {
-        let mut line = serde_json::to_vec(request).map_err(|error| error.to_string())?;
-        line.push(b'\n');
-        match self.stdin.write_all(&line).await.and(self.stdin.flush().await) {
-            Ok(()) => Ok(()),
-            Err(_) => Err(self.describe_exit().await),
-        }
-    }
-
-    /// Reads the answer to request `id`. This method is cancel safe.
-    async fn answer(&mut self, id: u64) -> Result<Answer, String> {
-        match read_line(&mut self.stdout, &mut self.line).await {
-            Ok(true) => {}
-            Ok(false) => return Err(self.describe_exit().await),
-            Err(error) => return Err(format!("cannot read the client's answer: {error}")),
-        }
-        let line = std::mem::take(&mut self.line);
-        let shown = || String::from_utf8_lossy(&line).trim_end().chars().take(200).collect::<String>();
-        let answer: Answer = serde_json::from_slice(&line)
-            .map_err(|error| format!("the client sent an invalid answer `{}`: {error}", shown()))?;
-        if answer.id != id {
-            return Err(format!("the client's answer `{}` has the wrong id; expected {id}", shown()));
-        }
-        Ok(answer)
-    }
-
-    /// Describes how the program exited, including its last line of standard error.
-    async fn describe_exit(&mut self) -> String {
-        let status = timeout(EXIT_TIMEOUT, self.process.wait()).await;
-        let _ = timeout(EXIT_TIMEOUT, &mut self.stderr).await;
-        let summary = match status {
-            Ok(Ok(status)) => format!("the client exited ({status})"),
-            _ => "the client closed its standard output".to_owned(),
-        };
-        match lock(&self.last_stderr_line).as_str() {
-            "" => summary,
-            line => format!("{summary}: {line}"),
-        }
-    }
-}
-
-/// Appends the rest of the current line to `line`. Returns `false` at the end of the stream.
-async fn read_line(stream: &mut (impl AsyncBufRead + Unpin), line: &mut Vec<u8>) -> std::io::Result<bool> {
-    let room = MAX_LINE_BYTES.saturating_sub(line.len() as u64);
-    stream.take(room).read_until(b'\n', line).await?;
-    if line.len() as u64 >= MAX_LINE_BYTES && line.last() != Some(&b'\n') {
-        return Err(std::io::Error::other(format!("the line is longer than {MAX_LINE_BYTES} bytes")));
-    }
-    Ok(!line.is_empty())
-}
-
-/// Copies standard error to the log and remembers the last non-empty line.
-async fn capture_stderr(stderr: ChildStderr, mut log: Option<File>, last_stderr_line: Arc<Mutex<String>>) {
-    let mut stderr = BufReader::new(stderr);
-    let (mut line, mut kept) = (Vec::new(), 0);
-    while let Ok(true) = read_line(&mut stderr, &mut line).await {
-        kept += line.len();
-        if let Some(log) = log.as_mut().filter(|_| kept <= MAX_LOG_BYTES) {
-            // A logging failure must not stop the client.
-            let _ = log.write_all(&line);
-        }
-        let text = String::from_utf8_lossy(&line);
-        if !text.trim().is_empty() {
-            *lock(&last_stderr_line) = text.trim().chars().take(300).collect();
-        }
-        line.clear();
-    }
-}
-
-/// Ignores poisoning, because a panic cannot leave the string inconsistent.
-fn lock(line: &Mutex<String>) -> std::sync::MutexGuard<'_, String> {
-    line.lock().unwrap_or_else(PoisonError::into_inner)
 }

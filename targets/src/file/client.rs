@@ -13,6 +13,7 @@ use crate::clients::store::Protocol;
 use crate::clients::store_client::Route;
 use crate::clients::{DRIVERS, etcd};
 use crate::endpoints;
+use crate::target::Access;
 
 /// The parsed `[client]` table.
 #[derive(Debug)]
@@ -198,6 +199,25 @@ impl ClientDefinition {
                 return Ok(Transport::Program(templates.render_all(command, scope)?));
             }
         }))
+    }
+
+    /// Renders the addresses and the login for the program of `--client`, given each node's scope.
+    pub(super) fn access(&self, templates: &Templates, scopes: &[Scope]) -> Result<Access, FileError> {
+        let field = |wanted: &str| {
+            let ProtocolDefinition::BuiltIn { fields, .. } = &self.protocol else { return Ok(None) };
+            let field = fields.iter().find(|(name, _)| *name == wanted).zip(scopes.first());
+            field.map(|((_, text), scope)| templates.render(text, scope)).transpose()
+        };
+        Ok(Access {
+            addresses: scopes
+                .iter()
+                .map(|scope| templates.render(&self.address, scope))
+                .collect::<Result<_, _>>()?,
+            kind: self.endpoint_kind(),
+            user: field("user")?,
+            password: field("password")?,
+            ..Access::default()
+        })
     }
 
     /// Checks every template except the address for one node.

@@ -44,8 +44,8 @@ use crate::fault_command::CommandContext;
 use crate::locks::StoreAndLock;
 use crate::membership::Membership;
 use crate::target::{
-    Bug, FileContent, NodeAddress, NodeFile, NodeStatus, OptionError, ProcessSpec, Program, READY_WITHIN,
-    ServerInfo, Target, TargetOption, TargetOptions, is_installed,
+    Access, Bug, FileContent, NodeAddress, NodeFile, NodeStatus, OptionError, ProcessSpec, Program,
+    READY_WITHIN, ServerInfo, Target, TargetOption, TargetOptions, is_installed,
 };
 use crate::user_file::{self, CONFIG_MIB};
 use client::Transport;
@@ -284,7 +284,7 @@ impl FileTarget {
             seed: options.seed,
             op_timeout_ms: u64::try_from(options.op_timeout.as_millis()).unwrap_or(u64::MAX),
         };
-        Ok(FileClient::Program(Box::new(ExternalClient::new(program, hello))))
+        Ok(FileClient::Program(Box::new(ExternalClient::new(program, hello).with_ips(cluster))))
     }
 
     fn last_start(&self, node: &Name) -> Result<Arc<Started>, String> {
@@ -500,6 +500,19 @@ impl Target for FileTarget {
         let Some(primary) = &self.definition.primary else { return Ok(status) };
         let primary = primary.ask(&self.templates, &started.scope, &self.base_dir).await?;
         Ok(NodeStatus { primary, ..status })
+    }
+
+    fn has_client_program(&self) -> bool {
+        self.definition.client.is_program()
+    }
+
+    fn access(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<Access, String> {
+        let common = self.scope(options);
+        let scope = |node| self.scope_of(node, cluster, Path::new("data"), &common, None);
+        let scopes: Result<Vec<_>, _> = cluster.iter().map(scope).collect();
+        scopes
+            .and_then(|scopes| self.definition.client.access(&self.templates, &scopes))
+            .map_err(|e| e.to_string())
     }
 
     async fn open(

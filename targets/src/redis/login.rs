@@ -8,7 +8,8 @@ use std::sync::LazyLock;
 
 use crate::clients::redis::Redis;
 use crate::target::node::PRIVATE_DIR;
-use crate::target::{FileContent, NodeAddress, NodeFile, OptionError};
+use crate::target::options::Kind;
+use crate::target::{Access, FileContent, NodeAddress, NodeFile, OptionError};
 
 /// One process performs one run. The seed is published with the results, so it cannot be the source.
 static PASSWORD: LazyLock<io::Result<String>> = LazyLock::new(|| {
@@ -30,6 +31,12 @@ pub(crate) fn password(node: &NodeAddress) -> Option<&'static str> {
 /// Returns a client that can log in to the server and the sentinel on `node`.
 pub(crate) fn protocol(node: &NodeAddress) -> Redis {
     Redis { password: password(node).map(str::to_owned), ..Redis::default() }
+}
+
+/// Returns how a client program logs in to the servers at each node's `address`.
+pub(crate) fn access(cluster: &[NodeAddress], address: fn(&NodeAddress) -> String) -> Access {
+    let password = cluster.first().and_then(password).map(str::to_owned);
+    Access { kind: Some(Kind::Redis), password, ..Access::new(cluster.iter().map(address)) }
 }
 
 /// Returns a configuration file with `lines`. If the node needs a password, the file requires it and

@@ -1,6 +1,7 @@
 """redis-py's lock, which has no fencing tokens, as a client of the `lock` workload.
 
-With the argument `blind`, a release skips the owner check. With `watchdog`, a thread renews the lock.
+With the argument `blind`, a release skips the owner check. With `two-step`, it checks the owner and
+deletes the key in separate requests. With `watchdog`, a thread renews the lock.
 """
 
 import contextlib
@@ -32,6 +33,10 @@ def perform(f):
         return GRANT
     if MODE == "blind":
         server.delete(lock.name)
+    elif MODE == "two-step":
+        if lock.owned():
+            time.sleep(0.005)
+            server.delete(lock.name)
     else:
         lock.release()
     return {"type": "ok"}

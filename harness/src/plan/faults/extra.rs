@@ -100,8 +100,10 @@ impl ExtraFaults {
             AnyFault::Rolling(_) if is_upgrade && self.upgrade.is_none() => {
                 return unavailable("it needs a target with the option `binary`, and --opt binary=OLD,NEW");
             }
-            AnyFault::PauseClient(_) | AnyFault::KillClient(_) if target.client_processes().is_none() => {
-                return unavailable("built-in clients are not processes; use a client program");
+            AnyFault::PauseClient(_) | AnyFault::KillClient(_) if !cluster.has_programs => {
+                return unavailable(
+                    "built-in clients are not processes; name a client program with --client",
+                );
             }
             AnyFault::Rolling(_)
             | AnyFault::PauseClient(_)

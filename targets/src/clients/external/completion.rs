@@ -3,10 +3,12 @@
 //! A checker must not blame the system for an answer that has the wrong shape, so each operation of
 //! `docs/client-protocol.md` has a rule here. The runner then compares the content with the request.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use checkers::Value;
+use workloads::lock::{STALL_AFTER, STALL_MS};
 use workloads::{Op, Outcome};
 
 use crate::clients::lock_service::perceived_lease;
@@ -15,10 +17,13 @@ use crate::clients::store::{Request, Step};
 /// What a valid answer looks like, for the error message.
 type Expected = &'static str;
 
-/// Returns the argument to send to the program. The harness simulates slow clocks itself, so it omits
-/// that field.
-pub(super) fn argument(op: &Op) -> &Value {
-    if op.value.get("clock_slow_percent").is_some() { &Value::Nil } else { &op.value }
+/// Returns the argument to send to the program. The harness applies slow clocks and stalls itself, so it
+/// omits those fields.
+pub(super) fn argument(op: &Op) -> Cow<'_, Value> {
+    let is_own = |name: &Value| matches!(name.as_str(), Some("clock_slow_percent" | STALL_AFTER | STALL_MS));
+    let Value::Map(fields) = &op.value else { return Cow::Borrowed(&op.value) };
+    let mut rest = fields.iter().filter(|(name, _)| !is_own(name)).cloned().peekable();
+    Cow::Owned(if rest.peek().is_some() { Value::Map(rest.collect()) } else { Value::Nil })
 }
 
 /// Returns the outcome of an operation that the program answered with `ok`. `startup` is how long the

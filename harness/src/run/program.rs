@@ -1,0 +1,65 @@
+//! Opens the program of `--client` in place of the target's own clients.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use checkers::Process;
+use targets::clients::external::{ExternalClient, Program, Programs};
+use workloads::Client;
+
+use super::load::OpenClient;
+use super::opener::TargetClients;
+use crate::nemesis::runner;
+use crate::plan::Plan;
+use crate::recorder::Recorder;
+
+/// Returns the registry for the run's client programs, which records their events in the history.
+pub(super) fn registry(plan: &Plan, recorder: &Arc<Recorder>) -> Arc<Programs> {
+    let recorder = Arc::clone(recorder);
+    let record = move |event| runner::record(&recorder, "client", event, None, None);
+    Arc::new(Programs::new(plan.workload.name(), &plan.settings, plan.seed, record))
+}
+
+/// The clients of a run.
+pub(super) struct RunClients {
+    pub(super) own: TargetClients,
+    /// The words of `--client`.
+    pub(super) command: Option<Vec<String>>,
+    /// The directory in which the run keeps the logs of each node.
+    pub(super) nodes_dir: PathBuf,
+}
+
+impl RunClients {
+    async fn program(
+        &self,
+        command: &[String],
+        home: usize,
+        process: Process,
+    ) -> Result<ExternalClient, String> {
+        let TargetClients { target, cluster, options, links, concurrency, .. } = &self.own;
+        let thread = process.number().map_or(0, |number| number % (*concurrency).max(1));
+        let cluster = links.nodes_for(thread, cluster);
+        let log = cluster.get(home).map(|node| self.nodes_dir.join(node.name.as_str()).join("client.log"));
+        let program = Program { command: command.to_vec(), dir: PathBuf::from("."), log };
+        ExternalClient::attach(program, target.as_ref(), &cluster, home, process, options).await
+    }
+
+    /// Tests the handshake of the program, if there is one.
+    pub(super) async fn try_program(&self) -> Result<(), String> {
+        let Some(command) = &self.command else { return Ok(()) };
+        // Use a process number that no workload client will reach.
+        let process = Process::client(Process::MAX_CLIENT.into()).unwrap_or(Process::NEMESIS);
+        self.program(command, 0, process).await?.try_to_start().await
+    }
+}
+
+#[async_trait]
+impl OpenClient for RunClients {
+    async fn open(&self, home: usize, process: Process) -> Result<Box<dyn Client>, String> {
+        match &self.command {
+            Some(command) => Ok(Box::new(self.program(command, home, process).await?)),
+            None => self.own.open(home, process).await,
+        }
+    }
+}

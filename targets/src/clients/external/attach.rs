@@ -1,0 +1,98 @@
+//! Connects the program of `--client` to a target that has a client of its own.
+
+use checkers::Process;
+use serde_json::json;
+
+use super::greeting::url_encode;
+use super::{ExternalClient, Hello, PROTOCOL, Program, Server};
+use crate::proxy::{self, Announcements};
+use crate::target::options::Kind;
+use crate::target::{Access, NodeAddress, Target, TargetOptions};
+
+impl ExternalClient {
+    /// Creates a client that runs `program` against `target`, with the home node `cluster[home]`.
+    ///
+    /// # Errors
+    /// Fails if the target does not support client programs, or the proxy cannot listen.
+    pub async fn attach(
+        program: Program,
+        target: &dyn Target,
+        cluster: &[NodeAddress],
+        home: usize,
+        process: Process,
+        options: &TargetOptions,
+    ) -> Result<Self, String> {
+        let mut access = target.access(cluster, options)?;
+        let home_node = cluster.get(home).ok_or("the cluster has no such node")?;
+        let first = access.primary.unwrap_or(home);
+        if first.max(home) >= access.addresses.len() {
+            return Err(format!("{} has no address for {}", target.name(), home_node.name));
+        }
+        let mut tls = json!(access.tls);
+        if access.tls.is_some() {
+            // The certificate names the server, not the proxy.
+            let host =
+                access.addresses[first].rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']));
+            tls["server_name"] = json!(host);
+        }
+        expose(&mut access).await?;
+        let known = target.options();
+        let is_secret = |name: &str| known.iter().any(|option| option.name == name && option.secret);
+        let server = |(node, address): (&NodeAddress, &String)| Server {
+            name: node.name.to_string(),
+            address: address.clone(),
+        };
+        let hello = Hello {
+            protocol: PROTOCOL,
+            process: process.number(),
+            home: home_node.name.to_string(),
+            address: access.addresses[home].clone(),
+            nodes: cluster.iter().zip(&access.addresses).map(server).collect(),
+            options: options.options.iter().cloned().collect(),
+            seed: options.seed,
+            op_timeout_ms: u64::try_from(options.op_timeout.as_millis()).unwrap_or(u64::MAX),
+        };
+        let mut client = ExternalClient::new(program, hello).with_ips(cluster);
+        client.greeting.extend(&json!({
+            "url": url(&access, &access.addresses[first]),
+            "cluster": access.is_sharded.then_some(true),
+            "sentinel": access.sentinel,
+            "user": access.user,
+            "password": access.password,
+            "database": (access.kind == Some(Kind::Redis)).then_some(access.database),
+            "tls": tls,
+            "prefix": access.prefix,
+        }));
+        let passwords =
+            access.password.iter().chain(access.sentinel.iter().flat_map(|sentinel| &sentinel.password));
+        let secret_options =
+            options.options.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value);
+        passwords.chain(secret_options).for_each(|secret| client.greeting.secrets.add(secret));
+        Ok(client)
+    }
+}
+
+/// Replaces each address by this client's listener in the proxy, if the run has one.
+async fn expose(access: &mut Access) -> Result<(), String> {
+    let is_readable = access.kind == Some(Kind::Redis) && access.tls.is_none();
+    let sentinels = access.sentinel.as_mut().map(|sentinel| &mut sentinel.addresses[..]).unwrap_or_default();
+    for address in access.addresses.iter_mut().chain(sentinels) {
+        let announcements = if is_readable { Announcements::Redis } else { Announcements::Opaque };
+        *address = proxy::expose(address, announcements).await?;
+    }
+    Ok(())
+}
+
+/// Returns the URL of a server, in the form that its client libraries accept.
+fn url(access: &Access, address: &str) -> Option<String> {
+    let secure = if access.tls.is_some() { "s" } else { "" };
+    let (user, database) = (url_encode(access.user.as_deref().unwrap_or_default()), access.database);
+    let login = access.password.as_deref().map(|password| format!("{user}:{}@", url_encode(password)));
+    let login = login.unwrap_or_default();
+    Some(match (access.kind?, address.strip_prefix("unix:")) {
+        (Kind::Redis, None) => format!("redis{secure}://{login}{address}/{database}"),
+        (Kind::Redis, Some(path)) => format!("unix://{login}{path}?db={database}"),
+        (Kind::Etcd, None) => format!("http{secure}://{address}"),
+        (Kind::Etcd, Some(path)) => format!("unix{secure}://{path}"),
+    })
+}

@@ -1,0 +1,321 @@
+//! The OS process of a client program and the lines on its standard streams.
+
+use std::fs::{File, OpenOptions};
+use std::io::Write;
+use std::os::fd::AsFd;
+use std::process::Stdio;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use checkers::Value;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{ChildStderr, ChildStdin, ChildStdout, Command};
+use tokio::sync::mpsc;
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::{Instant, timeout};
+use workloads::Op;
+use workloads::lock::{STALL_MS, duration_ms};
+
+use super::greeting::{Greeting, Secrets};
+use super::handle::{Cause, ProgramHandle};
+use super::{Program, Programs, completion};
+use crate::subprocess::Subprocess;
+
+const MAX_LINE_BYTES: u64 = 16 << 20;
+/// The maximum amount of standard error to log per process.
+const MAX_LOG_BYTES: usize = 1 << 20;
+/// How long to wait for an exiting program's status, and then for the rest of its standard error.
+const EXIT_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long to wait for an answer that a program wrote just before it was stopped.
+const LATE_ANSWER: Duration = Duration::from_millis(2);
+/// The end of every request. No JSON parser can act on a request without it.
+const REQUEST_END: &[u8] = b"}\n";
+
+#[derive(Serialize)]
+struct Request<'a, V> {
+    id: u64,
+    f: &'a str,
+    value: V,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Answer {
+    id: u64,
+    #[serde(rename = "type")]
+    pub(super) kind: Kind,
+    #[serde(default, deserialize_with = "present")]
+    pub(super) value: Option<Value>,
+    pub(super) error: Option<Value>,
+    pub(super) node: Option<String>,
+}
+
+/// Distinguishes `null` from a missing field.
+fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(field).map(Some)
+}
+
+#[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Kind {
+    Ok,
+    Fail,
+    Info,
+}
+
+/// A line that a program may write at any time.
+#[derive(Deserialize)]
+#[serde(tag = "event", rename_all = "lowercase", deny_unknown_fields)]
+enum Notice {
+    Lost { lock: Option<String> },
+}
+
+pub(super) struct ClientProcess {
+    process: Subprocess,
+    pub(super) handle: Arc<ProgramHandle>,
+    programs: Arc<Programs>,
+    stdin: ChildStdin,
+    answers: mpsc::Receiver<Result<Answer, String>>,
+    stdout: JoinHandle<()>,
+    stderr: JoinHandle<()>,
+    last_stderr_line: Arc<Mutex<String>>,
+    pub(super) handshake_done: bool,
+    last_id: u64,
+}
+
+impl Drop for ClientProcess {
+    fn drop(&mut self) {
+        self.handle.detach();
+        self.stdout.abort();
+        self.stderr.abort();
+    }
+}
+
+impl ClientProcess {
+    /// Starts the program and sends the handshake.
+    pub(super) async fn start(
+        program: &Program,
+        greeting: &Greeting,
+        programs: &Arc<Programs>,
+    ) -> Result<Self, String> {
+        let (name, args) = program.command.split_first().ok_or("the client has no command")?;
+        let mut command = Command::new(name);
+        command.args(args).current_dir(&program.dir);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut process = Subprocess::start(&mut command)
+            .map_err(|error| format!("cannot start the client `{name}`: {error}"))?;
+        let child = &mut process.child;
+        let pipes = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+        let (Some(stdin), Some(stdout), Some(stderr)) = pipes else {
+            return Err("the client has no standard streams".to_owned());
+        };
+        let log = program.log.as_ref().map(|path| OpenOptions::new().create(true).append(true).open(path));
+        let log = log.transpose().map_err(|error| format!("cannot open the client's log: {error}"))?;
+        let last_stderr_line = Arc::default();
+        let handle = ProgramHandle::new(greeting.process, process.child.id(), programs.events.clone());
+        let (handle, secrets) = (Arc::new(handle), &greeting.secrets);
+        let (sender, answers) = mpsc::channel(1);
+        let mut running = ClientProcess {
+            stdout: tokio::spawn(read_stdout(stdout, sender, Arc::clone(&handle), secrets.clone())),
+            stderr: tokio::spawn(capture_stderr(stderr, log, Arc::clone(&last_stderr_line), secrets.clone())),
+            process,
+            handle,
+            programs: Arc::clone(programs),
+            stdin,
+            answers,
+            last_stderr_line,
+            handshake_done: false,
+            last_id: 0,
+        };
+        running.send(&encode(&Request { id: 0, f: "hello", value: &greeting.value })?).await?;
+        Ok(running)
+    }
+
+    /// Discards a process that exited between operations. It had nothing in flight, so it can be
+    /// replaced, unless it held a lock.
+    pub(super) fn if_alive(self) -> Option<Self> {
+        let must_report = || self.handle.holds_lock() || self.handle.was_killed();
+        (!self.handshake_done || !self.process.has_ended() || must_report()).then_some(self)
+    }
+
+    /// Sends a request and reads its answer. A stall or a fault may stop the program in between.
+    pub(super) async fn ask(&mut self, op: &Op) -> Result<Answer, String> {
+        self.last_id += 1;
+        let line = encode(&Request { id: self.last_id, f: op.f.as_str(), value: completion::argument(op) })?;
+        self.handle.begin(op);
+        if self.handle.is_stopped() {
+            self.send(&line).await?;
+        } else if let Some(trigger) = self.programs.take_trigger(&op.f) {
+            if self.send_and_stop(op, &line, Cause::Fault).await? {
+                if let Ok(answer) = timeout(LATE_ANSWER, self.answers.recv()).await {
+                    self.handle.lift(Cause::Fault);
+                    return self.or_exit(answer).await;
+                }
+                trigger.fire(&self.handle);
+            }
+        } else if let Some(stall) = op.value.get(STALL_MS).and_then(duration_ms) {
+            self.send_and_stop(op, &line, Cause::Stall).await?;
+            let early = timeout(stall, self.answers.recv()).await;
+            self.handle.lift(Cause::Stall);
+            if let Ok(answer) = early {
+                return self.or_exit(answer).await;
+            }
+        } else {
+            let sent = Instant::now();
+            self.send(&line).await?;
+            let answer = self.answer().await?;
+            if answer.kind == Kind::Ok {
+                self.programs.note_latency(&op.f, sent.elapsed());
+            }
+            return Ok(answer);
+        }
+        self.answer().await
+    }
+
+    /// Sends a request and stops the program at a random point of the operation. Returns `false` if
+    /// the answer came first.
+    ///
+    /// The time between two round trips is far shorter than a tick of the runtime's timer, so one
+    /// thread completes the request, sleeps and sends the signal.
+    async fn send_and_stop(&mut self, op: &Op, line: &[u8], cause: Cause) -> Result<bool, String> {
+        self.send(&line[..line.len() - REQUEST_END.len()]).await?;
+        let (stdin, delay) = (self.stdin.as_fd().try_clone_to_owned(), self.programs.draw_delay(&op.f));
+        let (programs, handle) = (Arc::clone(&self.programs), Arc::clone(&self.handle));
+        let stopped = spawn_blocking(move || -> std::io::Result<bool> {
+            let began = Instant::now();
+            File::from(stdin?).write_all(REQUEST_END)?;
+            std::thread::sleep(delay.saturating_sub(began.elapsed()));
+            Ok(handle.operation().is_some() && programs.stop(&handle, cause))
+        });
+        match stopped.await {
+            Ok(Ok(stopped)) => Ok(stopped),
+            // The pipe is full or closed.
+            _ => self.send(REQUEST_END).await.map(|()| false),
+        }
+    }
+
+    async fn send(&mut self, bytes: &[u8]) -> Result<(), String> {
+        match self.stdin.write_all(bytes).await.and(self.stdin.flush().await) {
+            Ok(()) => Ok(()),
+            Err(_) => Err(self.describe_exit().await),
+        }
+    }
+
+    /// Reads the answer to the last request. This method is cancel safe.
+    pub(super) async fn answer(&mut self) -> Result<Answer, String> {
+        let answer = self.answers.recv().await;
+        self.or_exit(answer).await
+    }
+
+    async fn or_exit(&mut self, answer: Option<Result<Answer, String>>) -> Result<Answer, String> {
+        match answer {
+            Some(answer) => answer,
+            None => Err(self.describe_exit().await),
+        }
+    }
+
+    /// Describes how the program exited, including its last line of standard error.
+    async fn describe_exit(&mut self) -> String {
+        if self.handle.was_killed() {
+            return "a fault killed the client program".to_owned();
+        }
+        self.handle.detach();
+        let status = timeout(EXIT_TIMEOUT, self.process.wait()).await;
+        let _ = timeout(EXIT_TIMEOUT, &mut self.stderr).await;
+        let summary = match status {
+            Ok(Ok(status)) => format!("the client exited ({status})"),
+            _ => "the client closed its standard output".to_owned(),
+        };
+        match lock(&self.last_stderr_line).as_str() {
+            "" => summary,
+            line => format!("{summary}: {line}"),
+        }
+    }
+}
+
+fn encode<V: Serialize>(request: &Request<'_, V>) -> Result<Vec<u8>, String> {
+    let mut line = serde_json::to_vec(request).map_err(|error| error.to_string())?;
+    line.push(b'\n');
+    Ok(line)
+}
+
+/// Forwards answers until the first error. It also runs between operations, because the history needs
+/// the time of a notice.
+async fn read_stdout(
+    stdout: ChildStdout,
+    answers: mpsc::Sender<Result<Answer, String>>,
+    handle: Arc<ProgramHandle>,
+    secrets: Secrets,
+) {
+    let (mut stdout, mut line, mut id) = (BufReader::new(stdout), Vec::new(), 0);
+    loop {
+        line.clear();
+        let answer = match read_line(&mut stdout, &mut line).await {
+            Ok(true) => parse_answer(&line, id, &secrets),
+            // A lock that is bound to a connection ends with its program.
+            Ok(false) => return handle.lose(&Value::Nil),
+            Err(error) => Err(format!("cannot read the client's answer: {error}")),
+        };
+        let is_last = answer.is_err();
+        if is_last && let Ok(Notice::Lost { lock }) = serde_json::from_slice(&line) {
+            handle.lose(&lock.map(Value::from).unwrap_or_default());
+            continue;
+        }
+        handle.answered();
+        if answers.send(answer).await.is_err() || is_last {
+            return;
+        }
+        id += 1;
+    }
+}
+
+fn parse_answer(line: &[u8], id: u64, secrets: &Secrets) -> Result<Answer, String> {
+    let shown =
+        || secrets.mask(&String::from_utf8_lossy(line)).trim_end().chars().take(200).collect::<String>();
+    let answer: Answer = serde_json::from_slice(line).map_err(|error| {
+        format!("the client sent an invalid answer `{}`: {}", shown(), secrets.mask(&error.to_string()))
+    })?;
+    if answer.id != id {
+        return Err(format!("the client's answer `{}` has the wrong id; expected {id}", shown()));
+    }
+    Ok(Answer { error: answer.error.map(|error| secrets.mask_value(error)), ..answer })
+}
+
+/// Appends the rest of the current line to `line`. Returns `false` at the end of the stream.
+async fn read_line(stream: &mut (impl AsyncBufRead + Unpin), line: &mut Vec<u8>) -> std::io::Result<bool> {
+    let room = MAX_LINE_BYTES.saturating_sub(line.len() as u64);
+    stream.take(room).read_until(b'\n', line).await?;
+    if line.len() as u64 >= MAX_LINE_BYTES && line.last() != Some(&b'\n') {
+        return Err(std::io::Error::other(format!("the line is longer than {MAX_LINE_BYTES} bytes")));
+    }
+    Ok(!line.is_empty())
+}
+
+/// Copies standard error to the log and remembers the last non-empty line.
+async fn capture_stderr(
+    stderr: ChildStderr,
+    mut log: Option<File>,
+    last_stderr_line: Arc<Mutex<String>>,
+    secrets: Secrets,
+) {
+    let mut stderr = BufReader::new(stderr);
+    let (mut line, mut kept) = (Vec::new(), 0);
+    while let Ok(true) = read_line(&mut stderr, &mut line).await {
+        kept += line.len();
+        let text = secrets.mask(&String::from_utf8_lossy(&line));
+        if let Some(log) = log.as_mut().filter(|_| kept <= MAX_LOG_BYTES) {
+            // A logging failure must not stop the client.
+            let _ = log.write_all(text.as_bytes());
+        }
+        if !text.trim().is_empty() {
+            *lock(&last_stderr_line) = text.trim().chars().take(300).collect();
+        }
+        line.clear();
+    }
+}
+
+/// Ignores poisoning, because a panic cannot leave the string inconsistent.
+fn lock(line: &Mutex<String>) -> std::sync::MutexGuard<'_, String> {
+    line.lock().unwrap_or_else(PoisonError::into_inner)
+}

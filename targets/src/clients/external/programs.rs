@@ -1,0 +1,274 @@
+//! The client programs of a run, and the faults that wait for one of their operations.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use checkers::{Name, Process};
+use serde_json::{Value as Json, json};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::handle::{Cause, EventSink, ProgramHandle};
+
+/// The number of recent latencies from which the duration of an operation is estimated.
+const LATENCIES: usize = 15;
+/// The estimate for an operation that has never succeeded.
+const DEFAULT_LATENCY: Duration = Duration::from_micros(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+tokio::task_local! {
+    static CURRENT: Arc<Programs>;
+}
+
+/// A fault that affects the process group of a client program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ProgramFault {
+    /// SIGSTOP, until [`ProgramHandle::resume`].
+    Pause,
+    /// SIGKILL. The client's current or next operation ends with `info`.
+    Kill,
+}
+
+/// The program that a fault affected.
+#[non_exhaustive]
+pub struct Hit {
+    /// The handle that ends a pause.
+    pub program: Arc<ProgramHandle>,
+    /// The number of the client process in the history.
+    pub process: u32,
+    /// The id of the OS process and of its group.
+    pub pid: i32,
+    /// The function of the request that the program had received and not answered.
+    pub operation: Option<String>,
+    /// Whether the program had acquired a lock and not finished its release.
+    pub holds_lock: bool,
+}
+
+impl Hit {
+    fn of(program: &Arc<ProgramHandle>) -> Option<Self> {
+        Some(Hit {
+            program: Arc::clone(program),
+            process: program.process,
+            pid: program.pid()?,
+            operation: program.operation().map(|f| f.to_string()),
+            holds_lock: program.holds_lock(),
+        })
+    }
+}
+
+/// A request to stop a program within the next operation `f`.
+pub(super) struct Trigger {
+    f: Name,
+    stopped: oneshot::Sender<Stopped>,
+}
+
+/// A program that was stopped for a fault. It resumes if the fault is no longer wanted.
+pub(super) struct Stopped(Option<Arc<ProgramHandle>>);
+
+impl Drop for Stopped {
+    fn drop(&mut self) {
+        if let Some(program) = &self.0 {
+            program.resume();
+        }
+    }
+}
+
+impl Trigger {
+    /// Hands over a program that is stopped with [`Cause::Fault`]. Dropping the trigger reports a miss.
+    pub(super) fn fire(self, program: &Arc<ProgramHandle>) {
+        let _ = self.stopped.send(Stopped(Some(Arc::clone(program))));
+    }
+}
+
+/// The client programs of a run.
+#[derive(Default)]
+pub struct Programs {
+    /// The fields that the run adds to each handshake.
+    pub(super) greeting: Json,
+    pub(super) events: EventSink,
+    seed: u64,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    ready: Vec<Arc<ProgramHandle>>,
+    triggers: Vec<Trigger>,
+    latencies: BTreeMap<Name, VecDeque<Duration>>,
+    draws: u64,
+    pauses_ended: bool,
+}
+
+impl Programs {
+    /// Creates the registry for a run of `workload`, whose `settings` have the form `name=value`.
+    /// `record` receives the value of each `client` event.
+    pub fn new(
+        workload: &str,
+        settings: &[String],
+        seed: u64,
+        record: impl Fn(Json) + Send + Sync + 'static,
+    ) -> Self {
+        let settings: BTreeMap<_, _> = settings.iter().filter_map(|text| text.split_once('=')).collect();
+        let greeting = json!({"workload": workload, "workload_options": settings});
+        Programs { greeting, seed, events: Some(Arc::new(record)), state: Mutex::default() }
+    }
+
+    /// Runs `future`. The client programs that it opens belong to this registry.
+    pub async fn scope<F: Future>(self: &Arc<Self>, future: F) -> F::Output {
+        CURRENT.scope(Arc::clone(self), future).await
+    }
+
+    pub(super) fn current() -> Arc<Self> {
+        CURRENT.try_with(Arc::clone).unwrap_or_default()
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Injects `fault` at a random point within the next `operation` of any program.
+    ///
+    /// Without `operation`, `choice` selects a function that has succeeded before, or a lock holder at
+    /// any point. After `wait`, it selects any program.
+    ///
+    /// # Errors
+    /// Fails without any effect if no program was suitable within `wait`.
+    pub async fn inject(
+        &self,
+        fault: ProgramFault,
+        operation: Option<&str>,
+        choice: u64,
+        wait: Duration,
+    ) -> Result<Hit, String> {
+        let f = operation.map(Name::from).or_else(|| self.choose_function(choice));
+        let search = async {
+            while !self.state().pauses_ended {
+                let stopped = match &f {
+                    Some(f) => self.stop_within(f).await,
+                    None => self.stop_any(choice, ProgramHandle::holds_lock),
+                };
+                if stopped.is_some() {
+                    return stopped;
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+            None
+        };
+        let mut stopped = match (timeout_at(Instant::now() + wait, search).await, operation) {
+            (Ok(stopped), _) => stopped.ok_or("the load has ended")?,
+            (Err(_), Some(f)) => {
+                return Err(format!("no client program was stopped within a `{f}` operation"));
+            }
+            (Err(_), None) => self.stop_any(choice, |_| true).ok_or("no client program is running")?,
+        };
+        let hit = stopped.0.take().as_ref().and_then(Hit::of).ok_or("the client program has ended")?;
+        if fault == ProgramFault::Kill {
+            hit.program.kill();
+        }
+        Ok(hit)
+    }
+
+    /// All functions are equally likely, although most operations on a lock are refused acquires.
+    fn choose_function(&self, choice: u64) -> Option<Name> {
+        let state = self.state();
+        let has_holders = state.latencies.keys().any(|f| *f == *"acquire");
+        let at = (choice as usize).checked_rem(state.latencies.len() + usize::from(has_holders))?;
+        state.latencies.keys().nth(at).cloned()
+    }
+
+    async fn stop_within(&self, f: &Name) -> Option<Stopped> {
+        let (stopped, result) = oneshot::channel();
+        self.state().triggers.push(Trigger { f: f.clone(), stopped });
+        result.await.ok()
+    }
+
+    fn stop_any(&self, choice: u64, suits: impl Fn(&ProgramHandle) -> bool) -> Option<Stopped> {
+        let is_running = |program: &ProgramHandle| program.pid().is_some() && !program.is_stopped();
+        let mut ready = self.state().ready.clone();
+        ready.retain(|program| is_running(program) && suits(program));
+        let program = &ready[(choice as usize).checked_rem(ready.len())?];
+        self.stop(program, Cause::Fault).then(|| Stopped(Some(Arc::clone(program))))
+    }
+
+    /// Stops a program, unless pauses have ended. Returns whether it did.
+    pub(super) fn stop(&self, program: &ProgramHandle, cause: Cause) -> bool {
+        let state = self.state();
+        !state.pauses_ended && program.stop(cause)
+    }
+
+    /// Resumes all programs and stops none again, so that their operations can finish.
+    pub fn end_pauses(&self) {
+        let mut state = self.state();
+        if !std::mem::replace(&mut state.pauses_ended, true) {
+            state.triggers.clear();
+            for program in &state.ready {
+                program.lift(Cause::Fault);
+                program.lift(Cause::Stall);
+            }
+        }
+    }
+
+    /// Awaits an operation of `process` until `deadline`, and returns `None` on timeout. A pause
+    /// restarts the timeout, because the test is what the program does when it resumes.
+    pub async fn within<F: Future>(
+        &self,
+        process: Process,
+        mut deadline: Instant,
+        op_timeout: Duration,
+        operation: F,
+    ) -> Option<F::Output> {
+        let mut operation = std::pin::pin!(operation);
+        loop {
+            if let Ok(outcome) = timeout_at(deadline, &mut operation).await {
+                return Some(outcome);
+            }
+            deadline = Some(self.last_stopped(process)? + op_timeout).filter(|later| *later > deadline)?;
+        }
+    }
+
+    fn last_stopped(&self, process: Process) -> Option<Instant> {
+        let state = self.state();
+        let own = state.ready.iter().filter(|program| Some(program.process) == process.number());
+        own.filter_map(|program| program.last_stopped()).max()
+    }
+
+    /// Adds a program that has completed its handshake.
+    pub(super) fn add(&self, program: &Arc<ProgramHandle>) {
+        let mut state = self.state();
+        state.ready.retain(|program| program.pid().is_some());
+        state.ready.push(Arc::clone(program));
+    }
+
+    pub(super) fn take_trigger(&self, f: &Name) -> Option<Trigger> {
+        let mut state = self.state();
+        state.triggers.retain(|trigger| !trigger.stopped.is_closed());
+        let at = state.triggers.iter().position(|trigger| trigger.f == *f)?;
+        Some(state.triggers.remove(at))
+    }
+
+    /// Notes the latency of a successful operation that was not stopped.
+    pub(super) fn note_latency(&self, f: &Name, latency: Duration) {
+        let mut state = self.state();
+        let recent = state.latencies.entry(f.clone()).or_default();
+        recent.truncate(LATENCIES - 1);
+        recent.push_front(latency);
+    }
+
+    /// Returns a random time within a typical operation `f`. It uses the lower quartile, because
+    /// latencies include the time for which the harness or the program waited for a CPU.
+    pub(super) fn draw_delay(&self, f: &Name) -> Duration {
+        let mut state = self.state();
+        let mut recent: Vec<Duration> = state.latencies.get(f).into_iter().flatten().copied().collect();
+        recent.sort_unstable();
+        state.draws += 1;
+        let mut hasher = DefaultHasher::new();
+        (self.seed, state.draws).hash(&mut hasher);
+        recent
+            .get(recent.len() / 4)
+            .unwrap_or(&DEFAULT_LATENCY)
+            .mul_f64(hasher.finish() as f64 / u64::MAX as f64)
+    }
+}

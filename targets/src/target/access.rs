@@ -1,0 +1,50 @@
+//! What a client program needs to connect to a target's servers.
+
+use std::path::PathBuf;
+
+use serde::Serialize;
+
+use super::options::Kind;
+
+/// The addresses and credentials of a system.
+#[derive(Clone, Default)]
+pub struct Access {
+    /// The client address of each node.
+    pub(crate) addresses: Vec<String>,
+    /// The protocol, if it has URLs.
+    pub(crate) kind: Option<Kind>,
+    /// The index of the node that was primary at the start, if only that node accepts writes.
+    pub(crate) primary: Option<usize>,
+    /// Whether the servers are a Redis Cluster.
+    pub(crate) is_sharded: bool,
+    pub(crate) sentinel: Option<SentinelAccess>,
+    pub(crate) user: Option<String>,
+    pub(crate) password: Option<String>,
+    pub(crate) database: u32,
+    pub(crate) tls: Option<TlsFiles>,
+    /// The text that the name of every key must contain.
+    pub(crate) prefix: String,
+}
+
+#[derive(Clone, Serialize)]
+pub(crate) struct SentinelAccess {
+    /// The name by which the sentinels know the primary.
+    pub(crate) name: String,
+    pub(crate) addresses: Vec<String>,
+    pub(crate) user: Option<String>,
+    pub(crate) password: Option<String>,
+}
+
+#[derive(Clone, Serialize)]
+pub(crate) struct TlsFiles {
+    pub(crate) ca: Option<PathBuf>,
+    pub(crate) cert: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
+}
+
+impl Access {
+    /// Describes servers that need no login, given the `host:port` of each node.
+    pub fn new(addresses: impl IntoIterator<Item = String>) -> Self {
+        Access { addresses: addresses.into_iter().collect(), ..Access::default() }
+    }
+}
