@@ -6,11 +6,13 @@
 //! | `report`, `probe_redis`, `probe_etcd`, `sentinel` | what one server says |
 //! | `survey`, `contact` | discovery, and the checks before a run |
 //! | `system` | the servers that are known so far |
+//! | `failover` | the clients of a dead etcd member |
 //! | `access` | what a client program is told |
 //! | `keys` | the keys of a run |
 
 mod access;
 mod contact;
+mod failover;
 mod keys;
 mod login;
 mod options;
@@ -218,18 +220,32 @@ impl Target for Endpoints {
     ) -> Result<Box<dyn Client>, String> {
         let system = self.system(options).map_err(|error| error.reason)?;
         let protocol = system.protocol();
-        let address =
-            cluster.get(home).ok_or("there is no such endpoint").map(|node| self.address(node))??;
+        self.address(cluster.get(home).ok_or("there is no such endpoint")?)?;
         let route = match (self.kind, options.get("reads")) {
             (Kind::Redis, Some("home")) => Route::Anywhere,
             (Kind::Redis, _) => Route::Primary,
             (Kind::Etcd, _) => Route::Home,
         };
-        let nodes = system.servers().into_iter().map(|server| (server.name, server.address));
-        let store = StoreClient::new(Arc::clone(&protocol), nodes, home, route, options.op_timeout)
-            .with_directory(Arc::new(Arc::clone(&system)));
-        let client = StoreAndLock::with_protocol_locks(store, protocol, address, process, options.op_timeout);
-        Ok(Box::new(client))
+        let (directory, op_timeout) = (Arc::new(Arc::clone(&system)), options.op_timeout);
+        let open = move |home: usize| -> Box<dyn Client> {
+            let servers = directory.servers();
+            let address = servers.get(home).map(|server| server.address.clone()).unwrap_or_default();
+            let nodes = servers.into_iter().map(|server| (server.name, server.address));
+            let store = StoreClient::new(Arc::clone(&protocol), nodes, home, route, op_timeout)
+                .with_directory(directory.clone());
+            Box::new(StoreAndLock::with_protocol_locks(
+                store,
+                Arc::clone(&protocol),
+                address,
+                process,
+                op_timeout,
+            ))
+        };
+        let client: Box<dyn Client> = match route {
+            Route::Home => Box::new(failover::Failover::new(system, home, open)),
+            Route::Anywhere | Route::Primary => open(home),
+        };
+        Ok(client)
     }
 
     async fn try_client(&self, _cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {

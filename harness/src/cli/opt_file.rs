@@ -32,6 +32,9 @@ impl OptFile {
             let line = before.matches('\n').count() + 1;
             format!("line {line}: {}; write each option as name = \"value\"", error.message())
         })?;
+        if table.is_empty() {
+            return Err("the file has no settings; write lines such as endpoint = \"db1:6379\"".to_owned());
+        }
         let mut file = OptFile::default();
         for (name, value) in table {
             let scalar = |value: Value| match value {

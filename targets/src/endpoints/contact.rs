@@ -86,7 +86,7 @@ pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result
 
 fn list<'a>(problems: impl IntoIterator<Item = &'a (Peer, Problem)>) -> String {
     let line = |(peer, problem): &(Peer, Problem)| match problem.text() {
-        text if text.contains(&peer.address) => text.to_owned(),
+        text if text.starts_with(&peer.address) => text.to_owned(),
         text => format!("{}: {text}", peer.address),
     };
     problems.into_iter().take(MAX_LISTED).map(line).collect::<Vec<_>>().join("; ")

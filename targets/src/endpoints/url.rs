@@ -130,6 +130,9 @@ impl Given {
         for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
             match PARAMETERS.iter().find(|(known, _)| *known == name) {
+                Some((_, "db")) if kind == Kind::Etcd => {
+                    return Err("etcd has no databases; use --opt prefix for the keys".to_owned());
+                }
                 Some((_, "tls")) => self.set("tls", value.to_lowercase())?,
                 Some((_, option)) => self.set(option, decode(value)?)?,
                 None if is_parameter(name) => {}
