@@ -1,5 +1,7 @@
 //! The workloads' requests as etcd calls. Each register and each set element is a key.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use checkers::Value;
 
@@ -7,11 +9,13 @@ use super::api::{Compare, PUT, RANGE, Range, Txn, WRITE_TXN};
 use super::session::Session;
 use super::watch::{WATCHED, Watcher};
 use super::{txn, value_of};
-use crate::clients::definite::ClientError;
+use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::store::{Connection, Request, to_text};
 
 /// The key prefix of set elements.
 const SET_PREFIX: &str = "set/";
+/// Keeps the clients of a member without a leader from using up the rate of all clients.
+const UNAVAILABLE_PAUSE: Duration = Duration::from_millis(50);
 
 pub(super) struct EtcdConnection {
     session: Session,
@@ -39,7 +43,7 @@ impl EtcdConnection {
 impl Connection for EtcdConnection {
     async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
         let client = self.session.client.clone();
-        match request {
+        let result = match request {
             Request::Read { key } => {
                 Ok(self.read(Range::of(client.key(key))).await?.pop().unwrap_or_default())
             }
@@ -61,7 +65,11 @@ impl Connection for EtcdConnection {
             Request::Publish { value } => self.write(WATCHED, value).await.map(Value::Int),
             Request::Watch { from } => self.watcher.events(&mut self.session, from).await,
             Request::Enqueue { .. } | Request::Dequeue => Err(request.unsupported()),
+        };
+        if result.as_ref().is_err_and(|error| error.meaning == ErrorClass::NotHere) {
+            tokio::time::sleep(UNAVAILABLE_PAUSE).await;
         }
+        result
     }
 
     fn is_open(&self) -> bool {

@@ -41,13 +41,15 @@ pub(super) async fn elect(
     }
     let (lease, _) = session.grant().await?;
     let candidate = Candidate { name: name.to_vec(), lease, value: client.into() };
-    if let Some(elected) = queue(session, CAMPAIGN, &candidate).await? {
+    let campaign = queue(session, CAMPAIGN, &candidate).await;
+    if let Ok(Some(elected)) = campaign {
         // Report what the campaign claims, so that it is checked against what other clients observe.
         let create_revision = elected.leader.rev;
         return Ok(Some(KeyValue { create_revision, value: candidate.value, ..KeyValue::default() }));
     }
     // Best effort: the lease expires on its own.
     let _ = session.revoke(lease).await;
+    campaign?;
     leader(session, name).await
 }
 
@@ -75,7 +77,9 @@ async fn queue<R: Message>(
     };
     tokio::select! {
         biased;
-        response = blocked.call(method, candidate) => response.map(Some),
+        // The server's waiters share a watch stream, which keeps the token of the first one. A new login
+        // does not help when that token expires.
+        response = blocked.call_once(method, candidate) => response.map(Some),
         Ok(true) = is_behind => Ok(None),
     }
 }

@@ -54,16 +54,26 @@ impl Session {
         method: Method<Q, R>,
         request: &Q,
     ) -> Result<R, ClientError> {
-        self.exchange(method.rpc, request).await?.decode()
+        let renewals = if self.client.0.settings.user.is_some() { MAX_RENEWALS } else { 0 };
+        self.exchange(method.rpc, request, renewals).await?.decode()
+    }
+
+    /// Makes a call without renewing the token.
+    pub(super) async fn call_once<Q: Message, R: Message>(
+        &mut self,
+        method: Method<Q, R>,
+        request: &Q,
+    ) -> Result<R, ClientError> {
+        self.exchange(method.rpc, request, 0).await?.decode()
     }
 
     fn exchange<'a>(
         &'a mut self,
         rpc: Rpc,
         request: &'a dyn Outgoing,
+        mut renewals: usize,
     ) -> BoxFuture<'a, Result<Incoming, ClientError>> {
         Box::pin(async move {
-            let mut renewals = if self.client.0.settings.user.is_some() { MAX_RENEWALS } else { 0 };
             loop {
                 backoff::count(&self.address, 1);
                 match self.transport.call(rpc, request, &self.token).await {
