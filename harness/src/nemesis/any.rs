@@ -144,10 +144,13 @@ impl AnyFault {
         format!("{}:{}", self.class(), self.kind())
     }
 
-    /// Returns whether `name` is the fault's `class` or `class:kind`.
+    /// Returns whether `name` is the fault's `class:kind`, or the class of a basic fault. A paused client does
+    /// not satisfy a request for `pause`.
     pub(crate) fn is_named(&self, name: &str) -> bool {
         name.split_once(':')
-            .map_or(name == self.class(), |(class, kind)| class == self.class() && kind == self.kind())
+            .map_or(matches!(self, AnyFault::Basic(_)) && name == self.class(), |(class, kind)| {
+                class == self.class() && kind == self.kind()
+            })
     }
 
     pub(crate) fn selector(&self) -> Option<NodeSelector> {

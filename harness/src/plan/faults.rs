@@ -100,6 +100,7 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
         None if cluster.backend_kind == BackendKind::Endpoints && !is_requested => without_faults(),
         None => drawn(args, cluster, extra)?,
     };
+    planned.kinds.extend(planned.extra.kinds_sharing_a_class(&planned.schedule));
     planned.impossible.extend(planned.extra.unobservable());
     if cluster.new_binary.is_some() && !planned.extra.steps.iter().any(|step| step.fault.is_upgrade()) {
         return Err(PlanError::Bad(

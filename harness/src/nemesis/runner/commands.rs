@@ -65,6 +65,11 @@ impl FaultRunner {
         began: &mut u64,
         stop: &watch::Receiver<bool>,
     ) -> Injection {
+        if let Some(node) = self.missing_endpoint().await {
+            return Injection::Refused(format!(
+                "{node} does not respond, and another fault could cause an outage"
+            ));
+        }
         let mut executions = match self.executions(fault) {
             Ok(executions) => executions,
             Err(reason) => return Injection::Refused(reason),
@@ -102,6 +107,16 @@ impl FaultRunner {
         let unhealed = executions.into_iter().zip(ended).filter(|(_, ended)| ended.is_err());
         lock(&self.commands.unhealed).extend(unhealed.map(|(execution, _)| execution));
         Healing { error, evidence }
+    }
+
+    /// Returns an existing server that is down although no command is active. An earlier command may have
+    /// restarted it, and the schedule waits only until the other servers serve clients.
+    async fn missing_endpoint(&self) -> Option<String> {
+        self.cluster.target().endpoint(self.cluster.addresses().first()?)?;
+        if !lock(&self.commands.active).is_empty() {
+            return None;
+        }
+        self.cluster.statuses().await.into_iter().find(|(_, status)| status.is_err()).map(|(node, _)| node)
     }
 
     async fn restart_exited(&self, fault: &NamedFault) -> Healing {

@@ -1,5 +1,6 @@
 //! Checks commands, drills, rolling restarts and client faults against the target.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use targets::TargetOptions;
@@ -10,7 +11,7 @@ use crate::backend::BackendKind;
 use crate::cli::args::RunArgs;
 use crate::nemesis::NodeSelector;
 use crate::nemesis::any::{AnyFault, NamedFault};
-use crate::nemesis::schedule::{AnyStep, Timeline};
+use crate::nemesis::schedule::{AnyStep, Schedule, Timeline};
 use crate::plan::{Plan, PlanError};
 
 /// The faults of a plan that [`Plan::schedule`] cannot hold, and what they need.
@@ -119,8 +120,16 @@ impl ExtraFaults {
         Ok(())
     }
 
-    pub(super) fn command(&self, name: &str) -> Option<&FaultCommand> {
+    fn command(&self, name: &str) -> Option<&FaultCommand> {
         self.commands.iter().find(|command| command.name == name)
+    }
+
+    /// Coverage counts by class, so a paused client would hide that no server was paused. Returns a fault
+    /// of `schedule` for each such class, which must then take effect too.
+    pub(super) fn kinds_sharing_a_class(&self, schedule: &Schedule) -> Vec<String> {
+        let classes: BTreeSet<&str> = self.steps.iter().map(|step| step.fault.class()).collect();
+        let first = |class| schedule.steps.iter().find(|step| step.fault.class().name() == class);
+        classes.into_iter().filter_map(first).map(|step| step.clone().into_any().fault.label()).collect()
     }
 
     /// Returns a message for each scheduled command whose effect cannot be observed.
