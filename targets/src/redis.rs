@@ -6,6 +6,7 @@
 mod assembly;
 pub(crate) mod binary;
 mod config;
+pub(crate) mod drills;
 pub(crate) mod login;
 mod settled;
 
@@ -22,7 +23,9 @@ use crate::clients::redis::usage::{self, Usage};
 use crate::clients::redis::{DRIVER, RedisProtocol};
 use crate::clients::store::Protocol;
 use crate::clients::store_client::{Route, StoreClient};
+use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::endpoints::Kind;
+use crate::fault_command::CommandContext;
 use crate::locks::StoreAndLock;
 use crate::target::access::SentinelAccess;
 use crate::target::{
@@ -160,6 +163,23 @@ impl Target for Redis {
     async fn assemble(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
         let topology = Settings::read(options).map_err(|error| error.reason)?.topology;
         assembly::assemble(topology, cluster).await
+    }
+
+    fn drills(&self, options: &TargetOptions) -> Vec<Drill> {
+        drills::offered(options).to_vec()
+    }
+
+    async fn drill(
+        &self,
+        request: &DrillRequest,
+        cluster: &[NodeAddress],
+        _: &TargetOptions,
+    ) -> DrillOutcome {
+        drills::perform(request, cluster).await
+    }
+
+    fn command_context(&self, cluster: &[NodeAddress], _: &TargetOptions) -> CommandContext {
+        drills::command_context(cluster)
     }
 
     async fn settled(&self, nodes: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {

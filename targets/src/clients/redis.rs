@@ -4,6 +4,7 @@ mod acknowledgements;
 mod cleanup;
 mod connection;
 mod data;
+pub(crate) mod drills;
 pub(crate) mod keys;
 pub(crate) mod lock;
 mod queue;
@@ -21,6 +22,7 @@ use super::driver::{ANY_OR_PRIMARY, Driver};
 use super::resp::Reply;
 use super::store::{Connection, Protocol};
 use super::stream::TlsConfig;
+use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::target::options::Kind;
 use crate::target::{NodeStatus, ServerInfo};
 pub(crate) use connection::{Dialer, Info, RespConnection, field, is_withheld, unexpected};
@@ -45,13 +47,16 @@ pub(crate) const DRIVER: Driver = Driver {
     endpoints: Some(Kind::Redis),
     etcd_membership: false,
     build: |settings| {
-        Arc::new(Redis {
-            user: settings.get("user"),
-            password: settings.get("password"),
-            prefix: settings.get("prefix").unwrap_or_default(),
-            primaries_only: settings.reads == "primary",
-            security: None,
-        })
+        Arc::new(
+            Redis {
+                user: settings.get("user"),
+                password: settings.get("password"),
+                prefix: settings.get("prefix").unwrap_or_default(),
+                primaries_only: settings.reads == "primary",
+                security: None,
+            }
+            .protocol(),
+        )
     },
 };
 
@@ -119,6 +124,16 @@ pub(crate) struct RedisProtocol {
 
 #[async_trait]
 impl Protocol for RedisProtocol {
+    fn drills(&self) -> &'static [Drill] {
+        drills::WITHOUT_SENTINEL
+    }
+
+    async fn drill(&self, request: &DrillRequest, servers: &[(checkers::Name, String)]) -> DrillOutcome {
+        drills::Deployment { dialer: &self.dialer, servers, sentinels: None, saves_roles: false }
+            .drill(request)
+            .await
+    }
+
     /// With `primaries_only`, checks the role once per connection, as Sentinel clients should. Sentinel
     /// closes the client connections of a primary that it demotes.
     async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {

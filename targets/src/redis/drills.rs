@@ -1,0 +1,41 @@
+//! Drills and command faults on the Redis servers that Stormglass starts.
+
+use super::config::{PRIMARY, Settings, Topology};
+use super::{SENTINEL_PORT, client_address, login};
+use crate::clients::redis::Dialer;
+use crate::clients::redis::drills::{self, Deployment};
+use crate::drill::{Drill, DrillOutcome, DrillRequest};
+use crate::fault_command::CommandContext;
+use crate::target::{NodeAddress, TargetOptions};
+
+/// Without a cluster size, as in listings, this returns the drills of all topologies.
+pub(super) fn offered(options: &TargetOptions) -> &'static [Drill] {
+    match Settings::read(options).map(|settings| settings.topology) {
+        _ if options.nodes == 0 => drills::ALL,
+        Ok(Topology::Replicas) => drills::WITH_REPLICAS,
+        Ok(Topology::Sentinel) => drills::WITH_SENTINEL,
+        Ok(Topology::Cluster) => drills::IN_CLUSTER,
+        Ok(Topology::Single) | Err(_) => &[],
+    }
+}
+
+pub(super) async fn perform(request: &DrillRequest, cluster: &[NodeAddress]) -> DrillOutcome {
+    let dialer = &Dialer { password: password(cluster), ..Dialer::default() };
+    let sentinels: Vec<String> =
+        cluster.iter().map(|node| format!("{}:{SENTINEL_PORT}", node.client)).collect();
+    let servers = &command_context(cluster).addresses;
+    Deployment { dialer, servers, sentinels: Some((dialer, &sentinels, PRIMARY)), saves_roles: true }
+        .drill(request)
+        .await
+}
+
+pub(crate) fn command_context(cluster: &[NodeAddress]) -> CommandContext {
+    CommandContext {
+        addresses: cluster.iter().map(|node| (node.name.clone(), client_address(node))).collect(),
+        options: password(cluster).map(|password| ("password".to_owned(), password)).into_iter().collect(),
+    }
+}
+
+fn password(cluster: &[NodeAddress]) -> Option<String> {
+    login::password(cluster.first()?).map(str::to_owned)
+}
