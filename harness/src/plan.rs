@@ -5,6 +5,7 @@ mod client;
 pub(crate) mod endpoints;
 mod faults;
 pub(crate) mod initial;
+mod proxy;
 pub(crate) mod secrets;
 
 use std::path::{Path, PathBuf};
@@ -92,6 +93,7 @@ pub struct Plan {
     pub(crate) warnings: Vec<String>,
     /// The time limit for a client's connection.
     pub(crate) connect_timeout: Duration,
+    uses_proxy: bool,
     /// The words of `--client`.
     pub(crate) client: Option<Vec<String>>,
     faults_arg: Option<String>,
@@ -300,6 +302,7 @@ impl Plan {
         let rerun = rerun_command(program, typed_args, typed_options, target.as_ref(), seed);
         let initial = initial::for_run(args, &run_options.initial, workload.as_ref())?;
         Ok(Plan {
+            uses_proxy: proxy::is_used(backend_kind, run_options.no_proxy, &fault_plan)?,
             backend,
             target,
             workload: Arc::from(workload),

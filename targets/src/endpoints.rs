@@ -198,6 +198,10 @@ impl Target for Endpoints {
         self.known_system()?.address(node.name.as_str())
     }
 
+    fn resolve_announced(&self, address: &str) -> String {
+        self.known_system().map_or_else(|| address.to_owned(), |system| system.resolve(address))
+    }
+
     async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
         self.known_system()?.protocol().describe(&self.endpoint(node)?).await
     }

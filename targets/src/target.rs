@@ -210,6 +210,11 @@ pub trait Target: Send + Sync {
         None
     }
 
+    /// Returns the address at which clients reach the existing server that announces `address`.
+    fn resolve_announced(&self, address: &str) -> String {
+        address.to_owned()
+    }
+
     /// Asks a node for its product, version and role. Returns `None` if it does not answer or cannot
     /// tell. The harness calls this every few seconds and limits the time.
     async fn describe(&self, _node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {

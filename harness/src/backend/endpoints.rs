@@ -1,4 +1,4 @@
-//! The backend for existing servers. Clients connect to them, but no faults can be injected.
+//! The backend for existing servers. Only the clients' connections to them are under its control.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
@@ -7,8 +7,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use serde_json::json;
 use targets::NodeAddress;
+use targets::proxy::Proxy;
 
-use super::{Environment, LinkCheck, LinkConditions, LinkError, Links, Teardown};
+use super::{Environment, LinkCheck, LinkConditions, LinkError, Links, Teardown, TeardownError};
 use crate::net::Partition;
 use crate::nodes::cluster::NodeHandle;
 use crate::nodes::{Answer, Node, NodeError, ServerState, Task};
@@ -16,9 +17,9 @@ use crate::nodes::{Answer, Node, NodeError, ServerState, Task};
 #[doc(hidden)]
 pub use crate::compat::faults::endpoints::*;
 
-/// The reason given for rejecting any fault on this backend.
-pub const FAULTS_UNSUPPORTED: &str = "faults cannot be injected into servers given by --endpoint; let Stormglass start the servers, or \
-     give their hosts with --node";
+/// The reason given for rejecting a fault that needs control of the servers.
+pub const FAULTS_UNSUPPORTED: &str =
+    "Stormglass does not control servers given by --endpoint; use a `drill` or `command` fault";
 
 /// Creates a placeholder node for each endpoint. The target resolves the addresses by node name.
 pub fn create<'a>(nodes: impl Iterator<Item = (&'a str, &'a Path)>) -> Environment {
@@ -30,15 +31,18 @@ pub fn create<'a>(nodes: impl Iterator<Item = (&'a str, &'a Path)>) -> Environme
     };
     Environment {
         seats: nodes.map(handle).collect(),
-        links: Arc::new(NoLinks),
+        links: Arc::new(ClientLinks(None)),
         description: "existing servers".to_owned(),
-        keeper: Box::new(NoTeardown),
+        keeper: Box::new(ClientLinks(None)),
     }
 }
 
-struct NoTeardown;
-
-impl Teardown for NoTeardown {}
+/// Puts `proxy`, if there is one, between the clients and the servers of an environment from [`create`].
+pub(crate) fn with_proxy(environment: Environment, proxy: Option<Proxy>) -> Environment {
+    let Some(proxy) = proxy else { return environment };
+    let links = ClientLinks(Some(Arc::new(proxy)));
+    Environment { links: Arc::new(links.clone()), keeper: Box::new(links), ..environment }
+}
 
 struct Endpoint;
 
@@ -62,10 +66,25 @@ fn accept_only_empty(is_empty: bool) -> Result<LinkCheck, LinkError> {
     }
 }
 
-struct NoLinks;
+#[derive(Clone)]
+struct ClientLinks(Option<Arc<Proxy>>);
 
 #[async_trait]
-impl Links for NoLinks {
+impl Teardown for ClientLinks {
+    async fn close(self: Box<Self>) -> Result<(), TeardownError> {
+        if let Some(proxy) = &self.0 {
+            proxy.close();
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Links for ClientLinks {
+    fn proxy(&self) -> Option<&Arc<Proxy>> {
+        self.0.as_ref()
+    }
+
     async fn impose(&self, partition: &Partition) -> Result<LinkCheck, LinkError> {
         accept_only_empty(partition.blocked().next().is_none())
     }

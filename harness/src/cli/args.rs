@@ -142,7 +142,7 @@ pub struct RunArgs {
     /// Without a value, reads REDIS_URL or ETCDCTL_ENDPOINTS. The other servers of the system are
     /// discovered. Configure the connection with options such as `user`, `password`, `tls`, `sentinel` and
     /// `discover`, for example `--opt password=env:DB_PASSWORD`.
-    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = targets::endpoints::FROM_ENVIRONMENT, conflicts_with_all = ["nodes", "hosts", "backend", "image", "bug", "profile", "grudge", "when", "at_elections", "pcap", "mtu"], help_heading = "Cluster")]
+    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = targets::endpoints::FROM_ENVIRONMENT, conflicts_with_all = ["nodes", "hosts", "backend", "image", "bug", "when", "at_elections", "pcap", "mtu"], help_heading = "Cluster")]
     pub endpoint: Vec<String>,
     /// Number of clients: `10` in total, or `2n` for two per node
     #[arg(short, long, default_value = "2n", value_name = "N", help_heading = "Workload")]

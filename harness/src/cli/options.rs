@@ -27,6 +27,9 @@ pub struct RunOptions {
     /// Read `[fault.NAME]` tables from a TOML file, for `--faults command:NAME` (repeatable)
     #[arg(long, value_name = "FILE", help_heading = "Faults")]
     pub fault_file: Vec<PathBuf>,
+    /// With --endpoint, connect the clients directly instead of through the proxy that injects faults
+    #[arg(long, help_heading = "Faults")]
+    pub no_proxy: bool,
     /// State of the system before the first operation, as JSON: `0`, `[1,2]`, or `KEY=VALUE` once per
     /// key [default: empty]
     #[arg(long, value_name = "VALUE", allow_negative_numbers = true, help_heading = "Checking")]
@@ -39,7 +42,7 @@ pub struct RunOptions {
 impl RunOptions {
     /// Returns the values that "run again" must repeat.
     pub(super) fn values(&self) -> FieldValues {
-        field_values!(self, RunOptions { client, opt_file, connect_timeout, fault_file, initial } skip { metrics_file })
+        field_values!(self, RunOptions { client, opt_file, connect_timeout, fault_file, no_proxy, initial } skip { metrics_file })
     }
 }
 

@@ -1,5 +1,7 @@
 //! `stormglass doctor`: reports the capabilities of this machine or of SSH hosts.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value as Json, json};
 
 use crate::backend::ssh::{self, SshError, SshOptions};
@@ -7,6 +9,7 @@ use crate::cli::args::DoctorArgs;
 use crate::commands::{print_error, print_json};
 use crate::doctor;
 use crate::exit::Exit;
+use crate::nemesis::FaultClass;
 use crate::nodes::cluster::futures_all;
 use crate::output;
 
@@ -21,15 +24,21 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
     }
     let findings = doctor::examine();
     let faults = doctor::faults(&findings);
+    let endpoints = BTreeMap::from(
+        [FaultClass::Partition, FaultClass::Network]
+            .map(|class| (class.name(), doctor::kinds_on_endpoints(class))),
+    );
     if args.json {
-        return print_json(&json!({"capabilities": findings, "faults": faults}));
+        return print_json(&json!({"capabilities": findings, "faults": faults, "endpoints": endpoints}));
     }
     output::out(doctor::render(&findings).trim_end());
     output::out("");
     output::out(doctor::render_faults(&faults).trim_end());
-    output::out(
-        "\nWith --endpoint, these faults work without any of the capabilities:\npartition, network, command, drill, @clients",
-    );
+    output::out("\nWith --endpoint, these faults work without any of the capabilities:");
+    for (class, kinds) in endpoints {
+        output::out(format_args!("  {class}: {}", kinds.join(", ")));
+    }
+    output::out("  command, drill, pause@clients, kill@clients");
     Exit::Valid
 }
 

@@ -9,8 +9,10 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::cli::args::{ListArgs, Listing};
 use crate::commands::print_json;
+use crate::doctor::kinds_on_endpoints;
 use crate::exit::Exit;
 use crate::nemesis::any::{COMMAND, DRILL, ROLLING};
+use crate::nemesis::kinds::network::ONLY_ON_ENDPOINTS;
 use crate::nemesis::kinds::variety::former_name;
 use crate::nemesis::{FaultClass, NodeSelector, PartitionKind, Pattern};
 use crate::output;
@@ -46,6 +48,7 @@ impl Entry {
             lines += &match *key {
                 "run" => output::wrap_command("    run: ", 8, text),
                 "aims" => output::wrap("    nodes: ", 8, text),
+                "endpoints" => output::wrap("    with --endpoint: ", 8, text),
                 "of" => output::wrap("    applies to: ", 8, text),
                 "option" => output::wrap("    --opt ", 8, text),
                 "variety" => output::wrap("    - ", 8, text),
@@ -150,7 +153,13 @@ fn faults() -> Vec<Entry> {
         }
         let entry = class.varieties().iter().fold(entry, |entry, variety| {
             let amount = variety.amount.map(|unit| format!("=… ({})", unit.example())).unwrap_or_default();
-            let named = if variety.fair { "" } else { "; only when named" };
+            let named = match variety.fair {
+                true => "",
+                false if class == FaultClass::Network && ONLY_ON_ENDPOINTS.contains(&variety.name) => {
+                    "; only with --endpoint"
+                }
+                false => "; only when named",
+            };
             let alias = former_name(variety.name).map(|name| format!("; alias: {name}")).unwrap_or_default();
             entry.with(
                 "variety",
@@ -171,6 +180,7 @@ fn faults() -> Vec<Entry> {
         Entry::new(pattern.name(), pattern.summary())
             .with("aliases", former_name(pattern.name()).unwrap_or_default())
     });
+    let class = |one| class(one).with("endpoints", kinds_on_endpoints(one).join(", "));
     FaultClass::ALL.into_iter().map(class).chain(named_faults()).chain(patterns).collect()
 }
 

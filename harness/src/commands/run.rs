@@ -16,6 +16,7 @@ use results::summary::{Color, Summary};
 use serde_json::Value as Json;
 
 use crate::backend::PreparedBackend;
+use crate::backend::endpoints::with_proxy;
 use crate::check::{CheckInput, Options, check_history_with};
 use crate::cli::args::RunArgs;
 use crate::cli::options::RunOptions;
@@ -128,7 +129,8 @@ fn run_on(
     let sandbox = backend.record();
     let on_crash = crash_recorder(&recorder, &expected_crashes);
     let environment = node_dirs(plan, &dir)
-        .and_then(|nodes| backend.create_environment(&nodes, &on_crash, &runtime, &interrupt));
+        .and_then(|nodes| backend.create_environment(&nodes, &on_crash, &runtime, &interrupt))
+        .map(|environment| with_proxy(environment, plan.create_proxy()));
     let record =
         plan.record(environment.as_ref().map_or("", |environment| &environment.description), &sandbox);
     // Write the plan even if the environment could not be set up.

@@ -6,8 +6,10 @@ use serde::Serialize;
 
 use super::{Finding, missing_reason};
 use crate::backend::BackendKind;
-use crate::nemesis::FaultClass;
+use crate::backend::endpoints::FAULTS_UNSUPPORTED;
 use crate::nemesis::any::{COMMAND, EXTRA_CLASSES};
+use crate::nemesis::kinds::network;
+use crate::nemesis::{FaultClass, PartitionKind};
 
 /// The fault kinds that need the user-space switch, which only local nodes have.
 pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
@@ -17,6 +19,19 @@ pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
     // The name of `mixed` in older schedule files.
     (FaultClass::Network, "foul"),
 ];
+
+/// Returns the kinds of a class that the proxy injects between clients and existing servers.
+pub(crate) fn kinds_on_endpoints(class: FaultClass) -> Vec<&'static str> {
+    match class {
+        FaultClass::Partition => PartitionKind::ALL
+            .into_iter()
+            .filter(|shape| !shape.is_drawn())
+            .map(PartitionKind::name)
+            .collect(),
+        FaultClass::Network => network::on_endpoints().collect(),
+        _ => Vec::new(),
+    }
+}
 
 /// A column of the fault table: each [`BackendKind`] that can inject faults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -69,11 +84,8 @@ const fn needs(backend: BackendKind, class: FaultClass) -> Result<Needs, &'stati
             &[&["Docker"]]
         }
         (Kill | Pause | Slow | Terminate | CrashLoop | Limit | Failpoint | Membership, Ssh) => &[],
-        (_, Endpoints) => {
-            return Err(
-                "Stormglass does not control servers given by --endpoint; use a `drill` or `command` fault",
-            );
-        }
+        (Partition | Network, Endpoints) => &[],
+        (_, Endpoints) => return Err(FAULTS_UNSUPPORTED),
     })
 }
 
@@ -137,6 +149,16 @@ pub(crate) fn unavailable_reason(
         Ok(needs) => needs,
         Err(reason) => return Some(reason.to_owned()),
     };
+    if backend == BackendKind::Endpoints {
+        let possible = kinds_on_endpoints(class);
+        let mut others = class.varieties().iter().filter(|variety| !possible.contains(&variety.name));
+        return others.any(|variety| Some(variety.name) == kind).then(|| {
+            format!(
+                "it changes packets, which the proxy for --endpoint does not see; use {}",
+                possible.join(", ")
+            )
+        });
+    }
     if backend != BackendKind::Local && kind.is_some_and(|kind| SWITCH_ONLY_FAULTS.contains(&(class, kind))) {
         return Some("it needs the local backend".to_owned());
     }

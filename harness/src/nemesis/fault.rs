@@ -41,7 +41,8 @@ pub enum Fault {
         #[serde(skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
     },
-    /// Degrades all links from and to the nodes.
+    /// Degrades all links from and to the nodes. For existing servers these are the clients'
+    /// connections, and `nodes` can also name clients.
     Network {
         /// The name of the variety.
         kind: String,

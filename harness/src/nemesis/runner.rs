@@ -10,6 +10,7 @@
 //! | `selection` | resolves node selectors at injection |
 //! | `triggers` | waits for elections, restarts and log lines |
 //! | `partitions`, `link_faults` | active partitions and link conditions |
+//! | `connections` | the same faults between clients and existing servers |
 //! | `processes` | killed and paused servers |
 //! | `node_faults` | throttling, limits, clock skew and disk conditions |
 //! | `membership` | removes and adds cluster members |
@@ -21,6 +22,7 @@
 
 mod clients;
 mod commands;
+mod connections;
 mod dispatch;
 mod drills;
 mod events;
@@ -70,6 +72,7 @@ use crate::nodes::{Answer, Cluster, Task};
 use crate::recorder::Recorder;
 use clients::Clients;
 use commands::Commands;
+use connections::ConnectionFaults;
 pub(crate) use dispatch::{Delays, LoadStatus};
 use events::describe;
 pub use events::record;
@@ -114,6 +117,8 @@ pub struct FaultRunner {
     recorder: Arc<Recorder>,
     partitions: Partitions,
     link_faults: LinkFaults,
+    /// Takes the place of `partitions` and `link_faults` if clients use the proxy.
+    connections: Option<ConnectionFaults>,
     processes: Arc<Processes>,
     node_faults: NodeFaults,
     members: Members,
@@ -139,6 +144,7 @@ impl FaultRunner {
         let processes = Arc::new(Processes::new(Arc::clone(&cluster), Arc::clone(&expected_crashes)));
         FaultRunner {
             partitions: Partitions::new(Arc::clone(&links)),
+            connections: links.proxy().map(|proxy| ConnectionFaults::new(proxy, cluster.names())),
             link_faults: LinkFaults::new(links, cluster.target().has_independent_servers()),
             node_faults: NodeFaults::new(
                 Arc::clone(&cluster),
@@ -258,6 +264,9 @@ impl FaultRunner {
     /// returns the remaining problems.
     pub async fn heal_all(&self) -> Unhealed {
         let mut unhealed = Unhealed::default();
+        if let Some(connections) = &self.connections {
+            connections.end_all().await;
+        }
         let links = all_open(self.partitions.end_all().await, "blocked", &mut unhealed);
         let link_conditions = all_open(self.link_faults.end_all().await, "degraded", &mut unhealed);
         unhealed.ours.extend(self.node_faults.end_all().await);
@@ -325,8 +334,7 @@ impl FaultRunner {
     /// Returns the successive states of a partition. They depend only on the step, so a replay repeats
     /// them.
     fn moves(step: &AnyStep, kind: &str, whole: &Partition) -> Vec<(Duration, Partition)> {
-        // The step's times depend on the run's seed. Its id alone would be the same in all runs.
-        let mut rng = ChaCha8Rng::seed_from_u64(step.id ^ (step.at_ms << 20) ^ (step.for_ms << 42));
+        let mut rng = ChaCha8Rng::seed_from_u64(step.seed());
         moves(kind, whole, Duration::from_millis(step.for_ms), &mut rng)
     }
 
@@ -358,14 +366,18 @@ impl FaultRunner {
     async fn shift(&self, id: u64, kind: &str, partition: Partition) {
         let moved = Fault::Partition { kind: kind.to_owned(), grudge: Some(partition.clone()) };
         let event = describe(id, Action::Move, &AnyFault::Basic(moved));
-        let (outcome, evidence) =
-            match self.partitions.shift(id, self.partitions.with_clients(kind, &partition)).await {
-                Ok(check) if check.holds => (EventOutcome::Installed, check.evidence),
-                Ok(check) => (EventOutcome::Indeterminate, check.evidence),
-                Err(LinkError::Cannot(reason) | LinkError::Failed(reason)) => {
-                    (EventOutcome::Indeterminate, failure(reason, None))
-                }
-            };
+        let partition = self.partitions.with_clients(kind, &partition);
+        let shifted = match &self.connections {
+            Some(connections) => Ok(connections.shift(id, &partition)),
+            None => self.partitions.shift(id, partition).await,
+        };
+        let (outcome, evidence) = match shifted {
+            Ok(check) if check.holds => (EventOutcome::Installed, check.evidence),
+            Ok(check) => (EventOutcome::Indeterminate, check.evidence),
+            Err(LinkError::Cannot(reason) | LinkError::Failed(reason)) => {
+                (EventOutcome::Indeterminate, failure(reason, None))
+            }
+        };
         self.note("partition-move", &event, outcome, evidence);
     }
 
@@ -386,14 +398,19 @@ impl FaultRunner {
                 let (kind, whole) = (fault.kind(), whole.cloned().unwrap_or_default());
                 match Self::moves(step, kind, &whole).first().filter(|(_, first)| !first.is_empty()) {
                     Some((_, first)) => {
-                        self.partitions.begin(id, self.partitions.with_clients(kind, first)).await
+                        let partition = self.partitions.with_clients(kind, first);
+                        match &self.connections {
+                            Some(connections) => connections.cut(step, &partition, stop).await,
+                            None => self.partitions.begin(id, partition).await,
+                        }
                     }
                     None => Injection::Skipped(NO_PRIMARY.to_owned()),
                 }
             }
-            Mechanism::Links(conditions) => {
-                self.link_faults.begin(id, nodes, self.cluster.names(), conditions).await
-            }
+            Mechanism::Links(conditions) => match &self.connections {
+                Some(connections) => connections.degrade(step, nodes, conditions, stop).await,
+                None => self.link_faults.begin(id, nodes, self.cluster.names(), conditions).await,
+            },
             Mechanism::Stop(mut task) => {
                 if let Task::Terminate { grace_ms } = &mut task {
                     // A server that ignores the signal must not delay the run.
@@ -435,6 +452,9 @@ impl FaultRunner {
 
     async fn heal(&self, id: u64, fault: &Fault) -> Healing {
         match fault.mechanism() {
+            Mechanism::Partition(_) | Mechanism::Links(_) if let Some(connections) = &self.connections => {
+                connections.end(id).await
+            }
             Mechanism::Partition(_) => self.partitions.end(id).await,
             Mechanism::Links(_) => self.link_faults.end(id).await,
             // Crashes stay expected after damage: a server may reject its files for as long as it has them.

@@ -22,7 +22,7 @@ use super::kinds::variety::current_name;
 use super::selector::NodeSelector;
 use super::shape::PartitionKind;
 use super::spec::{FaultSpec, Pattern};
-use crate::net::PartitionError;
+use crate::net::{PartitionError, client_number};
 pub(crate) use timeline::{AnyStep, Timeline};
 
 /// The version of `schedule.json` that this program writes.
@@ -72,6 +72,14 @@ pub struct Step<F = Fault> {
     pub after: Option<Trigger>,
     /// The fault to inject.
     pub fault: F,
+}
+
+impl<F> Step<F> {
+    /// Returns the seed for the choices made while the step runs, which a replay repeats.
+    pub(crate) fn seed(&self) -> u64 {
+        // The step's times depend on the run's seed. Its id alone would be the same in all runs.
+        self.id ^ (self.at_ms << 20) ^ (self.for_ms << 42)
+    }
 }
 
 /// A cluster event that a step waits for before it injects its fault.
@@ -332,8 +340,14 @@ impl Schedule {
                 }
                 Fault::Partition { .. } => {}
                 fault => {
+                    // Only the plan knows how many clients there are.
+                    let is_client = |name: &&String| {
+                        fault.class() == FaultClass::Network && client_number(name).is_some()
+                    };
+                    let clients = fault.nodes().unwrap_or_default().iter().filter(is_client);
+                    let known: Vec<String> = nodes.iter().chain(clients).cloned().collect();
                     if let Err(reason) =
-                        validate_nodes(fault.nodes(), fault.selector(), nodes).and_then(|()| fault.check())
+                        validate_nodes(fault.nodes(), fault.selector(), &known).and_then(|()| fault.check())
                     {
                         return bad(reason);
                     }

@@ -45,7 +45,8 @@ pub struct NodeFaultSpec {
     pub kind: Option<String>,
     /// The amount after `=`, in the variety's unit.
     pub amount: Option<f64>,
-    /// A glob that restricts disk damage to the matching files.
+    /// The text in parentheses: a glob of the files to damage, or the nodes and clients of a `network`
+    /// fault.
     pub files: Option<String>,
     /// The node selector after `@`.
     pub aim: Option<NodeSelector>,
@@ -168,7 +169,11 @@ impl FromStr for FaultSpec {
         }
         if let Some(files) = files {
             let variety = spec.kind.as_deref().filter(|_| class == FaultClass::Disk);
-            if let Some(reason) = disk::files_error(variety, files) {
+            let error = match class {
+                FaultClass::Network => network::ends_error(files, spec.aim.is_some()),
+                _ => disk::files_error(variety, files),
+            };
+            if let Some(reason) = error {
                 return Err(FaultError::Amount { given: text.to_owned(), reason });
             }
             spec.files = Some(files.to_owned());
@@ -278,7 +283,14 @@ impl NodeFaultSpec {
                 Fault::Pause { aim, nodes }
             }
             FaultClass::Network => {
-                let (aim, nodes) = select(NodeSelector::any);
+                let (aim, nodes) = match self.files.as_deref().map(network::ends) {
+                    None => select(NodeSelector::any),
+                    Some(clients) if network::has_only_clients(&clients) => {
+                        let (aim, nodes) = select(|_| NodeSelector::All);
+                        (aim, Some([nodes.unwrap_or_default(), clients].concat()))
+                    }
+                    named => (NodeSelector::All, named),
+                };
                 let conditions = network::draw(&kind, amount, rng);
                 Fault::Network { kind, aim, nodes, conditions }
             }

@@ -1,10 +1,12 @@
 //! The interface through which the nemesis changes the network on any backend.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use serde_json::Value as Json;
 use targets::NodeAddress;
+use targets::proxy::Proxy;
 
 use crate::net::{Conditions, Partition};
 
@@ -33,6 +35,12 @@ pub trait Links: Send + Sync {
     /// has its own address for each node.
     fn nodes_for(&self, _client: u32, nodes: &[NodeAddress]) -> Vec<NodeAddress> {
         nodes.to_vec()
+    }
+
+    /// Returns the proxy through which clients connect, if any. Partitions and link conditions then go
+    /// there instead.
+    fn proxy(&self) -> Option<&Arc<Proxy>> {
+        None
     }
 
     /// Returns the `frames` and `bytes` that nodes have sent each other so far, if the backend counts

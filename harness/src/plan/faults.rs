@@ -1,5 +1,6 @@
 //! Plans the faults of a run: which are requested, which are available, and when they occur.
 
+mod connections;
 mod extra;
 mod triggers;
 mod upgrade;
@@ -101,6 +102,7 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
         None => drawn(args, cluster, extra)?,
     };
     planned.kinds.extend(planned.extra.kinds_sharing_a_class(&planned.schedule));
+    connections::validate(&planned.schedule, cluster)?;
     planned.impossible.extend(planned.extra.unobservable());
     if cluster.new_binary.is_some() && !planned.extra.steps.iter().any(|step| step.fault.is_upgrade()) {
         return Err(PlanError::Bad(
@@ -181,10 +183,17 @@ fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>, mut extra: ExtraFaults) -> R
     triggers::validate(&specs, &extra_specs, args, target.name(), cluster.has_primaries())?;
     let (mut faults, mut unavailable) = (Vec::new(), Vec::new());
     for spec in specs {
-        if is_profile && spec.classes().into_iter().any(|class| has_no_effect(class, args, target)) {
+        let uses_proxy = connections::uses_proxy(&spec, cluster);
+        if is_profile
+            && !uses_proxy
+            && spec.classes().into_iter().any(|class| has_no_effect(class, args, target))
+        {
             continue;
         }
-        validate(&spec, target, nodes)?;
+        if !uses_proxy {
+            connections::validate_spec(&spec, cluster)?;
+            validate(&spec, target, nodes)?;
+        }
         let narrowed = spec.narrowed();
         let kind = narrowed.as_ref().map(|(_, kind)| kind.as_str());
         let why = spec
@@ -211,7 +220,7 @@ fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>, mut extra: ExtraFaults) -> R
     classes.dedup();
     let profile = args.profile.unwrap_or(Profile::Default);
     let options = |interval: Duration| ScheduleOptions {
-        faults: faults.clone(),
+        faults: connections::drawable(&faults, cluster),
         interval: interval.div_f64(profile.frequency_factor()),
         time_limit: args.time_limit,
         after: triggers::trigger(args),
@@ -326,10 +335,22 @@ fn request(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultRequest, Pl
         .as_deref()
         .map_or(args.profile.is_some() || !replaces_default, |list| list.trim() == "all");
     let possible = |specs: Vec<FaultSpec>| -> Vec<FaultSpec> {
-        specs.into_iter().filter(|spec| nodes.len() >= spec.min_nodes()).collect()
+        let is_possible = |spec: &FaultSpec| match cluster.backend_kind {
+            BackendKind::Endpoints => connections::uses_proxy(spec, cluster),
+            BackendKind::Local | BackendKind::Docker | BackendKind::Ssh => nodes.len() >= spec.min_nodes(),
+        };
+        specs.into_iter().filter(is_possible).collect()
     };
     let (mut specs, strictness) = match (args.faults.as_deref().map(str::trim), args.profile) {
         (None, None) if replaces_default => (Vec::new(), Strictness::Required),
+        (None, Some(profile @ (Profile::Clock | Profile::Disk)))
+            if cluster.backend_kind == BackendKind::Endpoints =>
+        {
+            return Err(PlanError::Bad(format!(
+                "--profile {} needs servers that Stormglass starts; with --endpoint, use gentle, default or brutal",
+                profile.name()
+            )));
+        }
         (None, profile) => {
             let profile = profile.unwrap_or(Profile::Default);
             let strictness = match profile {

@@ -27,6 +27,7 @@ use super::opener::{TargetClients, WithConnectLimit};
 use super::pacing::{self, UnderFaults};
 use super::program::{self, RunClients};
 use super::progress::Progress;
+use super::proxied;
 use super::rate::Rate;
 use super::recovery::UntilServing;
 use super::servers::ServerLog;
@@ -393,6 +394,10 @@ impl Phases<'_> {
     fn start_load(&self) -> Load {
         let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
         rng.set_stream(LOAD_STREAM);
+        if let Some(warning) = self.plan.proxy_warning(self.cluster.addresses()) {
+            self.progress.warn(self.recorder, warning);
+        }
+        let clients = compared(self.plan.workload.as_ref(), self.clients());
         Load::start_on(
             if matches!(self.plan.backend, Backend::Endpoints) { Servers::Shared } else { Servers::Own },
             Arc::clone(&self.programs),
@@ -404,7 +409,7 @@ impl Phases<'_> {
             Arc::clone(self.recorder),
             Arc::new(WithConnectLimit(
                 self.plan.connect_timeout,
-                compared(self.plan.workload.as_ref(), self.clients()),
+                proxied::through(self.links.proxy(), self.plan.concurrency, clients),
             )),
             rng,
         )

@@ -20,6 +20,7 @@ pub mod opener;
 mod pacing;
 mod program;
 pub mod progress;
+mod proxied;
 pub(crate) mod rate;
 pub mod recovery;
 mod servers;

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::options::Kind;
+use crate::proxy::Announcements;
 
 /// The addresses and credentials of a system.
 #[derive(Clone, Default)]
@@ -43,6 +44,15 @@ pub(crate) struct TlsFiles {
 }
 
 impl Access {
+    /// Returns whether the proxy can read the addresses that these servers announce.
+    pub fn announcements(&self) -> Announcements {
+        if self.kind == Some(Kind::Redis) && self.tls.is_none() {
+            Announcements::Redis
+        } else {
+            Announcements::Opaque
+        }
+    }
+
     /// Describes servers that need no login, given the `host:port` of each node.
     pub fn new(addresses: impl IntoIterator<Item = String>) -> Self {
         Access { addresses: addresses.into_iter().collect(), ..Access::default() }

@@ -148,6 +148,13 @@ fn happens(probability: f64, rng: &mut impl Rng) -> bool {
     probability > 0.0 && rng.random::<f64>() < probability
 }
 
+impl Delay {
+    /// Draws the delay of one frame or message.
+    pub fn draw(self, rng: &mut impl Rng) -> std::time::Duration {
+        std::time::Duration::from_nanos(delay(Some(self), rng))
+    }
+}
+
 fn delay(delay: Option<Delay>, rng: &mut impl Rng) -> Nanos {
     let Some(delay) = delay else { return 0 };
     if delay.jitter_us == 0 {

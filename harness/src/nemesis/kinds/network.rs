@@ -4,10 +4,23 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
 use super::variety::{Definition, Draw, Unit, Variety, effect, log_uniform, varieties};
-use crate::net::{Conditions, Delay, Distribution, Loss};
+use crate::net::{Conditions, Delay, Distribution, Endpoint, Loss, client_number};
 
 /// The varieties of `network`.
 pub const VARIETIES: &[Variety] = &varieties::<_, { TABLE.len() }>(TABLE);
+
+pub(crate) const CUT: &str = "cut";
+pub(crate) const RESET: &str = "reset";
+pub(crate) const HALF_OPEN: &str = "half-open";
+pub(crate) const LATE: &str = "late";
+
+/// The varieties that only the proxy injects. Their name determines what their conditions mean.
+pub(crate) const ONLY_ON_ENDPOINTS: [&str; 4] = [CUT, RESET, HALF_OPEN, LATE];
+pub(crate) const NEEDS_ENDPOINTS: &str = "it acts on the clients' connections to existing servers; give those \
+    with --endpoint, or use partition:unreachable or partition:one-client";
+
+/// The share of requests that `late` holds while it holds no other.
+const LATE_SHARE: f64 = 0.2;
 
 const TABLE: &[Definition<Draw<Conditions>>] = &[
     Definition::fair(
@@ -17,17 +30,13 @@ const TABLE: &[Definition<Draw<Conditions>>] = &[
         |amount, rng| Conditions { delay: Some(delay(amount, rng)), ..Conditions::default() },
     ),
     Definition::fair("lag", "delays every packet by exactly the amount", Some(Unit::Time), |amount, rng| {
-        let constant = Delay { jitter_us: 0, distribution: Distribution::default(), ..delay(amount, rng) };
-        Conditions { delay: Some(constant), ..Conditions::default() }
+        Conditions { delay: Some(constant_delay(amount, rng)), ..Conditions::default() }
     }),
     Definition::fair(
         "loss",
         "drops the given share of packets independently",
         Some(Unit::Share),
-        |amount, rng| Conditions {
-            loss: Some(Loss { share: share(amount, 0.3, rng), burst: 1.0 }),
-            ..Conditions::default()
-        },
+        |amount, rng| losing(share(amount, 0.3, rng)),
     ),
     Definition::fair(
         "burst-loss",
@@ -72,7 +81,57 @@ const TABLE: &[Definition<Draw<Conditions>>] = &[
             ..Conditions::default()
         }
     }),
+    Definition::opt_in(CUT, "silently blocks the clients' connections", None, |_, _| losing(1.0)),
+    Definition::opt_in(
+        RESET,
+        "resets the clients' connections, then again at the given share of requests and replies",
+        Some(Unit::Share),
+        |amount, rng| losing(share(amount, 0.2, rng)),
+    ),
+    Definition::opt_in(
+        HALF_OPEN,
+        "closes the given share of the clients' connections on the server's side only",
+        Some(Unit::Share),
+        |amount, _| losing(amount.unwrap_or(0.5)),
+    ),
+    Definition::opt_in(
+        LATE,
+        "holds single requests for the amount, or by default until their client has given up",
+        Some(Unit::Time),
+        |amount, rng| Conditions {
+            delay: amount.map(|_| constant_delay(amount, rng)),
+            reorder: LATE_SHARE,
+            ..Conditions::default()
+        },
+    ),
 ];
+
+/// Returns the varieties that the proxy injects. The others change packets, which it does not see.
+pub(crate) fn on_endpoints() -> impl Iterator<Item = &'static str> {
+    ["delay", "lag", "reorder", "rate"].into_iter().chain(ONLY_ON_ENDPOINTS)
+}
+
+/// Splits the nodes and clients in parentheses, as in `network:reset(n2+client-0)`.
+pub(crate) fn ends(list: &str) -> Vec<String> {
+    list.split('+').map(|name| name.trim().to_owned()).collect()
+}
+
+/// Returns what is wrong with the text in parentheses. The plan checks that the names exist.
+pub(crate) fn ends_error(list: &str, has_selector: bool) -> Option<String> {
+    let ends = ends(list);
+    if ends.iter().any(|name| name.parse::<Endpoint>().is_err()) {
+        return Some(
+            "name nodes and clients in the parentheses, as in `network:reset(n2+client-0)`".to_owned(),
+        );
+    }
+    (has_selector && !has_only_clients(&ends))
+        .then(|| "the parentheses already name the nodes; remove the selector".to_owned())
+}
+
+/// Returns whether `ends` names clients and leaves the nodes to a selector.
+pub(crate) fn has_only_clients(ends: &[String]) -> bool {
+    !ends.is_empty() && ends.iter().all(|name| client_number(name).is_some())
+}
 
 /// Draws conditions of the given variety, with a random amount if `amount` is `None`.
 ///
@@ -80,6 +139,14 @@ const TABLE: &[Definition<Draw<Conditions>>] = &[
 /// Panics if `variety` is not in [`VARIETIES`].
 pub fn draw(variety: &str, amount: Option<f64>, rng: &mut ChaCha8Rng) -> Conditions {
     effect(TABLE, variety)(amount, rng)
+}
+
+fn losing(share: f64) -> Conditions {
+    Conditions { loss: Some(Loss { share, burst: 1.0 }), ..Conditions::default() }
+}
+
+fn constant_delay(amount_ms: Option<f64>, rng: &mut ChaCha8Rng) -> Delay {
+    Delay { jitter_us: 0, distribution: Distribution::default(), ..delay(amount_ms, rng) }
 }
 
 fn share(amount: Option<f64>, max: f64, rng: &mut ChaCha8Rng) -> f64 {

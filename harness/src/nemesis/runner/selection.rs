@@ -8,6 +8,7 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
 use crate::nemesis::fault::Fault;
+use crate::nemesis::kinds::network::has_only_clients;
 use crate::nemesis::selector::NodeSelector;
 use crate::nemesis::shape::PartitionKind;
 use crate::net::Partition;
@@ -56,6 +57,15 @@ pub(super) async fn resolve(cluster: &Cluster, id: u64, fault: Fault) -> Fault {
         }
         fault => match (fault.selector(), fault.nodes()) {
             (Some(selector), None) => fault.on(select(cluster, selector).await),
+            (Some(selector), Some(clients))
+                if selector.is_resolved_at_injection() && has_only_clients(clients) =>
+            {
+                let mut ends = select(cluster, selector).await;
+                if !ends.is_empty() {
+                    ends.extend_from_slice(clients);
+                }
+                fault.on(ends)
+            }
             _ => fault,
         },
     }

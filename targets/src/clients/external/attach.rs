@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::greeting::url_encode;
 use super::{ExternalClient, Hello, PROTOCOL, Program, Server};
-use crate::proxy::{self, Announcements};
+use crate::proxy;
 use crate::target::options::Kind;
 use crate::target::{Access, NodeAddress, Target, TargetOptions};
 
@@ -74,10 +74,9 @@ impl ExternalClient {
 
 /// Replaces each address by this client's listener in the proxy, if the run has one.
 async fn expose(access: &mut Access) -> Result<(), String> {
-    let is_readable = access.kind == Some(Kind::Redis) && access.tls.is_none();
+    let announcements = access.announcements();
     let sentinels = access.sentinel.as_mut().map(|sentinel| &mut sentinel.addresses[..]).unwrap_or_default();
     for address in access.addresses.iter_mut().chain(sentinels) {
-        let announcements = if is_readable { Announcements::Redis } else { Announcements::Opaque };
         *address = proxy::expose(address, announcements).await?;
     }
     Ok(())
