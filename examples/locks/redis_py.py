@@ -1,4 +1,5 @@
 """redis-py's lock as a client of the `lock` workload. The optional argument is the TTL in seconds."""
+# mypy: allow-untyped-calls
 
 import json
 import sys
@@ -16,9 +17,8 @@ server = redis.Redis.from_url(hello["url"], socket_timeout=timeout)
 if sentinel := hello.get("sentinel"):
     addresses = [address.rsplit(":", 1) for address in sentinel["addresses"]]
     login = {"password": sentinel["password"], "socket_timeout": timeout}
-    server = redis.sentinel.Sentinel(addresses, sentinel_kwargs=login, socket_timeout=timeout).master_for(
-        sentinel["name"], password=hello.get("password"), db=hello["database"]
-    )
+    options = {k: v for k, v in server.connection_pool.connection_kwargs.items() if k not in ("host", "port")}
+    server = redis.sentinel.Sentinel(addresses, sentinel_kwargs=login).master_for(sentinel["name"], **options)
 lock = redis.lock.Lock(server, hello["prefix"] + "lock", timeout=TTL, blocking=False)
 operations = {"acquire": lock.acquire, "renew": lambda: lock.extend(TTL), "release": lock.release}
 print(json.dumps({"id": 0, "type": "ok", "value": {"keys": [lock.name]}}), flush=True)
