@@ -37,7 +37,8 @@ use final_phase::Holders;
 use generator::LockGenerator;
 use variant::Variant;
 
-/// The field of a request that stops the client program within the operation, for this many milliseconds.
+/// The field of a request that stops the client program within the operation, for at least this many
+/// milliseconds.
 pub const STALL_MS: &str = "stall_ms";
 /// The field of an acquire that stops the client program from a grant with a lease until its next request.
 pub const STALL_AFTER: &str = "stall_after";

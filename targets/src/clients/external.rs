@@ -182,12 +182,12 @@ impl Client for ExternalClient {
             }
         };
         handle.complete(op, answer.kind == Kind::Ok);
-        let has_lease = |grant: &Value| !grant["lease_ms"].is_nil();
-        if op.value.get(STALL_AFTER).is_some()
-            && answer.kind == Kind::Ok
-            && answer.value.as_ref().is_some_and(has_lease)
-        {
-            self.programs.stop(&handle, Cause::Stall);
+        if answer.kind == Kind::Ok && op.f == *"acquire" {
+            let has_lease = answer.value.as_ref().is_some_and(|grant| !grant["lease_ms"].is_nil());
+            if has_lease && op.value.get(STALL_AFTER).is_some() {
+                self.programs.stop(&handle, Cause::Stall);
+            }
+            self.programs.granted.notify_waiters();
         }
         self.node = answer.node.as_deref().map(Name::from);
         let error = || answer.error.clone().unwrap_or_else(|| Value::from("the client gave no reason"));

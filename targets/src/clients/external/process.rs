@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufR
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout, Command};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use workloads::Op;
 use workloads::lock::{STALL_MS, duration_ms};
 
@@ -156,9 +156,20 @@ impl ClientProcess {
             }
         } else if let Some(stall) = op.value.get(STALL_MS).and_then(duration_ms) {
             self.send_and_stop(op, &line, Cause::Stall).await?;
-            let early = timeout(stall, self.answers.recv()).await;
+            let granted = &self.programs.granted;
+            let stalled = async {
+                sleep(stall).await;
+                // A late release shows best at the start of another client's hold.
+                if op.f == *"release" {
+                    let _ = timeout(stall, granted.notified()).await;
+                }
+            };
+            let early = tokio::select! {
+                answer = self.answers.recv() => Some(answer),
+                () = stalled => None,
+            };
             self.handle.lift(Cause::Stall);
-            if let Ok(answer) = early {
+            if let Some(answer) = early {
                 return self.or_exit(answer).await;
             }
         } else {

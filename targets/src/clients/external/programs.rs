@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use checkers::{Name, Process};
 use serde_json::{Value as Json, json};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::handle::{Cause, EventSink, ProgramHandle};
@@ -89,6 +89,8 @@ pub struct Programs {
     /// The fields that the run adds to each handshake.
     pub(super) greeting: Json,
     pub(super) events: EventSink,
+    /// Signals each successful acquire.
+    pub(super) granted: Notify,
     seed: u64,
     state: Mutex<State>,
 }
@@ -113,7 +115,7 @@ impl Programs {
     ) -> Self {
         let settings: BTreeMap<_, _> = settings.iter().filter_map(|text| text.split_once('=')).collect();
         let greeting = json!({"workload": workload, "workload_options": settings});
-        Programs { greeting, seed, events: Some(Arc::new(record)), state: Mutex::default() }
+        Programs { greeting, seed, events: Some(Arc::new(record)), ..Programs::default() }
     }
 
     /// Runs `future`. The client programs that it opens belong to this registry.
