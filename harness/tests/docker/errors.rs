@@ -59,6 +59,12 @@ pub fn image() {
     let (succeeded, errors) = run.finish();
     assert!(!succeeded && errors.contains("get it with `docker pull nobody/has:this`"), "{errors}");
     assert!(resources(pid).is_none());
+
+    // The default image contains only Stormglass.
+    let mut command = Command::new(env!("CARGO_BIN_EXE_stormglass"));
+    command.args(["run", "redis", "--backend", "docker", "--nodes", "1", "--quiet", "--out"]).arg(dir.path());
+    let summary = String::from_utf8(command.output().expect("the program starts").stdout).expect("text");
+    assert!(summary.contains("give an image that contains the server with --image"), "{summary}");
 }
 
 #[track_caller]
