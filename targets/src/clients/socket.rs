@@ -18,8 +18,8 @@ use crate::proxy;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Redis and HTTP servers answer this without any effect. It is longer than the HTTP/2 preface, for which
-/// etcd waits.
-const PLAIN_PROBE: &[u8] = b"PING stormglass-checks-for-tls\r\n\r\n";
+/// etcd waits, and a valid request line, without which etcd 3.5 closes the connection.
+const PLAIN_PROBE: &[u8] = b"PING /stormglass-checks-for-tls HTTP/1.0\r\n\r\n";
 /// The first byte of a TLS alert.
 const TLS_ALERT: u8 = 0x15;
 

@@ -15,7 +15,7 @@ pub(super) async fn probe(etcd: &EtcdClient, address: &str, limit: Duration) -> 
     // The first request includes the password check, which is slow by design.
     let cluster = within(2 * limit, etcd.cluster(address)).await.map_err(problem)?;
     let mut report = Report {
-        id: Some(format!("{:x}", cluster.member_id)),
+        id: (cluster.member_id != 0).then(|| format!("{:x}", cluster.member_id)),
         system_ids: vec![format!("{:x}", cluster.id)],
         ..Report::default()
     };

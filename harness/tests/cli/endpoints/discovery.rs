@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value as Json;
 
 use super::connection::{refused, served};
-use crate::fixtures::{Etcd, Forwarder, Port, Redis, SYSTEM, eventually};
+use crate::fixtures::{Etcd, Forwarder, Port, Redis, SYSTEM, Server, eventually};
 use crate::program::{LIMIT, Running, TestDir, finish, is_ok};
 
 /// The rules of a user who may use data, but ask nothing about the server.
@@ -217,6 +217,22 @@ fn etcd_members_are_discovered_and_may_be_dead() {
     run.end_within(LIMIT).with_code(0);
     let warning = finish(dir.run(&args)).with_code(0).stderr;
     assert!(warning.contains(&format!("without the endpoint {}", follower.address())), "{warning}");
+}
+
+#[test]
+fn etcd_proxy_belongs_to_its_cluster() {
+    let Some(etcd) = Etcd::start("etcd-newest", &[]) else { return };
+    refused(&format!("etcd --endpoint https://{}", etcd.address()), "does not use TLS");
+    let port = Port::reserve();
+    let (member, address) = (etcd.address(), port.address());
+    let args = format!(
+        "grpc-proxy start --endpoints {member} --listen-addr {address} --advertise-client-url {address}"
+    );
+    let words = [etcd.server.command[0].as_str()].into_iter().chain(args.split(' '));
+    let mut proxy = Server::new(words.map(str::to_owned).collect());
+    proxy.spawn();
+    proxy.await_log(&["started grpc proxy"]);
+    uses(&format!("etcd --endpoint {address},{member}"), [address, member]);
 }
 
 #[test]

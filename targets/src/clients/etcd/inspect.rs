@@ -58,6 +58,12 @@ impl EtcdClient {
     /// Lists the members from the local state of the member at `address`.
     pub(crate) async fn cluster(&self, address: &str) -> Result<Cluster, ClientError> {
         let list = self.dial(address).await?.call(MEMBERS, &()).await?;
+        // etcd's gRPC proxy lists only proxies, and without ids. It passes on the header of a read.
+        if list.header.cluster_id == 0 {
+            let read = Range::of(self.0.settings.prefix.clone().into_bytes());
+            let header = self.dial(address).await?.call(RANGE, &read).await?.header;
+            return Ok(Cluster { id: header.cluster_id, member_id: 0, members: Vec::new() });
+        }
         let members = list.members.into_iter().map(|member| ClusterMember {
             id: member.id,
             name: member.name,
