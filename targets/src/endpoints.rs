@@ -5,6 +5,7 @@
 //! | `url`, `login`, `options`, `settings` | what the user gave |
 //! | `report`, `probe_redis`, `probe_etcd`, `sentinel` | what one server says |
 //! | `survey`, `contact` | discovery, and the checks before a run |
+//! | `drills` | drills and command faults |
 //! | `system` | the servers that are known so far |
 //! | `failover` | the clients of a dead etcd member |
 //! | `access` | what a client program is told |
@@ -12,6 +13,7 @@
 
 mod access;
 mod contact;
+mod drills;
 mod failover;
 mod keys;
 mod login;
@@ -38,6 +40,8 @@ pub use self::url::redact;
 use crate::clients::driver::Driver;
 use crate::clients::store_client::{Route, StoreClient};
 use crate::clients::{etcd, redis};
+use crate::drill::{Drill, DrillOutcome, DrillRequest};
+use crate::fault_command::CommandContext;
 use crate::locks::StoreAndLock;
 pub use crate::target::options::Kind;
 use crate::target::{
@@ -204,6 +208,26 @@ impl Target for Endpoints {
 
     async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
         self.known_system()?.protocol().describe(&self.endpoint(node)?).await
+    }
+
+    fn drills(&self, options: &TargetOptions) -> Vec<Drill> {
+        self.system(options).map(|system| system.drills().to_vec()).unwrap_or_default()
+    }
+
+    async fn drill(
+        &self,
+        request: &DrillRequest,
+        _: &[NodeAddress],
+        options: &TargetOptions,
+    ) -> DrillOutcome {
+        match self.system(options) {
+            Ok(system) => system.drill(request).await,
+            Err(error) => DrillOutcome::Refused(error.reason),
+        }
+    }
+
+    fn command_context(&self, _: &[NodeAddress], options: &TargetOptions) -> CommandContext {
+        self.system(options).map(|system| system.command_context()).unwrap_or_default()
     }
 
     async fn settled(&self, _nodes: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {

@@ -36,6 +36,8 @@ pub(crate) const WITH_SENTINEL: &[Drill] = &[SENTINEL_FAILOVER];
 pub(crate) const IN_CLUSTER: &[Drill] = &[CLUSTER_FAILOVER, FORCE, TAKEOVER];
 pub(crate) const WITHOUT_SENTINEL: &[Drill] = &[FAILOVER, CLUSTER_FAILOVER, FORCE, TAKEOVER];
 
+/// An idle primary still sends pings of this size to its replicas.
+const PING_BYTES: u64 = 14;
 const REQUEST_LIMIT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long `FAILOVER` may block writes while the replica catches up. A cluster allows the same time.
@@ -77,6 +79,10 @@ impl Server {
         self.info.get("slave_priority") != Some("0")
     }
 
+    fn offset(&self) -> u64 {
+        self.info.get("master_repl_offset").and_then(|bytes| bytes.parse().ok()).unwrap_or(0)
+    }
+
     fn upstream(&self) -> [Option<&str>; 2] {
         ["master_host", "master_port"].map(|name| self.info.get(name))
     }
@@ -101,12 +107,23 @@ impl Deployment<'_> {
     async fn fail_over(&self, request: &DrillRequest) -> Result<DrillOutcome, DrillOutcome> {
         let drill =
             *ALL.iter().find(|drill| drill.name == request.name).ok_or_else(|| request.unsupported())?;
+        let earlier = self.survey().await?;
+        sleep(POLL_INTERVAL).await;
         let servers = self.survey().await?;
-        let pairs: Vec<(&Server, &Server)> = servers
+        let mut pairs: Vec<(&Server, &Server)> = servers
             .iter()
             .filter(|replica| replica.may_be_promoted())
             .filter_map(|replica| Some((servers.iter().find(|primary| replica.follows(primary))?, replica)))
             .collect();
+        // A workload may use only one shard, and the failover of an idle one would test nothing.
+        let is_busy = |primary: &Server| {
+            earlier.iter().any(|then| {
+                then.name == primary.name && primary.offset().saturating_sub(then.offset()) > PING_BYTES
+            })
+        };
+        if pairs.iter().any(|(primary, _)| is_busy(primary)) {
+            pairs.retain(|(primary, _)| is_busy(primary));
+        }
         let &(old, chosen) = request
             .choose(&pairs)
             .ok_or_else(|| NotNow("no primary has a connected replica that may be promoted".to_owned()))?;
