@@ -112,8 +112,11 @@ impl Exposition {
         for (outcome, count) in OUTCOMES.into_iter().zip(operations.outcomes) {
             self.add(OPERATIONS, &[test, name, ("outcome", outcome)], count as f64);
         }
-        // An alert on the age of this value must also fire if the operation never succeeds.
-        self.add(SUCCESS, &[test, name], operations.last_success.unwrap_or(started));
+        // An alert on the age of this value must also fire if the operation never succeeds, unless it is
+        // `crash`, which ends a client on purpose.
+        if name.1 != "crash" {
+            self.add(SUCCESS, &[test, name], operations.last_success.unwrap_or(started));
+        }
         let mut below = 0.0;
         for (bound, count) in BUCKETS.into_iter().zip(operations.buckets) {
             below += count as f64;

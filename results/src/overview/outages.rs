@@ -127,8 +127,17 @@ impl<'h> Streak<'_, 'h> {
         let is_one_name = self.is_uniform(|it| it.f) && self.spares_neighbors(|it| it.f);
         f.is_none()
             && (node.is_none() && has_nodes && (self.is_uniform(node_of) || self.spares_neighbors(node_of))
-                || is_write.is_none() && self.is_uniform(|it| it.is_write)
+                || is_write.is_none() && !self.has_reads_and_writes()
                 || is_one_name && self.problems.iter().all(|it| it.to - it.from < MARGIN))
+    }
+
+    /// One failed read at the start does not show that reads were unavailable a minute later.
+    fn has_reads_and_writes(&self) -> bool {
+        let length = |is_write: bool| {
+            let problems = || self.problems.iter().filter(|it| it.request.is_write == is_write);
+            Some(problems().map(|it| it.to).max()? - problems().map(|it| it.from).min()?)
+        };
+        length(true).zip(length(false)).is_some_and(|(a, b)| a.max(b) / 4 <= a.min(b).max(DELAYED))
     }
 
     fn is_uniform<T: PartialEq>(&self, property: impl Fn(&Request<'h>) -> T) -> bool {

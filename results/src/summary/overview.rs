@@ -58,6 +58,8 @@ impl FullSummary<'_> {
                 format!("{interval} ({}): {}", outage.length(), outage.affected()),
                 format!("  {}{error}", outage.counts()),
             ]
+            .into_iter()
+            .chain((!outage.faults.is_empty()).then(|| format!("  during {}", outage.faults.join("; "))))
         });
         lines.chain(others).collect()
     }
@@ -67,15 +69,17 @@ impl FullSummary<'_> {
         if lines.is_empty() { self.error_line().into_iter().collect() } else { lines }
     }
 
-    /// Returns a fault class with the names of its commands or drills, which say more than the class.
+    /// Returns a fault class with its kinds if they say more than the class, as those of drills do.
     pub(super) fn fault_name(&self, class: &str) -> String {
         let faults = self.overview.faults.iter().filter(|fault| fault.class == class);
-        let is_named = matches!(class, "command" | "drill" | "rolling" | "network");
-        let kinds = faults.filter_map(|fault| fault.kind.as_deref());
-        let mut kinds: Vec<&str> = kinds.filter(|kind| is_named || kind.starts_with("clients")).collect();
+        let mut kinds: Vec<&str> = faults.filter_map(|fault| fault.kind.as_deref()).collect();
         kinds.sort_unstable();
         kinds.dedup();
-        if kinds.is_empty() { class.to_owned() } else { format!("{class} ({})", kinds.join(", ")) }
+        let has_names = matches!(class, "command" | "drill" | "rolling" | "network");
+        match kinds.iter().any(|kind| has_names || kind.starts_with("clients")) {
+            true => format!("{class} ({})", kinds.join(", ")),
+            false => class.to_owned(),
+        }
     }
 
     pub(super) fn write_outage_table(&self, out: &mut String) {

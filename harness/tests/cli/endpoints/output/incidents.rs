@@ -94,7 +94,7 @@ fn the_password_changes() {
 #[ignore = "slow: run by ci/nightly"]
 fn sentinel_promotes_a_replica() {
     for (signal, is_behind) in [(Signal::SIGKILL, true), (Signal::SIGKILL, false), (Signal::SIGSTOP, false)] {
-        let Some(servers) = Redis::replicated(SYSTEM, 1, &[]) else { return };
+        let Some(servers) = Redis::replicated(SYSTEM, 2, &[]) else { return };
         let Some(sentinel) = servers[0].sentinel(SYSTEM, "main", &[]) else { return };
         // Without WAIT, any failover may lose the last writes.
         let wait = if is_behind { "" } else { "--opt wait=1" };
