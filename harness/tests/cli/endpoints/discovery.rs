@@ -94,6 +94,32 @@ fn one_cluster_node_leads_to_all_also_during_resharding() {
 }
 
 #[test]
+fn ask_for_one_key_does_not_redirect_the_reads_of_others() {
+    let Some(nodes) = Redis::cluster(SYSTEM, 2, 0, &["--cluster-node-timeout", "60000"]) else { return };
+    let (old, new, dir) = (&nodes[0], &nodes[1], TestDir::new());
+    let args =
+        "-w append --opt transactions=watch --opt prefix={b} -c 30 -t 10m --rate 200 --op-timeout 400ms";
+    let mut run = Running::start(dir.run(&format!("redis --endpoint {} {args}", old.address())));
+    await_successes(&mut run, &dir, 20);
+    let slot = old.request("cluster keyslot b");
+    assert_eq!(
+        new.request(&format!("cluster setslot {slot} importing {}", old.request("cluster myid"))),
+        "OK"
+    );
+    assert_eq!(
+        old.request(&format!("cluster setslot {slot} migrating {}", new.request("cluster myid"))),
+        "OK"
+    );
+    for key in old.request("keys *txn*").lines().step_by(2) {
+        old.request(&format!("migrate 127.0.0.1 {} {key} 0 60000", new.port.number));
+    }
+    await_successes(&mut run, &dir, 60);
+    run.signal(Signal::SIGINT);
+    run.end_within(LIMIT).with_code(130);
+    assert_ne!(dir.json("results.json")["verdict"], "invalid");
+}
+
+#[test]
 fn cluster_behind_nat_needs_an_address_for_each_primary() {
     let Some(nodes) = Redis::cluster(SYSTEM, 2, 0, &[]) else { return };
     let (stranger, closed) = (Redis::start(&[]).unwrap(), Port::reserve());

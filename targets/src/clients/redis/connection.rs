@@ -98,6 +98,10 @@ impl RespConnection {
         self.asking = asking;
     }
 
+    pub(crate) fn is_asking(&self) -> bool {
+        self.asking
+    }
+
     /// Sends a command and waits for the reply. An error reply becomes `Err`.
     pub(crate) async fn call(&mut self, args: &[&str]) -> Result<Reply, ClientError> {
         match self.exchange(args).await? {

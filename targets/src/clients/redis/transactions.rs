@@ -58,6 +58,9 @@ impl RedisConnection {
         let parsed: Vec<_> = steps.iter().filter_map(Step::of).collect();
         let reads = match self.usage.transactions {
             Transactions::Server => self.transact_on_server(&parsed).await?,
+            // The `ASK` was for one key, and the others may not have migrated yet. The importing node
+            // would read them as empty, unless a single request names all keys.
+            _ if self.connection.is_asking() => self.transact_on_server(&parsed).await?,
             Transactions::Watch | Transactions::Unwatched => self.transact_on_client(&parsed).await?,
         };
         Ok(with_read_results(steps, reads))
