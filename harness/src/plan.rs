@@ -510,8 +510,13 @@ fn split_options(
     let settings = workload.settings().iter().map(|setting| setting.name);
     let known: Vec<&str> = target_names.iter().copied().chain(settings).collect();
     let mut chosen = SplitOptions::default();
-    let for_programs = if has_programs { workload.program_settings() } else { &[] };
-    for (name, value) in target.settings(workload.name()).iter().chain(for_programs) {
+    let typed = args.opt.iter().filter_map(|text| text.split_once('='));
+    let options = typed.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    let for_client = match has_programs {
+        true => workload.program_settings(),
+        false => target.implied_settings(workload.name(), &TargetOptions { options, ..Default::default() }),
+    };
+    for (name, value) in target.settings(workload.name()).iter().chain(for_client) {
         workload.set(name, value).map_err(PlanError::Bad)?;
         if !args.opt.iter().any(|typed| typed.split_once('=').is_some_and(|(typed, _)| typed == *name)) {
             chosen.settings.push(format!("{name}={value}"));

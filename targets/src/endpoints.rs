@@ -34,15 +34,17 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use checkers::Process;
-use workloads::Client;
+use workloads::{Capability, Client};
 
 pub use self::url::redact;
 use crate::clients::driver::Driver;
+use crate::clients::redis::usage::Usage;
 use crate::clients::store_client::{Route, StoreClient};
 use crate::clients::{etcd, redis};
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::fault_command::CommandContext;
 use crate::locks::StoreAndLock;
+use crate::redis_lock::{self, RedisLock, RedlockClients};
 pub use crate::target::options::Kind;
 use crate::target::{
     Access, Bug, Contact, NodeAddress, NodeStatus, OptionError, ProcessSpec, ServerInfo, Target,
@@ -62,6 +64,7 @@ pub struct Endpoints {
     /// The key prefix to use without `--opt prefix`.
     default_prefix: String,
     system: OnceLock<Arc<System>>,
+    redlock: Option<RedlockClients>,
 }
 
 fn driver(kind: Kind) -> &'static Driver {
@@ -86,11 +89,16 @@ impl Endpoints {
         // The seed alone could collide with a concurrent run, or with keys left by an aborted one.
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
         let now = RandomState::new().hash_one(now);
+        let mut capabilities = driver(kind).without_replica_reads();
+        if kind == Kind::Redis {
+            capabilities.extend([Capability::Lock, Capability::NamedLocks]);
+        }
         Ok(Endpoints {
             kind,
             arguments,
             system: OnceLock::new(),
-            workloads: workloads::supported_by(&driver(kind).without_replica_reads()),
+            workloads: workloads::supported_by(&capabilities),
+            redlock: None,
             default_prefix: format!("stormglass-{seed}-{now:x}/"),
         })
     }
@@ -99,6 +107,13 @@ impl Endpoints {
     pub(crate) fn independent(mut self) -> Self {
         self.arguments.independent = true;
         self
+    }
+
+    /// Makes this the target `redis-lock`, whose clients take a lock on a majority of the servers.
+    #[must_use]
+    pub fn with_redlock(self) -> Self {
+        let workloads = RedisLock::default().workloads().to_vec();
+        Endpoints { workloads, redlock: Some(RedlockClients::default()), ..self.independent() }
     }
 
     fn resolve(&self, options: &TargetOptions) -> Result<Settings, OptionError> {
@@ -137,7 +152,7 @@ impl Endpoints {
 #[async_trait]
 impl Target for Endpoints {
     fn name(&self) -> &str {
-        driver(self.kind).name
+        if self.redlock.is_some() { redis_lock::NAME } else { driver(self.kind).name }
     }
 
     fn summary(&self) -> &str {
@@ -149,15 +164,28 @@ impl Target for Endpoints {
     }
 
     fn bugs(&self) -> Vec<Bug> {
-        Vec::new()
+        if self.redlock.is_some() { RedisLock::default().bugs() } else { Vec::new() }
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {
-        options::all(self.kind)
+        if self.redlock.is_some() { options::for_redlock() } else { options::all(self.kind) }
     }
 
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        self.resolve(options).map(drop)
+        let servers = self.resolve(options)?.addresses.len();
+        if self.redlock.is_some() { RedlockClients::validate(servers, options) } else { Ok(()) }
+    }
+
+    fn implied_settings(
+        &self,
+        workload: &str,
+        options: &TargetOptions,
+    ) -> &'static [(&'static str, &'static str)] {
+        Usage::read(options).unwrap_or_default().implied_settings(workload)
+    }
+
+    fn has_independent_servers(&self) -> bool {
+        self.arguments.independent
     }
 
     fn refers_to_secrets(&self) -> bool {
@@ -186,6 +214,17 @@ impl Target for Endpoints {
     async fn connect(&self, options: &TargetOptions) -> Result<Option<Contact>, OptionError> {
         let system = self.system(options)?;
         system.connect().await?;
+        if let Some((redis, contact)) = system.redis().zip(system.contact()) {
+            let (up, all) = (contact.addresses.len(), system.servers().len());
+            if self.redlock.is_some() && up <= all / 2 {
+                return reject(format!(
+                    "Redlock needs a majority, but only {up} of {all} servers answer; start the others or \
+                     correct --endpoint"
+                ));
+            }
+            let checked = redis.usage.acknowledgements.check_servers(&redis.dialer, &contact.addresses);
+            checked.await.or_else(reject)?;
+        }
         keys::check_unused(&system).await.or_else(reject)?;
         Ok(system.contact().cloned())
     }
@@ -247,6 +286,11 @@ impl Target for Endpoints {
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
         let system = self.system(options).map_err(|error| error.reason)?;
+        let redis = system.redis().cloned();
+        if let (Some(redlock), Some(redis)) = (&self.redlock, &redis) {
+            let servers = system.servers().into_iter().map(|server| server.address).collect();
+            return redlock.open(servers, redis, process, options);
+        }
         let protocol = system.protocol();
         self.address(cluster.get(home).ok_or("there is no such endpoint")?)?;
         let route = match (self.kind, options.get("reads")) {
@@ -256,18 +300,24 @@ impl Target for Endpoints {
         };
         let (directory, op_timeout) = (Arc::new(Arc::clone(&system)), options.op_timeout);
         let open = move |home: usize| -> Box<dyn Client> {
-            let servers = directory.servers();
-            let address = servers.get(home).map(|server| server.address.clone()).unwrap_or_default();
-            let nodes = servers.into_iter().map(|server| (server.name, server.address));
-            let store = StoreClient::new(Arc::clone(&protocol), nodes, home, route, op_timeout)
-                .with_directory(directory.clone());
-            Box::new(StoreAndLock::with_protocol_locks(
-                store,
-                Arc::clone(&protocol),
-                address,
-                process,
-                op_timeout,
-            ))
+            let address =
+                directory.servers().get(home).map(|server| server.address.clone()).unwrap_or_default();
+            let directory = Arc::clone(&directory);
+            let store = move |timeout| {
+                let nodes = directory.servers().into_iter().map(|server| (server.name, server.address));
+                StoreClient::new(directory.protocol(), nodes, home, route, timeout)
+                    .with_directory(directory.clone())
+            };
+            Box::new(match redis.clone() {
+                Some(redis) => StoreAndLock::with_redis_locks(store, redis, process, op_timeout),
+                None => StoreAndLock::with_protocol_locks(
+                    store(op_timeout),
+                    Arc::clone(&protocol),
+                    address,
+                    process,
+                    op_timeout,
+                ),
+            })
         };
         let client: Box<dyn Client> = match route {
             Route::Home => Box::new(failover::Failover::new(system, home, open)),

@@ -122,6 +122,14 @@ impl Target for Redis {
             .or_else(|| usage.acknowledgements.needs_fsync().then(|| binary::lacks_waitaof(&binary))?)
     }
 
+    fn implied_settings(
+        &self,
+        workload: &str,
+        options: &TargetOptions,
+    ) -> &'static [(&'static str, &'static str)] {
+        Usage::read(options).unwrap_or_default().implied_settings(workload)
+    }
+
     fn process(
         &self,
         node: &NodeAddress,

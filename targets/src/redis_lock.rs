@@ -1,11 +1,12 @@
 //! Locks on independent Redis servers. The system under test is the client-side locking algorithm.
 
 mod bugs;
+mod clients;
 mod resource;
 mod service;
 
 use std::path::Path;
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -16,17 +17,20 @@ use tokio::time::timeout;
 use workloads::{Capability, Client};
 
 use crate::clients::store::Protocol;
+use crate::fault_command::CommandContext;
 use crate::in_repo;
-use crate::locks::LockClient;
-use crate::redis::{binary, login};
+use crate::redis::{binary, drills, login};
+use crate::target::options::Kind;
 use crate::target::{
     Access, Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, ServerInfo, Target,
     TargetOption, TargetOptions,
 };
 use bugs::LockBug;
-use resource::Resource;
-use service::{RedisLockService, Rules};
+pub(crate) use clients::RedlockClients;
+use service::Rules;
 
+/// The name of the target.
+pub const NAME: &str = "redis-lock";
 const PORT: u16 = 6379;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// With a longer delay, the harness would conclude that the server failed to start.
@@ -38,7 +42,7 @@ const START: &str = r#"if [ -e started ]; then sleep "$1"; fi; : > started; exec
 /// The target `redis-lock`.
 #[derive(Default)]
 pub struct RedisLock {
-    resource: Arc<Resource>,
+    clients: RedlockClients,
 }
 
 static WORKLOADS: LazyLock<Vec<&str>> = LazyLock::new(|| workloads::supported_by(&[Capability::Lock]));
@@ -46,7 +50,7 @@ static WORKLOADS: LazyLock<Vec<&str>> = LazyLock::new(|| workloads::supported_by
 pub(crate) const CLIENT_OPTIONS: &[TargetOption] = &[
     TargetOption::new(
         "algorithm",
-        "redlock (a majority of nodes; default) or, with --nodes 1, owned or naive (releases without \
+        "redlock (a majority of nodes; default) or, on one server, owned or naive (releases without \
          checking the owner)",
     ),
     TargetOption::new("ttl", "time after which a server expires a lock that is not renewed (default: 1s)"),
@@ -101,7 +105,8 @@ impl Settings {
         if algorithm != Algorithm::Redlock && options.nodes > 1 {
             let nodes = options.nodes;
             return reject(format!(
-                "this algorithm needs one node, not {nodes}; use --nodes 1 or --opt algorithm=redlock"
+                "this algorithm needs one server, not {nodes}; use --nodes 1, one --endpoint or \
+                 --opt algorithm=redlock"
             ));
         }
         if drift >= ttl {
@@ -110,10 +115,6 @@ impl Settings {
         let server_timeout = time("server-timeout", ttl / 20)?;
         if server_timeout.is_zero() || server_timeout >= ttl {
             return reject("--opt server-timeout must be more than 0 and less than the ttl".to_owned());
-        }
-        if restart_delay > MAX_RESTART_DELAY {
-            let most = MAX_RESTART_DELAY.as_secs();
-            return reject(format!("--opt restart-delay exceeds {most} s; lower it, or use a ttl below 8 s"));
         }
         let named = |name: &String| LockBug::named(name).map_err(|reason| OptionError { reason });
         let bugs = options.bugs.iter().map(named).collect::<Result<_, _>>()?;
@@ -129,7 +130,7 @@ fn client_address(node: &NodeAddress) -> String {
 #[async_trait]
 impl Target for RedisLock {
     fn name(&self) -> &'static str {
-        "redis-lock"
+        NAME
     }
 
     fn summary(&self) -> &'static str {
@@ -149,7 +150,16 @@ impl Target for RedisLock {
     }
 
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        Settings::read(options).map(drop)
+        if Settings::read(options)?.restart_delay > MAX_RESTART_DELAY {
+            let most = MAX_RESTART_DELAY.as_secs();
+            let reason = format!("--opt restart-delay exceeds {most} s; lower it, or use a ttl below 8 s");
+            return Err(OptionError { reason });
+        }
+        Ok(())
+    }
+
+    fn elsewhere(&self) -> Option<Kind> {
+        Some(Kind::Redis)
     }
 
     fn missing(&self, options: &TargetOptions) -> Option<String> {
@@ -158,6 +168,10 @@ impl Target for RedisLock {
 
     fn has_independent_servers(&self) -> bool {
         true
+    }
+
+    fn command_context(&self, cluster: &[NodeAddress], _: &TargetOptions) -> CommandContext {
+        drills::command_context(cluster)
     }
 
     fn uses_disk(&self) -> bool {
@@ -209,12 +223,8 @@ impl Target for RedisLock {
         process: Process,
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
-        let rules = Settings::read(options).map_err(|error| error.reason)?.rules;
         let protocol = login::protocol(cluster.first().ok_or("the cluster has no nodes")?).protocol();
-        let servers = cluster.iter().map(client_address).collect();
-        let service =
-            RedisLockService::new(servers, &protocol, Arc::clone(&self.resource), rules, process.to_string());
-        Ok(Box::new(LockClient::new(Box::new(service), options.op_timeout)))
+        self.clients.open(cluster.iter().map(client_address).collect(), &protocol, process, options)
     }
 }
 
@@ -224,7 +234,8 @@ mod tests {
 
     fn settings(nodes: usize, options: &[(&str, &str)]) -> Result<Settings, OptionError> {
         let pairs = options.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        Settings::read(&TargetOptions { nodes, options: pairs.collect(), ..TargetOptions::default() })
+        let options = TargetOptions { nodes, options: pairs.collect(), ..TargetOptions::default() };
+        RedisLock::default().validate(&options).and_then(|()| Settings::read(&options))
     }
 
     #[test]

@@ -156,6 +156,16 @@ pub trait Target: Send + Sync {
         &[]
     }
 
+    /// Returns further [`settings`](Target::settings) that follow from the values of `--opt`, which are
+    /// not validated yet.
+    fn implied_settings(
+        &self,
+        _workload: &str,
+        _options: &TargetOptions,
+    ) -> &'static [(&'static str, &'static str)] {
+        &[]
+    }
+
     /// Returns the server process of a node. The harness calls this before every start.
     ///
     /// # Errors

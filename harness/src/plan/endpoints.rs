@@ -31,10 +31,11 @@ pub(super) fn target(
 ) -> Result<Arc<dyn Target>, PlanError> {
     let Some(kind) = target.elsewhere() else {
         let name = target.name();
-        return Err(PlanError::Bad(format!("--endpoint supports redis and etcd, not {name}")));
+        return Err(PlanError::Bad(format!("--endpoint supports redis, redis-lock and etcd, not {name}")));
     };
+    let is_redlock = target.name() == targets::redis_lock::NAME && target.has_independent_servers();
     let target = Endpoints::new(kind, addresses, seed).map_err(|error| PlanError::Bad(error.to_string()))?;
-    Ok(Arc::new(target))
+    Ok(Arc::new(if is_redlock { target.with_redlock() } else { target }))
 }
 
 /// Returns the time limit for a client's connection.

@@ -130,7 +130,7 @@ async fn is_ready(topology: Topology, cluster: &[NodeAddress], node: &NodeAddres
     match topology {
         Topology::Sentinel => {
             let view = sentinel_view(node).await.map_err(|error| node_error(node, &error))?;
-            if view.others != others || view.replicas != others {
+            if view.others != others || view.replicas < others {
                 return Err(format!("the sentinel on {} has not discovered all other nodes", node.name));
             }
         }

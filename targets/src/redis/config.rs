@@ -136,7 +136,14 @@ pub(super) fn files(
     let lines = server(settings, node, first, data);
     let mut files = vec![login::config_file(node, "redis.conf", lines, &["masterauth"])?];
     if settings.topology == Topology::Sentinel {
-        let lines = sentinel(settings, node, first, cluster.len());
+        let mut lines = sentinel(settings, node, first, cluster.len());
+        // Discovery takes up to 10 s. Behind NAT it is needed, because replicas announce other addresses.
+        if cluster.iter().any(|listed| listed.peer == node.peer) {
+            let replicas = cluster.iter().skip(1);
+            lines.extend(
+                replicas.map(|replica| format!("sentinel known-replica {PRIMARY} {} {PORT}", replica.peer)),
+            );
+        }
         let auth = format!("sentinel auth-pass {PRIMARY}");
         files.push(login::config_file(node, "sentinel.conf", lines, &[&auth])?);
     }

@@ -11,12 +11,15 @@ use tokio::time::{Instant, timeout};
 
 use super::bugs::{Bugs, LockBug};
 use super::resource::Resource;
-use crate::clients::connect_limit;
 use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::redis::lock::{RELEASE_OWN, RENEW_OWN};
 use crate::clients::redis::{Dialer, RedisProtocol, RespConnection, keys};
 use crate::clients::resp::Reply;
+use crate::clients::{backoff, connect_limit};
 use crate::locks::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
+
+/// How long a client skips an existing server that refused it. An attempt can be three requests.
+const PAUSE_AFTER_REFUSAL: Duration = Duration::from_millis(300);
 
 /// The parameters that all clients of a lock share.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -196,6 +199,8 @@ impl LockService for RedisLockService {
 struct Server {
     address: String,
     dialer: Dialer,
+    /// The last refusal, and the time until which it stands in for the server's answers.
+    refusal: Option<(ClientError, Instant)>,
     /// A connection attempt. With TLS and login it can outlast a request, and the next one continues it.
     connecting: Option<BoxFuture<'static, Result<RespConnection, ClientError>>>,
     /// `None` during a request, so that cancelling the request drops the connection.
@@ -204,11 +209,14 @@ struct Server {
 
 impl Server {
     fn new(address: String, dialer: Dialer) -> Self {
-        Server { address, dialer, connecting: None, connection: None }
+        Server { address, dialer, refusal: None, connecting: None, connection: None }
     }
 
     async fn call(&mut self, args: &[&str], limit: Duration) -> Result<Reply, ClientError> {
-        let Server { address, dialer, connecting, connection: kept } = self;
+        let Server { address, dialer, refusal, connecting, connection: kept } = self;
+        if let Some((error, _)) = refusal.as_ref().filter(|(_, until)| Instant::now() < *until) {
+            return Err(error.clone());
+        }
         let asked = async {
             let mut connection = match kept.take().filter(RespConnection::is_open) {
                 Some(connection) => connection,
@@ -232,6 +240,10 @@ impl Server {
                 "no response from {address} within {ms} ms (--opt server-timeout)"
             ))
         };
-        timeout(limit, asked).await.unwrap_or_else(|elapsed| Err(late(elapsed)))
+        let reply = timeout(limit, asked).await.map_err(late)?;
+        // The other servers may still form a majority, so the client as a whole does not pause.
+        let until = || backoff::due().min(Instant::now() + PAUSE_AFTER_REFUSAL);
+        *refusal = reply.as_ref().err().map(|error| (error.clone(), until()));
+        reply
     }
 }

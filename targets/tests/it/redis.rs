@@ -1,13 +1,16 @@
-//! Redis Sentinel and Redis Cluster.
+//! The Redis target: its topologies, passwords, acknowledged writes and queues.
 
+use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
 
 use checkers::Value;
 use targets::Target;
+use targets::clients::Protocol;
 use targets::redis::Redis;
+use targets::redis_lock::RedisLock;
 use workloads::{Op, Outcome};
 
-use crate::cluster::{Cluster, have};
+use crate::cluster::{Cluster, have, holds, register};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -74,4 +77,76 @@ async fn cluster_keys_are_served_by_their_slot_owners() {
         panic!("refused")
     };
     assert_eq!(done.as_list().unwrap()[2], step("r", "a", Value::list([Value::Int(1)])));
+}
+
+#[tokio::test]
+async fn write_without_enough_acknowledgements_is_indeterminate() {
+    if !have("redis-server", "redis-server") {
+        return;
+    }
+    let mut cluster = assembled(2, &[("topology", "replicas"), ("appendfsync", "off"), ("wait", "1")]).await;
+    let mut client = cluster.client(0, TIMEOUT).await;
+    assert_eq!(register(client.as_mut(), "write", 1).await, holds(1));
+    cluster.kill(1);
+    let mut impatient = cluster.client(0, Duration::from_secs(2)).await;
+    let outcome = register(impatient.as_mut(), "write", 2).await;
+    assert!(matches!(outcome, Outcome::Info(_)), "{outcome:?}");
+    assert_eq!(register(client.as_mut(), "read", Value::Nil).await, holds(2));
+}
+
+#[tokio::test]
+async fn element_of_a_crashed_consumer_is_redelivered_only_at_least_once() {
+    if !have("redis-server", "redis-server") {
+        return;
+    }
+    let mut cluster = Cluster::new(Redis::default(), 1, &[]);
+    cluster.start_all().await;
+    let dequeue = Op::new("dequeue", Value::Nil);
+    for queue in ["list", "stream"] {
+        for (delivery, rest) in [("at-least-once", &[2, 1][..]), ("at-most-once", &[2])] {
+            cluster.options.options =
+                vec![("queue".into(), queue.into()), ("delivery".into(), delivery.into())];
+            let mut client = cluster.client(0, TIMEOUT).await;
+            for element in [1, 2] {
+                assert_eq!(client.invoke(&Op::new("enqueue", element)).await, Outcome::Ok(element.into()));
+            }
+            assert_eq!(cluster.client(0, TIMEOUT).await.invoke(&dequeue).await, Outcome::Ok(Value::Int(1)));
+            for expected in rest.iter().copied().map(Value::Int).chain([Value::Nil]) {
+                assert_eq!(client.invoke(&dequeue).await, Outcome::Ok(expected), "{queue}, {delivery}");
+            }
+        }
+    }
+}
+
+/// Starts three nodes as on hosts, and checks that only the target's clients can use `ports`.
+async fn assert_password_protects(target: impl Target, options: &[(&str, &str)], ports: &[u16]) {
+    let mut cluster = Cluster::new(target, 3, options);
+    let logs: Vec<_> = cluster.nodes.iter_mut().filter_map(|node| node.log.take()).collect();
+    cluster.start_all().await;
+    assert_eq!(cluster.target.assemble(&cluster.nodes, &cluster.options).await, Ok(()));
+    let outcome = cluster.client(1, TIMEOUT).await.invoke(&Op::new("acquire", Value::Nil)).await;
+    assert!(matches!(outcome, Outcome::Ok(_)), "{outcome:?}");
+
+    let node = &cluster.nodes[0];
+    for port in ports {
+        let anonymous = targets::clients::redis::Redis::default();
+        let error = anonymous.status(&format!("{}:{port}", node.client)).await.unwrap_err();
+        assert!(error.reason.starts_with("NOAUTH"), "{error}");
+    }
+    let spec = cluster.target.process(node, &cluster.nodes, "data".as_ref(), &cluster.options).unwrap();
+    let config = logs[0].with_file_name(&spec.files[0].path);
+    assert_eq!(config.parent().unwrap().metadata().unwrap().mode() & 0o777, 0o700);
+    let config = std::fs::read_to_string(config).unwrap();
+    let password = config.lines().find_map(|line| line.strip_prefix("requirepass ")).unwrap();
+    assert!(!format!("{:?} {:?}", spec.args, spec.env).contains(password));
+    assert!(logs.iter().all(|log| !std::fs::read_to_string(log).unwrap().contains(password)));
+}
+
+#[tokio::test]
+async fn servers_outside_the_sandbox_need_a_password() {
+    if have("redis-server", "redis-server") {
+        assert_password_protects(Redis::default(), &[("down-after", "10s")], &[6379, 26379]).await;
+        assert_password_protects(RedisLock::default(), &[("ttl", "8s"), ("server-timeout", "2s")], &[6379])
+            .await;
+    }
 }
