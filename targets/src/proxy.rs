@@ -5,7 +5,8 @@
 //! listeners.
 //!
 //! The task determines whose connection it is: code inside [`Proxy::scope`] connects as that client, to
-//! whichever address a server sends it, and all other code connects directly.
+//! whichever address a server sends it, and all other code connects directly. That includes the tasks
+//! that a client spawns.
 //!
 //! | Module | Contents |
 //! |---|---|
@@ -41,7 +42,7 @@ const DELIVERY_LIMIT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 tokio::task_local! {
-    static CALLER: Option<Caller>;
+    static CALLER: Caller;
 }
 
 /// The client on whose behalf a task connects.
@@ -53,7 +54,7 @@ struct Caller {
 
 impl Caller {
     fn current() -> Option<Self> {
-        CALLER.try_with(Clone::clone).ok().flatten()
+        CALLER.try_with(Clone::clone).ok()
     }
 }
 
@@ -98,7 +99,7 @@ impl Proxy {
         client: u32,
         future: F,
     ) -> impl Future<Output = F::Output> + use<F> {
-        CALLER.scope(Some(Caller { proxy: Arc::clone(self), client }), future)
+        CALLER.scope(Caller { proxy: Arc::clone(self), client }, future)
     }
 
     /// Applies `rule` to current and future connections. It replaces any rule with the same `id` and
@@ -121,7 +122,7 @@ impl Proxy {
     }
 
     /// Removes a rule. When this returns, the requests that it held are delivered or discarded, unless
-    /// another rule applies to their connection.
+    /// another rule holds them too.
     pub async fn heal(&self, id: u64) -> Effects {
         let (rule, mut pending) = {
             let mut state = lock(&self.state);
@@ -197,16 +198,6 @@ pub(crate) async fn connect(address: &str) -> io::Result<Box<dyn Transport>> {
         Some(Caller { proxy, client }) => Ok(Box::new(proxy.connect(client, address).await?)),
         None => transport::connect(address).await,
     }
-}
-
-/// Makes a future that will run in another task connect as the current client.
-pub(crate) fn inherit<F: Future>(future: F) -> impl Future<Output = F::Output> {
-    CALLER.scope(Caller::current(), future)
-}
-
-/// Makes a future connect directly, also within a client.
-pub(crate) fn bypass<F: Future>(future: F) -> impl Future<Output = F::Output> {
-    CALLER.scope(None, future)
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

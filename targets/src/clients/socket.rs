@@ -46,14 +46,6 @@ impl Socket {
             Socket::Secure(stream) => stream.get_ref().0.unread() != Unread::Closed,
         }
     }
-
-    /// Returns the application protocol that the TLS handshake chose.
-    pub(crate) fn alpn(&self) -> Option<&[u8]> {
-        match self {
-            Socket::Plain(_) => None,
-            Socket::Secure(stream) => stream.get_ref().1.alpn_protocol(),
-        }
-    }
 }
 
 fn tls_error(error: &io::Error) -> Option<&TlsError> {

@@ -180,6 +180,15 @@ impl Editor<'_> {
             self.pair(host, port)?;
             self.host_fields(header);
         }
+        // Sentinel also describes a replica by its primary, and names it by its address.
+        if let Some((host, port)) = self.field(header, "master-host").zip(self.field(header, "master-port")) {
+            self.pair(host, port)?;
+            if let Some(name) = self.field(header, "name")
+                && let Some(address) = self.address(self.frame.text(name))?
+            {
+                self.edits.push((name, address));
+            }
+        }
         Ok(())
     }
 
@@ -281,6 +290,11 @@ mod tests {
                 "LRANGE k 0 1;SENTINEL get-master-addr-by-name m",
                 ">2;$invalidate;_;*2;$db;$7001;*2;$db;$7001",
                 ">2;$invalidate;_;*2;$db;$7001;*2;$HERE;$2",
+            ),
+            (
+                "SENTINEL replicas m",
+                "*1;%3;$name;$db:7001;$master-host;$db;$master-port;$7000",
+                "*1;%3;$name;$HERE:2;$master-host;$HERE;$master-port;$1",
             ),
             ("SENTINEL masters", "*1;*6;$name;$ip;$ip;$db;$port;$7000", "*1;*6;$name;$ip;$ip;$HERE;$port;$1"),
             (

@@ -92,10 +92,14 @@ impl Connection {
         self.wake();
     }
 
-    /// Returns whether no fault applies any more, but the server may still get or execute a held request.
+    /// Returns whether the server may still get or execute a request that no fault holds any more.
     pub(super) fn is_delivering(&self) -> bool {
-        let is_pending = !self.requests.is_empty() || self.delivered_late_at.is_some();
-        is_pending && self.rules.is_empty() && matches!(self.server, ServerEnd::Open(_))
+        let is_pending = match self.requests.front(self.closed_at) {
+            Front::Due(_) => true,
+            Front::Held(_) => false,
+            Front::Empty => self.delivered_late_at.is_some(),
+        };
+        is_pending && !self.is_cut(Direction::Request) && matches!(self.server, ServerEnd::Open(_))
     }
 
     pub(super) fn reset(&mut self) {

@@ -57,7 +57,9 @@ impl Setup {
     async fn pair(&self, client: u32, is_program: bool) -> (Box<dyn Transport>, TcpStream) {
         let connecting = async {
             match is_program {
-                true => bypass(connect(&expose(&self.address, Announcements::Opaque).await.unwrap())).await,
+                true => {
+                    transport::connect(&expose(&self.address, Announcements::Opaque).await.unwrap()).await
+                }
                 false => connect(&self.address).await,
             }
         };
