@@ -3,6 +3,7 @@
 //! This needs no cluster, so a stored run can be checked again on another machine or by a later version.
 
 mod clients;
+mod evictions;
 mod explanation;
 mod hints;
 mod runner;
@@ -107,6 +108,7 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
     if input.is_run && !(is_finished && has_final_read(history, &log) == Some(true)) {
         unfinished::retract_unproven(&mut checker_results);
     }
+    evictions::retract(&log, &mut checker_results);
     check_run(&input, &log, &mut checker_results, &mut coverage);
     let mut results = RunResults {
         headline: Headline::of(&checker_results, input.history, &log),

@@ -9,13 +9,13 @@
 //! | `system` | the servers that are known so far |
 //! | `failover` | the clients of a dead etcd member |
 //! | `access` | what a client program is told |
-//! | `keys` | the keys of a run |
+//! | `footprint` | the keys of a run, their removal, and warnings about the servers |
 
 mod access;
 mod contact;
 mod drills;
 mod failover;
-mod keys;
+mod footprint;
 mod login;
 mod options;
 mod probe_etcd;
@@ -50,6 +50,7 @@ use crate::target::{
     Access, Bug, Contact, NodeAddress, NodeStatus, OptionError, ProcessSpec, ServerInfo, Target,
     TargetOption, TargetOptions,
 };
+pub use footprint::{Footprint, Memory, Record};
 pub(crate) use report::Role;
 pub use settings::FROM_ENVIRONMENT;
 use settings::{Arguments, Settings};
@@ -61,9 +62,10 @@ pub struct Endpoints {
     kind: Kind,
     arguments: Arguments,
     workloads: Vec<&'static str>,
-    /// The key prefix to use without `--opt prefix`.
-    default_prefix: String,
+    /// The unique part of the key prefix, which follows `--opt prefix`.
+    run_prefix: String,
     system: OnceLock<Arc<System>>,
+    footprint: OnceLock<Arc<Footprint>>,
     redlock: Option<RedlockClients>,
 }
 
@@ -97,9 +99,10 @@ impl Endpoints {
             kind,
             arguments,
             system: OnceLock::new(),
+            footprint: OnceLock::new(),
             workloads: workloads::supported_by(&capabilities),
             redlock: None,
-            default_prefix: format!("stormglass-{seed}-{now:x}/"),
+            run_prefix: format!("stormglass-{seed}-{now:x}/"),
         })
     }
 
@@ -117,13 +120,10 @@ impl Endpoints {
     }
 
     fn resolve(&self, options: &TargetOptions) -> Result<Settings, OptionError> {
-        let prefix = options.get("prefix").unwrap_or(&self.default_prefix).to_owned();
-        if prefix.is_empty() {
-            return reject(
-                "--opt prefix: an empty prefix would match every key on the server; omit the option"
-                    .to_owned(),
-            );
-        }
+        let prefix = match options.get("prefix") {
+            Some("") => return reject("--opt prefix: the prefix is empty; omit the option".to_owned()),
+            chosen => [chosen.unwrap_or_default(), &self.run_prefix].concat(),
+        };
         Settings::read(&self.arguments, prefix, options).or_else(reject)
     }
 
@@ -142,6 +142,10 @@ impl Endpoints {
     /// Returns the system once the options are known.
     pub(crate) fn known_system(&self) -> Option<&Arc<System>> {
         self.system.get()
+    }
+
+    fn footprint_on(&self, system: Arc<System>, options: &TargetOptions) -> Arc<Footprint> {
+        Arc::clone(self.footprint.get_or_init(|| Arc::new(Footprint::new(system, options.op_timeout))))
     }
 
     fn address(&self, node: &NodeAddress) -> Result<String, String> {
@@ -225,7 +229,6 @@ impl Target for Endpoints {
             let checked = redis.usage.acknowledgements.check_servers(&redis.dialer, &contact.addresses);
             checked.await.or_else(reject)?;
         }
-        keys::check_unused(&system).await.or_else(reject)?;
         Ok(system.contact().cloned())
     }
 
@@ -286,10 +289,11 @@ impl Target for Endpoints {
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
         let system = self.system(options).map_err(|error| error.reason)?;
+        let footprint = self.footprint_on(Arc::clone(&system), options);
         let redis = system.redis().cloned();
         if let (Some(redlock), Some(redis)) = (&self.redlock, &redis) {
             let servers = system.servers().into_iter().map(|server| server.address).collect();
-            return redlock.open(servers, redis, process, options);
+            return redlock.open(servers, redis, process, options).map(|client| footprint.track(client));
         }
         let protocol = system.protocol();
         self.address(cluster.get(home).ok_or("there is no such endpoint")?)?;
@@ -323,7 +327,7 @@ impl Target for Endpoints {
             Route::Home => Box::new(failover::Failover::new(system, home, open)),
             Route::Anywhere | Route::Primary => open(home),
         };
-        Ok(client)
+        Ok(footprint.track(client))
     }
 
     async fn try_client(&self, _cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
@@ -332,7 +336,11 @@ impl Target for Endpoints {
 
     async fn leave(&self, options: &TargetOptions) -> Result<(), String> {
         let system = self.system(options).map_err(|error| error.reason)?;
-        keys::remove(&system).await
+        self.footprint_on(system, options).leave().await
+    }
+
+    fn footprint(&self, options: &TargetOptions) -> Option<Arc<Footprint>> {
+        Some(self.footprint_on(self.system(options).ok()?, options))
     }
 }
 

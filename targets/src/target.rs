@@ -266,6 +266,11 @@ pub trait Target: Send + Sync {
         Ok(())
     }
 
+    /// Returns the list of the run's keys, if the servers already existed and have other users.
+    fn footprint(&self, _options: &TargetOptions) -> Option<std::sync::Arc<crate::endpoints::Footprint>> {
+        None
+    }
+
     /// Returns the supported cluster sizes.
     fn nodes(&self) -> RangeInclusive<usize> {
         1..=usize::MAX

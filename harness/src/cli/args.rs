@@ -105,9 +105,10 @@ pub enum Command {
   stormglass doctor
   stormglass doctor --node root@db1")]
     Doctor(DoctorArgs),
-    /// Remove Docker containers and networks left by aborted runs
+    /// Remove what aborted runs left in Docker, on hosts, or in Redis or etcd
     #[command(after_help = "Examples:
-  stormglass clean --dry-run")]
+  stormglass clean --dry-run
+  stormglass clean --endpoint redis://db1:6379")]
     Clean(CleanArgs),
     /// Generate shell completions or man pages
     #[command(after_help = "Examples:

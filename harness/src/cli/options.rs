@@ -68,7 +68,22 @@ pub struct CheckOptions {
 /// Additional flags of `stormglass clean`.
 #[derive(Debug, Clone, Default, Args)]
 #[non_exhaustive]
+#[command(group = clap::ArgGroup::new("servers").multiple(true).conflicts_with_all(["images", "hosts"]))]
 pub struct CleanOptions {
+    /// The system at --endpoint: redis, redis-lock or etcd [default: redis, then etcd]
+    #[arg(requires = "servers")]
+    pub target: Option<String>,
+    /// Remove the keys of aborted runs from this Redis or etcd, given as for `run`
+    ///
+    /// --run then also accepts the directory of a run.
+    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = targets::endpoints::FROM_ENVIRONMENT, group = "servers", help_heading = "Existing servers")]
+    pub endpoint: Vec<String>,
+    /// Set an option of the connection, or the runs' `prefix` (repeatable)
+    #[arg(long, value_name = "NAME=VALUE", requires = "servers", help_heading = "Existing servers")]
+    pub opt: Vec<String>,
+    /// Read endpoints and options from a TOML file
+    #[arg(long, value_name = "FILE", group = "servers", help_heading = "Existing servers")]
+    pub opt_file: Option<PathBuf>,
     /// Remove node directories and uploaded binaries from this SSH host (repeatable)
     #[arg(long = "node", value_name = "HOST", conflicts_with = "images", help_heading = "SSH")]
     pub hosts: Vec<SshHost>,

@@ -1,5 +1,6 @@
-//! `stormglass clean`: removes the Docker resources of aborted runs.
+//! `stormglass clean`: removes what aborted runs left in Docker, on hosts or on existing servers.
 
+mod endpoints;
 mod hosts;
 
 use crate::backend::docker::DockerError;
@@ -24,6 +25,9 @@ pub fn clean_with(args: &CleanArgs, options: &CleanOptions) -> Exit {
             return print_error(Exit::HarnessFailure, &format_args!("cannot start the runtime: {error}"));
         }
     };
+    if !options.endpoint.is_empty() || options.opt_file.is_some() {
+        return runtime.block_on(endpoints::clean(args, options));
+    }
     if !options.hosts.is_empty() {
         return runtime.block_on(hosts::clean(args, options));
     }

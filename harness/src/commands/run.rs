@@ -31,6 +31,7 @@ use crate::plan::Plan;
 use crate::plan::endpoints::Servers;
 use crate::recorder::Recorder;
 use crate::run::execute::{ExecuteError, crash_recorder};
+use crate::run::shared::journal::KeyRemover;
 use crate::run::{Progress, Verbosity, execute};
 
 /// The message for the first Ctrl-C.
@@ -107,6 +108,8 @@ fn run_on(
     };
     let dir = RunDir::create(&plan.out, name)?;
     start_log(&dir, args.verbose)?;
+    let key_remover = KeyRemover::start(plan, &dir)
+        .map_err(|error| format!("cannot prepare the removal of the run's keys: {error}"))?;
     let mut progress = Progress::start(if args.quiet { Verbosity::Quiet } else { Verbosity::Normal });
     let interrupt = Interrupt::default();
     interrupt.listen(progress.deferred_println(INTERRUPTED))?;
@@ -141,6 +144,9 @@ fn run_on(
             execute(plan, environment?, &runtime, &recorder, expected_crashes, &progress, &interrupt);
         ran.map_err(AnyError::from)
     });
+    if let Some(key_remover) = key_remover {
+        key_remover.stop();
+    }
     if let Some(error) = ran.as_ref().err().filter(|error| !error.is::<Interrupted>()) {
         let reason = Some(StrictString(error.to_string()));
         runner::record_event(&recorder, &HarnessFailureEvent { reason });
@@ -255,8 +261,13 @@ fn start_log(dir: &RunDir, verbose: bool) -> Result<(), AnyError> {
     use tracing_subscriber::{Layer, filter::LevelFilter, fmt};
     let file = dir.create_log()?;
     let to_file = fmt::layer().with_ansi(false).with_writer(Arc::new(file)).with_filter(LevelFilter::INFO);
-    let to_stderr = verbose
-        .then(|| fmt::layer().with_target(false).with_writer(std::io::stderr).with_filter(LevelFilter::INFO));
+    let to_stderr = verbose.then(|| {
+        fmt::layer()
+            .with_target(false)
+            .with_writer(std::io::stderr)
+            .log_internal_errors(false)
+            .with_filter(LevelFilter::INFO)
+    });
     tracing_subscriber::registry().with(to_file).with(to_stderr).try_init()?;
     Ok(())
 }

@@ -24,7 +24,7 @@ pub(crate) enum Servers {
 }
 
 /// Returns a target that connects to running servers of the same system.
-pub(super) fn target(
+pub(crate) fn target(
     target: &dyn Target,
     addresses: &[String],
     seed: u64,

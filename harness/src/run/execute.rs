@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use results::nemesis::events::{
@@ -32,7 +33,8 @@ use super::rate::Rate;
 use super::recovery::UntilServing;
 use super::servers::ServerLog;
 use super::settle::Settled;
-use crate::backend::{Backend, Environment, Links, TeardownError};
+use super::shared::SharedServers;
+use crate::backend::{Environment, Links, TeardownError};
 use crate::interrupt::Interrupt;
 use crate::nemesis::runner::expected_crashes::ExpectedCrashes;
 use crate::nemesis::runner::{LoadStatus, MAX_EXTENSION, record_event};
@@ -123,7 +125,9 @@ pub fn execute(
     progress.watch(Arc::clone(recorder), Arc::clone(&runner));
 
     let servers = ServerLog::new(&cluster, recorder);
+    let shared = SharedServers::of(plan, recorder, interrupt);
     let phases = Phases {
+        shared: shared.as_ref(),
         servers: &servers,
         plan,
         cluster: &cluster,
@@ -147,15 +151,18 @@ pub fn execute(
     if let Some(traffic) = links.traffic() {
         runner::record(recorder, Traffic::NAME, traffic, None, None);
     }
-    // Delete keys only if the client test confirmed that none existed before. Otherwise they may be the
-    // user's.
-    let cleaned = match phases.clients_started.get() {
-        true => fault_runtime.block_on(plan.target.leave(&plan.options)),
-        false => Ok(()),
-    };
+    let has_written = phases.clients_started.get();
+    let mut cleaned = Ok(());
+    if has_written && shared.is_none() {
+        cleaned = fault_runtime.block_on(plan.target.leave(&plan.options));
+    }
     fault_runtime.block_on(cluster.teardown());
     progress.unwatch();
     let closed = fault_runtime.block_on(keeper.close());
+    // Until it is closed, the proxy can deliver a delayed write.
+    if let Some(shared) = shared.as_ref().filter(|_| has_written) {
+        cleaned = shared.leave(fault_runtime);
+    }
     let closed = match (closed, cleaned) {
         (closed, Ok(())) => closed,
         (Ok(()), Err(left)) => Err(TeardownError(vec![left])),
@@ -185,6 +192,7 @@ pub fn crash_recorder(recorder: &Arc<Recorder>, expected_crashes: &Arc<ExpectedC
 }
 
 struct Phases<'a> {
+    shared: Option<&'a SharedServers<'a>>,
     servers: &'a ServerLog,
     plan: &'a Plan,
     cluster: &'a Arc<Cluster>,
@@ -214,6 +222,7 @@ impl Phases<'_> {
                 biased;
                 (node, loss) = self.cluster.lost(), if failure.is_none() => failure = Some(self.note_loss(node, loss)),
                 () = user.raised(), if !self.interrupt.is_raised() => {}
+                Some(()) = OptionFuture::from(self.shared.map(SharedServers::exit_requested)) => return Ok(()),
                 // Any other error after a loss is its consequence.
                 result = &mut phases => return failure.map_or(result, Err),
             }
@@ -259,6 +268,10 @@ impl Phases<'_> {
             () = self.interrupt.raised() => return Ok(()),
         }
 
+        if let Some(shared) = self.shared {
+            let warnings = shared.enter(fault_runtime).await?;
+            warnings.iter().for_each(|warning| self.progress.warn(self.recorder, warning));
+        }
         self.servers.refresh().await;
         let clients = self.clients();
         tokio::select! {
@@ -399,7 +412,7 @@ impl Phases<'_> {
         }
         let clients = compared(self.plan.workload.as_ref(), self.clients());
         Load::start_on(
-            if matches!(self.plan.backend, Backend::Endpoints) { Servers::Shared } else { Servers::Own },
+            if self.shared.is_some() { Servers::Shared } else { Servers::Own },
             Arc::clone(&self.programs),
             LoadOptions {
                 concurrency: self.plan.concurrency,

@@ -9,6 +9,7 @@
 //! | `rate` | applies `--rate` after the load |
 //! | [`recovery`] | detects that the system serves requests again |
 //! | `settle` | waits for failovers before the final reads |
+//! | `shared` | warnings and cleanup on existing servers |
 //! | [`monitor`] | records primaries and log growth |
 //! | [`progress`] | the progress display |
 
@@ -25,6 +26,7 @@ pub(crate) mod rate;
 pub mod recovery;
 mod servers;
 mod settle;
+pub(crate) mod shared;
 
 pub use execute::{ExecuteError, execute};
 pub use progress::{Progress, Verbosity};

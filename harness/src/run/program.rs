@@ -58,7 +58,13 @@ impl RunClients {
 impl OpenClient for RunClients {
     async fn open(&self, home: usize, process: Process) -> Result<Box<dyn Client>, String> {
         match &self.command {
-            Some(command) => Ok(Box::new(self.program(command, home, process).await?)),
+            Some(command) => {
+                let client: Box<dyn Client> = Box::new(self.program(command, home, process).await?);
+                Ok(match self.own.target.footprint(&self.own.options) {
+                    Some(footprint) => footprint.track(client),
+                    None => client,
+                })
+            }
             None => self.own.open(home, process).await,
         }
     }

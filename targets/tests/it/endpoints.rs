@@ -53,20 +53,18 @@ fn write() -> Op {
     Op::new("write", Value::pair("r1", 1))
 }
 
-/// Checks that a run can write, rejects a prefix in use, and deletes only its own keys.
+/// Checks that a run can write, and deletes only its own keys even if another has the same prefix.
 async fn assert_cleans_up_only_its_keys(kind: Kind, address: &str, options: &[(&str, &str)]) {
-    let with = |prefix| EndpointRun::new(kind, address, &[options, &[("prefix", prefix)]].concat());
-    // `[` is special in Redis patterns and must be escaped.
-    let (neighbour, subject) = (with("a[b/theirs/"), with("a[b/ours/"));
+    let run = || EndpointRun::new(kind, address, &[options, &[("prefix", "a[b/")]].concat());
+    let (neighbour, subject) = (run(), run());
     for run in [&neighbour, &subject] {
         assert_eq!(run.preflight().await, Ok(()));
         assert!(matches!(run.client().await.invoke(&write()).await, Outcome::Ok(_)));
     }
-    let occupied = subject.preflight().await.unwrap_err();
-    assert!(occupied.contains("a[b/ours/") && occupied.contains("--opt prefix"), "{occupied}");
     assert_eq!(subject.leave().await, Ok(()));
-    assert_eq!(subject.preflight().await, Ok(()), "no keys remain");
-    assert!(neighbour.preflight().await.is_err(), "other prefixes are untouched");
+    let read = Op::new("read", Value::pair("r1", Value::Nil));
+    assert_eq!(subject.client().await.invoke(&read).await, Outcome::Ok(read.value.clone()));
+    assert_eq!(neighbour.client().await.invoke(&read).await, Outcome::Ok(write().value));
     assert_eq!(neighbour.leave().await, Ok(()));
 }
 

@@ -1,4 +1,5 @@
-//! Finds and deletes the keys of a run.
+//! Finds and deletes keys by a scan, for users of the exported `Protocol` methods. Runs never scan: they
+//! list their keys in a [`Footprint`](crate::endpoints::Footprint).
 
 use super::{RedisProtocol, RespConnection, unexpected};
 use crate::clients::definite::ClientError;

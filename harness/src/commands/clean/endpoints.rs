@@ -1,0 +1,154 @@
+//! `stormglass clean --endpoint`: removes the keys of aborted runs from existing servers.
+
+use std::fs::File;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use results::text::visible;
+use targets::endpoints::{FROM_ENVIRONMENT, Footprint, Record};
+use targets::{Target, TargetOptions};
+
+use crate::backend::docker::owner::{ControllerState, Owner};
+use crate::cli::args::CleanArgs;
+use crate::cli::opt_file::OptFile;
+use crate::cli::options::CleanOptions;
+use crate::commands::print_error;
+use crate::exit::Exit;
+use crate::output;
+use crate::plan::{PlanError, endpoints, target_by_name};
+use crate::run::shared::journal::{self, JOURNAL};
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Parts of the errors by which a server shows that it is a Redis.
+const REDIS_ERRORS: [&str; 7] =
+    ["NOAUTH", "WRONGPASS", "NOPERM", "ERR ", "Sentinel", "replica", "one system"];
+
+pub(super) async fn clean(args: &CleanArgs, options: &CleanOptions) -> Exit {
+    let found = async {
+        let from_dir = args.run.as_deref().filter(|run| run.contains('/') || Path::new(run).is_dir());
+        Ok::<_, String>((from_dir.map(read_journal).transpose()?, connect(options).await?))
+    };
+    let (footprint, records) = match found.await {
+        Err(error) => return print_error(Exit::BadInput, &visible(&error)),
+        Ok((Some(record), footprint)) => (footprint, vec![record]),
+        Ok((None, footprint)) => match records(&footprint, args.run.as_deref()).await {
+            Ok(records) => (footprint, records),
+            Err(error) => {
+                let error = format!(
+                    "cannot list the runs ({error}); check --opt prefix, or give a run's directory with --run"
+                );
+                return print_error(Exit::HarnessFailure, &visible(&error));
+            }
+        },
+    };
+    if records.is_empty() {
+        output::out("nothing to remove");
+    }
+    let mut exit = Exit::Valid;
+    for record in &records {
+        let id = record.id();
+        let (keys, outcome) = match reason_to_keep(record).filter(|_| !args.all && args.run.is_none()) {
+            Some(reason) => {
+                output::out(format_args!("run {id}: skipped, {reason}; add `--run {id}` to remove it"));
+                continue;
+            }
+            None if args.dry_run => (footprint.count(record).await, "would be removed"),
+            None => (footprint.remove(record).await, "removed"),
+        };
+        match keys {
+            Ok(1) => output::out(format_args!("run {id}: 1 key: {outcome}")),
+            Ok(keys) => output::out(format_args!("run {id}: {keys} keys: {outcome}")),
+            Err(error) => {
+                exit = print_error(
+                    Exit::HarnessFailure,
+                    &format_args!("run {id}: keys may remain ({})", visible(&error)),
+                );
+            }
+        }
+    }
+    exit
+}
+
+fn read_journal(dir: &str) -> Result<Record, String> {
+    let path = Path::new(dir).join(JOURNAL);
+    if !path.is_file() {
+        return Err(format!(
+            "--run {dir}: there is no {JOURNAL}; give the ID or the directory of a run with --endpoint"
+        ));
+    }
+    File::open(&path).and_then(journal::read).map_err(|error| format!("{}: {error}", path.display()))
+}
+
+async fn records(footprint: &Footprint, id: Option<&str>) -> Result<Vec<Record>, String> {
+    let mut records = Vec::new();
+    for record in footprint.records().await? {
+        match record {
+            Ok(record) if id.is_none_or(|id| id == record.id()) => records.push(record),
+            Ok(_) => {}
+            Err(error) => output::err(format_args!("warning: {}; it is left as it is", visible(&error))),
+        }
+    }
+    Ok(records)
+}
+
+fn reason_to_keep(record: &Record) -> Option<String> {
+    let owner = Owner::of(&record.owner.clone().into_iter().collect()).unwrap_or_default();
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    match owner.controller_state(true) {
+        ControllerState::Gone => None,
+        ControllerState::Lives => Some(format!("process {} is running it", owner.pid)),
+        ControllerState::Elsewhere => record.expires.checked_sub(now).map(|seconds| {
+            format!("another container, machine or user may be running it for {seconds} s more")
+        }),
+    }
+}
+
+/// Contacts the servers. Without a target, it tries each protocol that fits the arguments.
+async fn connect(options: &CleanOptions) -> Result<Arc<Footprint>, String> {
+    let (mut addresses, mut pairs) = (options.endpoint.clone(), options.opt.clone());
+    if let Some(path) = &options.opt_file {
+        OptFile::read(path)?.apply(&mut addresses, &mut pairs);
+    }
+    let names = match options.target.as_deref() {
+        _ if addresses.is_empty() => return Err("--opt-file has no endpoint; add --endpoint".to_owned()),
+        Some(name) => vec![name],
+        None if addresses.iter().any(|address| address == FROM_ENVIRONMENT) => {
+            return Err(
+                "--endpoint without an address needs the target: `clean redis` or `clean etcd`".to_owned()
+            );
+        }
+        None => vec!["redis", "etcd"],
+    };
+    let split = |pair: &String| pair.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let pairs = pairs.iter().map(split).collect::<Option<_>>().ok_or("--opt: expected NAME=VALUE")?;
+    let settings = TargetOptions { options: pairs, op_timeout: REQUEST_TIMEOUT, ..TargetOptions::default() };
+    let (mut unfit, mut errors) = (Vec::new(), Vec::new());
+    for name in names {
+        match target(name, &addresses, &options.opt) {
+            Err(error) => unfit.push((name, error.to_string())),
+            Ok(target) => match target.connect(&settings).await {
+                Ok(_) => return target.footprint(&settings).ok_or(format!("{name} keeps no list of keys")),
+                Err(error) if REDIS_ERRORS.iter().any(|text| error.reason.contains(text)) => {
+                    return Err(error.reason);
+                }
+                Err(error) => errors.push((name, error.reason)),
+            },
+        }
+    }
+    let errors = if errors.is_empty() { unfit } else { errors };
+    Err(match errors.as_slice() {
+        [(first, one), (second, other)] if one != other => format!("as {first}: {one}. As {second}: {other}"),
+        _ => errors.into_iter().next().unwrap_or_default().1,
+    })
+}
+
+/// Only the `typed` options must be the target's, because a file may also have those of a workload.
+fn target(name: &str, addresses: &[String], typed: &[String]) -> Result<Arc<dyn Target>, PlanError> {
+    let target = endpoints::target(target_by_name(name)?.as_ref(), addresses, 0)?;
+    let known: Vec<_> = target.options().iter().map(|option| option.name).collect();
+    match typed.iter().filter_map(|pair| pair.split('=').next()).find(|name| !known.contains(name)) {
+        Some(unknown) => Err(PlanError::unknown("option", unknown, &known)),
+        None => Ok(target),
+    }
+}
