@@ -155,7 +155,10 @@ fn a_run_under_nohup_ignores_sighup() {
 fn an_interrupted_suite_leaves_no_keys() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
-    let case = format!("[[case]]\nname = 'a'\nrun = 'redis --endpoint {} -t 2m'\n", redis.address());
+    let case = format!(
+        "[[case]]\nname = 'a'\nexpect = 'valid'\nrun = 'redis --endpoint {} -t 2m'\n",
+        redis.address()
+    );
     let mut command =
         stormglass(["suite", &dir.file("suite.toml", &case), "--runs", "2", "--jobs", "2", "--out"]);
     command.arg(dir.out()).process_group(0);
