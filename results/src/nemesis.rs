@@ -200,12 +200,22 @@ impl Attempt {
     /// Returns a label such as `clock (strobe): n2` or `partition (primaries): n1 cut off`.
     pub fn label(&self) -> String {
         let kind = self.kind.as_ref().map_or(String::new(), |kind| format!(" ({kind})"));
-        let affected = match self.nodes.join(" ") {
+        let affected = match self.affected().join(" ") {
             nodes if nodes.is_empty() => nodes,
             nodes if self.class == "partition" => format!(": {nodes} cut off"),
             nodes => format!(": {nodes}"),
         };
         format!("{}{kind}{affected}", self.class)
+    }
+
+    /// Returns what to show as affected: the nodes, or else a client process or the servers that no
+    /// client can reach.
+    pub(crate) fn affected(&self) -> Vec<String> {
+        match self.evidence.as_ref().and_then(|evidence| evidence["process"].as_u64()) {
+            _ if !self.nodes.is_empty() => self.nodes.clone(),
+            Some(process) => vec![format!("process {process}")],
+            None => Vec::read(&self.value["grudge"]["clients"]),
+        }
     }
 }
 
@@ -383,6 +393,18 @@ mod tests {
             log.marks.iter().map(|mark| mark.f.as_str()).collect::<Vec<_>>(),
             ["start-partition", "kill"]
         );
+    }
+
+    #[test]
+    fn labels_name_unreachable_servers_and_client_processes() {
+        let log = NemesisLog::of(&history(
+            r#"
+{"time":1,"process":"nemesis","type":"info","f":"partition","value":{"action":"install","grudge":{"clients":["n2"],"n2":["clients"]}}}
+{"time":2,"process":"nemesis","type":"info","f":"pause","value":{"action":"install","kind":"clients"},"evidence":{"process":4}}
+"#,
+        ));
+        let labels: Vec<String> = log.attempts.iter().map(Attempt::label).collect();
+        assert_eq!(labels, ["partition: n2 cut off", "pause (clients): process 4"]);
     }
 
     #[test]

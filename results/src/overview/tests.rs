@@ -83,6 +83,13 @@ fn an_election_is_listed_beside_the_dead_leader() {
 }
 
 #[test]
+fn one_failed_read_does_not_extend_an_outage_to_reads() {
+    let mut events = simulate(100, |ms, _, _| (1, REFUSED.filter(|_| ms >= 1000)));
+    events.retain(|event| event.f != *"read" || event.time < 1_050_000_000);
+    assert_eq!(analyze(events).1.outages.iter().map(Outage::affected).collect::<Vec<_>>(), ["writes"]);
+}
+
+#[test]
 fn two_dead_servers_at_a_low_rate_are_not_a_total_outage() {
     let found = outages(600, |_, node, _| REFUSED.filter(|_| node != 1));
     assert_eq!(found, ["1-19 all operations on db2:6379", "1-19 all operations on db3:6379"]);

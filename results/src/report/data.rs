@@ -205,7 +205,7 @@ fn band(attempt: &Attempt, from: u64, to: Option<u64>, with_evidence: bool) -> V
         "position": attempt.position,
         "class": trimmed_text(&attempt.class, 60),
         "kind": attempt.kind.as_ref().map(|kind| trimmed_text(kind, 60)),
-        "nodes": trimmed(&json!(attempt.nodes), SMALL),
+        "nodes": trimmed(&json!(attempt.affected()), SMALL),
         "value": with_evidence.then(|| trimmed(&json!(attempt.value), SMALL)),
         "outcome": attempt.outcome,
         "reason": attempt.reason.as_ref().map(|reason| trimmed_text(reason, 400)),

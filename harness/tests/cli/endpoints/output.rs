@@ -9,7 +9,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value as Json;
 
 use crate::fixtures::{Etcd, Redis, SYSTEM, binary, eventually};
-use crate::program::{Ended, LIMIT, Running, TestDir, finish, is_ok, stormglass};
+use crate::program::{Ended, LIMIT, Running, TestDir, finish, is_installed, is_ok, schedule, stormglass};
 
 /// A run whose servers the test breaks meanwhile.
 struct Trial {
@@ -176,6 +176,23 @@ fn a_dead_shard_is_an_outage_of_that_server() {
     // The keys on the dead server could not be removed.
     assert!(output.results()["warnings"].to_string().contains(&dead), "{}", output.ended.stdout);
     assert!(output.file("summary.md").contains("**Warning:**"));
+}
+
+#[test]
+fn an_injected_fault_is_named_with_its_outage() {
+    let Some(redis) = Redis::start(&[]) else { return };
+    let (dir, address) = (TestDir::new(), redis.address());
+    let fault = serde_json::json!({"class": "partition", "kind": "unreachable", "grudge": {"clients": ["n1"], "n1": ["clients"]}});
+    let steps = schedule(&[serde_json::json!({"id": 0, "at_ms": 0, "for_ms": 500_000, "fault": fault})]);
+    let steps = dir.file("schedule.json", &steps);
+    let command =
+        dir.run(&format!("redis --endpoint {address} -t 10m --op-timeout 500ms --schedule {steps}"));
+    let mut trial = Trial { running: Running::start(command), dir };
+    eventually("the fault", || trial.dir.history().iter().any(|event| is_installed(event, "partition")));
+    trial.await_errors("");
+    let output = trial.interrupt();
+    output.assert_shows(&format!("partition (unreachable): {address} cut off"));
+    assert!(!output.ended.stdout.contains(" n1") && !output.ended.stderr.contains(" n1"));
 }
 
 #[test]

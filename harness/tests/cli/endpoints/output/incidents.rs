@@ -67,6 +67,15 @@ fn redis_pauses_its_clients_and_restarts_with_its_data() {
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
+fn redis_hands_over_to_its_replica() {
+    let Some(servers) = Redis::replicated(SYSTEM, 1, &[]) else { return };
+    let trial = on_redis(&servers[0], "-w set -t 6s");
+    assert_eq!(servers[0].request("failover"), "OK");
+    assert!(trial.end(0).file("report.html").contains("then replica, seen at"));
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
 fn redis_stays_dead() {
     let Some(mut redis) = Redis::start(&[]) else { return };
     let trial = on_redis(&redis, "-w set -t 5s --recovery-limit 1s");
