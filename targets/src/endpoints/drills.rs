@@ -19,6 +19,10 @@ impl System {
     }
 
     pub(super) async fn drill(&self, request: &DrillRequest) -> DrillOutcome {
+        if self.topology() == Topology::Cluster {
+            // `CLUSTER SLOTS` omits a replica until it has received data, as in a new cluster.
+            self.rediscover().await;
+        }
         let servers = &self.command_context().addresses;
         let Some(redis) = self.redis() else { return self.protocol().drill(request, servers).await };
         let sentinels = self.sentinels();
