@@ -168,7 +168,7 @@ impl Target for Endpoints {
     }
 
     fn bugs(&self) -> Vec<Bug> {
-        if self.redlock.is_some() { RedisLock::default().bugs() } else { Vec::new() }
+        Vec::new()
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {
