@@ -14,7 +14,8 @@
 //!   }
 //!   chain in {
 //!     type filter hook prerouting priority -300; policy accept;
-//!     ip daddr & 255.255.0.128 == 10.78.0.128  ip saddr set ip daddr & 0.0.255.255 ^ 10.79.0.0
+//!     ip saddr & 255.255.0.0 == 10.78.0.0 \
+//!       ip daddr & 255.255.0.128 == 10.78.0.128  ip saddr set ip daddr & 0.0.255.255 ^ 10.79.0.0
 //!   }
 //! }
 //! ```
@@ -68,12 +69,14 @@ impl Aliases {
         let true_node = Pattern { mask: [0, 0, 255, 0], rest: [10, 78, 0, 2] };
         let to_lane = Pattern { mask: [255, 255, 0, FIRST_LANE], rest: [10, 78, 0, FIRST_LANE] };
         let node_on_lane = Pattern { mask: [0, 0, 255, 255], rest: [10, 79, 0, 0] };
+        // A reply from a peer address belongs to a connection without an alias.
+        let from_control = Pattern { mask: [255, 255, 0, 0], rest: [10, 78, 0, 0] };
         let messages = vec![
             named(NEW_TABLE, CREATE, &[]),
             chain("out", OUTPUT_HOOK),
             chain("in", PREROUTING_HOOK),
-            rule("out", to_node, true_node, DESTINATION_AT),
-            rule("in", to_lane, node_on_lane, SOURCE_AT),
+            rule("out", None, to_node, true_node, DESTINATION_AT),
+            rule("in", Some(from_control), to_lane, node_on_lane, SOURCE_AT),
         ];
         commit(&mut aliases.netlink, "add client addresses with nftables", messages)?;
         Ok(aliases)
@@ -103,21 +106,23 @@ fn chain(name: &str, hook: u32) -> Message {
     message
 }
 
-/// Builds a rule for packets whose destination matches `like`. The rule transforms the destination with
-/// `into` and writes the result at offset `at`.
-fn rule(chain: &str, like: Pattern, into: Pattern, at: u32) -> Message {
+/// Builds a rule for packets whose source matches `from` and whose destination matches `to`. The rule
+/// transforms the destination with `into` and writes the result at offset `at`.
+fn rule(chain: &str, from: Option<Pattern>, to: Pattern, into: Pattern, at: u32) -> Message {
     let mut message = named(NEW_RULE, CREATE | APPEND, &[chain]);
     message.nest(4, |list| {
-        expression(list, "payload", |load| {
-            number(load, 1, LOADED);
-            header_field(load, DESTINATION_AT);
-        });
-        change(list, Pattern { rest: [0; 4], ..like });
-        expression(list, "cmp", |compare| {
-            number(compare, 1, CHANGED);
-            number(compare, 2, EQUAL);
-            compare.nest(3, |data| data.attribute(1, &like.rest));
-        });
+        for (field, like) in from.map(|from| (SOURCE_AT, from)).into_iter().chain([(DESTINATION_AT, to)]) {
+            expression(list, "payload", |load| {
+                number(load, 1, LOADED);
+                header_field(load, field);
+            });
+            change(list, Pattern { rest: [0; 4], ..like });
+            expression(list, "cmp", |compare| {
+                number(compare, 1, CHANGED);
+                number(compare, 2, EQUAL);
+                compare.nest(3, |data| data.attribute(1, &like.rest));
+            });
+        }
         change(list, into);
         expression(list, "payload", |write| {
             header_field(write, at);

@@ -127,11 +127,17 @@ fn a_reported_loss_is_recorded_and_fails_the_next_renewal() {
 }
 
 #[test]
-fn a_library_reaches_the_primary_that_sentinel_announces() {
-    if installed() {
-        let args = "-n 3 -c 2 --faults none --opt stall-one-in=0";
-        run_until(&TestDir::new(), EXAMPLE, args, |history| grants(history) >= 2);
+fn a_library_reaches_the_primary_that_sentinel_announces_until_a_partition() {
+    if !installed() {
+        return;
     }
+    let args = "-n 3 -c 2 --faults none --partition n1:clients --fault-interval 1s --opt stall-one-in=0";
+    run_until(&TestDir::new(), EXAMPLE, args, |history| {
+        let timed_out =
+            |event: &Json| event["error"].as_str().is_some_and(|error| error.starts_with("Timeout"));
+        grants(history) > 0
+            && history.iter().skip_while(|event| !is_installed(event, "partition")).any(timed_out)
+    });
 }
 
 #[test]
