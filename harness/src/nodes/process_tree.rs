@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::proc_scan::{ProcessId, ProcessInfo};
 
 /// Returns the processes of the server whose main process is `first`, starting with that one.
-pub(super) fn find(first: i32) -> Vec<ProcessId> {
+pub(crate) fn find(first: i32) -> Vec<ProcessId> {
     belonging_to(first, ProcessInfo::all())
 }
 

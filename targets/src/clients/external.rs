@@ -23,6 +23,7 @@ use workloads::lock::STALL_AFTER;
 use workloads::{Client, Op, Outcome};
 
 use super::lock_service::lock_lost;
+use crate::endpoints::Footprint;
 use crate::target::NodeAddress;
 use greeting::Greeting;
 use handle::Cause;
@@ -86,6 +87,8 @@ pub struct ExternalClient {
     greeting: Greeting,
     op_timeout: Duration,
     programs: Arc<Programs>,
+    /// The list of keys to remove from existing servers.
+    footprint: Option<Arc<Footprint>>,
     running: Option<ClientProcess>,
     node: Option<Name>,
 }
@@ -96,7 +99,7 @@ impl ExternalClient {
         let (programs, op_timeout) = (Programs::current(), Duration::from_millis(hello.op_timeout_ms));
         let mut greeting = Greeting::new(&hello);
         greeting.extend(&programs.greeting);
-        ExternalClient { program, greeting, op_timeout, programs, running: None, node: None }
+        ExternalClient { program, greeting, op_timeout, programs, footprint: None, running: None, node: None }
     }
 
     /// Adds both IP addresses of each node to the handshake.
@@ -138,6 +141,9 @@ impl ExternalClient {
         if !running.handshake_done {
             match timeout(self.op_timeout.mul_f64(0.75), running.answer()).await {
                 Ok(Ok(answer)) if answer.kind == Kind::Ok => {
+                    if let Some(footprint) = &self.footprint {
+                        footprint.list(&attach::listed_keys(&answer.value.unwrap_or_default())?).await?;
+                    }
                     running.handshake_done = true;
                     self.programs.add(&running.handle);
                 }

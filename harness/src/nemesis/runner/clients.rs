@@ -10,9 +10,9 @@ use tokio::time::{Instant, sleep};
 
 use super::outcome::{Healing, Injection};
 use crate::nemesis::any::ClientFault;
-use crate::nodes::process_tree::Threads;
+use crate::nodes::process_tree::{self, Threads};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long one attempt waits for a suitable operation or lock holder.
 const SEARCH_TIME: Duration = Duration::from_millis(500);
 /// How long a signal may take to show in `/proc`.
@@ -35,7 +35,9 @@ impl Clients {
         let found = wait_until(&hit, |threads| threads.are_stopped() || !hit.program.is_stopped()).await;
         let Some(found) = found.filter(Threads::are_stopped) else {
             hit.program.resume();
-            return Injection::Skipped("the client program was not seen to stop".to_owned());
+            let reason =
+                "not every process of the client stopped; its children must stay in its process group";
+            return Injection::Skipped(reason.to_owned());
         };
         evidence["stopped_threads"] = json!(found.stopped);
         self.paused.lock().unwrap_or_else(PoisonError::into_inner).insert(id, hit);
@@ -77,11 +79,12 @@ impl Clients {
     }
 }
 
-/// Returns the client's threads once they have reached the state or ended, or `None` on timeout.
+/// Returns the threads of the client and its descendants once they have reached the state or ended, or
+/// `None` on timeout.
 async fn wait_until(hit: &Hit, is_reached: impl Fn(Threads) -> bool) -> Option<Threads> {
     let deadline = Instant::now() + SIGNAL_LIMIT;
     while Instant::now() < deadline {
-        let threads = Threads::of([hit.pid]);
+        let threads = Threads::of(process_tree::find(hit.pid).iter().map(|process| process.pid));
         if threads.all == 0 || is_reached(threads) {
             return Some(threads);
         }
