@@ -299,6 +299,9 @@ impl Phases<'_> {
 
         self.phase(phase::LOAD);
         let mut generator: Box<dyn Generator> = workload.generator(&workload_options);
+        if workload.takes_turns() {
+            generator = self.rate().share(generator, self.plan.concurrency);
+        }
         if self.plan.rate > 0.0 {
             let at_rate = (&mut generator).stagger(per_second(self.plan.rate));
             self.load_under_faults(&mut load, at_rate, fault_runtime).await?;

@@ -139,7 +139,7 @@ impl Load {
             let serve = worker.serve(inbox, done.clone());
             match servers {
                 Servers::Own => tokio::task::spawn_local(serve),
-                Servers::Shared => tokio::task::spawn_local(backoff::limited(serve)),
+                Servers::Shared => tokio::task::spawn_local(backoff::limited(options.concurrency, serve)),
             };
             workers.push(calls);
         }

@@ -1,11 +1,12 @@
-//! Applies `--rate` to the phases after the load.
+//! Applies `--rate` to the phases after the load, and keeps a low rate from failing a healthy system.
 //!
 //! These phases need a number of operations, so a low rate makes them longer. That time must not count
 //! against the system: each operation that it serves extends the time limit by one interval.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use checkers::Event;
+use checkers::{Event, EventType};
 use targets::clients::backoff::is_refusal;
 use workloads::generator::per_second;
 use workloads::{Context, Generator, GeneratorExt, Next, Thread};
@@ -15,6 +16,8 @@ use workloads::{Context, Generator, GeneratorExt, Next, Thread};
 const OPERATIONS_PER_NODE: u32 = 200;
 /// The same bound for each client and node.
 const OPERATIONS_PER_CLIENT: u32 = 4;
+/// The longest time for one operation of every client that is still short compared with a lock's lease.
+const MAX_ROUND: Duration = Duration::from_millis(100);
 
 /// The rate of a run, and how much longer it can make a phase.
 #[derive(Clone, Copy)]
@@ -29,6 +32,15 @@ impl Rate {
         let interval = if rate > 0.0 { per_second(rate) } else { Duration::ZERO };
         let per_node = clients.saturating_mul(OPERATIONS_PER_CLIENT).saturating_add(OPERATIONS_PER_NODE);
         Rate { interval, max_extension: interval.saturating_mul(per_node.saturating_mul(nodes as u32)) }
+    }
+
+    /// Gives lock holders every second operation if the rate is too low for all `clients`. Their leases
+    /// would otherwise expire while the waiting clients use up the rate.
+    pub(super) fn share(self, load: Box<dyn Generator>, clients: u32) -> Box<dyn Generator> {
+        if self.interval.saturating_mul(clients) <= MAX_ROUND {
+            return load;
+        }
+        Box::new(HoldersFirst { load, held: BTreeMap::new(), was_holder: false })
     }
 
     /// Limits `phase`, which starts at `now` on the run's clock, to this rate and to `limit`.
@@ -47,6 +59,37 @@ impl Rate {
 
 fn later(time: u64, by: Duration) -> u64 {
     time.saturating_add(u64::try_from(by.as_nanos()).unwrap_or(u64::MAX))
+}
+
+struct HoldersFirst {
+    load: Box<dyn Generator>,
+    /// The number of locks that each thread has acquired and not released.
+    held: BTreeMap<Thread, u32>,
+    /// Whether the last operation went to a holder.
+    was_holder: bool,
+}
+
+impl Generator for HoldersFirst {
+    fn next(&mut self, ctx: &mut Context<'_>) -> Next {
+        if self.was_holder {
+            return self.load.next(ctx);
+        }
+        let (mut free, threads) = (ctx.free.to_vec(), ctx.threads);
+        free.sort_by_key(|thread| self.held.get(thread).is_none_or(|held| *held == 0));
+        self.load.next(&mut ctx.among(&free, threads))
+    }
+
+    fn update(&mut self, thread: Thread, event: &Event) {
+        self.load.update(thread, event);
+        let held = self.held.entry(thread).or_default();
+        match (event.event_type, event.f.as_str()) {
+            (EventType::Invoke, _) => self.was_holder = *held > 0,
+            (EventType::Info, _) => *held = 0,
+            (EventType::Ok, "acquire") => *held += 1,
+            (_, "release") => *held = held.saturating_sub(1),
+            _ => {}
+        }
+    }
 }
 
 struct Extended<G> {

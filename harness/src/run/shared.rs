@@ -77,10 +77,12 @@ impl<'a> SharedServers<'a> {
     pub(super) fn leave(&self, runtime: &Runtime) -> Result<(), String> {
         let Evictions { footprint, recorder, .. } = &*self.evictions;
         let left = runtime.block_on(async {
+            let left = self.plan.target.leave(&self.plan.options).await;
+            // The removal has found the current primaries.
             if !self.exit.requested.is_raised() {
                 self.evictions.poll().await;
             }
-            self.plan.target.leave(&self.plan.options).await
+            left
         });
         left.map_err(|error| {
             let run = if footprint.is_on_servers() {
@@ -138,8 +140,11 @@ impl Evictions {
 
     async fn poll(&self) {
         let mut counts = self.counts.lock().await;
+        let is_first = counts.is_empty();
         for server in self.footprint.memory().await.into_iter().flatten() {
-            let before = counts.insert(server.address.clone(), server.evicted).unwrap_or(server.evicted);
+            // A primary that appears later was a replica, and replicas do not evict.
+            let initial = if is_first || server.policy == "noeviction" { server.evicted } else { 0 };
+            let before = counts.insert(server.address.clone(), server.evicted).unwrap_or(initial);
             // A restart resets the counter.
             let keys = server.evicted.checked_sub(before).unwrap_or(server.evicted);
             if keys > 0 && (self.has_expiring_keys || !server.policy.starts_with("volatile")) {

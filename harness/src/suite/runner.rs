@@ -20,6 +20,7 @@ use super::stored::{self, Finished, FinishedRuns, StoredError};
 use super::{Case, Suite};
 pub use crate::cli::args::Keep;
 use crate::plan::{shell_words, without_secrets};
+use crate::run::shared::journal::{JOURNAL, has_leftovers};
 
 #[doc(hidden)]
 pub use crate::compat::commands::suite::*;
@@ -181,7 +182,7 @@ impl Runner<'_> {
                 break (run, dir);
             }
             failures.push(run.reason);
-            dir.map(std::fs::remove_dir_all);
+            dir.filter(|dir| !has_leftovers(dir)).map(std::fs::remove_dir_all);
         };
         (run.attempt, run.harness_failures) = (job.attempt, failures);
         let keeps = match self.keep {
@@ -190,7 +191,8 @@ impl Runner<'_> {
             Keep::Never => false,
         };
         match dir {
-            Some(dir) if keeps => run.folder = Some(relative_run_dir(&dir)),
+            // `clean` may need the list of keys.
+            Some(dir) if keeps || has_leftovers(&dir) => run.folder = Some(relative_run_dir(&dir)),
             // Leftover files are harmless.
             Some(dir) => drop(std::fs::remove_dir_all(dir)),
             None => {}
@@ -245,6 +247,12 @@ impl Runner<'_> {
         };
         let stdout: Json = serde_json::from_slice(&read(&mut stdout)?).unwrap_or_default();
         let dir = stdout["run"].as_str().map(PathBuf::from);
+        // On existing servers, a run with the expected result can still endanger or leave data.
+        if dir.as_ref().is_some_and(|dir| dir.join(JOURNAL).exists()) {
+            for warning in stdout["warnings"].as_array().into_iter().flatten().filter_map(Json::as_str) {
+                crate::output::err(format_args!("warning: {}", results::text::visible(warning)));
+            }
+        }
         match serde_json::from_value::<RunResults>(stdout).ok() {
             Some(results) => Ok((SuiteRun::from(&results), dir)),
             None => {

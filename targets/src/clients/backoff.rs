@@ -9,13 +9,16 @@ use std::time::Duration;
 
 use checkers::{Event, EventType};
 use tokio::time::Instant;
+use workloads::generator::per_second;
 
 use super::definite::ClientError;
 use super::lock_service::{lock_lost, stale_token};
 
-const PER_REQUEST: Duration = Duration::from_millis(100);
+const REQUESTS_PER_SECOND: f64 = 10.0;
+/// What the clients together leave for the harness's own discovery and status requests.
+const HARNESS_REQUESTS_PER_SECOND: f64 = 5.0;
 /// Bounds the pause after an operation whose many requests succeeded until the last one.
-const MAX_PAUSE: Duration = Duration::from_secs(3);
+const MAX_PAUSE: Duration = Duration::from_secs(4);
 
 tokio::task_local! {
     static REQUESTS: RefCell<Requests>;
@@ -27,15 +30,19 @@ struct Requests {
     /// The earliest time of the next request to each server.
     due: Vec<(String, Option<Instant>)>,
     was_refused: bool,
+    /// The pause that one request costs.
+    interval: Duration,
 }
 
 fn with<T>(action: impl FnOnce(&mut Requests) -> T) -> Option<T> {
     REQUESTS.try_with(|requests| action(&mut requests.borrow_mut())).ok()
 }
 
-/// Runs all operations of one client thread under the limit.
-pub async fn limited<T>(client: impl Future<Output = T>) -> T {
-    REQUESTS.scope(RefCell::default(), client).await
+/// Runs all operations of one of `clients` threads under the limit.
+pub async fn limited<T>(clients: u32, client: impl Future<Output = T>) -> T {
+    let rate = REQUESTS_PER_SECOND - HARNESS_REQUESTS_PER_SECOND / f64::from(clients.max(1));
+    let requests = Requests { interval: per_second(rate), ..Requests::default() };
+    REQUESTS.scope(RefCell::new(requests), client).await
 }
 
 /// Counts requests that are being sent to the server at `address`.
@@ -46,7 +53,7 @@ pub fn count(address: &str, requests: usize) {
             all.due.len() - 1
         });
         let (now, due) = (Instant::now(), &mut all.due[at].1);
-        let cost = PER_REQUEST * u32::try_from(requests).unwrap_or(u32::MAX);
+        let cost = all.interval * u32::try_from(requests).unwrap_or(u32::MAX);
         *due = Some((due.unwrap_or(now).max(now) + cost).min(now + MAX_PAUSE));
     });
 }
@@ -63,7 +70,7 @@ pub(crate) fn served() {
 pub(crate) fn due() -> Instant {
     let now = Instant::now();
     // The minimum covers what is not counted: failed connections and the requests of client programs.
-    with(|all| all.due.iter().filter_map(|(_, due)| *due).fold(now + PER_REQUEST, Instant::max))
+    with(|all| all.due.iter().filter_map(|(_, due)| *due).fold(now + all.interval, Instant::max))
         .unwrap_or(now)
 }
 

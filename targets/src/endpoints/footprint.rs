@@ -206,9 +206,12 @@ impl Footprint {
         loop {
             let _ = timeout(RENEWAL_INTERVAL, self.changed.notified()).await;
             if self.publish().await.is_err_and(|error| !is_permanent(&error) && !error.contains("OOM ")) {
-                sleep(RETRY_PAUSE).await;
+                // The primary may have changed.
                 self.system.rediscover().await;
-                self.changed.notify_one();
+                if self.publish().await.is_err() {
+                    sleep(RENEWAL_INTERVAL).await;
+                    self.changed.notify_one();
+                }
             }
         }
     }

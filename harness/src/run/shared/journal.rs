@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, PipeWriter, Read, Seek, SeekFrom};
+use std::path::Path;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
@@ -29,6 +30,11 @@ pub(crate) fn read(mut journal: File) -> io::Result<Record> {
     journal.take(MAX_BYTES).read_to_end(&mut bytes)?;
     let last = String::from_utf8_lossy(&bytes).lines().rev().find_map(|line| Record::parse(line).ok());
     last.ok_or_else(|| io::Error::other("it has no record of a run"))
+}
+
+/// Returns whether the run in `dir` could not remove its keys.
+pub(crate) fn has_leftovers(dir: &Path) -> bool {
+    File::open(dir.join(JOURNAL)).and_then(read).is_ok_and(|record| !record.removed)
 }
 
 /// A process that removes the run's keys once this value is dropped or the run's process is gone.

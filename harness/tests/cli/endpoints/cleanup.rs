@@ -156,7 +156,7 @@ fn an_interrupted_suite_leaves_no_keys() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     let case = format!(
-        "[[case]]\nname = 'a'\nexpect = 'valid'\nrun = 'redis --endpoint {} -t 2m'\n",
+        "title = 'a'\n[[case]]\nname = 'a'\nexpect = 'valid'\nrun = 'redis --endpoint {} -t 2m'\n",
         redis.address()
     );
     let mut command =
@@ -167,6 +167,24 @@ fn an_interrupted_suite_leaves_no_keys() {
     nix::sys::signal::killpg(nix::unistd::Pid::from_raw(running.stub() as i32), SIGINT).unwrap();
     running.end_within(LIMIT);
     eventually("the removal", || keys(&redis).is_empty());
+}
+
+#[test]
+fn a_suite_reports_leftover_keys_and_keeps_their_list() {
+    let Some(redis) = Redis::start(&[]) else { return };
+    redis.request("acl setuser default -del -unlink -hset");
+    let dir = TestDir::new();
+    let case = format!(
+        "title = 'a'\n[[case]]\nname = 'a'\nexpect = 'valid'\nrun = 'redis --endpoint {} -t 300ms'\n",
+        redis.address()
+    );
+    let mut command =
+        stormglass(["suite", &dir.file("suite.toml", &case), "--runs", "1", "--keep", "never", "--out"]);
+    command.arg(dir.out());
+    let stderr = finish(command).stderr;
+    redis.request("acl setuser default +del");
+    clean(stderr.lines().find_map(|line| line.split_once(" clean ")).expect(&stderr).1).with_code(0);
+    assert_eq!(keys(&redis), "");
 }
 
 #[test]

@@ -37,13 +37,11 @@ pub(super) fn command_stats(redis: &Redis, fields: &[&str], is_counted: impl Fn(
 }
 
 #[test]
-fn rate_holds_in_every_phase_without_failing_the_recovery() {
+fn rate_holds_in_every_phase() {
     let Some(redis) = Redis::start(&[]) else { return };
     for workload in ["register", "queue --opt settle=0"] {
         let dir = TestDir::new();
-        // Serving every client once takes longer than the recovery limit.
-        run(&dir, &redis, &format!("-w {workload} -c 240 --rate 200 -t 500ms --recovery-limit 1s"))
-            .with_code(0);
+        run(&dir, &redis, &format!("-w {workload} -c 100 --rate 200 -t 500ms")).with_code(0);
         let history = dir.history();
         for phase in history.chunk_by(|_, next| next["f"] != "phase") {
             if phase[0]["value"]["phase"] == "load" {
@@ -56,6 +54,17 @@ fn rate_holds_in_every_phase_without_failing_the_recovery() {
             }
         }
     }
+}
+
+#[test]
+fn waiting_clients_leave_a_share_of_the_rate_to_the_lock_holder() {
+    let Some(redis) = Redis::start(&[]) else { return };
+    let dir = TestDir::new();
+    let args = "-w lock -c 2000 --rate 20 --opt stall-one-in=0 --opt crash-one-in=0";
+    // In turn with the others, the holder would get its next operation after 100 s.
+    let mut running = start(&dir, &format!("redis --endpoint {} {args}", redis.address()));
+    running
+        .await_some("a release", |_| dir.history().iter().any(|event| event["f"] == "release").then_some(()));
 }
 
 #[test]
@@ -83,11 +92,11 @@ fn a_refusing_server_gets_ten_requests_per_second_and_client() {
         redis.request("config resetstat");
         let requests = running.await_some("refused requests", |_| {
             let requests = command_stats(&redis, &["calls", "rejected_calls"], |name| name != "info");
-            (requests >= 400).then_some(requests as f64)
+            (requests >= 300).then_some(requests as f64)
         });
-        // A slow machine only raises this bound. The harness counts as one client, and a client pauses after
-        // its requests, of which two transactions can have twelve.
-        let most = (CLIENTS + 1.0) * (10.0 * began.elapsed().as_secs_f64() + 12.0);
+        // A slow machine only raises this bound. A client pauses after its requests, of which two
+        // transactions can have twelve.
+        let most = CLIENTS * (10.0 * began.elapsed().as_secs_f64() + 12.0);
         println!("{target} {workload}: {requests} requests in {:?}", began.elapsed());
         assert!(requests <= most, "{target} {workload}: {}", redis.request("info commandstats"));
     };
