@@ -23,7 +23,13 @@ pub(super) const COMMON_NAME: &str =
 pub(super) fn from_server(message: &str) -> ClientError {
     // Watches and the lock service pass on the errors of inner calls in this form.
     let inner = message.strip_prefix("rpc error: code = ").and_then(|rest| rest.split_once(" desc = "));
-    let mut error = ClientError::etcd(&shorten(inner.map_or(message, |(_, inner)| inner)));
+    let message = match inner.map_or(message, |(_, inner)| inner) {
+        // The maintenance service of etcd 3.4 returns the internal form of these errors.
+        "auth: permission denied" => PERMISSION_DENIED,
+        "auth: user name is empty" => NO_USER,
+        message => message,
+    };
+    let mut error = ClientError::etcd(&shorten(message));
     if is(&error, NO_USER) {
         error.reason += "; give --opt user and --opt password, or a client certificate that names a user";
     }

@@ -28,7 +28,6 @@ pub(crate) struct Cluster {
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterMember {
     pub(crate) id: u64,
-    pub(crate) name: String,
     pub(crate) client_urls: Vec<String>,
     pub(crate) learner: bool,
 }
@@ -66,7 +65,6 @@ impl EtcdClient {
         }
         let members = list.members.into_iter().map(|member| ClusterMember {
             id: member.id,
-            name: member.name,
             client_urls: member.client_urls,
             learner: member.learner,
         });
@@ -124,7 +122,7 @@ impl EtcdClient {
     }
 
     /// Returns the names of the active alarms, or none if the user may not list them.
-    pub(crate) async fn alarms(&self, address: &str) -> Result<Vec<String>, ClientError> {
+    async fn alarms(&self, address: &str) -> Result<Vec<String>, ClientError> {
         let active = match self.dial(address).await?.call(ALARMS, &()).await {
             Err(error) if errors::is(&error, PERMISSION_DENIED) => Vec::new(),
             list => list?.alarms,
@@ -135,7 +133,7 @@ impl EtcdClient {
     }
 
     /// Checks that the user may read and write every key with the prefix. Changes nothing.
-    pub(crate) async fn check_access(&self, address: &str) -> Result<(), ClientError> {
+    async fn check_access(&self, address: &str) -> Result<(), ClientError> {
         self.count_keys(address).await?;
         // etcd checks the permissions of both branches. Without comparisons, it never runs this one.
         let delete = RequestOp {
@@ -213,12 +211,15 @@ impl EtcdClient {
         Ok(self.dial(address).await?.call(RANGE, &range).await.map_err(with_remedy)?.count.unsigned_abs())
     }
 
-    /// Deletes keys in one request, revokes the client's leases, and returns the number of keys.
+    /// Deletes keys in one request and returns their number. For the client's own prefix, also revokes
+    /// its leases.
     pub(crate) async fn delete_prefix(&self, address: &str, prefix: &str) -> Result<u64, ClientError> {
         let mut session = self.dial(address).await?;
         let done = session.call(DELETE, &deletion(prefix)?).await.map_err(with_remedy)?;
-        // Best effort: the leases expire within seconds.
-        let _ = session.revoke_all().await;
+        if prefix == self.0.settings.prefix {
+            // Best effort: the leases expire within seconds.
+            let _ = session.revoke_all().await;
+        }
         Ok(done.deleted.unsigned_abs())
     }
 }
