@@ -45,7 +45,9 @@ impl Plan {
 impl ExtraFaults {
     /// Reads the definitions. One in a `--fault-file` replaces an earlier one of the same name.
     pub(super) fn load(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<Self, PlanError> {
-        let target_file = Some(Path::new(&args.target)).filter(|_| crate::plan::is_file_name(&args.target));
+        // A pipe cannot be read a second time.
+        let target_file = Some(Path::new(&args.target))
+            .filter(|path| crate::plan::is_file_name(&args.target) && path.is_file());
         let mut commands: Vec<FaultCommand> = Vec::new();
         for file in target_file.into_iter().chain(cluster.fault_files.iter().map(|file| file.as_path())) {
             let found =

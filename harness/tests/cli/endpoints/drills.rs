@@ -121,6 +121,7 @@ fn redis_is_upgraded_with_the_primary_last() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn etcd_is_upgraded() {
     let Some((old, new)) = binary("etcd-3.4", "etcd").zip(binary("etcd-3.5", "etcd")) else { return };
     assert_eq!(upgrade("etcd -n 3", &old, &new, ["3.4.", "3.5."]).len(), 3);
