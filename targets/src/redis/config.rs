@@ -245,7 +245,7 @@ mod tests {
             (3, "transactions", "multi", "watch"),
             (3, "queue", "topic", "stream"),
             (3, "delivery", "exactly-once", "at-most-once"),
-            (3, "ttl", "1ms", "10 ms"),
+            (3, "ttl", "1ms", "10ms"),
         ] {
             let error = settings(nodes, &[(option, value)]).unwrap_err().reason;
             assert!(error.contains(expected), "{option}={value}: {error}");

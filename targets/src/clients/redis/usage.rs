@@ -29,8 +29,6 @@ pub(crate) const OPTIONS: &[TargetOption] = &[
 ];
 
 const DEFAULT_LOCK_TTL: Duration = Duration::from_secs(1);
-/// Leases are recorded in whole milliseconds, and a tenth is reserved for clock drift.
-const MIN_LOCK_TTL: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Transactions {
@@ -131,10 +129,5 @@ impl Usage {
 }
 
 fn lock_ttl(text: &str) -> Result<Duration, OptionError> {
-    let reason = match parse_duration(text) {
-        Ok(ttl) if ttl >= MIN_LOCK_TTL => return Ok(ttl),
-        Ok(_) => format!("--opt ttl={text}: the minimum is {} ms", MIN_LOCK_TTL.as_millis()),
-        Err(error) => format!("--opt ttl: {error}"),
-    };
-    Err(OptionError { reason })
+    parse_duration(text).map_err(|error| OptionError { reason: format!("--opt ttl: {error}") })
 }
