@@ -121,19 +121,25 @@ impl<'h> Answers<'h> {
 fn problems<'h>(history: &'h History, log: &NemesisLog, measure: ProgressMeasure) -> Vec<Problem<'h>> {
     let final_reads =
         log.phases.iter().find(|it| it.name == phase::FINAL_READS).map_or(u64::MAX, |it| it.time);
+    // The first operations include the start of a client program.
+    let first_answer =
+        history.events().find(|it| !it.process.is_nemesis() && is_served(it)).map_or(0, |it| it.time);
     let signals = log.marks.iter().filter(|mark| mark.f == "client");
     let signals: BTreeSet<_> = signals.map(|mark| (mark.value["process"].as_int(), mark.time)).collect();
     let (mut problems, mut conditional) = (Vec::new(), Vec::new());
     for (call, end) in completed(history, measure) {
         let (f, from, to) = (call.f.as_str(), call.time, end.time.max(call.time));
-        let may_take_long = from >= final_reads || matches!(f, "acquire" | "watch" | "dequeue" | "leader");
+        let may_take_long = !(first_answer..final_reads).contains(&from)
+            || matches!(f, "acquire" | "watch" | "dequeue" | "leader");
         let is_served = is_served(&end);
         if is_served && (to - from < DELAYED || may_take_long) {
             continue;
         }
-        // The server is not to blame if the harness paused or killed the client.
+        // The server is not to blame if the client was starting, paused or killed.
         let process = call.process.number().map(i64::from);
-        if signals.range((process, from)..=(process, to)).next().is_some() {
+        if error(&end) == "the client is still starting"
+            || signals.range((process, from)..=(process, to)).next().is_some()
+        {
             continue;
         }
         let is_write = measure != ProgressMeasure::Changes || measure.is_attempt(f, || call.value.to_value());

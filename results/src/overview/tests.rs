@@ -99,6 +99,7 @@ fn two_dead_servers_at_a_low_rate_are_not_a_total_outage() {
 fn idle_time_contention_and_single_failures_are_not_outages() {
     assert_eq!(outages(4000, |_, _, _| None), [""; 0]);
     assert_eq!(outages(4000, |second, _, _| REFUSED.filter(|_| second == 8)), [""; 0]);
+    assert_eq!(outages(10, |second, _, _| (second < 3).then_some("the client is still starting")), [""; 0]);
     for error in ["the register does not hold the expected value", "412 \"nope\"", "CAS failed"] {
         assert_eq!(outages(700, |_, _, f| (f == "cas").then_some(error)), [""; 0], "{error}");
     }
@@ -111,9 +112,9 @@ fn a_stall_without_errors_is_an_outage_unless_the_client_was_paused() {
     let [outage] = &overview.outages[..] else { panic!("{:?}", overview.outages) };
     assert_eq!((outage.seconds, outage.counts().as_str()), (3.0, "201 delayed"));
 
-    let mut events = simulate(4000, |ms, _, _| (if ms == 0 { 3000 } else { 1 }, None));
+    let mut events = simulate(4000, |ms, _, _| (if ms == 4000 { 3000 } else { 1 }, None));
     assert_eq!(analyze(events.clone()).1.outage_count(), 1);
-    events.push(mark("client", json!({"process": 0, "state": "paused"})));
+    events.push(Event { time: 5_000_000_000, ..mark("client", json!({"process": 1, "state": "paused"})) });
     assert_eq!(analyze(events).1.outage_count(), 0);
 }
 
