@@ -1,7 +1,7 @@
 // Puts the sections together and follows links into them.
 
 function contents(data, sections) {
-  const names = {warnings: "Warnings", rerun: "Run again", evidence: "Evidence", outages: "Outages", servers: "Servers",
+  const names = {rerun: "Run again", evidence: "Evidence", outages: "Outages", servers: "Servers",
     coverage: "Coverage", recovery: "Recovery", statistics: "Statistics",
     charts: "Charts", timeline: "Timeline", crashes: "Crashes", errors: "Errors", logs: "Logs", checkers: "Checkers", files: "Data"};
   return el("nav", {"aria-label": "Sections"}, el("div", {},

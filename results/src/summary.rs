@@ -381,7 +381,8 @@ fn fault_line(name: &str, fault: &FaultCoverage, served: Option<Served>) -> Stri
     if let Some(Served { ok, changes }) = served {
         let _ = write!(line, ", {ok} ok while active ({changes} changes)");
     }
-    if !fault.requested {
+    // The restarts of a rolling fault have the class `terminate`.
+    if !fault.requested && !name.contains("(rolling-") {
         line.push_str(", not requested");
     }
     if let Some(reason) = fault.reasons.first() {

@@ -260,7 +260,7 @@ fn reports_work_in_a_browser() {
         ">p99.9</th>",
         "<tr><td>all functions</td><td><span class=\"dot\" style=\"background:var(--ok)\" aria-hidden=\"true\"></span>ok</td>",
         "<h3>By node</h3>",
-        "longest outage",
+        "longest time without ok",
         "id=\"charts\"",
         "id=\"timeline\"",
         "checksum mismatch at offset 81920",

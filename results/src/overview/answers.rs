@@ -30,6 +30,9 @@ const CONTENTION: [&str; 10] = [
     "no client is the leader",
 ];
 
+/// The errors of requests that never left a client program.
+const OF_CLIENT: [&str; 2] = ["the client is still starting", "a fault killed the client program"];
+
 #[derive(Clone, Copy)]
 pub(super) struct Request<'h> {
     pub(super) f: &'h Name,
@@ -137,7 +140,7 @@ fn problems<'h>(history: &'h History, log: &NemesisLog, measure: ProgressMeasure
         }
         // The server is not to blame if the client was starting, paused or killed.
         let process = call.process.number().map(i64::from);
-        if error(&end) == "the client is still starting"
+        if OF_CLIENT.contains(&&*error(&end))
             || signals.range((process, from)..=(process, to)).next().is_some()
         {
             continue;

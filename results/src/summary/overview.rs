@@ -76,7 +76,10 @@ impl FullSummary<'_> {
         kinds.sort_unstable();
         kinds.dedup();
         let has_names = matches!(class, "command" | "drill" | "rolling" | "network");
-        match kinds.iter().any(|kind| has_names || kind.starts_with("clients")) {
+        match kinds
+            .iter()
+            .any(|kind| has_names || kind.starts_with("clients") || kind.starts_with("rolling-"))
+        {
             true => format!("{class} ({})", kinds.join(", ")),
             false => class.to_owned(),
         }

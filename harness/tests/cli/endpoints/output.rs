@@ -161,6 +161,7 @@ fn refused_writes_are_a_partial_outage_with_the_servers_error() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_dead_shard_is_an_outage_of_that_server() {
     let Some(mut cluster) = Redis::cluster(SYSTEM, 2, 0, &["--cluster-node-timeout", "600000"]) else {
         return;
