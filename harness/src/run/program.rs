@@ -31,6 +31,10 @@ pub(super) struct RunClients {
 }
 
 impl RunClients {
+    fn log(&self, home: usize) -> Option<PathBuf> {
+        self.own.cluster.get(home).map(|node| self.nodes_dir.join(node.name.as_str()).join("client.log"))
+    }
+
     async fn program(
         &self,
         command: &[String],
@@ -40,8 +44,7 @@ impl RunClients {
         let TargetClients { target, cluster, options, links, concurrency, .. } = &self.own;
         let thread = process.number().map_or(0, |number| number % (*concurrency).max(1));
         let cluster = links.nodes_for(thread, cluster);
-        let log = cluster.get(home).map(|node| self.nodes_dir.join(node.name.as_str()).join("client.log"));
-        let program = Program { command: command.to_vec(), dir: PathBuf::from("."), log };
+        let program = Program { command: command.to_vec(), dir: PathBuf::from("."), log: self.log(home) };
         ExternalClient::attach(program, target.as_ref(), &cluster, home, process, options).await
     }
 
@@ -50,7 +53,9 @@ impl RunClients {
         let Some(command) = &self.command else { return Ok(()) };
         // Use a process number that no workload client will reach.
         let process = Process::client(Process::MAX_CLIENT.into()).unwrap_or(Process::NEMESIS);
-        self.program(command, 0, process).await?.try_to_start().await
+        let started = self.program(command, 0, process).await?.try_to_start().await;
+        let log = self.log(0).unwrap_or_default();
+        started.map_err(|reason| format!("{reason}; its standard error is in {}", log.display()))
     }
 }
 
