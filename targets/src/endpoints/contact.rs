@@ -298,7 +298,8 @@ async fn check_writable(settings: &Settings, access: &Access, survey: &mut Surve
         };
         let mut shards = first.peers.iter().filter_map(|peer| peer.shard.as_ref());
         // Without node ids, forwarded ports cannot be matched with announced addresses.
-        let may_be_forwarded = first.system_ids.is_empty() && settings.addresses.len() > first.peers.len();
+        let may_be_forwarded =
+            first.system_ids.is_empty() && settings.addresses.len() > shards.clone().count();
         return match shards.find(|shard| !is_reached(shard) && !settings.addresses.contains(shard)) {
             Some(shard) if !is_degraded && !may_be_forwarded => {
                 Err(format!("cannot use a primary of this Redis Cluster: {}; {remedy}", why(survey, shard)))

@@ -126,10 +126,24 @@ pub(super) async fn probe(redis: &RedisProtocol, address: &str, limit: Duration)
         report.sharded = mode == Some("cluster");
         read_cluster(&mut session, &redis.prefix, &mut report).await?;
     }
-    if !report.sharded {
+    if report.sharded {
+        add_unlisted_replicas(&info, items(&role), address, &mut report);
+    } else {
         read_replication(&info, items(&role), address, &mut report);
     }
     Ok(report)
+}
+
+/// `CLUSTER SLOTS` omits a replica that has not received any data yet, but its primary knows it.
+fn add_unlisted_replicas(info: &Info, role: &[Reply], from: &str, report: &mut Report) {
+    let mut replication = Report::default();
+    read_replication(info, role, from, &mut replication);
+    replication.peers.retain(|peer| !peer.upstream);
+    let shard = report.peers.iter().find(|peer| report.is(peer)).and_then(|own| own.shard.clone());
+    let listed = report.peers.iter().filter(|peer| peer.shard == shard && !report.is(peer)).count();
+    if listed < replication.peers.len() {
+        report.peers.extend(replication.peers);
+    }
 }
 
 fn read_replication(info: &Info, role: &[Reply], from: &str, report: &mut Report) {

@@ -120,6 +120,12 @@ fn ask_for_one_key_does_not_redirect_the_reads_of_others() {
 }
 
 #[test]
+fn replica_of_an_unused_cluster_is_discovered() {
+    let Some(nodes) = Redis::cluster(SYSTEM, 1, 1, &["--repl-ping-replica-period", "3600"]) else { return };
+    uses(&format!("redis --endpoint {}", nodes[0].address()), nodes.iter().map(Redis::address));
+}
+
+#[test]
 fn cluster_behind_nat_needs_an_address_for_each_primary() {
     let Some(nodes) = Redis::cluster(SYSTEM, 2, 0, &[]) else { return };
     let (stranger, closed) = (Redis::start(&[]).unwrap(), Port::reserve());
