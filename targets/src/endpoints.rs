@@ -55,7 +55,7 @@ pub(crate) use report::Role;
 pub use settings::FROM_ENVIRONMENT;
 use settings::{Arguments, Settings};
 pub use system::System;
-pub(crate) use system::{Server, Topology};
+pub(crate) use system::Topology;
 
 /// A target made of existing servers, which the harness neither starts nor stops.
 pub struct Endpoints {

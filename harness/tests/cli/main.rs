@@ -33,7 +33,6 @@ mod compatibility;
 mod documentation;
 mod endpoints;
 mod files;
-#[allow(dead_code, unused_imports)]
 mod fixtures;
 mod hostile;
 mod listings;
