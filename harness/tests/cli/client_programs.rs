@@ -106,7 +106,7 @@ fn a_partition_finds_a_quorum_that_counts_only_reachable_servers() {
         // Stalled holders keep the lock for the whole lease, so holders on both sides of the partition
         // overlap.
         let args = "-n 3 -c 3 -t 3s -r 100 --faults partition:one --fault-interval 2s --recovery-limit 1s \
-                    --opt stall-one-in=1 --opt crash-one-in=0 --json";
+                    --opt stall-one-in=1 --opt stalls=idle --opt crash-one-in=0 --json";
         run_servers(&TestDir::new(), "quorum_lock.py", mode, args).json()["checkers"]["lock-safety"]["verdict"]
             .take()
     };
