@@ -127,6 +127,10 @@ impl Given {
             }
         }
         let (places, query) = rest.split_once('?').unwrap_or((rest, ""));
+        // Errors about the connection would show the password as part of the address.
+        if password_parameter(places).is_some() {
+            return Err(expected(kind));
+        }
         for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
             match PARAMETERS.iter().find(|(known, _)| *known == name) {
@@ -259,7 +263,11 @@ fn credentials(url: &str) -> Option<Range<usize>> {
     }
     // The paths of systemd's template units contain an `@`.
     let at = rest.rfind("@/").or_else(|| rest.rfind('@'))?;
-    (!is_path(rest.trim_start_matches("unix:"))).then_some(start..start + at)
+    let has_port = |place: &&str| place.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    let first_other = rest.split(',').find(|place| !has_port(place)).unwrap_or(rest);
+    let in_path = |place: &str| is_path(place.trim_start_matches("unix:"));
+    let is_socket = in_path(rest) || start == 0 && in_path(first_other) && first_other.contains('@');
+    (!is_socket).then_some(start..start + at)
 }
 
 /// Returns a value of `--endpoint` with its passwords replaced by `***`. The value need not be valid.
@@ -337,6 +345,7 @@ mod tests {
             "a,,b",
             "me:pw@db1:1",
             "redis:///0",
+            "unix:///s&pass=pw",
         ] {
             assert!(parse(Kind::Redis, text).unwrap_err().contains("10.0.0.7:6379"), "{text}");
         }

@@ -61,7 +61,7 @@ fn errors_name_the_line_and_the_remedy() {
             "max_nods = 5",
             "my-store.toml:2: max_nods: unknown field; expected one of: name, summary, workloads, \
              min_nodes, max_nodes, independent_servers, ports, options, peers, node, nodes, client, \
-             primary, membership, packages",
+             primary, membership, packages, fault",
         ),
         (
             "command = \"./",
@@ -283,14 +283,14 @@ fn targets_keep_their_workloads_and_defaults() {
         ("primary-backup", "register set election"),
         ("quorum-kv", "register set convergence"),
         ("raft-kv", "register set lock locks election"),
-        ("redis", "set register counter queue append election"),
+        ("redis", "set register counter queue append election lock locks"),
         ("redis-lock", "lock"),
         ("zookeeper", "register set counter lock locks election"),
     ] {
         check(all.iter().find(|target| target.name() == name).unwrap().as_ref(), expected);
     }
     check(&Endpoints::new(Kind::Etcd, &[], 1).unwrap(), ETCD);
-    check(&Endpoints::new(Kind::Redis, &[], 1).unwrap(), "register set counter queue append");
+    check(&Endpoints::new(Kind::Redis, &[], 1).unwrap(), "register set counter queue append lock locks");
     check(&load(&examples().join("redis.toml")).unwrap(), "register set counter queue append convergence");
     check(&load(&examples().join("etcd-v2.toml")).unwrap(), "register set");
 }
