@@ -115,6 +115,12 @@ impl Given {
         }
         let mut rest = &url[after_scheme(url)..];
         if let Some(range) = credentials(url) {
+            // Otherwise the end of a parameter would become the host, and receive the password.
+            if has_query(&url[range.clone()]) {
+                return Err("the URL is ambiguous; write an `@` in a parameter as %40, and a `?` in a \
+                    password as %3F"
+                    .to_owned());
+            }
             rest = &url[range.end + 1..];
             match url[range.clone()].split_once(':') {
                 _ if scheme.is_empty() => return Err(expected(kind)),
@@ -221,6 +227,11 @@ fn is_path(text: &str) -> bool {
 
 fn is_parameter(name: &str) -> bool {
     PARAMETERS.iter().any(|(known, _)| *known == name) || IGNORED.contains(&name) || name.contains("timeout")
+}
+
+fn has_query(text: &str) -> bool {
+    let query = text.split_once('?').map_or("", |(_, query)| query);
+    query.split(['?', '&']).any(|part| part.split_once('=').is_some_and(|(name, _)| is_parameter(name)))
 }
 
 fn scheme(url: &str) -> Option<&str> {
@@ -358,6 +369,8 @@ mod tests {
             (Kind::Redis, "redis://db1/cache", "database number"),
             (Kind::Redis, "redis://a/1,redis://b/2", "differ in `db`"),
             (Kind::Redis, "redis://a?bd=1", "unknown parameter"),
+            (Kind::Redis, "redis://:pw@a?client_name=worker@b", "%40"),
+            (Kind::Redis, "redis://a?db=1&username=me@b", "%40"),
             (Kind::Redis, "redis://:%ff@a", "%25"),
             (Kind::Redis, &"/a".repeat(60), "107 bytes"),
             (Kind::Redis, &"a,".repeat(40_000), "64 KiB"),
