@@ -263,7 +263,9 @@ impl Target for Endpoints {
         options: &TargetOptions,
     ) -> DrillOutcome {
         match self.system(options) {
-            Ok(system) => system.drill(request).await,
+            Ok(system) => {
+                system.drill(request, &self.footprint_on(Arc::clone(&system), options).sample()).await
+            }
             Err(error) => DrillOutcome::Refused(error.reason),
         }
     }

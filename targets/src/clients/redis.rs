@@ -129,7 +129,7 @@ impl Protocol for RedisProtocol {
     }
 
     async fn drill(&self, request: &DrillRequest, servers: &[(checkers::Name, String)]) -> DrillOutcome {
-        drills::Deployment { dialer: &self.dialer, servers, sentinels: None, saves_roles: false }
+        drills::Deployment { dialer: &self.dialer, servers, sentinels: None, saves_roles: false, keys: &[] }
             .drill(request)
             .await
     }

@@ -18,7 +18,7 @@ impl System {
         }
     }
 
-    pub(super) async fn drill(&self, request: &DrillRequest) -> DrillOutcome {
+    pub(super) async fn drill(&self, request: &DrillRequest, keys: &[String]) -> DrillOutcome {
         if self.topology() == Topology::Cluster {
             // `CLUSTER SLOTS` omits a replica until it has received data, as in a new cluster.
             self.rediscover().await;
@@ -28,7 +28,9 @@ impl System {
         let sentinels = self.sentinels();
         let sentinels =
             sentinels.as_ref().map(|all| (&all.dialer, all.addresses.as_slice(), all.name.as_str()));
-        Deployment { dialer: &redis.dialer, servers, sentinels, saves_roles: false }.drill(request).await
+        Deployment { dialer: &redis.dialer, servers, sentinels, saves_roles: false, keys }
+            .drill(request)
+            .await
     }
 
     pub(super) fn command_context(&self) -> CommandContext {

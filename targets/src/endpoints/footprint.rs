@@ -37,6 +37,7 @@ const FAILOVER_WAIT: Duration = Duration::from_secs(15);
 const SERVER_WAIT: Duration = Duration::from_secs(3);
 /// The maximum number of keys that client programs can declare.
 const MAX_NAMES: usize = 1000;
+const SAMPLE_KEYS: usize = 100;
 
 /// The keys of one run on existing servers. It also finds and removes those of other runs.
 pub struct Footprint {
@@ -127,6 +128,11 @@ impl Footprint {
     /// Returns the current record of this run.
     pub fn record(&self) -> Record {
         self.state().record.clone()
+    }
+
+    /// Returns the first listed keys. They need not exist.
+    pub(super) fn sample(&self) -> Vec<String> {
+        self.state().record.keys().take(SAMPLE_KEYS).collect()
     }
 
     /// Returns whether the servers have accepted a record with all keys of this run.

@@ -24,9 +24,15 @@ pub(super) async fn perform(request: &DrillRequest, cluster: &[NodeAddress]) -> 
     let sentinels: Vec<String> =
         cluster.iter().map(|node| format!("{}:{SENTINEL_PORT}", node.client)).collect();
     let servers = &command_context(cluster).addresses;
-    Deployment { dialer, servers, sentinels: Some((dialer, &sentinels, PRIMARY)), saves_roles: true }
-        .drill(request)
-        .await
+    Deployment {
+        dialer,
+        servers,
+        sentinels: Some((dialer, &sentinels, PRIMARY)),
+        saves_roles: true,
+        keys: &[],
+    }
+    .drill(request)
+    .await
 }
 
 pub(crate) fn command_context(cluster: &[NodeAddress]) -> CommandContext {

@@ -50,7 +50,10 @@ fn check_cluster_drill(version: &str, name: &str) {
     let Some(servers) = Redis::cluster(version, 3, 1, &["--repl-ping-replica-period", "1"]) else { return };
     let replica = servers[3].request("cluster myid");
     eventually("an announced replica", || servers[1].request("cluster slots").contains(&replica));
-    let (ended, event) = drill(&servers[1], name, "");
+    // The hash tags select the third shard, which has no replica, and then the first.
+    let (_, event) = drill(&servers[1], name, "--opt prefix={a}");
+    assert_eq!((&event["outcome"], primaries(&servers)), (&json!("skipped"), vec![0, 1, 2]), "{event}");
+    let (ended, event) = drill(&servers[1], name, "--opt prefix={b}");
     assert!(is_installed(&event, "drill"), "{version}: {event}");
     assert_eq!(primaries(&servers), [1, 2, 3]);
     if name == "cluster-failover" {

@@ -54,6 +54,8 @@ pub(crate) struct Deployment<'a> {
     pub(crate) sentinels: Option<(&'a Dialer, &'a [String], &'a str)>,
     /// Whether to save new roles in the configuration files. Those of existing servers are the user's.
     pub(crate) saves_roles: bool,
+    /// Keys of the run, which identify its shards in a cluster that other applications use too.
+    pub(crate) keys: &'a [String],
 }
 
 /// A server with its `INFO replication`.
@@ -116,6 +118,8 @@ impl Deployment<'_> {
             .filter_map(|replica| Some((servers.iter().find(|primary| replica.follows(primary))?, replica)))
             .collect();
         // A workload may use only one shard, and the failover of an idle one would test nothing.
+        let used = if IN_CLUSTER.contains(&drill) { self.with_keys(&servers).await } else { Vec::new() };
+        pairs.retain(|(primary, _)| used.is_empty() || used.contains(&primary.name));
         let is_busy = |primary: &Server| {
             earlier.iter().any(|then| {
                 then.name == primary.name && primary.offset().saturating_sub(then.offset()) > PING_BYTES
@@ -124,9 +128,9 @@ impl Deployment<'_> {
         if pairs.iter().any(|(primary, _)| is_busy(primary)) {
             pairs.retain(|(primary, _)| is_busy(primary));
         }
-        let &(old, chosen) = request
-            .choose(&pairs)
-            .ok_or_else(|| NotNow("no primary has a connected replica that may be promoted".to_owned()))?;
+        let &(old, chosen) = request.choose(&pairs).ok_or_else(|| {
+            NotNow("no primary in use has a connected replica that may be promoted".to_owned())
+        })?;
         let replicas: Vec<&Server> = servers.iter().filter(|server| server.follows(old)).collect();
         let began = Instant::now();
         let new = match drill {
@@ -152,6 +156,22 @@ impl Deployment<'_> {
             "demoted_after_ms": demoted.map(|_| began.elapsed().as_millis() as u64),
         });
         Ok(DrillOutcome::Observed { nodes: vec![old.name.to_string(), new.name.to_string()], evidence })
+    }
+
+    /// Returns the primaries on which one of [`Self::keys`] exists.
+    async fn with_keys(&self, servers: &[Server]) -> Vec<Name> {
+        let commands: Vec<_> = self.keys.iter().map(|key| vec!["EXISTS".to_owned(), key.clone()]).collect();
+        let mut names = Vec::new();
+        for server in servers {
+            let ask = async { self.dialer.dial(&server.address).await?.call_all(&commands).await };
+            if server.is_primary()
+                && !commands.is_empty()
+                && matches!(timeout(REQUEST_LIMIT, ask).await, Ok(Ok(replies)) if replies.contains(&Reply::Int(1)))
+            {
+                names.push(server.name.clone());
+            }
+        }
+        names
     }
 
     /// Runs `FAILOVER` and returns the new primary.
