@@ -15,7 +15,7 @@
 //!
 //! A nemesis event `client` with the value `{"process": n, "state": s}` ends that client's hold if `s`
 //! is `killed` or `lost`. `paused` ends only a hold without a lease, and voids the `waited_ms` of the
-//! operation in progress.
+//! operation in progress. `exited` ends the hold at the client's last `ok`.
 //!
 //! Fencing follows M. Kleppmann, How to do distributed locking (2016): each grant has a larger token
 //! than all earlier grants, and a resource that has seen a token rejects smaller ones.
@@ -196,6 +196,7 @@ impl LockSafety {
         let mut begun: HashMap<usize, Largest, FastHash> = HashMap::default();
         let mut used: Vec<(i64, usize)> = Vec::new();
         let mut open_acquires = 0_usize;
+        let last_answers = notices::last_answers(history);
         for (position, event) in history.events().enumerate() {
             if event.process.is_nemesis() {
                 if let Some((process, notice)) = notices::read(&event) {
@@ -204,6 +205,9 @@ impl LockSafety {
                 continue;
             }
             meter.scanned(1)?;
+            if last_answers.contains(&position) {
+                holds.notice(event.process, notices::Notice::Lost, position);
+            }
             let f = Some(event.f_number);
             if event.event_type == EventType::Invoke {
                 let answered = history.partner(position).map(|at| history.event(at).event_type);

@@ -146,6 +146,7 @@ fn a_pause_ends_a_session_but_not_a_lease() {
             ("reported as a wait", Valid, "", &slow(r#"{"lease_ms":20,"waited_ms":59}"#)),
             ("killed", Valid, "", &format!("{leased}{}{other}", notice("killed"))),
             ("lost", Valid, "", &format!("{leased}{}{other}", notice("lost"))),
+            ("exit noticed late", Valid, "", &format!("{leased}{other}{}", notice("exited"))),
             ("lost too late", Invalid, "two-holders", &format!("{leased}{other}{}", notice("lost"))),
         ],
     );

@@ -132,11 +132,20 @@ impl ProgramHandle {
 
     /// The program no longer holds `lock`, or any lock if that is nil.
     pub(super) fn lose(&self, lock: &Value) {
+        self.end_holds("lost", lock);
+    }
+
+    /// The program exited by itself, at some time since its last answer.
+    pub(super) fn exited(&self) {
+        self.end_holds("exited", &Value::Nil);
+    }
+
+    fn end_holds(&self, change: &str, lock: &Value) {
         let mut state = self.state();
         let is_new = |other: &&Value| (lock.is_nil() || *other == lock) && !state.lost.contains(*other);
         let lost: Vec<Value> = state.locks().into_iter().filter(is_new).cloned().collect();
         if !lost.is_empty() && state.group.is_some() {
-            self.record("lost", &state, lost.iter().collect());
+            self.record(change, &state, lost.iter().collect());
             state.lost.extend(lost);
         }
     }

@@ -231,6 +231,7 @@ impl ClientProcess {
         if self.handle.was_killed() {
             return "a fault killed the client program".to_owned();
         }
+        self.handle.exited();
         self.handle.detach();
         let status = timeout(EXIT_TIMEOUT, self.process.wait()).await;
         let _ = timeout(EXIT_TIMEOUT, &mut self.stderr).await;
@@ -265,7 +266,7 @@ async fn read_stdout(
         let answer = match read_line(&mut stdout, &mut line).await {
             Ok(true) => parse_answer(&line, id, &secrets),
             // A lock that is bound to a connection ends with its program.
-            Ok(false) => return handle.lose(&Value::Nil),
+            Ok(false) => return handle.exited(),
             Err(error) => Err(format!("cannot read the client's answer: {error}")),
         };
         let is_last = answer.is_err();
