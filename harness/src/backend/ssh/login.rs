@@ -39,7 +39,7 @@ pub(super) struct Credentials {
 }
 
 impl Credentials {
-    /// Reads the `named` keys, or else the configured or default keys, and takes secrets from the environment.
+    /// Reads the `named` keys, or else the configured and default keys, and takes secrets from the environment.
     ///
     /// # Errors
     /// Fails if a named key cannot be read.
@@ -62,7 +62,10 @@ impl Credentials {
             credentials.keys.push((file.display().to_string(), Arc::new(key)));
         }
         let usual = DEFAULT_KEYS.iter().filter_map(|name| Some(home?.join(".ssh").join(name)));
-        let files = if config.identities.is_empty() { usual.collect() } else { config.identities.clone() };
+        let mut files = config.identities.clone();
+        if files.is_empty() || !config.identities_only {
+            files.extend(usual.filter(|file| !config.identities.contains(file)));
+        }
         for file in files.into_iter().filter(|file| named.is_empty() && file.exists()) {
             let name = file.display().to_string();
             match read_key(&file, passphrase.as_deref()) {

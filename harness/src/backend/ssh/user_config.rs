@@ -17,6 +17,9 @@ use crate::output;
 /// The timeout for `ssh -G`, which runs the commands of `Match exec`.
 const LIMIT: Duration = Duration::from_secs(20);
 
+/// A file that is shared with macOS or a newer OpenSSH has keywords that this `ssh` rejects.
+const IGNORE_UNKNOWN: &str = "-oIgnoreUnknown=*";
+
 /// The settings for one host.
 #[derive(Debug)]
 pub(super) struct HostConfig {
@@ -109,7 +112,9 @@ fn values<'a>(settings: &'a [Setting], name: &str) -> impl Iterator<Item = &'a s
 
 async fn evaluate(host: &SshHost, file: &Path) -> Result<Vec<Setting>, String> {
     let mut ssh = Command::new("ssh");
-    ssh.args(["-G", "-T", "-F"]).arg(file).args(host.user.iter().flat_map(|user| ["-l", user]));
+    ssh.args(["-G", "-T", IGNORE_UNKNOWN, "-F"])
+        .arg(file)
+        .args(host.user.iter().flat_map(|user| ["-l", user]));
     if host.port != SSH_PORT {
         ssh.args(["-p", &host.port.to_string()]);
     }
@@ -139,7 +144,10 @@ fn expand(text: &str, tokens: &[(char, String)]) -> String {
 /// Returns the command that connects to `host` through the comma-separated `hops`.
 fn jump_command(hops: &str, host: &SshHost, file: &Path) -> Vec<String> {
     let (earlier, last) = hops.rsplit_once(',').map_or((None, hops), |(earlier, last)| (Some(earlier), last));
-    let mut command = vec!["ssh".to_owned(), "-oBatchMode=yes".to_owned(), format!("-F{}", file.display())];
+    // As a control master, one host's proxy would carry the other hosts' connections or outlive the run.
+    let mut command =
+        ["ssh", "-oBatchMode=yes", "-oControlMaster=no", IGNORE_UNKNOWN].map(str::to_owned).to_vec();
+    command.push(format!("-F{}", file.display()));
     command.extend(earlier.map(|hops| format!("-J{hops}")));
     command.extend([format!("-W[{}]:{}", host.host, host.port), format!("ssh://{last}")]);
     command
@@ -158,8 +166,7 @@ mod tests {
 
     #[tokio::test]
     async fn command_line_overrides_the_file() {
-        let config =
-            "Host db? !db9\r\n\tHostName=%h.example.org\r\n  port 2222\r\nMatch host db1.*\n User ops\n";
+        let config = "Host db? !db9\r\n\tHostName=%h.example.org\r\n  port 2222\r\nMatch host db1.*\n User ops\n UseKeychain yes\n";
         for (given, expected) in
             [("db1", "ops@db1.example.org:2222"), ("me@db1:23", "me@db1.example.org:23"), ("db9", "db9")]
         {
@@ -184,7 +191,7 @@ mod tests {
 
     #[tokio::test]
     async fn invalid_file_names_the_line() {
-        let error = read("Host a\n  HostNam b\n", "a").await.unwrap_err().to_string();
+        let error = read("Host a\n  Port b\n", "a").await.unwrap_err().to_string();
         assert!(error.contains(".ssh/config") && error.contains("line 2"), "{error}");
     }
 }
