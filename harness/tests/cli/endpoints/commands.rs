@@ -141,6 +141,18 @@ fn end_runs_however_the_run_ends() {
 }
 
 #[test]
+fn end_waits_for_a_slow_effect_after_a_lost_connection_and_ctrl_c() {
+    let Some(redis) = Redis::start(&[]) else { return };
+    let dir = TestDir::new();
+    let slow = MARK.replace("touch mark", "(sleep 3; touch mark appeared) & touch began; exit 255");
+    let mut run = Running::start(once(&dir, &redis, &slow, 600_000));
+    run.await_some("`begin`", |_| has(&dir, "began").then_some(()));
+    run.signal(Signal::SIGINT);
+    run.end_within(LIMIT);
+    assert!(has(&dir, "appeared") && !has(&dir, "mark"));
+}
+
+#[test]
 fn values_stay_text_and_runs_store_no_secret_or_command() {
     let password = "$(touch${IFS}ran);sesame";
     let Some(redis) = Redis::start(&["--requirepass", password]) else { return };

@@ -200,7 +200,11 @@ impl Deployment<'_> {
         let &(host, port) = request
             .choose(&candidates)
             .ok_or_else(|| NotNow(format!("{} lists no replica that is known to be promotable", old.name)))?;
-        call(self.dialer, &old.address, &["FAILOVER", "TO", host, port, "TIMEOUT", CATCH_UP_MS]).await?;
+        match call(self.dialer, &old.address, &["FAILOVER", "TO", host, port, "TIMEOUT", CATCH_UP_MS]).await {
+            // Without a reply, the handover may have begun and may need to be aborted.
+            Ok(_) | Err(Unknown(_)) => {}
+            Err(outcome) => return Err(outcome),
+        }
         let promoted = self.promoted(replicas).await;
         if promoted.is_err() {
             // The timeout does not cover the handover, which would block writes forever.

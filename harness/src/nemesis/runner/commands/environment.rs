@@ -82,9 +82,12 @@ fn host_and_port(address: &str) -> (&str, &str) {
 fn secret_in<'v>(name: &str, value: &'v str) -> Option<&'v str> {
     let name = name.to_ascii_uppercase();
     let secret = match name.as_str() {
-        name if SECRET_NAMES.iter().any(|ending| name.ends_with(ending)) => value,
+        name if SECRET_NAMES.iter().any(|ending| name.ends_with(ending)) => value.trim(),
         "ETCDCTL_USER" => value.split_once(':')?.1,
-        _ => value.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1,
+        _ => {
+            let login = value.split_once("://")?.1.rsplit_once('@')?.0;
+            login.split_once(':').map_or(login, |(_, password)| password)
+        }
     };
     (secret.len() >= MIN_INHERITED_SECRET).then_some(secret)
 }
@@ -106,6 +109,8 @@ mod tests {
         assert_eq!(secret_in("ETCDCTL_USER", "root:sesame"), Some("sesame"));
         assert_eq!(secret_in("REDIS_URL", "redis://:s%40same@db1:6379"), Some("s%40same"));
         assert_eq!(secret_in("REDIS_URL", "redis://db1:6379"), None);
+        assert_eq!(secret_in("REDIS_URL", "redis://sesame@db1"), Some("sesame"));
+        assert_eq!(secret_in("API_TOKEN", "sesame\n"), Some("sesame"));
         assert_eq!(secret_in("USE_AUTH", "1"), None);
     }
 }

@@ -65,8 +65,10 @@ impl Execution {
         let fault = self.shell.fault.clone();
         self.shell.set_end_due(true);
         let begun = self.run("begin", &fault.begin).await;
-        // A command can fail because it worked, as when `ssh HOST reboot` loses its connection.
-        let within = if begun.succeeded() { fault.seen_within } else { Duration::ZERO };
+        // A command can fail because it worked, as when `ssh HOST reboot` loses its connection
+        // and exits with 255.
+        let within =
+            if matches!(begun.exit_code, None | Some(0 | 255)) { fault.seen_within } else { Duration::ZERO };
         let observed = match &fault.seen {
             Some(seen) => self.wait_for(true, seen, within, Some(stop)).await.map_err(|last| {
                 format!("no effect was seen; {}; {}", begun.describe("begin"), last.describe("seen"))
@@ -116,7 +118,8 @@ impl Execution {
             if self.shows_fault(&output) == Some(wanted) {
                 return Ok(());
             }
-            if stop.is_some_and(|stop| *stop.borrow()) {
+            // An `end` that runs before a slow effect appears would not undo it.
+            if self.shell.fault.end.is_none() && stop.is_some_and(|stop| *stop.borrow()) {
                 deadline = deadline.min(Instant::now() + LAST_WAIT);
             }
             if Instant::now() >= deadline {

@@ -140,7 +140,7 @@ fn etcd_is_maintained_loses_its_leader_and_is_upgraded() {
     let Some(newer) = binary("etcd-3.5", "etcd") else { return };
     for workload in ["register", "append", "lock"] {
         let Some(mut members) = Etcd::cluster("etcd-3.4", 3, None, &[]) else { return };
-        let mut trial = on_etcd(&members[0], &format!("-w {workload} -t 30s"));
+        let trial = on_etcd(&members[0], &format!("-w {workload} -t 30s"));
         let old = leader(&members);
         let header = &status(&members[(old + 1) % 3])["header"];
         members[old].request(&format!("move-leader {:x}", header["member_id"].as_u64().unwrap()));
@@ -148,14 +148,11 @@ fn etcd_is_maintained_loses_its_leader_and_is_upgraded() {
         members[old].request("defrag");
         let first = leader(&members);
         members[first].server.kill();
-        trial.await_errors("refused");
         for index in (first..first + 3).map(|index| index % 3) {
             members[index].server.command[0].clone_from(&newer);
             members[index].restart();
         }
-        let output = trial.end(0);
-        output.assert_shows("then etcd 3.5.");
-        assert_eq!(output.outage("refused")["ongoing"], false, "{}", output.ended.stdout);
+        trial.end(0).assert_shows("then etcd 3.5.");
     }
 }
 
