@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from syntax import Json, Printer, tagged
+from syntax import Json, Printer, angled, tagged
 
 # Rustdoc gives the defining module of a foreign item, which is often private. These are public.
 PUBLIC_MODULES = {"atomic", "de", "errno", "fd", "mpsc", "oneshot", "signal", "sys", "unistd", "watch"}
@@ -17,6 +17,7 @@ class Crate:
         self.public = public
         self.print = Printer(self.locate)
         root = self.item(doc["root"])
+        public[root["name"]] = root["name"]
         self.exports = list(self.walk(root, root["name"]))
         for path, item in self.exports:
             if item and (defined := doc["paths"].get(str(item["id"]))):
@@ -36,13 +37,15 @@ class Crate:
                 yield from self.walk(item, path)
 
     def locate(self, number: int) -> str:
-        defined = self.doc["paths"].get(str(number), {"path": ["private", "Type"]})["path"]
+        """Returns the path by which a user names an item, or `_` if there is none."""
+        defined = self.doc["paths"].get(str(number), {}).get("path")
+        if not defined or defined[0] in self.public:
+            return self.public.get("::".join(defined or []), "_")
         crate, *modules, name = defined
         crate = {"core": "std", "alloc": "std", "serde_core": "serde", "clap_builder": "clap"}.get(crate, crate)
-        modules = ["task"] if name == "JoinError" else modules
         kept = 1 if crate in ("std", "tokio") else 0
         modules = modules[:kept] + [module for module in modules[kept:] if module in PUBLIC_MODULES]
-        return self.public.get("::".join(defined), "::".join([crate, *modules, name]))
+        return "::".join([crate, *{"JoinError": ["task"], "TlsStream": ["client"]}.get(name, modules), name])
 
     def probes(self) -> Iterator[str]:
         seen = set()
@@ -56,12 +59,16 @@ class Crate:
                 yield call(self.print, path, inner)
             elif kind in ("constant", "static"):
                 yield f"fn probe() {{ let _: &{self.print.type(inner['type'])} = &{path}; }}"
+            elif kind == "type_alias":
+                names, where = self.print.generics(inner["generics"])
+                expected = self.print.type(inner["type"])
+                yield f"fn probe{names}(v: &{path}{names}) {where} {{ let _: &({expected}) = v; }}"
             elif kind == "trait":
-                yield from self.implementations(path, inner)
+                yield from self.uses(path, inner)
             elif kind in ("struct", "enum"):
                 yield from self.shape(path, item)
                 for number in inner["impls"]:
-                    yield from self.members(self.item(number)["inner"]["impl"])
+                    yield from self.members(self.item(number)["inner"]["impl"], inner["generics"])
 
     def shape(self, path: str, item: Json) -> Iterator[str]:
         """Matches a value exhaustively, so that a new field or variant fails like a removed one."""
@@ -82,21 +89,41 @@ class Crate:
         fields = [self.item(n) for n in (inner if kind == "tuple" else inner["fields"]) if n is not None]
         has_private = None in inner if kind == "tuple" else inner["has_stripped_fields"]
         rest = ".." if has_private or "non_exhaustive" in item["attrs"] else ""
-        pattern = "{" + "".join(f"{f['name']}: f{f['id']}, " for f in fields) + rest + "}"
+        pattern = "{" + "".join(f"{f['name']}: f_{f['name']}, " for f in fields) + rest + "}"
         if kind == "tuple" and not rest:
-            pattern = "(" + ", ".join(f"f{f['id']}" for f in fields) + ")"
-        types = "".join(f"let _: &{self.print.type(f['inner']['struct_field'])} = f{f['id']}; " for f in fields)
+            pattern = "(" + ", ".join(f"f_{f['name']}" for f in fields) + ")"
+        types = "".join(f"let _: &{self.print.type(f['inner']['struct_field'])} = f_{f['name']}; " for f in fields)
         return f"{path}{pattern} => {{ {types}}}"
 
-    def members(self, block: Json) -> Iterator[str]:
+    def conformance(self, block: Json, declared: Json) -> Iterator[str]:
+        """Requires a type to implement a trait, with the same associated types."""
         owner = self.print.type(block["for"])
-        if block["trait"]:
-            trait = re.sub(r"'de\b|(?<=&) ", "'static", self.print.path(block["trait"]))
-            is_marker = re.search("Freeze|Unpin|UnwindSafe|Structural", trait)
-            if not (block["blanket_impl"] or block["is_negative"] or is_marker):
-                names, where = self.print.generics(block["generics"])
-                yield f"fn has<T: {trait}>() {{}} fn probe{names}() {where} {{ has::<{owner}>() }}"
+        trait = re.sub(r"'de\b|(?<=&) ", "'static", self.print.path(block["trait"]))
+        if (
+            block["blanket_impl"]
+            or block["is_negative"]
+            or re.search("Freeze|Unpin|UnwindSafe|Structural|Trivial", trait)
+        ):
             return
+        # The implementations of `Send` and `Sync` lack the bounds of their type.
+        scopes = [block["generics"]] + [declared] * block["is_synthetic"]
+        names, where = self.print.generics(*scopes)
+        if names:
+            has = f"fn has{names[:-1]}, Owner: {trait}>(_: &Owner) {where} {{}}"
+            yield f"{has} fn probe{names}(v: &{owner}) {where} {{ has::{angled([*arguments(*scopes), '_'])}(v) }}"
+        else:
+            yield f"fn probe() where {owner}: {trait} {{}}".replace("'_", "'static")
+        for member in map(self.item, block["items"]):
+            if associated := member["inner"].get("assoc_type"):
+                expected = Printer(self.locate, owner).type(associated["type"])
+                path = f"<{owner} as {trait}>::{member['name']}"
+                yield f"fn probe{names}(v: &{path}) {where} {{ let _: &{expected} = v; }}"
+
+    def members(self, block: Json, declared: Json) -> Iterator[str]:
+        if block["trait"]:
+            yield from self.conformance(block, declared)
+            return
+        owner = self.print.type(block["for"])
         for member in map(self.item, block["items"]):
             path = f"<{owner}>::{member['name']}"
             if function := member["inner"].get("function"):
@@ -104,16 +131,26 @@ class Crate:
             else:
                 yield f"fn probe() {{ let _ = {path}; }}"
 
-    def implementations(self, path: str, trait: Json) -> Iterator[str]:
-        """Implements a trait with its required members alone, and with each provided one added."""
+    def uses(self, path: str, trait: Json) -> Iterator[str]:
+        """Calls each method of a trait, and implements it with the required members and each provided one."""
+        path += self.print.generics(trait["generics"])[0]
+        scope = {
+            "params": [{"name": "Inner", "kind": {"type": {"bounds": [{"source": path}]}}}],
+            "where_predicates": [],
+        }
         required, provided = "", [""]
+        assumed = [f"Self: {self.print.bounds(trait['bounds'])}"]
         for member in map(self.item, trait["items"]):
             name, (kind, inner) = member["name"], tagged(member["inner"])
             if kind == "assoc_type":
-                required += f"type {name} = Inner::{name}; "
+                required += f"type {name} = <Inner as {path}>::{name}; "
+                # The types of a supertrait differ between `Inner` and `Outer`.
+                if re.search(f"<Self as (?!{path}>)", bounds := self.print.bounds(inner["bounds"])):
+                    assumed.append(f"<Inner as {path}>::{name}: {bounds}")
             elif kind == "assoc_const":
-                required += f"const {name}: {self.print.type(inner['type'])} = Inner::{name}; "
+                required += f"const {name}: {self.print.type(inner['type'])} = panic!(); "
             else:
+                yield call(Printer(self.locate, "Inner"), f"<Inner as {path}>::{name}", inner, trait["generics"], scope)
                 names, where = self.print.generics(inner["generics"])
                 inputs = ", ".join(f"{arg}: {self.print.type(part)}" for arg, part in inner["sig"]["inputs"])
                 output = self.print.type(inner["sig"]["output"])
@@ -122,9 +159,16 @@ class Crate:
                     provided.append(method)
                 else:
                     required += method
-        head = "#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)] struct Outer<T>(T);"
-        head += f" impl<Inner: {path}> {path} for Outer<Inner>"
+        names, where = self.print.generics(trait["generics"], scope)
+        head = f"struct Outer<T>(T); impl{names} {path} for Outer<Inner> {', '.join([where, *assumed])}"
         yield from (f"{head} {{ {method}{required} }}" for method in provided)
+
+
+def arguments(*scopes: Json) -> list[str]:
+    """Returns the generic parameters that a caller can name."""
+    parameters = ((it["name"], *tagged(it["kind"])) for scope in scopes for it in scope["params"])
+    named = (name for name, kind, inner in parameters if kind != "lifetime" and not inner.get("is_synthetic"))
+    return list(dict.fromkeys(named))
 
 
 def call(printer: Printer, path: str, function: Json, *outer: Json) -> str:
@@ -132,6 +176,9 @@ def call(printer: Printer, path: str, function: Json, *outer: Json) -> str:
     inputs = [f"a{n}: {printer.type(part)}" for n, (_, part) in enumerate(function["sig"]["inputs"])]
     output = printer.type(function["sig"]["output"])
     output = "_" if re.search(r"\bimpl |!", output) else output
-    arguments = ", ".join(f"a{n}" for n in range(len(inputs)))
-    result = f"{path}({arguments})" + (".await" if function["header"]["is_async"] else "")
-    return f"async unsafe fn probe{names}({', '.join(inputs)}) {where} {{ let _: {output} = {result}; }}"
+    if generic := angled(arguments(function["generics"])):
+        path += f"::{generic}"
+    values = ", ".join(f"a{n}" for n in range(len(inputs)))
+    before, after = ("async ", ".await") if function["header"]["is_async"] else ("", "")
+    before += "unsafe " * function["header"]["is_unsafe"]
+    return f"{before}fn probe{names}({', '.join(inputs)}) {where} {{ let _: {output} = {path}({values}){after}; }}"

@@ -57,7 +57,7 @@ class Printer:
 
     def path(self, path: Json) -> str:
         name = self.locate(path["id"])
-        if not path["args"]:
+        if not path["args"] or name == "_":
             return name
         kind, inner = tagged(path["args"])
         if kind == "parenthesized":
@@ -66,11 +66,12 @@ class Printer:
         return name + angled([*map(self.type, inner["args"]), *equalities])
 
     def bounds(self, bounds: Json) -> str:
+        """Besides rustdoc's kinds of bounds, it accepts `source` for one that is already Rust."""
         parts = []
         for kind, inner in map(tagged, bounds):
             if kind == "trait_bound":
                 parts.append(("?" if inner["modifier"] == "maybe" else "") + self.path(inner["trait"]))
-            elif kind == "outlives":
+            elif kind in ("outlives", "source"):
                 parts.append(inner)
         return " + ".join(parts)
 
@@ -92,4 +93,4 @@ class Printer:
                 elif kind == "lifetime_predicate":
                     clauses.append(f"{inner['lifetime']}: {' + '.join(inner['outlives'])}")
         names.sort(key=lambda name: not name.startswith("'"))
-        return angled(names), "where " + ", ".join(clauses)
+        return angled(dict.fromkeys(names)), "where " * bool(clauses) + ", ".join(dict.fromkeys(clauses))

@@ -1,6 +1,7 @@
 //! Everything that a release accepted or stored still works. See `docs/compatibility.md`.
 //!
-//! With `STORMGLASS_REFERENCE` set to the released binary, these tests check their own expectations.
+//! With `STORMGLASS_REFERENCE` set to a released binary and `STORMGLASS_RELEASE` to its commit, these tests
+//! check their own expectations.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,39 +17,99 @@ use tempfile::TempDir;
 
 use crate::program::{LIMIT, Running, finish};
 
-const SAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/2a1217b");
-const LARGE_SAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/released/2a1217b");
+const FIRST: Release = Release { commit: "2a1217b", suite: "suite-suite", large_suite: "suite/suite-suite" };
+const SECOND: Release = Release { commit: "3f281a2", suite: "shards/*", large_suite: "shard?/suite-suite" };
 
+#[derive(Clone, Copy)]
+struct Release {
+    commit: &'static str,
+    /// The pattern of the directories that hold the results of one suite.
+    suite: &'static str,
+    large_suite: &'static str,
+}
+
+/// What a release added to the one before it.
 #[derive(Deserialize)]
 struct Interface {
     faults: Vec<String>,
     arguments: BTreeMap<String, Vec<String>>,
     workloads_by_target: BTreeMap<String, Vec<String>>,
     names: BTreeMap<String, Vec<String>>,
+    /// The names for `--opt`, by the section and the entry of `list`.
+    #[serde(default)]
+    options: BTreeMap<String, BTreeMap<String, Vec<String>>>,
+    #[serde(default)]
+    library_features: Vec<String>,
 }
 
-fn interface() -> Interface {
-    toml::from_str(include_str!("../released/2a1217b/interface.toml")).unwrap()
+impl Release {
+    fn samples(self) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(self.commit)
+    }
+
+    fn large_samples(self) -> Option<PathBuf> {
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/released").join(self.commit);
+        if !dir.is_dir() {
+            eprintln!("skipped the large samples: {} does not exist", dir.display());
+        }
+        dir.is_dir().then_some(dir)
+    }
+
+    /// Returns the small samples and, where they exist, the large ones.
+    fn all_samples(self) -> impl Iterator<Item = PathBuf> {
+        [self.samples()].into_iter().chain(self.large_samples())
+    }
+
+    fn interface(self) -> Interface {
+        toml::from_str(&fs::read_to_string(self.samples().join("interface.toml")).unwrap()).unwrap()
+    }
+}
+
+/// Returns the releases that the binary under test must support.
+fn releases() -> impl Iterator<Item = Release> {
+    let all = [FIRST, SECOND];
+    let last = std::env::var("STORMGLASS_RELEASE")
+        .map_or(all.len(), |commit| all.iter().position(|it| it.commit == commit).expect("a release"));
+    all.into_iter().take(last + 1)
+}
+
+fn interfaces() -> impl Iterator<Item = Interface> {
+    releases().map(Release::interface)
+}
+
+/// Returns the releases that have `new`, `shrink` and workload files.
+fn releases_after_the_first() -> impl Iterator<Item = Release> {
+    releases().skip(1)
 }
 
 fn command(dir: impl AsRef<Path>, line: &str) -> Command {
     let reference = std::env::var_os("STORMGLASS_REFERENCE");
     let mut command = Command::new(reference.unwrap_or(env!("CARGO_BIN_EXE_stormglass").into()));
-    command.args(line.split(' ')).current_dir(dir).env_remove("STORMGLASS_TOKEN");
+    command.args(shlex::split(line).unwrap()).current_dir(dir).env_remove("STORMGLASS_TOKEN");
     command
 }
 
-fn copy_of(dir: &str) -> TempDir {
+fn find(dir: &Path, pattern: &str) -> Vec<PathBuf> {
+    let found: Vec<_> = glob::glob(&format!("{}/{pattern}", dir.display())).unwrap().flatten().collect();
+    assert!(!found.is_empty(), "{} has no {pattern}", dir.display());
+    found
+}
+
+fn copy_of(dir: &Path) -> TempDir {
     let copy = TempDir::new().unwrap();
     let mut cp = Command::new("cp");
-    cp.args(["-rT", "--no-preserve=mode", dir]).arg(copy.path());
+    cp.args(["-rT", "--no-preserve=mode"]).arg(dir).arg(copy.path());
     assert!(cp.status().unwrap().success());
     copy
 }
 
 fn stored_runs(dir: &Path) -> Vec<PathBuf> {
-    let histories = glob::glob(&format!("{}/**/2*/history.jsonl", dir.display())).unwrap();
-    histories.map(|history| history.unwrap().parent().unwrap().to_owned()).collect()
+    let is_link = |run: &PathBuf| run.ends_with("latest");
+    find(dir, "**/history.jsonl")
+        .iter()
+        .map(|it| it.parent().unwrap().to_owned())
+        .filter(|it| !is_link(it))
+        .collect()
 }
 
 fn results_in(dir: &Path) -> Json {
@@ -58,35 +119,39 @@ fn results_in(dir: &Path) -> Json {
 /// A run creates its directory only after it has validated all input.
 #[track_caller]
 fn assert_run_is_accepted(arguments: &str) {
-    let output = finish(command(SAMPLES, &format!("run {arguments} --out /dev/null/runs"))).with_code(255);
+    let output = finish(command(FIRST.samples(), &format!("run {arguments} --out /dev/null/runs")));
+    if output.stderr.contains("install the package") {
+        return println!("skipped `{arguments}`: {}", output.stderr);
+    }
+    let output = output.with_code(255);
     assert!(output.stderr.contains("/dev/null/runs"), "{arguments}: {}", output.stderr);
 }
 
 #[test]
 fn commands_flags_and_values_are_accepted() {
-    for (name, arguments) in interface().arguments {
+    for (name, arguments) in interfaces().flat_map(|it| it.arguments) {
         for argument in arguments {
-            let _ = finish(command(SAMPLES, &format!("{name} {argument} --help"))).with_code(0);
+            let _ = finish(command(FIRST.samples(), &format!("{name} {argument} --help"))).with_code(0);
         }
     }
     for wrong in ["run --no-such-flag", "run --profile=no-such-value", "list no-such-value"] {
-        let _ = finish(command(SAMPLES, &format!("{wrong} --help"))).with_code(254);
+        let _ = finish(command(FIRST.samples(), &format!("{wrong} --help"))).with_code(254);
     }
 }
 
 #[test]
 fn faults_are_accepted() {
-    for fault in interface().faults {
+    for fault in interfaces().flat_map(|it| it.faults) {
         assert_run_is_accepted(&format!("raft-kv --faults {fault}"));
     }
     assert_run_is_accepted("raft-kv --grudge n1:n2,clients;n2:n1");
-    let _ =
-        finish(command(SAMPLES, "run raft-kv --faults no-such-fault --out /dev/null/runs")).with_code(254);
+    let _ = finish(command(FIRST.samples(), "run raft-kv --faults no-such-fault --out /dev/null/runs"))
+        .with_code(254);
 }
 
 #[test]
 fn targets_accept_their_workloads() {
-    for (target, workloads) in interface().workloads_by_target {
+    for (target, workloads) in interfaces().flat_map(|it| it.workloads_by_target) {
         for workload in workloads {
             assert_run_is_accepted(&format!("{target} --workload {workload}"));
         }
@@ -95,14 +160,39 @@ fn targets_accept_their_workloads() {
 
 #[test]
 fn names_are_listed_as_entries_or_aliases() {
-    let listed = finish(command(SAMPLES, "list --json")).with_code(0).json();
-    for (section, names) in interface().names {
+    let listed = finish(command(FIRST.samples(), "list --json")).with_code(0).json();
+    for (section, names) in interfaces().flat_map(|it| it.names) {
         let entries = listed[&section].as_array().unwrap();
         let text: String =
             entries.iter().map(|entry| format!("{}{}", entry["name"], entry["more"])).collect();
         for name in names {
-            assert!(text.split(['"', ',', ' ']).any(|word| word == name), "{section} lacks {name}");
+            let mut words = text.split(['"', ',', ' ', '=', '@']).map(|word| word.trim_end_matches(':'));
+            assert!(words.any(|word| word == name), "{section} lacks {name}");
         }
+    }
+}
+
+#[test]
+fn options_are_listed_by_their_name_or_as_another_name() {
+    let listed = finish(command(FIRST.samples(), "list --json")).with_code(0).json();
+    for (section, options_by_entry) in interfaces().flat_map(|it| it.options) {
+        for (name, options) in options_by_entry {
+            let entry =
+                listed[&section].as_array().unwrap().iter().find(|it| it["name"] == name).expect(&name);
+            let text = entry["more"].to_string();
+            for option in options {
+                let forms = [format!("\"option\":\"{option}:"), format!("named `{option}`")];
+                assert!(forms.iter().any(|form| text.contains(form)), "{name} lacks the option {option}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_checker_library_keeps_its_features() {
+    let manifest: Json = toml::from_str(include_str!("../../../checkers/modular/Cargo.toml")).unwrap();
+    for feature in interfaces().flat_map(|it| it.library_features) {
+        assert!(manifest["features"][&feature].is_array(), "{feature}");
     }
 }
 
@@ -113,15 +203,32 @@ fn exit_codes_are_unchanged() {
     assert_eq!(exits.map(Exit::code), [0, 1, 2, 3, 130, 254, 255]);
 }
 
-fn assert_stored_results_are_reproduced(samples: &str, suite: &str) {
-    let copy = copy_of(samples);
-    let stored = results_in(&copy.path().join(suite));
-    let merged = finish(command(&copy, &format!("merge {suite} --out merged --json"))).with_code(0).json();
-    assert_eq!(merged["cases"].as_array().unwrap().len(), 2);
-    assert_contains(&merged["cases"], &stored["cases"]);
+fn assert_suite_is_merged(dir: &Path, pattern: &str) {
+    let parts = find(dir, pattern);
+    let mut merge = command(dir, "merge --out merged --json");
+    merge.args(&parts);
+    let merged = finish(merge).with_code(0).json();
+    let cases = merged["cases"].as_array().unwrap();
+    assert_eq!(cases.len(), 2);
+    for stored in parts.iter().map(|part| results_in(part)) {
+        if stored["shard"].is_null() {
+            assert_contains(&merged["cases"], &stored["cases"]);
+        }
+        for case in stored["cases"].as_array().unwrap() {
+            let runs = &cases.iter().find(|it| it["name"] == case["name"]).expect("the case")["runs"];
+            for run in case["runs"].as_array().unwrap() {
+                let same = runs.as_array().unwrap().iter().find(|it| it["seed"] == run["seed"]);
+                assert_contains(same.expect("the run"), run);
+            }
+        }
+    }
+}
 
+fn assert_stored_results_are_reproduced(samples: &Path, suite: &str) {
+    let copy = copy_of(samples);
     let runs = stored_runs(copy.path());
     assert!(runs.len() >= 2);
+    assert_suite_is_merged(copy.path(), suite);
     for run in runs {
         let stored = results_in(&run);
         let _ = fs::remove_file(run.join("report.html"));
@@ -151,11 +258,53 @@ fn assert_contains(new: &Json, old: &Json) {
 
 #[test]
 fn stored_runs_and_suites_give_the_same_results() {
-    assert_stored_results_are_reproduced(SAMPLES, "suite-suite");
-    if Path::new(LARGE_SAMPLES).is_dir() {
-        assert_stored_results_are_reproduced(LARGE_SAMPLES, "suite/suite-suite");
-    } else {
-        eprintln!("skipped the large samples: {LARGE_SAMPLES} does not exist");
+    for release in releases() {
+        for (samples, suite) in release.all_samples().zip([release.suite, release.large_suite]) {
+            assert_stored_results_are_reproduced(&samples, suite);
+        }
+    }
+}
+
+#[test]
+fn a_shrunk_case_is_confirmed_only_without_its_bug() {
+    for samples in releases_after_the_first().flat_map(Release::all_samples) {
+        let copy = copy_of(&samples.join("shrunk"));
+        let _ = finish(command(&copy, "suite case.toml --list")).with_code(0);
+        let _ = finish(command(&copy, "confirm case.toml --jobs 1")).with_code(1);
+        let _ =
+            finish(command(&copy, "confirm case.toml --jobs 1 --without-bugs --confidence 90")).with_code(0);
+    }
+}
+
+#[test]
+fn a_project_from_new_runs() {
+    for samples in releases_after_the_first().flat_map(Release::all_samples) {
+        let copy = copy_of(&samples.join("new-project"));
+        let cases = finish(command(&copy, "suite suite.toml --list")).with_code(0).stdout;
+        assert_eq!(cases.lines().count(), 3, "{cases}");
+        // A run waits until every client has been served, which gives it enough coverage.
+        let line = "run target.toml -w set -c 24 -r 200 -t 1s -f none --op-timeout 30s";
+        let _ = finish(command(&copy, line)).with_code(0);
+    }
+}
+
+#[test]
+fn workload_fault_and_later_target_files_load() {
+    for samples in releases_after_the_first().map(Release::samples) {
+        for file in find(&samples, "workloads/*.toml") {
+            assert_run_is_accepted(&format!("targets/program.toml -c 6 --workload '{}'", file.display()));
+        }
+        for file in find(&samples, "targets/*.toml") {
+            assert_run_is_accepted(&format!("'{}'", file.display()));
+        }
+        for fault in ["kill:proxy", "pause:server@one", "terminate:server"] {
+            assert_run_is_accepted(&format!("'{}/targets/proxied.toml' --faults {fault}", samples.display()));
+        }
+        let faults = samples.join("faults.toml");
+        assert_run_is_accepted(&format!(
+            "raft-kv --fault-file '{}' --faults command:restart",
+            faults.display()
+        ));
     }
 }
 
@@ -168,7 +317,7 @@ fn target_and_suite_files_load() {
             assert_run_is_accepted(&format!("../../../../targets/examples/{name}.toml"));
         }
     }
-    let cases = finish(command(SAMPLES, "suite all-tables.toml --list")).with_code(0).stdout;
+    let cases = finish(command(FIRST.samples(), "suite all-tables.toml --list")).with_code(0).stdout;
     for case in ["failover loses nothing", "redis/set/partition", "raft.leader-reads-locally"] {
         assert!(cases.contains(case), "{cases}");
     }
@@ -176,14 +325,18 @@ fn target_and_suite_files_load() {
 
 #[test]
 fn client_program_for_protocol_1_works() {
-    let copy = copy_of(SAMPLES);
+    let copy = copy_of(&FIRST.samples());
     let line = "run targets/program.toml -w register -c 1 -r 100 -t 2s -f none --op-timeout 20s --json";
     assert_eq!(finish(command(&copy, line)).with_code(0).json()["verdict"], "valid");
 }
 
 #[test]
 fn serve_routes_answer_for_stored_runs() {
-    let copy = copy_of(SAMPLES);
+    releases().for_each(assert_routes_answer);
+}
+
+fn assert_routes_answer(release: Release) {
+    let copy = copy_of(&release.samples());
     let run = stored_runs(copy.path())[0].strip_prefix(&copy).unwrap().display().to_string();
     let mut server = Running::start(command(&copy, "serve . --listen 127.0.0.1:0"));
     let address = server.await_some("an address", |server| {

@@ -1,0 +1,19 @@
+"""Stores the probes of each release, one per line, without those that another release already has."""
+
+import lzma
+from pathlib import Path
+
+DIRECTORY = Path(__file__).parent / "released"
+
+
+def probes() -> dict[str, str]:
+    """Returns every probe with the commit of its release."""
+    files = sorted(DIRECTORY.glob("*.xz"))
+    return {probe: file.stem for file in files for probe in lzma.decompress(file.read_bytes()).decode().splitlines()}
+
+
+def store(commit: str, new: list[str]) -> None:
+    known = probes()
+    text = "".join(f"{probe}\n" for probe in new if probe not in known)
+    DIRECTORY.mkdir(exist_ok=True)
+    (DIRECTORY / f"{commit}.xz").write_bytes(lzma.compress(text.encode()))
