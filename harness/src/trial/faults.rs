@@ -15,8 +15,8 @@ use super::{generated, sockets};
 use crate::nodes::node::{Answer, Task};
 use crate::nodes::{Cluster, NodeError};
 
-/// The time that clients get to send a request, and to notice a broken connection.
-const REACTION_TIME: Duration = Duration::from_millis(250);
+/// The time in which a request that was sent twice takes effect again.
+const REPEAT_TIME: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fault {
@@ -97,7 +97,8 @@ async fn while_paused(
             Section::new("broken", "broken connection: it closes after the request is sent")
         }
     };
-    let reaction_time = REACTION_TIME.min(probes[0].client.subject.plan.op_timeout / 8);
+    // The time that clients get to send a request, and to notice a broken connection.
+    let reaction_time = probes[0].client.subject.plan.op_timeout / 8;
     let prepared = prepare(probes, &mut section).await;
     perform(cluster, cluster.names(), Task::Pause).await?;
     let is_paused = &Cell::new(true);
@@ -166,7 +167,7 @@ async fn judge(
     let mut witness = probe.client.subject.client(probe.client.home);
     // Even an `info` promises that the operation takes effect at most once.
     if let (Role::Change(Change::Increment | Change::Append), Some(case)) = (&probe.role, &prepared.case) {
-        sleep(REACTION_TIME).await;
+        sleep(REPEAT_TIME).await;
         let read = witness.insist(&case.read).await;
         if case.count(&read) > 1 {
             return (Some(&problem::APPLIED_TWICE), Some(read));

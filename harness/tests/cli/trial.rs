@@ -34,27 +34,21 @@ fn findings(ended: &Ended) -> BTreeSet<String> {
 }
 
 fn expect(modes: &str, args: &str, code: i32, expected: &str) {
-    let mut output = String::new();
-    // On an overloaded machine, a client can miss its timeout or send its request after the fault.
-    for _ in 0..3 {
-        let dir = TestDir::new();
-        dir.file("mine.toml", CUSTOM);
-        let ended = try_in(&dir, &target(&dir, modes), args);
+    let dir = TestDir::new();
+    dir.file("mine.toml", CUSTOM);
+    // `try` cannot see when a client has sent its request, and gives it a share of this timeout.
+    let ended = try_in(&dir, &target(&dir, modes), &format!("{args} --op-timeout 12s"));
+    let mut expected: BTreeSet<_> = expected.split_whitespace().map(str::to_owned).collect();
+    if ended.stdout.contains("pidfd_getfd") {
+        expected.retain(|name| !name.starts_with("broken:"));
         assert!(code != 0 || ended.json()["result"] != "failed", "{modes}: {}", ended.stderr);
-        let mut expected: BTreeSet<_> = expected.split_whitespace().map(str::to_owned).collect();
-        if ended.stdout.contains("pidfd_getfd") {
-            expected.retain(|name| !name.starts_with("broken:"));
-            return assert!(findings(&ended).is_superset(&expected), "{modes}: {}", ended.stderr);
-        }
-        if findings(&ended) == expected {
-            let fits = |line: &str| line.starts_with("logs: ") || line.chars().count() <= 80;
-            assert!(ended.stderr.lines().all(fits) && !ended.stderr.contains('\x1b'), "{}", ended.stderr);
-            assert_eq!(ended.with_code(code).json()["logs"].is_null(), code == 0);
-            return dir.assert_nothing_is_left();
-        }
-        output = ended.stderr;
+        return assert!(findings(&ended).is_superset(&expected), "{modes}: {}", ended.stderr);
     }
-    panic!("{modes}: expected {expected}\n{output}");
+    assert_eq!(findings(&ended), expected, "{modes}: {}", ended.stderr);
+    let fits = |line: &str| line.starts_with("logs: ") || line.chars().count() <= 80;
+    assert!(ended.stderr.lines().all(fits) && !ended.stderr.contains('\x1b'), "{}", ended.stderr);
+    assert_eq!(ended.with_code(code).json()["logs"].is_null(), code == 0);
+    dir.assert_nothing_is_left();
 }
 
 const CUSTOM: &str = r#"
@@ -80,13 +74,13 @@ fn each_mistake_is_named_and_no_correct_client_is_accused() {
         ),
         (
             "retries gives-up",
-            "-n 1 -w counter --recovery-limit 1s",
+            "-n 1 -w counter --recovery-limit 6s",
             1,
             "broken:applied-twice restart:no-reconnect",
         ),
         (
             "blind-cas misplaces bare",
-            "-n 1 --recovery-limit 4s",
+            "-n 1 --recovery-limit 12s",
             1,
             "operations:cas-ignores-value operations:missing-write operations:wrong-answer",
         ),
