@@ -2,7 +2,12 @@
 
 use std::process::Command;
 
-use crate::program::{Ended, TestDir, finish, skip_missing, stormglass};
+use nix::sys::signal::Signal;
+use serde_json::json;
+
+use crate::program::{
+    Ended, LIMIT, Running, TestDir, finish, is_installed, is_ok, schedule, skip_missing, stormglass,
+};
 
 pub const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/tests/programs");
 /// The interpreter that sees Debian's packages.
@@ -20,10 +25,10 @@ pub fn installed() -> bool {
 
 /// Runs a client program against one Redis server without faults.
 fn run(dir: &TestDir, program: &str, mode: &str, args: &str) -> Ended {
-    run_servers(dir, program, mode, &format!("-n 1 --faults none {args}"))
+    start(dir, program, mode, &format!("-n 1 --faults none {args}")).end_within(LIMIT)
 }
 
-fn run_servers(dir: &TestDir, program: &str, mode: &str, args: &str) -> Ended {
+fn start(dir: &TestDir, program: &str, mode: &str, args: &str) -> Running {
     let text = format!(
         "workloads = ['lock', 'append', 'queue']\n[node]\ncommand = 'redis-server'\n\
          args = ['--bind', '{{{{ node.client_ip }}}}', '--protected-mode', 'no']\n\
@@ -32,7 +37,7 @@ fn run_servers(dir: &TestDir, program: &str, mode: &str, args: &str) -> Ended {
     );
     let mut command = stormglass(["run", &dir.file("own.toml", &text), "--seed", "1"]);
     command.args(args.split(' ')).args(["--op-timeout", "10s", "--out"]).arg(dir.out());
-    finish(command)
+    Running::start(command)
 }
 
 #[test]
@@ -40,15 +45,13 @@ fn the_lock_of_redis_py_is_valid_unless_its_release_skips_the_owner_check() {
     if !installed() {
         return;
     }
-    let lock = |mode: &str| {
-        let args = "-t 5s -r 300 --concurrency 4 --opt stall-one-in=3 --opt crash-one-in=0 --json";
-        run(&TestDir::new(), "redis_py_lock.py", mode, args)
-    };
+    let args = "-r 300 --concurrency 4 --opt stall-one-in=3 --opt crash-one-in=0 --json";
+    let lock =
+        |mode: &str, time: &str| run(&TestDir::new(), "redis_py_lock.py", mode, &format!("-t {time} {args}"));
     std::thread::scope(|scope| {
-        scope.spawn(|| lock("checked").with_code(0));
-        // The bug needs three contending clients, which a short run can miss.
-        let found = (0..4).map(|_| lock("blind").json()).find(|results| results["verdict"] == "invalid");
-        assert_eq!(found.expect("a violation")["headline"]["anomaly"], "two-holders");
+        scope.spawn(|| lock("checked", "5s").with_code(0));
+        // The run ends at the proof of the violation.
+        assert_eq!(lock("blind", "10m").with_code(1).json()["headline"]["anomaly"], "two-holders");
     });
 }
 
@@ -78,7 +81,7 @@ fn client_error_is_info_and_appears_in_terminal_and_report() {
     for text in [&ended.stdout, &report] {
         assert!(text.contains("the answer to `txn`"), "{}", ended.stdout);
     }
-    assert!(!dir.history().iter().any(crate::program::is_ok));
+    assert!(!dir.history().iter().any(is_ok));
 }
 
 #[test]
@@ -102,16 +105,38 @@ fn a_partition_finds_a_quorum_that_counts_only_reachable_servers() {
     if !installed() {
         return;
     }
-    let safety = |mode: &str| {
-        // Stalled holders keep the lock for the whole lease, so holders on both sides of the partition
-        // overlap.
-        let args = "-n 3 -c 3 -t 3s -r 100 --faults partition:one --fault-interval 2s --recovery-limit 1s \
-                    --opt stall-one-in=1 --opt stalls=idle --opt crash-one-in=0 --json";
-        run_servers(&TestDir::new(), "quorum_lock.py", mode, args).json()["checkers"]["lock-safety"]["verdict"]
-            .take()
+    // Each side of the partition has one client. The clients reach no server before the partition, and a
+    // holder keeps the lock for longer than the run.
+    let contend = |mode: &str| {
+        let dir = TestDir::new();
+        let fault = json!({"class": "partition", "kind": "one", "grudge": {"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]}});
+        let step = json!({"id": 0, "at_ms": 0, "for_ms": 600_000, "fault": fault});
+        let args = format!(
+            "-n 3 -c 2 -t 10m -r 100 --schedule {} --opt stall-one-in=1 --opt stalls=idle --json",
+            dir.file("steps.json", &schedule(&[step]))
+        );
+        let mut running = start(&dir, "quorum_lock.py", mode, &args);
+        running.await_some("the partition", |_| {
+            dir.history().into_iter().find(|it| is_installed(it, "partition"))
+        });
+        running.await_some("the end of the first turn", |_| {
+            dir.history().into_iter().find(|it| is_ok(it) && it["f"] == "release")
+        });
+        dir.file("go", "");
+        (running, dir)
     };
     std::thread::scope(|scope| {
-        scope.spawn(|| assert_eq!(safety("all"), "valid"));
-        assert!((0..4).any(|_| safety("reachable") == "invalid"));
+        scope.spawn(|| {
+            let (mut running, dir) = contend("all");
+            for (client, field, value) in [(0, "error", "1 of 3 votes"), (1, "type", "ok")] {
+                running.await_some(value, |_| {
+                    dir.history().into_iter().find(|it| it["process"] == client && it[field] == value)
+                });
+            }
+            running.signal(Signal::SIGINT);
+            assert_eq!(running.end_within(LIMIT).json()["checkers"]["lock-safety"]["verdict"], "valid");
+        });
+        let (running, _dir) = contend("reachable");
+        assert_eq!(running.end_within(LIMIT).with_code(1).json()["headline"]["anomaly"], "two-holders");
     });
 }

@@ -3,6 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
+use nix::sys::signal::Signal;
 use serde_json::json;
 
 use crate::fixtures::version_dir;
@@ -95,9 +96,18 @@ fn every_version_of_every_database_forms_a_cluster_and_serves() {
 #[test]
 fn postgres_is_judged_by_its_own_claim_unless_a_promise_is_given() {
     let dir = TestDir::new();
-    let run = "run postgres -w write-skew --opt isolation=REPEATABLE_READ -c 8 -f none -t 2s -r 0";
-    let Some(ended) = with_version(&dir, run, "") else { return };
-    assert!(ended.with_code(0).stderr.contains("guarantee to check: snapshot-isolation;"));
+    if !targets::target::is_installed("/usr/lib/postgresql/*/bin/postgres") {
+        return skip_missing("postgres");
+    }
+    let run = "run postgres -w write-skew --opt isolation=REPEATABLE_READ -c 8 -f none -t 10m -r 500 --json";
+    let mut running = Running::start(command(&dir, run));
+    running.await_some("a write skew", |_| {
+        dir.has_violation("-w write-skew --opt isolation=serializable").then_some(())
+    });
+    running.signal(Signal::SIGINT);
+    let ended = running.end_within(LIMIT).with_code(130);
+    assert!(ended.stderr.contains("guarantee to check: snapshot-isolation;"));
+    assert_eq!(ended.json()["checkers"]["rw-register"]["verdict"], "valid");
     assert_eq!(dir.json("plan.json")["workload_options"], json!(["isolation=snapshot-isolation"]));
     let stricter = finish(command(&dir, "check runs/latest --opt promise=serializable --json")).with_code(1);
     assert_eq!(stricter.json()["explanation"]["anomaly"], "G2-item");

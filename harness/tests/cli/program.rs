@@ -248,6 +248,13 @@ impl TestDir {
         whole_lines.map(|line| serde_json::from_str(line).expect("whole lines are JSON")).collect()
     }
 
+    /// Returns whether `check` with these flags finds a violation in the events so far.
+    pub fn has_violation(&self, flags: &str) -> bool {
+        let text: String = self.history().iter().map(|event| format!("{event}\n")).collect();
+        let file = self.file("so-far.jsonl", &text);
+        finish(stormglass(["check", &file].into_iter().chain(flags.split(' ')))).status.code() == Some(1)
+    }
+
     /// Parses a JSON file of the latest run.
     #[track_caller]
     pub fn json(&self, name: &str) -> Json {

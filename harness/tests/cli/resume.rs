@@ -33,7 +33,8 @@ address = "{{ node.client_ip }}:1"
 
 fn write_suite(dir: &TestDir) -> String {
     let (dies, kills) = (dir.file("dies.toml", DIES), dir.file("kills.toml", KILLS));
-    let short = "--nodes 1 --rate 200 --time-limit 500ms";
+    // A run waits until every client has been served, which gives it enough coverage.
+    let short = "--nodes 1 --rate 200 --concurrency 24 --op-timeout 30s --time-limit 500ms";
     let case = |name: &str, run: &str, runs: usize| {
         format!("[[case]]\nname = \"{name}\"\nrun = \"{run}\"\nexpect = \"valid\"\nruns = {runs}\n")
     };
@@ -41,9 +42,10 @@ fn write_suite(dir: &TestDir) -> String {
         "title = \"Mixed results\"\n".to_owned(),
         case("sound", &format!("raft-kv {short} --faults none"), 20),
         case("harness", &format!("{dies} --nodes 1 --time-limit 200ms --faults none"), 1),
+        // The run ends at the proof of its violation.
         case(
             "violation",
-            "raft-kv --nodes 3 --time-limit 3s --faults none --bug raft.reply-before-commit",
+            "raft-kv --nodes 3 --time-limit 10m --faults none --bug raft.reply-before-commit",
             1,
         ),
         // The trigger never fires, so the requested fault is never injected.

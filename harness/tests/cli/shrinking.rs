@@ -88,7 +88,17 @@ fn a_real_run_ends_at_the_proof_with_the_status_of_its_nodes() {
 #[test]
 fn keep_going_runs_to_the_end_despite_a_proof() {
     let dir = TestDir::new();
-    finish(dir.run(&format!("{REPLIES_EARLY} -t 2s --keep-going"))).with_code(1);
+    // Every read returns a value that was never written.
+    let client = r#"
+import json, sys
+for request in map(json.loads, sys.stdin):
+    value = [request["value"][0], -1] if request["f"] == "read" else None
+    print(json.dumps({"id": request["id"], "type": "ok", "value": value}), flush=True)
+"#;
+    let mut run =
+        dir.run("raft-kv -n 1 -c 1 -r 100 -t 2s -f none --opt cas=false --op-timeout 30s --keep-going");
+    run.args(["--client", &format!("python3 {}", dir.file("client.py", client))]);
+    finish(run).with_code(1);
     let history = dir.history();
     assert!(history.iter().all(|event| event["f"] != "proof"));
     assert!(history.iter().any(|event| event["value"]["phase"] == "final-reads"));

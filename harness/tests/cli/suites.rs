@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::program::{TestDir, finish, stormglass};
 
+/// The run of `broken` ends at the proof of its violation.
 const CASES: &str = r#"
 title = "Three things"
 
@@ -15,7 +16,7 @@ runs = 2
 
 [[case]]
 name = "broken"
-run = "raft-kv --nodes 3 --time-limit 3s --faults none --bug raft.reply-before-commit"
+run = "raft-kv --nodes 3 --time-limit 10m --faults none --bug raft.reply-before-commit"
 expect = "invalid:stale-read|lost-write"
 control = "raft-kv --nodes 3 --time-limit 1s --faults none"
 

@@ -56,21 +56,36 @@ fn successes_after_the_last_healing_do_not_count() {
     assert_eq!(dir.json("results.json")["coverage"]["verdict"], "thin");
 }
 
+/// A generator that ends the load, and with it the partition, when a Sentinel has announced a new primary.
+const ADDS_UNTIL_FAILOVER: &str = r#"
+import glob, json, sys
+input()
+print("{}", flush=True)
+for number, request in enumerate(map(json.loads, sys.stdin)):
+    logs = "".join(open(log).read() for log in glob.glob("runs/latest/nodes/*/server.log"))
+    done = request["phase"] == "load" and "+switch-master" in logs
+    print(json.dumps({"operations": [{"f": "add", "value": number}], "done": done}), flush=True)
+"#;
+
 #[test]
 fn final_reads_from_a_deposed_primary_prove_nothing() {
     let Some(dir) = dir_with_redis() else { return };
     let fault = json!({"class": "partition", "kind": "custom", "grudge": {"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]}});
-    // On a busy machine the sentinels may need longer for a failover, without which nothing is lost.
-    let after_failover = [3000, 8000, 20_000].into_iter().find_map(|ms| {
-        dir.file("late.json", &schedule(&[json!({"id": 0, "at_ms": 300, "for_ms": ms, "fault": fault})]));
-        let options = format!(
-            "-n 3 -t {ms}ms --schedule late.json --opt down-after=300ms --recovery-limit 2s --keep-going"
-        );
-        let ended = run(&dir, "redis", &options);
-        let mut claims = dir.history().into_iter().filter(|event| event["f"] == "primaries");
-        claims.any(|event| event["value"].as_object().is_some_and(|nodes| nodes.len() > 1)).then_some(ended)
-    });
-    let ended = after_failover.expect("a failover");
+    dir.file("cut.json", &schedule(&[json!({"id": 0, "at_ms": 0, "for_ms": 600_000, "fault": fault})]));
+    dir.file("adds.py", ADDS_UNTIL_FAILOVER);
+    dir.file(
+        "adds.toml",
+        "generator = ['python3', 'adds.py']\nrequires = ['set']\nfinal = { f = 'read', clients = 'all' }\ncheck = 'set-full'",
+    );
+    let options = "-n 3 -w adds.toml -t 10m --schedule cut.json --opt down-after=300ms --recovery-limit 2s --keep-going";
+    let ended = run(&dir, "redis", options);
+    let mut claims = dir.history().into_iter().filter(|event| event["f"] == "primaries");
+    assert!(
+        claims.any(|event| event["value"].as_object().is_some_and(|nodes| nodes.len() > 1)),
+        "{}{}",
+        ended.stderr,
+        ended.stdout
+    );
     assert!(matches!(ended.status.code(), Some(1 | 2)), "{}", ended.stdout);
 }
 

@@ -78,7 +78,7 @@ fn spawn(program: &str, arguments: &[String], log: &Path) -> std::io::Result<Chi
     Command::new(program).args(arguments).stdin(Stdio::null()).stdout(log()?).stderr(log()?).spawn()
 }
 
-/// Redis replies before the fsync with `everysec`, and after it with `always`.
+/// Redis never calls fsync with `no`, and replies after it with `always`.
 pub fn run_redis(directory: &Path) -> Result<(), Skip> {
     let start = |policy: &str| {
         let data = directory.join(policy);
@@ -88,20 +88,11 @@ pub fn run_redis(directory: &Path) -> Result<(), Skip> {
         arguments.extend(["--port".to_owned(), REDIS_PORT.to_string()]);
         Database::start("redis-server", arguments, REDIS_PORT, &data)
     };
-    let mut redis = start("everysec")?;
-    let mut lost = None;
-    // Retry in case Redis happened to fsync just before the failure.
-    for _ in 0..5 {
-        let acknowledged = redis_write(&redis, 1000);
-        redis.lose_power(PowerFailure::LoseUnsynced);
-        let left = redis_size(&redis);
-        if left < acknowledged {
-            lost = Some((acknowledged, left));
-            break;
-        }
-    }
-    let (acknowledged, left) = lost.unwrap_or_else(|| panic!("everysec has lost nothing:\n{}", redis.log()));
-    println!("  redis, appendfsync everysec: {acknowledged} keys acknowledged, {left} left");
+    let mut redis = start("no")?;
+    let acknowledged = redis_write(&redis, 1000);
+    redis.lose_power(PowerFailure::LoseUnsynced);
+    assert_eq!(redis_size(&redis), 0, "{}", redis.log());
+    println!("  redis, appendfsync no: {acknowledged} keys acknowledged, 0 left");
     drop(redis);
 
     let mut redis = start("always")?;

@@ -1,9 +1,10 @@
 //! Redis versions, acknowledged writes, transactions, queues and locks.
 
-use serde_json::json;
+use nix::sys::signal::Signal;
+use serde_json::{Value as Json, json};
 
 use crate::fixtures::{Redis, SYSTEM};
-use crate::program::{TestDir, finish, is_ok};
+use crate::program::{LIMIT, Running, TestDir, finish, is_ok};
 
 const OLD: &str = "redis-6.0";
 const NEW: &str = "redis-8";
@@ -142,12 +143,25 @@ fn servers_that_cannot_acknowledge_are_bad_input() {
 fn updates_are_lost_only_without_watch() {
     let Some(redis) = Redis::start(&[]) else { return };
     let args = format!("redis --endpoint {} -w counter --rate 0", redis.address());
-    let dir = run(&format!("{args} --opt transactions=unwatched"), 1);
-    assert!(dir.json("results.json").to_string().contains("below-lower-bound"));
-    let dir = run(&format!("{args} --opt transactions=watch"), 0);
+    let counter_after = |transactions: &str, is_done: &dyn Fn(&TestDir) -> bool| {
+        let (dir, args) = (TestDir::new(), format!("{args} --opt transactions={transactions}"));
+        let mut running = Running::start(dir.run(&format!("{args} -c 4 -t 10m --op-timeout 10s --json")));
+        running.await_some("concurrent updates", |_| is_done(&dir).then_some(()));
+        running.signal(Signal::SIGINT);
+        running.end_within(LIMIT).with_code(130).json()["checkers"]["per-key-counter"].take()
+    };
+    let unwatched = counter_after("unwatched", &|dir| dir.has_violation("-w counter"));
     assert!(
-        dir.history().iter().any(|event| event["type"] == "fail" && event.to_string().contains("conflict"))
+        unwatched["verdict"] == "invalid" && unwatched.to_string().contains("below-lower-bound"),
+        "{unwatched}"
     );
+
+    let has_read_after_a_conflict = |dir: &TestDir| {
+        let is_conflict = |event: &Json| event["type"] == "fail" && event.to_string().contains("conflict");
+        let later = dir.history().into_iter().skip_while(|event| !is_conflict(event));
+        later.filter(|event| is_ok(event) && event["f"] == "read").count() > 20
+    };
+    assert_eq!(counter_after("watch", &has_read_after_a_conflict)["verdict"], "valid");
 }
 
 #[test]
