@@ -9,6 +9,7 @@
 //! | [`raft_kv`], [`quorum_kv`], [`primary_backup`] | the in-repo stores, with shared code in [`in_repo`] |
 //! | [`redis`] | Redis and Valkey: standalone, with replicas, with Sentinel, or as a cluster |
 //! | [`redis_lock`], [`locks`] | locks on independent Redis servers, and the client for all locks |
+//! | `reference` | the store that is broken or awkward on request, to test workloads |
 //! | [`mod@file`] | targets defined in TOML, including those in `built-in/` |
 //! | [`endpoints`] | existing servers |
 //! | [`proxy`] | faults between clients and existing servers |
@@ -35,6 +36,7 @@ pub mod quorum_kv;
 pub mod raft_kv;
 pub mod redis;
 pub mod redis_lock;
+mod reference;
 mod subprocess;
 pub mod target;
 pub mod user_file;
@@ -66,13 +68,14 @@ pub fn add(system: System) {
 /// Returns the targets that no file defines.
 fn compiled() -> impl Iterator<Item = Arc<dyn Target>> {
     let added = ADDED.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let others: [Arc<dyn Target>; 6] = [
+    let others: [Arc<dyn Target>; 7] = [
         Arc::new(primary_backup::PrimaryBackup),
         Arc::new(quorum_kv::QuorumKv),
         Arc::new(raft_kv::RaftKv),
         Arc::new(redis::Redis::default()),
         Arc::new(redis::Redis::valkey()),
         Arc::new(redis_lock::RedisLock::default()),
+        Arc::new(reference::Reference),
     ];
     added
         .into_iter()

@@ -15,6 +15,7 @@
 //! | [`generator`] | combinators that schedule operations, and a simulator |
 //! | [`file`](mod@file), [`checks`], [`nearest`] | workload files, checkers by name, and suggestions for misspelled names |
 //! | [`client`] | the trait that a target implements |
+//! | `reference` | a store with broken and awkward behaviors, against which workloads are tested |
 //! | [`memory_kv`], [`noop`] | clients without a target, for tests and measurements |
 //!
 //! This example runs a workload against an in-memory store for ten virtual seconds:
@@ -61,6 +62,8 @@ pub mod nearest;
 pub mod noop;
 mod operation;
 pub mod queue;
+#[doc(hidden)]
+pub mod reference;
 pub mod register;
 pub mod registry;
 mod rw_register;

@@ -1,0 +1,124 @@
+//! Runs a workload against the reference store in virtual time, without a cluster or a nemesis.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use checkers::{Budget, CheckResult, Checker, History, Name, Verdict};
+
+use super::{Behavior, Request, Store};
+use crate::client::CRASH;
+use crate::generator::simulate::{End, Response, Simulation};
+use crate::generator::{Generator, GeneratorExt, nothing, phases};
+use crate::{Workload, WorkloadOptions};
+
+/// The length of the load. Every built-in workload detects with it what it detects in a longer run.
+pub(crate) const OPERATIONS: u64 = 300;
+/// The most operations that the set-up and the final phase may have together.
+const OTHER_OPERATIONS: u64 = 2_000;
+const CHECK_STEPS_PER_OPERATION: u64 = 500;
+const NODES: u32 = 3;
+/// The mean time between two operations of the load.
+const INTERVAL: Duration = Duration::from_millis(5);
+const LATENCY: Duration = Duration::from_millis(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Whether a workload detects a broken store.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Detection {
+    /// How the store is broken.
+    pub behavior: Behavior,
+    /// Whether a checker found a violation.
+    pub is_detected: bool,
+}
+
+/// The generators of a workload.
+pub(crate) struct Phases {
+    pub(crate) setup: Option<Box<dyn Generator>>,
+    pub(crate) load: Option<Box<dyn Generator>>,
+    pub(crate) finals: Option<Box<dyn Generator>>,
+}
+
+pub(crate) struct DryRun {
+    pub(crate) history: History,
+    /// Whether the final phase came to its end.
+    pub(crate) is_complete: bool,
+}
+
+pub(crate) fn options(concurrency: u32) -> WorkloadOptions {
+    WorkloadOptions { concurrency, nodes: NODES.min(concurrency).max(1), compare_and_set: true }
+}
+
+impl Phases {
+    /// Runs the phases, with that many `operations` in the load.
+    pub(crate) fn run(self, behavior: Behavior, options: &WorkloadOptions, operations: u64) -> DryRun {
+        let is_set_up = Arc::new(AtomicBool::new(false));
+        let flag = Arc::clone(&is_set_up);
+        let load = self.load.unwrap_or_else(|| nothing().boxed()).limit(operations).stagger(INTERVAL);
+        let load = load.inspect(move |_, _, _| flag.store(true, Relaxed)).boxed();
+        let all = [self.setup, Some(load), self.finals].into_iter().flatten().collect();
+
+        let node_of = |process: u32| (process % options.concurrency.max(1) % options.nodes) as usize;
+        let mut store = Store::new(behavior, options.nodes as usize, 1);
+        let max_operations = operations + OTHER_OPERATIONS;
+        let simulation = Simulation { max_operations, ..Simulation::with_clients(options.concurrency) };
+        let mut trace = simulation.run(&mut phases(all), |call, _| {
+            if call.op.f == CRASH {
+                return Response::info_after_ms(1);
+            }
+            let (now, client) = (Duration::from_nanos(call.time), call.process.number().unwrap_or(0));
+            let request = Request { now, node: node_of(client), client, op: call.op };
+            let answer =
+                if is_set_up.load(Relaxed) { store.perform(&request) } else { store.prepare(&request) };
+            match answer.outcome {
+                Some(outcome) => Response::new(LATENCY + answer.delay, outcome),
+                None => Response::info_after_ms(TIMEOUT.as_millis() as u64),
+            }
+        });
+        let names: Vec<Name> = (1..=options.nodes).map(|number| format!("n{number}").into()).collect();
+        for event in trace.events.iter_mut().filter(|event| !event.is_invoke()) {
+            event.node = event.process.number().map(|process| names[node_of(process)].clone());
+        }
+        DryRun {
+            is_complete: trace.end == End::Done,
+            history: History::new(trace.events).unwrap_or_default(),
+        }
+    }
+}
+
+impl DryRun {
+    /// Returns the result of a checker if it finds a violation.
+    pub(crate) fn violation(&self, checker: &dyn Checker) -> Option<CheckResult> {
+        let max_steps = self.history.len() as u64 * CHECK_STEPS_PER_OPERATION;
+        let result = checker.check(&self.history, &Budget { max_steps, ..Budget::default() });
+        (result.verdict == Verdict::Invalid).then_some(result)
+    }
+}
+
+/// Returns the broken stores that only a checker can detect. Every run notices a store that stops answering.
+pub(crate) fn broken() -> impl Iterator<Item = Behavior> {
+    Behavior::ALL.iter().copied().filter(|it| it.is_broken() && *it != Behavior::StopsAnswering)
+}
+
+/// Applies `is_rejected` to each broken store. Returns `None` if it also rejects the correct one.
+pub(crate) fn try_all(is_rejected: impl Fn(Behavior) -> bool) -> Option<Vec<Detection>> {
+    let detection = |behavior| Detection { behavior, is_detected: is_rejected(behavior) };
+    (!is_rejected(Behavior::Correct)).then(|| broken().map(detection).collect())
+}
+
+/// Tries a built-in workload on each broken store. Returns `None` if the store lacks what its options demand.
+///
+/// It restarts the workload's generators, so the workload must not be in use.
+pub fn detections(workload: &dyn Workload, concurrency: u32) -> Option<Vec<Detection>> {
+    let options = options(concurrency);
+    try_all(|behavior| {
+        let phases = Phases {
+            setup: workload.setup_generator(&options),
+            load: Some(workload.generator(&options)),
+            finals: workload.final_generator(&options),
+        };
+        let run = phases.run(behavior, &options, OPERATIONS);
+        workload.checkers().iter().any(|checker| run.violation(checker.as_ref()).is_some())
+    })
+}

@@ -1,0 +1,23 @@
+//! A small replicated store that serves every workload, and is broken or awkward in one named way.
+//!
+//! A check is only as good as the stores that it tells apart. The tests hold each workload against each
+//! [`Behavior`], and [`detections`] does the same for the workload of a user.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `behavior` | the names |
+//! | `state` | what a correct replica answers |
+//! | `lock` | its locks |
+//! | `store` | the replicas, and how each behavior departs from a correct store |
+//! | `dry_run` | runs a workload against the store, without a cluster |
+
+mod behavior;
+pub(crate) mod dry_run;
+mod lock;
+mod state;
+mod store;
+
+pub use behavior::Behavior;
+pub use dry_run::{Detection, detections};
+pub use state::{Request, is_read};
+pub use store::{Answer, Store};
