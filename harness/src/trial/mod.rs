@@ -24,13 +24,23 @@ mod sockets;
 use std::path::Path;
 use std::sync::Arc;
 
+use workloads::reference::Detection;
+
 use crate::backend::Links;
 use crate::nodes::{Cluster, NodeError};
 use crate::plan::Plan;
 use crate::run::program::RunClients;
 use crate::run::support;
 use client::Subject;
-use report::{Level, Report, Section, problem};
+use report::{Detects, Level, Report, Section, problem};
+
+/// Returns which of the broken reference stores the workload detects.
+fn detections(plan: &Plan) -> Option<Vec<Detection>> {
+    match &plan.custom {
+        Some(custom) => custom.workload.detections(plan.concurrency),
+        None => workloads::reference::detections(plan.workload.as_ref(), plan.concurrency),
+    }
+}
 
 /// Tries the workload of each plan, and then all their clients under faults.
 ///
@@ -77,6 +87,7 @@ pub(crate) async fn run(
                     true => scripted::ask(subject, &mut section).await,
                     false => generated::ask(subject, &subjects[..at], &options, logs, &mut section).await,
                 };
+                section.detects = Some(Detects::of(detections(plan)));
                 // Under faults, a workload that is already wrong would only repeat its findings.
                 if section.level() < Some(Level::Unknown) {
                     probes.extend(found);

@@ -8,6 +8,7 @@ use checkers::{EventType, Value};
 use results::text::{shorten, visible};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
+use workloads::reference::Detection;
 
 use super::client::defect;
 use crate::exit::Exit;
@@ -99,6 +100,37 @@ impl fmt::Display for Exchange {
     }
 }
 
+/// The broken reference stores that a workload detects, and those that it misses. Both lists are empty if the
+/// stores cannot serve the workload.
+#[derive(Serialize)]
+pub(super) struct Detects {
+    detects: Vec<&'static str>,
+    misses: Vec<&'static str>,
+}
+
+impl Detects {
+    pub(super) fn of(detections: Option<Vec<Detection>>) -> Self {
+        let names = |is_detected: bool| {
+            let matching = detections.iter().flatten().filter(|it| it.is_detected == is_detected);
+            matching.map(|it| it.behavior.name()).collect()
+        };
+        Detects { detects: names(true), misses: names(false) }
+    }
+
+    fn text(&self) -> String {
+        if self.detects.is_empty() && self.misses.is_empty() {
+            let reason = "not tried on broken stores, which have only the operations and checkers of built-in \
+                          workloads; test it against a broken version of your system";
+            return wrap("  ", 4, reason);
+        }
+        let lists = [("detects", &self.detects), ("does not detect", &self.misses)];
+        let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
+        lists
+            .map(|(verb, names)| wrap("  ", 4, &format!("{verb} these broken stores: {}", names.join(", "))))
+            .collect()
+    }
+}
+
 /// One test: the operations of a workload, or a fault.
 #[derive(Serialize)]
 pub(super) struct Section {
@@ -108,11 +140,20 @@ pub(super) struct Section {
     title: String,
     pub(super) exchanges: Vec<Exchange>,
     findings: Vec<Finding>,
+    #[serde(flatten)]
+    pub(super) detects: Option<Detects>,
 }
 
 impl Section {
     pub(super) fn new(test: &'static str, title: &str) -> Self {
-        Section { test, workload: None, title: title.to_owned(), exchanges: Vec::new(), findings: Vec::new() }
+        Section {
+            test,
+            workload: None,
+            title: title.to_owned(),
+            exchanges: Vec::new(),
+            findings: Vec::new(),
+            detects: None,
+        }
     }
 
     pub(super) fn of_workload(name: &'static str) -> Self {
@@ -162,6 +203,7 @@ impl Section {
                 request + &wrap("     ", 7, &answer)
             };
         }
+        text.extend(self.detects.as_ref().map(Detects::text));
         for Finding { problem, operations, detail } in &self.findings {
             let level = json!(problem.level);
             let about =

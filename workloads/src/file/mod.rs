@@ -22,6 +22,7 @@ mod draw;
 mod field;
 mod generate;
 mod options;
+mod power;
 mod soundness;
 mod step;
 mod template;

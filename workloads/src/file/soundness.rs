@@ -5,26 +5,19 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 
-use checkers::{Budget, Event, EventType, History, Process, Value, Verdict};
+use checkers::{Event, EventType, History, Process, Value};
 
 use super::check::{Check, Origin};
 use super::compile::{Compiled, Sample};
 use super::field::{Location, Parsed};
-use super::generate::{Awaited, Run};
+use super::generate::Run;
 use super::step::{Body, Phase, Until};
-use super::wrappers::without;
 use crate::client::CRASH;
 use crate::generator::simulate::{End, Response, Simulation};
-use crate::generator::{GeneratorExt, phases};
-use crate::memory_kv::MemoryKv;
-use crate::{Capability, Op, WorkloadOptions};
+use crate::{Op, WorkloadOptions};
 
 const DRY_RUN_OPERATIONS: u64 = 2_000;
-/// The length of the load on a correct store, and the budget for checking it.
-const CHECKED_OPERATIONS: u64 = 300;
-const CHECK_STEPS: u64 = 100_000;
 
 /// What a checker needs. Each field lists names of operations or of a transaction's steps.
 #[derive(Default)]
@@ -323,48 +316,6 @@ impl Compiled {
         Ok(())
     }
 
-    /// Verifies that the checkers accept a correct store, if all operations have a known meaning.
-    fn verify_on_correct_store(
-        self: &Arc<Self>,
-        checks: &[Check],
-        concurrency: u32,
-        has_programs: bool,
-    ) -> Parsed<()> {
-        let mut served = Capability::ALL.to_vec();
-        served.retain(|it| !matches!(it, Capability::Lock | Capability::NamedLocks | Capability::Election));
-        if self.samples.is_empty() || self.require(&served, true).is_err() {
-            return Ok(());
-        }
-        let (run, store) = (Run::dry(Arc::clone(self)), MemoryKv::new());
-        let options = WorkloadOptions { concurrency, nodes: 2, compare_and_set: true };
-        let generators = Phase::ALL.into_iter().filter_map(|phase| {
-            let limit = if phase == Phase::Load { CHECKED_OPERATIONS } else { u64::MAX };
-            Some(Awaited::of(run.generator(phase, &options)?.limit(limit).boxed(), None))
-        });
-        let simulation =
-            Simulation { max_operations: DRY_RUN_OPERATIONS, ..Simulation::with_clients(concurrency) };
-        let trace = simulation.run(&mut phases(generators.collect()), |call, _| match call.op.f.as_str() {
-            CRASH => Response::info_after_ms(1),
-            _ => Response::new(Duration::from_millis(1), store.perform(call.op)),
-        });
-        let Ok(history) = trace.history() else { return Ok(()) };
-        // The user's own system may start with accounts, or with counters that are not 0.
-        let may_have_state = |check: &Check| {
-            has_programs && is_among(&check.kind, "bank counter") && history.f_number("open").is_none()
-        };
-        for check in checks.iter().filter(|check| !may_have_state(check)) {
-            let Ok(visible) = without(&check.ignored, &history) else { continue };
-            let result =
-                check.checker.check(&visible, &Budget { max_steps: CHECK_STEPS, ..Budget::default() });
-            if result.verdict == Verdict::Invalid {
-                return Err(check.at.error(format!(
-"`{}` would reject a correct system; make its options and the operations agree. In a dry run: {}",
-check.checker.name(), result.reason)));
-            }
-        }
-        Ok(())
-    }
-
     /// Runs the built-in generator too, so this must not be the instance that a run uses.
     pub(super) fn verify(self, concurrency: u32, has_programs: bool) -> Parsed<()> {
         for (phase, step) in Phase::ALL.into_iter().zip(&self.phases) {
@@ -391,6 +342,6 @@ check.checker.name(), result.reason)));
             file.verify_phases(check, &dry)?;
             file.verify_uniqueness(check, &dry)?;
         }
-        file.verify_on_correct_store(&checks, concurrency, has_programs)
+        file.verify_on_reference_stores(concurrency, has_programs)
     }
 }

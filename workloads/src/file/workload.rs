@@ -15,6 +15,7 @@ use super::options::Options;
 use super::step::{Body, Phase};
 use super::wrappers::{Stats, Unchecked};
 use crate::generator::{Generator, GeneratorExt, nothing};
+use crate::reference::Detection;
 use crate::{Capability, Operation, Setting, Workload, WorkloadOptions};
 
 const MAX_WORKLOADS: usize = 100;
@@ -201,6 +202,12 @@ impl FileWorkload {
     /// Fails if the client lacks an operation, or means something else by it than a checker does.
     pub fn require(&self, capabilities: &[Capability], cas: bool) -> Result<(), FileError> {
         self.run.file.require(capabilities, cas)
+    }
+
+    /// Tries the workload on each broken reference store. Returns `None` if they cannot serve it.
+    #[doc(hidden)]
+    pub fn detections(&self, concurrency: u32) -> Option<Vec<Detection>> {
+        Arc::new(Compiled::new(&self.definition.source, &self.options).ok()?).detections(concurrency)
     }
 
     fn checkers_for(&self, origin: Origin) -> Vec<Box<dyn Checker>> {
