@@ -13,31 +13,64 @@
 //! waited for recovery. Without one, an indeterminate update may still be in flight, and a difference is
 //! then `unknown`. The verdict is also `unknown` if a node has no final read.
 //!
+//! Agreement alone proves little, because a store that forgets everything agrees. If every update is a
+//! `write`, a final value, or each of a list of concurrent values, must come from a write that did not fail:
+//! otherwise it is an **unwritten-value** or an **aborted-read**. Any of those writes may win. If all nodes are
+//! empty although an update was acknowledged and none can have removed anything, the updates are **lost**.
+//!
 //! Order is ignored in maps and EDN sets, and in lists if [`Convergence::unordered`] is set.
+
+mod updates;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::final_reads::{FinalRead, FinalReads, is_read, node_of, quiet_from};
 use super::findings::{Findings, valid_unless};
 use super::shape::{Undecided, field, or_unknown, require_invocations, validate_answer};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
-use crate::history::{History, OpStatus};
+use crate::history::{History, OpStatus, Operation};
+use crate::initial::{State, is_setup};
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
+use updates::Updates;
 
 const ALGORITHM: &str = "convergence";
-/// The reason for `unknown` if all nodes agree on an object that was never updated.
-pub(super) const NOT_UPDATED: &str = "nothing was updated";
-
-fn is_read(f: &str) -> bool {
-    matches!(f, "read" | "final-read")
-}
+/// The reason for `unknown` if all nodes agree on an object that may never have been updated.
+pub(super) const NOT_UPDATED: &str = "no update was acknowledged";
 
 pub(super) fn has_acknowledged_update(history: &History) -> bool {
-    history.operations().any(|it| it.status() == OpStatus::Ok && !is_read(it.invocation.f.as_str()))
+    let mut updates = history.operations().filter(|it| !is_read(it.invocation.f.as_str()));
+    updates.any(|it| it.status() == OpStatus::Ok && !is_setup(history, it.call))
+}
+
+/// Splits an answer into the node that it names, if any, and the value.
+fn named(answer: ValueRef<'_>) -> (Option<String>, ValueRef<'_>) {
+    match field(answer, "node").zip(field(answer, "value")) {
+        Some((node, value)) => (Some(node.as_str().map_or_else(|| shorten(&node), str::to_owned)), value),
+        None => (None, answer),
+    }
+}
+
+/// Returns the reason for `unknown` if a node of a history with keys is absent from the operations on one key.
+/// The check of that key alone cannot know of the node.
+pub(super) fn unread_key(history: &History) -> Option<String> {
+    let mut all = BTreeSet::new();
+    let mut by_key: BTreeMap<&[u8], BTreeSet<String>> = BTreeMap::new();
+    for operation in history.operations() {
+        let Some((key, _)) = operation.invocation.value.as_pair() else { continue };
+        let answer = operation.completion.and_then(|(_, answer)| answer.value.as_pair());
+        let nodes = by_key.entry(key.as_bytes()).or_default();
+        nodes.extend(node_of(&operation).into_iter().chain(answer.and_then(|(_, value)| named(value).0)));
+        all.extend(node_of(&operation));
+    }
+    by_key.iter().find_map(|(key, nodes)| {
+        let node = all.difference(nodes).next()?;
+        Some(format!("key {}: {node} was not read after the last update", shorten(&ValueRef::new(key))))
+    })
 }
 
 /// Checks that all replicas end up with the same value.
@@ -58,6 +91,10 @@ impl Checker for Convergence {
         history.operations().try_for_each(|operation| validate_answer(self, history, &operation))
     }
 
+    fn state(&self) -> Option<State> {
+        Some(State::Register)
+    }
+
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
         super::answers::register(f, request, answer)
     }
@@ -73,44 +110,26 @@ impl Convergence {
         let mut meter = BudgetMeter::for_scan(budget);
         let has_final =
             self.finals_only || history.operations().any(|operation| operation.invocation.f == "final-read");
-        let mut quiet_from = 0;
-        let mut updates = 0_usize;
-        let mut unanswered = 0_usize;
+        let mut updates = Updates::of(history);
+        let mut nodes: BTreeSet<&str> = BTreeSet::new();
         for operation in history.operations() {
             meter.scanned(1)?;
-            if is_read(operation.invocation.f.as_str()) || operation.status() == OpStatus::Fail {
-                continue;
-            }
-            validate_answer(self, history, &operation)?;
-            updates += 1;
-            unanswered += usize::from(operation.status() == OpStatus::Info);
-            quiet_from = quiet_from.max(operation.ret().unwrap_or(operation.call));
-        }
-        let wanted = if has_final { "final-read" } else { "read" };
-        // The last final read of each node, and its result.
-        let mut last: BTreeMap<String, (usize, ValueRef<'_>)> = BTreeMap::new();
-        let mut nodes: BTreeSet<String> = BTreeSet::new();
-        for operation in history.operations() {
             let node = operation.completion.and_then(|(_, event)| event.node).or(operation.invocation.node);
-            if let Some(node) = node.filter(|node| !nodes.contains(node.as_str())) {
-                nodes.insert(node.as_str().to_owned());
+            nodes.extend(node.map(|node| node.as_str()));
+            if !is_read(operation.invocation.f.as_str()) {
+                validate_answer(self, history, &operation)?;
+                updates.add(&operation);
             }
-            let (OpStatus::Ok, Some((_, answer))) = (operation.status(), operation.completion) else {
-                continue;
-            };
-            if operation.invocation.f != wanted || operation.call < quiet_from {
-                continue;
-            }
-            let named = field(answer.value, "node").zip(field(answer.value, "value"));
-            let (name, value) = match (named, node) {
-                (Some((node, value)), _) => {
-                    (node.as_str().map_or_else(|| shorten(&node), str::to_owned), value)
-                }
-                (None, Some(node)) => (node.as_str().to_owned(), answer.value),
-                (None, None) => (format!("process {}", operation.process()), answer.value),
-            };
-            last.insert(name, (operation.call, value));
         }
+        let replica = |read: &Operation<'_>| {
+            read.completion.and_then(|(_, answer)| named(answer.value).0).or_else(|| node_of(read))
+        };
+        let wanted = if has_final { "final-read" } else { "read" };
+        let finals = FinalReads::select(history, wanted, quiet_from(history), replica);
+        let answer = |read: &FinalRead| named(history.event(read.ret).value).1;
+        // The first of these is compared with the others.
+        let mut reads: Vec<&FinalRead> = finals.reads.iter().collect();
+        reads.sort_by_cached_key(|read| (read.is_early, read.replica()));
         let content = |value: ValueRef<'_>| match value.as_list() {
             Some(items) if self.unordered => {
                 let mut items: Vec<Vec<u8>> = items.map(|item| item.as_bytes().to_vec()).collect();
@@ -120,47 +139,57 @@ impl Convergence {
             _ => value.as_bytes().to_vec(),
         };
         let mut findings = Findings::new(history);
-        let mut differ = None;
-        let mut reads = last.iter();
-        if let Some((first, (first_call, first_value))) = reads.next() {
-            let expected = content(*first_value);
-            for (node, (call, value)) in reads {
-                meter.scanned(value.as_bytes().len() / 8)?;
-                if content(*value) == expected {
+        let (mut doubt, mut all_agree) = (None, true);
+        if let Some((first, others)) = reads.split_first() {
+            let expected = content(answer(first));
+            for read in others {
+                meter.scanned(answer(read).as_bytes().len() / 8)?;
+                if content(answer(read)) == expected {
                     continue;
                 }
+                all_agree = false;
                 let sentence = || {
                     format!(
-                        "{first} and {node} differ after the last update: {} versus {}, read at events \
-                         {} and {}",
-                        shorten(first_value),
-                        shorten(value),
-                        history.origin(*first_call),
-                        history.origin(*call)
+                        "{} and {} differ after the last update: {} versus {}, read at events {} and {}",
+                        first.replica(),
+                        read.replica(),
+                        shorten(&answer(first)),
+                        shorten(&answer(read)),
+                        history.origin(first.call),
+                        history.origin(read.call)
                     )
                 };
-                if unanswered > 0 && !has_final {
-                    differ.get_or_insert_with(sentence);
+                let unanswered = updates.unanswered;
+                if read.is_early {
+                    doubt.get_or_insert_with(|| read.doubt(history, "differs from that of another replica"));
+                } else if unanswered > 0 && !has_final {
+                    doubt.get_or_insert_with(|| {
+                        let differ = sentence();
+                        format!("{differ}; but {unanswered} updates with an unknown outcome may still be in flight")
+                    });
                 } else {
-                    findings.add("diverged", &[*first_call, *call], sentence);
+                    findings.add("diverged", &[first.call, read.call], sentence);
                 }
             }
+            if all_agree {
+                updates.report_loss(first, answer(first), &finals, &mut findings);
+            }
         }
-        let silent: Vec<&String> = nodes.iter().filter(|node| !last.contains_key(*node)).collect();
+        let mut distinct = BTreeSet::new();
+        for read in reads.iter().filter(|read| distinct.insert(answer(read).as_bytes())) {
+            updates.report_unwritten(read, answer(read), &mut findings);
+        }
+        let answered: BTreeSet<String> = reads.iter().map(|read| read.replica()).collect();
         let result = findings.conclude(ALGORITHM, || {
-            let reason = if last.len() < 2 {
-                Some("fewer than two nodes were read after the last update".to_owned())
-            } else if let Some(differ) = differ {
-                Some(format!(
-                    "{differ}; but {unanswered} updates with an unknown outcome may still be in flight"
-                ))
-            } else if let Some(node) = silent.first() {
-                Some(format!("{node} was not read after the last update"))
-            } else {
-                (updates == 0).then(|| NOT_UPDATED.to_owned())
-            };
+            let silent = nodes.iter().find(|node| !answered.contains(**node));
+            let reason = (answered.len() < 2)
+                .then(|| "fewer than two nodes were read after the last update".to_owned())
+                .or(doubt)
+                .or_else(|| silent.map(|node| format!("{node} was not read after the last update")))
+                .or_else(|| finals.unanswered.clone())
+                .or_else(|| (!has_acknowledged_update(history)).then(|| NOT_UPDATED.to_owned()));
             valid_unless(ALGORITHM, reason)
         });
-        Ok(result.with("final_read_count", last.len()).with("update_count", updates))
+        Ok(result.with("final_read_count", answered.len()).with("update_count", updates.count))
     }
 }

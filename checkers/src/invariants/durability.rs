@@ -1,17 +1,18 @@
-//! Checks durability: the final read returns the last acknowledged write or a later one.
+//! Checks durability: the final read of every node returns the last acknowledged write or a later one.
 //!
 //! The operations are `write x` (nil deletes), `read` and `final-read`, all on one register. Use
 //! `per-key-durability` for several registers.
 //!
 //! The final reads are the successful `final-read`s. In a history without any, they are the successful
-//! `read`s that began after every write was invoked and every successful write completed. The checker
-//! uses the last one invoked and those that overlap it. One acceptable value among them is enough.
+//! `read`s that began after every write was invoked and every successful write completed. The last
+//! one of each node, or of each process, counts, and each must return an acceptable value.
 //!
 //! A value is acceptable if one of its writes did not fail, and no acknowledged write lies entirely
 //! between that write and the read. Nil is also acceptable if no earlier write was acknowledged.
 //! Otherwise the latest acknowledged write is **lost**. A value without a write is **never-written**,
 //! and one whose writes all failed is an **aborted-read**.
 
+use super::final_reads::{FinalRead, FinalReads, node_of, quiet_from};
 use super::findings::{Findings, valid_unless};
 use super::shape::{Numbering, Undecided, or_unknown, require_invocations, validate_operations};
 use crate::abbreviate::shorten;
@@ -65,33 +66,18 @@ impl Durability {
         require_invocations(history)?;
         let mut meter = BudgetMeter::for_scan(budget);
         let has_final = history.operations().any(|operation| operation.invocation.f == "final-read");
-        let mut quiet_from = 0;
-        for operation in history.operations().filter(|operation| operation.invocation.f == "write") {
-            if operation.status() != OpStatus::Fail {
-                quiet_from = quiet_from.max(operation.ret().unwrap_or(operation.call));
-            }
-        }
-        let wanted = if has_final { "final-read" } else { "read" };
-        let mut reads: Vec<(usize, usize)> = history
-            .operations()
-            .filter(|operation| operation.invocation.f == wanted && operation.status() == OpStatus::Ok)
-            .filter(|operation| has_final || operation.call >= quiet_from)
-            .filter_map(|operation| Some((operation.call, operation.ret()?)))
-            .collect();
-        let Some(&(last_call, last_ret)) = reads.last() else {
+        let (wanted, from) = if has_final { ("final-read", 0) } else { ("read", quiet_from(history)) };
+        let finals = FinalReads::select(history, wanted, from, node_of);
+        let Some(end) = finals.reads.iter().map(|read| read.ret).max() else {
             return Ok(CheckResult::unknown(
                 ALGORITHM,
                 "no read succeeded after the last write, so the final value was never observed",
             ));
         };
-        reads.retain(|(_, ret)| *ret > last_call);
-        let first_call = reads.iter().map(|(call, _)| *call).min().unwrap_or(last_call);
-        let end = reads.iter().map(|(_, ret)| *ret).max().unwrap_or(last_ret);
         let mut numbering = Numbering::of(history);
         let mut written: Vec<Written> = Vec::new();
-        // The last write invoked among those acknowledged before the reads.
-        let mut barrier: Option<(usize, usize)> = None;
-        let mut acknowledged = 0_usize;
+        // The completion and invocation of each acknowledged write.
+        let mut acknowledged: Vec<(usize, usize)> = Vec::new();
         for operation in history.operations().filter(|operation| operation.invocation.f == "write") {
             meter.scanned(1)?;
             let (call, value) = (operation.call, operation.invocation.value);
@@ -110,54 +96,63 @@ impl Durability {
                 known.latest = Some((call, ret));
             }
             if ret != usize::MAX {
-                acknowledged += 1;
-                if ret < first_call {
-                    // Operations are visited in invocation order.
-                    barrier = Some((call, ret));
-                }
+                acknowledged.push((ret, call));
             }
         }
-        let mut findings = Findings::new(history);
+        // From here on, each entry has the last invocation among the writes acknowledged until then.
+        acknowledged.sort_unstable();
+        for index in 1..acknowledged.len() {
+            acknowledged[index].1 = acknowledged[index].1.max(acknowledged[index - 1].1);
+        }
+        let barrier = |read: &FinalRead| {
+            let before = acknowledged.partition_point(|(ret, _)| *ret < read.call);
+            before.checked_sub(1).map(|last| acknowledged[last].1)
+        };
         let of =
             |value: ValueRef<'_>| numbering.find(value).map(|number| written[number]).unwrap_or_default();
-        let acceptable = |(_, ret): &(usize, usize)| {
-            let value = history.event(*ret).value;
-            let by_write = of(value).latest;
-            by_write.is_some_and(|(_, ended)| barrier.is_none_or(|(call, _)| ended >= call))
+        let acceptable = |read: &FinalRead| {
+            let (value, barrier) = (history.event(read.ret).value, barrier(read));
+            of(value).latest.is_some_and(|(_, ended)| barrier.is_none_or(|call| ended >= call))
                 || (value.is_nil() && barrier.is_none())
         };
-        if !reads.iter().any(acceptable) {
-            let value = history.event(last_ret).value;
-            let (shown, read) = (shorten(&value), history.origin(last_call));
-            let known = of(value);
-            let superseding = barrier.filter(|_| value.is_nil() || known.latest.is_some());
-            if let Some((call, answered)) = superseding {
-                let calls: Vec<usize> =
-                    known.latest.into_iter().map(|(call, _)| call).chain([call, last_call]).collect();
-                let lost = history.event(call).value;
-                findings.add("lost", &calls, || {
-                    format!(
-                        "the write of {} was acknowledged at event {}, but the final read at event \
-                         {read} returned {shown}",
-                        shorten(&lost),
-                        history.origin(answered)
-                    )
-                });
-            } else if let Some(failed) = known.failed {
-                findings.add("aborted-read", &[failed, last_call], || {
+        let is_kept = finals.reads.iter().any(acceptable);
+        let (mut findings, mut doubt) = (Findings::new(history), None);
+        for last in finals.reads.iter().rev().filter(|read| !acceptable(read)) {
+            let value = history.event(last.ret).value;
+            let (shown, read, known) = (shorten(&value), history.origin(last.call), of(value));
+            let superseding = barrier(last).filter(|_| value.is_nil() || known.latest.is_some());
+            match (superseding, known.failed) {
+                (Some(_), _) if last.is_early && is_kept => {
+                    doubt = Some(last.doubt(history, &format!("returned the old value {shown}")));
+                }
+                // Several nodes without the write are one loss.
+                (Some(_), _) if findings.count("lost") > 0 => {}
+                (Some(call), _) => {
+                    let calls: Vec<usize> =
+                        known.latest.into_iter().map(|(call, _)| call).chain([call, last.call]).collect();
+                    findings.add("lost", &calls, || {
+                        format!(
+                            "the write of {} was acknowledged at event {}, but the final read at event \
+                             {read} returned {shown}{}",
+                            shorten(&history.event(call).value),
+                            history.origin(history.partner(call).unwrap_or(call)),
+                            finals.whereabouts(|index| acceptable(&finals.reads[index]))
+                        )
+                    });
+                }
+                (None, Some(failed)) => findings.add("aborted-read", &[failed, last.call], || {
                     format!("the final read at event {read} returned {shown}, whose write failed")
-                });
-            } else {
-                findings.add("never-written", &[last_call], || {
+                }),
+                (None, None) => findings.add("never-written", &[last.call], || {
                     format!("the final read at event {read} returned {shown}, which no client wrote{HINT}")
-                });
+                }),
             }
         }
         let result = findings.conclude(ALGORITHM, || {
-            let reason =
-                barrier.is_none().then(|| "no write was acknowledged before the final read".to_owned());
-            valid_unless(ALGORITHM, reason)
+            let is_untested = finals.reads.iter().all(|read| barrier(read).is_none());
+            let reason = is_untested.then(|| "no write was acknowledged before the final read".to_owned());
+            valid_unless(ALGORITHM, reason.or(doubt).or_else(|| finals.unanswered.clone()))
         });
-        Ok(result.with("acknowledged_count", acknowledged).with("final_read_count", reads.len()))
+        Ok(result.with("acknowledged_count", acknowledged.len()).with("final_read_count", finals.reads.len()))
     }
 }

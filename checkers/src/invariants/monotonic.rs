@@ -5,14 +5,19 @@
 //! (or `process`) and `node`. `read` returns all rows ordered by `sts`. If rows are plain integers, only
 //! their values are checked.
 //!
-//! The checker uses the last successful read invoked and the reads that overlap it.
+//! A `read` of `"rows"` is that of the `monotonic` workload. It may return rows with timestamps in any order, and
+//! each acknowledged add has a row of its own. In other tools' histories an add may return the previous row, so
+//! the table may have one row more than the adds show.
+//!
+//! The checker uses the final reads: the last read of each node, or of each process, after the last add.
 //!
 //! | anomaly | meaning |
 //! |---|---|
 //! | `timestamp-order` | a row has a smaller timestamp than the previous row |
 //! | `value-order` | a row has a smaller value than the previous row (of the same process, unless [`Monotonic::global`]) |
 //! | `duplicated` | a value appears twice in one read |
-//! | `lost` | a row acknowledged before the read began is missing |
+//! | `lost` | a row acknowledged before the read began is missing, even if another node has it |
+//! | `unexpected` | a read contains more rows than the adds can have created |
 //! | `revived` | a read contains a row whose add failed, and no other add can have created it |
 //!
 //! An indeterminate add may have created any row, unless its request names one.
@@ -20,10 +25,10 @@
 use std::cmp::Ordering;
 use std::collections::HashMap;
 
+use super::final_reads::{FinalRead, FinalReads, Holdings, Losses, elements_read};
 use super::findings::{Findings, valid_unless};
 use super::shape::{
-    NONE, Numbering, Undecided, elements, field, or_unknown, require_invocations, shape_error,
-    validate_operations,
+    NONE, Numbering, Undecided, field, or_unknown, require_invocations, shape_error, validate_operations,
 };
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
@@ -31,7 +36,7 @@ use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
-use crate::initial::State;
+use crate::initial::{HINT, State};
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
@@ -65,6 +70,9 @@ impl Checker for Monotonic {
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        if f == "read" && answer.is_nil() {
+            return Ok(());
+        }
         super::answers::monotonic(f, request, answer)
     }
 
@@ -109,6 +117,32 @@ fn compare(one: ValueRef<'_>, other: ValueRef<'_>) -> Option<Ordering> {
     Some(one.len().cmp(&other.len()).then(one.cmp(other)).then(one_fraction.cmp(other_fraction)))
 }
 
+/// Returns whether a read is that of the `monotonic` workload.
+fn is_of_workload(history: &History, read: &FinalRead) -> bool {
+    history.event(read.call).value.as_str() == Some("rows")
+}
+
+fn bad_rows(history: &History, read: &FinalRead) -> DecodeError {
+    shape_error(history, read.ret, "rows, each an integer or a map with an integer `val`")
+}
+
+/// Returns the rows of a read in the order in which the system claims to have created them.
+fn rows_of<'h>(history: &'h History, read: &FinalRead) -> Result<Vec<Row<'h>>, DecodeError> {
+    let rows: Option<Vec<Row<'h>>> = elements_read(history, read.ret)?.map(row).collect();
+    let mut rows = rows.ok_or_else(|| bad_rows(history, read))?;
+    let has_stamp = |row: &Row<'_>| row.stamp.is_some_and(|stamp| compare(stamp, stamp).is_some());
+    if is_of_workload(history, read) && rows.iter().all(has_stamp) {
+        rows.sort_by(|one, other| {
+            let by_stamp = one.stamp.zip(other.stamp).map_or(Ordering::Equal, |(one, other)| {
+                // Only a negative integer and a string do not compare.
+                compare(one, other).unwrap_or_else(|| other.as_int().is_some().cmp(&one.as_int().is_some()))
+            });
+            by_stamp.then(one.value.as_int().cmp(&other.value.as_int()))
+        });
+    }
+    Ok(rows)
+}
+
 #[derive(Clone, Copy)]
 struct Added {
     /// The add that was acknowledged first.
@@ -117,7 +151,15 @@ struct Added {
     /// The first add that failed. `attempt` is the first that did not.
     failed: u32,
     attempt: u32,
+    /// The number of adds that did not fail, and of those that were acknowledged.
+    attempts: u32,
+    acknowledgements: u32,
+    /// The add that was acknowledged last.
+    last_call: u32,
+    last_answered: u32,
+    /// The index of the last read with this value, and the number of such rows in it so far.
     last_read: u32,
+    copies: u32,
 }
 
 impl Monotonic {
@@ -127,17 +169,25 @@ impl Monotonic {
         let mut meter = BudgetMeter::for_scan(budget);
         let mut numbering = Numbering::of(history);
         let mut rows: Vec<Added> = Vec::new();
-        let none = Added { call: NONE, answered: NONE, failed: NONE, attempt: NONE, last_read: NONE };
+        let none = Added {
+            call: NONE,
+            answered: NONE,
+            failed: NONE,
+            attempt: NONE,
+            attempts: 0,
+            acknowledgements: 0,
+            last_call: NONE,
+            last_answered: 0,
+            last_read: NONE,
+            copies: 0,
+        };
         // The first indeterminate add whose row is unknown.
         let mut first_unknown_add = usize::MAX;
-        let mut reads = Vec::new();
+        let mut unknown_adds = 0_usize;
         for operation in history.operations() {
             meter.scanned(1)?;
             let status = operation.status();
             if operation.invocation.f == "read" {
-                if let (OpStatus::Ok, Some(ret)) = (status, operation.ret()) {
-                    reads.push((operation.call, ret));
-                }
                 continue;
             }
             let call = operation.call;
@@ -151,6 +201,7 @@ impl Monotonic {
                 }
                 (None, OpStatus::Info) => {
                     first_unknown_add = first_unknown_add.min(call);
+                    unknown_adds += 1;
                     continue;
                 }
                 (None, OpStatus::Fail) => continue,
@@ -167,37 +218,50 @@ impl Monotonic {
                     if answered < row.answered {
                         (row.call, row.answered) = (call, answered);
                     }
+                    row.attempts += 1;
+                    row.acknowledgements += u32::from(answered != NONE);
+                    if answered != NONE && answered > row.last_answered {
+                        (row.last_call, row.last_answered) = (call, answered);
+                    }
                 }
             }
         }
-        let Some(&(last_call, _)) = reads.last() else {
+        let finals = FinalReads::of_collection(history);
+        if finals.reads.is_empty() {
             return Ok(CheckResult::unknown(ALGORITHM, "no read succeeded, so the rows were never observed"));
-        };
-        reads.retain(|(_, ret)| *ret > last_call);
+        }
+        let is_exact = finals.reads.iter().all(|read| is_of_workload(history, read));
+        let mut contents = vec![Vec::new(); finals.reads.len()];
         let mut findings = Findings::new(history);
         let mut length = 0;
-        for (read_index, (call, ret)) in reads.iter().enumerate() {
+        for (read_index, last) in finals.reads.iter().enumerate() {
+            let FinalRead { call, ret, .. } = last;
+            // The values of the rows that no known add accounts for.
+            let mut surplus = Vec::new();
             let read = history.origin(*call);
             let calls = [*call];
             let mut before: Option<Row<'_>> = None;
             let mut of_process: HashMap<&[u8], Row<'_>, FastHash> = HashMap::default();
-            for item in elements(history, *ret)? {
+            let table = rows_of(history, last)?;
+            length = table.len().max(length);
+            for this in table {
                 meter.scanned(1)?;
-                length += 1;
-                let bad =
-                    || shape_error(history, *ret, "rows, each an integer or a map with an integer `val`");
-                let this = row(item).ok_or_else(bad)?;
                 let number = numbering.number(this.value);
                 rows.resize(numbering.len(), none);
                 let known = &mut rows[number];
                 let value = || shorten(&this.value);
-                if known.last_read == read_index as u32 {
+                contents[read_index].push(number as u32);
+                known.copies = if known.last_read == read_index as u32 { known.copies + 1 } else { 1 };
+                let is_revived =
+                    (known.failed as usize) < *ret && (known.attempt as usize).min(first_unknown_add) > *ret;
+                if known.copies > known.attempts && (is_exact || known.copies == 1) && !is_revived {
+                    surplus.push(this.value);
+                }
+                if known.copies > 1 {
                     findings.add_about("duplicated", &calls, &[this.value], || {
                         format!("the read at event {read} contains the value {} twice", value())
                     });
-                } else if (known.failed as usize) < *ret
-                    && (known.attempt as usize).min(first_unknown_add) > *ret
-                {
+                } else if is_revived {
                     findings.add_about("revived", &[known.failed as usize, *call], &[this.value], || {
                         format!("the read at event {read} contains the value {}, whose add failed", value())
                     });
@@ -205,7 +269,7 @@ impl Monotonic {
                 known.last_read = read_index as u32;
                 if let Some((stamp, previous)) = this.stamp.zip(before.and_then(|before| before.stamp)) {
                     match compare(previous, stamp) {
-                        None => return Err(bad().into()),
+                        None => return Err(bad_rows(history, last).into()),
                         Some(Ordering::Greater) => findings.add("timestamp-order", &calls, || {
                             format!(
                                 "the read at event {read} returned a row with timestamp {} after one \
@@ -233,24 +297,54 @@ impl Monotonic {
                 }
                 before = Some(this);
             }
-        }
-        let mut unproved = 0;
-        for (number, row) in
-            rows.iter().enumerate().filter(|(_, row)| row.answered != NONE && row.last_read == NONE)
-        {
-            if row.answered > last_call as u32 {
-                unproved += 1;
-                continue;
+            if surplus.len() > unknown_adds + usize::from(!is_exact) {
+                findings.add_about("unexpected", &calls, &surplus[..1], || {
+                    format!(
+                        "the read at event {read} contains rows that no acknowledged add created ({}, the first \
+                         with the value {}), more than the adds with an unknown outcome ({unknown_adds}){HINT}",
+                        surplus.len(),
+                        shorten(&surplus[0])
+                    )
+                });
             }
+        }
+        let holdings = Holdings::new(&finals, contents);
+        let (mut unproved, mut losses) = (0, Losses::default());
+        for (number, row) in rows.iter().enumerate().filter(|(_, row)| row.answered != NONE) {
             let value = numbering.value(number);
-            findings.add_about("lost", &[row.call as usize, last_call], &[value], || {
-                format!(
-                    "value {} was acknowledged at event {}, but is missing from the read at event {}",
-                    shorten(&value),
-                    history.origin(row.answered as usize),
-                    history.origin(last_call)
-                )
-            });
+            let shown = || format!("value {}", shorten(&value));
+            let (first, answered) = (row.call as usize, row.answered as usize);
+            let (copies, last_answered) = (row.acknowledgements as usize, row.last_answered as usize);
+            if let Some(read) = holdings.find_loss(history, (number, 1), answered, &mut losses, shown) {
+                findings.add_about("lost", &[first, read.call], &[value], || {
+                    format!(
+                        "{} was acknowledged at event {}, but is missing from the read at event {}{}",
+                        shown(),
+                        history.origin(answered),
+                        history.origin(read.call),
+                        holdings.whereabouts(number, 1)
+                    )
+                });
+            } else if is_exact
+                && copies > 1
+                && let Some(read) =
+                    holdings.find_loss(history, (number, copies), last_answered, &mut losses, shown)
+            {
+                // After a loss of the newest rows, later adds create their values again.
+                findings.add_about("lost", &[first, row.last_call as usize, read.call], &[value], || {
+                    format!(
+                        "{copies} adds of the {} were acknowledged, the first at event {} and the last at event \
+                         {}, but the final read at event {} lacks one of their rows{}",
+                        shown(),
+                        history.origin(answered),
+                        history.origin(last_answered),
+                        history.origin(read.call),
+                        holdings.whereabouts(number, copies)
+                    )
+                });
+            } else {
+                unproved += usize::from(!holdings.is_held(number));
+            }
         }
         let result = findings.conclude(ALGORITHM, || {
             let reason = if unproved > 0 {
@@ -261,11 +355,12 @@ impl Monotonic {
             } else if length == 0 {
                 Some("the last read returned no rows, and no add succeeded".to_owned())
             } else {
-                None
+                losses.doubt.clone().or_else(|| finals.unanswered.clone())
             };
             valid_unless(ALGORITHM, reason)
         });
-        Ok(result
+        Ok(holdings
+            .describe(&losses, result)
             .with("row_count", length)
             .with("added_count", rows.iter().filter(|row| row.answered != NONE).count()))
     }

@@ -6,7 +6,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::answers::without_key;
-use super::convergence::{NOT_UPDATED, has_acknowledged_update};
+use super::convergence::{NOT_UPDATED, has_acknowledged_update, unread_key};
+use super::final_reads::Marks;
 use super::lock_safety::notices;
 use super::shape::{Numbering, Undecided, decode_error, or_unknown};
 use crate::abbreviate::shorten;
@@ -92,6 +93,9 @@ fn split<'h>(history: &'h History, budget: &Budget<'_>) -> Result<Split<'h>, Und
     for (position, event) in history.nemesis() {
         let locks = notices::locks(&event).filter_map(|lock| keys.find(lock));
         owners.extend(locks.map(|number| (position as u32, number as u32)));
+    }
+    for position in Marks::of(history).iter().flat_map(Marks::positions) {
+        owners.extend((0..keys.len() as u32).map(|number| (position as u32, number)));
     }
     owners.sort_unstable();
     let mut starts = vec![0; keys.len() + 1];
@@ -276,6 +280,10 @@ impl PerKeyChecker {
             CheckResult::unknown(ALGORITHM, "there is no operation on any key")
         } else if totals.not_updated > 0 && !has_acknowledged_update(history) {
             CheckResult::unknown(ALGORITHM, "no update was acknowledged")
+        } else if let Some(reason) =
+            (self.inner.name() == "convergence").then(|| unread_key(history)).flatten()
+        {
+            CheckResult::unknown(ALGORITHM, reason)
         } else {
             CheckResult::valid(ALGORITHM)
         };

@@ -1,9 +1,9 @@
-//! Checks the final read of a grow-only set for lost and unexpected elements.
+//! Checks the final reads of a grow-only set for lost and unexpected elements.
 //!
 //! Based on Jepsen's `checker/set`. The operations are `add x` and `read`, which returns a list. The
-//! *final reads* are the last successful read invoked and those that overlap it. An element is
+//! *final reads* are the last read of each node, or of each process, after the last change. An element is
 //!
-//! - **lost** if it was acknowledged before the last final read began, and no final read contains it;
+//! - **lost** if it was acknowledged before a final read began that lacks it, even if another has it;
 //! - **unexpected** if a final read contains it, but every add of it, if any, failed or began later;
 //! - **duplicated** if one final read contains it twice;
 //! - *recovered* if it was read but never acknowledged. This is counted and allowed.
@@ -13,10 +13,9 @@
 //! element was acknowledged after the final read began, the verdict is `unknown` unless there is a
 //! violation.
 
+use super::final_reads::{FinalRead, FinalReads, Holdings, Losses, elements_read};
 use super::findings::{Findings, valid_unless};
-use super::shape::{
-    NONE, Numbering, Undecided, elements, or_unknown, require_invocations, validate_operations,
-};
+use super::shape::{NONE, Numbering, Undecided, or_unknown, require_invocations, validate_operations};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
@@ -29,7 +28,7 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "set";
 
-/// Checks a grow-only set against its final read.
+/// Checks a grow-only set against its final reads.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FinalSet;
 
@@ -41,8 +40,6 @@ struct Element {
     /// The invocation and completion of the first acknowledged add.
     added: u32,
     answered: u32,
-    /// The invocation of a final read that contains the element.
-    seen: u32,
     /// The index of the last final read that contained it.
     last_read: u32,
     /// Whether it has been reported as unexpected.
@@ -63,7 +60,7 @@ impl Checker for FinalSet {
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
-        // Clients read null before the set exists. Only final reads are checked, and those need a list.
+        // Clients read null while the set is empty.
         if answer.is_nil() {
             return Ok(());
         }
@@ -87,18 +84,13 @@ impl FinalSet {
             failed: NONE,
             added: NONE,
             answered: NONE,
-            seen: NONE,
             last_read: NONE,
             reported: false,
         };
-        let mut reads = Vec::new();
         for operation in history.operations() {
             meter.scanned(1)?;
             let call = operation.call as u32;
             if operation.invocation.f == "read" {
-                if let (OpStatus::Ok, Some(ret)) = (operation.status(), operation.ret()) {
-                    reads.push((operation.call, ret));
-                }
                 continue;
             }
             let number = numbering.number(operation.invocation.value);
@@ -116,15 +108,16 @@ impl FinalSet {
                 }
             }
         }
-        let Some(&(last_call, _)) = reads.last() else {
+        let finals = FinalReads::of_collection(history);
+        if finals.reads.is_empty() {
             return Ok(CheckResult::unknown(ALGORITHM, "no read succeeded, so the set was never observed"));
-        };
+        }
         let attempted = all.len();
-        reads.retain(|(_, ret)| *ret > last_call);
+        let mut contents = vec![Vec::new(); finals.reads.len()];
         let mut findings = Findings::new(history);
         let at = |position: u32| history.origin(position as usize);
-        for (read_index, (call, ret)) in reads.iter().enumerate() {
-            for value in elements(history, *ret)? {
+        for (read_index, FinalRead { call, ret, .. }) in finals.reads.iter().enumerate() {
+            for value in elements_read(history, *ret)? {
                 meter.scanned(1)?;
                 let number = numbering.number(value);
                 all.resize(numbering.len(), none.clone());
@@ -137,7 +130,7 @@ impl FinalSet {
                     continue;
                 }
                 element.last_read = read_index as u32;
-                element.seen = element.seen.min(*call as u32);
+                contents[read_index].push(number as u32);
                 if (*ret as u32) < element.attempt && !element.reported {
                     element.reported = true;
                     let shown = shorten(&value);
@@ -156,32 +149,31 @@ impl FinalSet {
                 }
             }
         }
-        let mut unproved = 0;
-        for (number, element) in all.iter().enumerate() {
-            if element.seen != NONE || element.answered == NONE {
+        let holdings = Holdings::new(&finals, contents);
+        let (mut unproved, mut losses) = (0, Losses::default());
+        for (number, element) in all.iter().enumerate().filter(|(_, element)| element.answered != NONE) {
+            let (value, answered) = (numbering.value(number), element.answered as usize);
+            let shown = || format!("element {}", shorten(&value));
+            let Some(read) = holdings.find_loss(history, (number, 1), answered, &mut losses, shown) else {
+                unproved += usize::from(!holdings.is_held(number));
                 continue;
-            }
-            if element.answered > last_call as u32 {
-                unproved += 1;
-                continue;
-            }
-            let value = numbering.value(number);
-            findings.tally("lost").add_acknowledgement(history.event(element.answered as usize).time);
-            findings.add_about("lost", &[element.added as usize, last_call], &[value], || {
+            };
+            findings.tally("lost").add_acknowledgement(history.event(answered).time);
+            findings.add_about("lost", &[element.added as usize, read.call], &[value], || {
                 format!(
-                    "element {} was acknowledged at event {}, but is missing from the final read at \
-                     event {}",
-                    shorten(&value),
+                    "{} was acknowledged at event {}, but is missing from the final read at event {}{}",
+                    shown(),
                     at(element.answered),
-                    history.origin(last_call)
+                    history.origin(read.call),
+                    holdings.whereabouts(number, 1)
                 )
             });
         }
         let count =
             |belongs: &dyn Fn(&Element) -> bool| all.iter().filter(|element| belongs(element)).count();
-        let ok = count(&|element| element.seen != NONE && element.attempt != NONE);
+        let ok = count(&|element| element.last_read != NONE && element.attempt != NONE);
         let recovered =
-            count(&|element| element.seen != NONE && element.attempt != NONE && element.added == NONE);
+            count(&|element| element.last_read != NONE && element.attempt != NONE && element.added == NONE);
         let acknowledged = count(&|element| element.added != NONE);
         let counts = [
             ("attempt_count", attempted),
@@ -201,10 +193,11 @@ impl FinalSet {
             } else if ok == 0 {
                 Some(format!("the final read contains none of {attempted} attempted elements"))
             } else {
-                None
+                losses.doubt.clone().or_else(|| finals.unanswered.clone())
             };
             valid_unless(ALGORITHM, reason)
         });
+        let result = holdings.describe(&losses, result);
         Ok(counts.into_iter().fold(result, |result, (name, n)| result.with(name, n)))
     }
 }

@@ -3,10 +3,9 @@
 //! Based on Jepsen's `checker/set-full`. The operations are `add x` and `read`, which returns a list. An
 //! element is *known* as soon as an `ok` add of it, or a read that contains it, completes. It is
 //!
-//! - **lost** if it is missing from a read that began after it was known and after every read that
-//!   contains it completed;
-//! - **stale** if it is not lost, but is missing from a read that began after it was known: it
-//!   reappeared, or two overlapping reads disagree;
+//! - **lost** if it is missing from a final read that began after it was known, even if another replica has
+//!   it. The final reads are the last read of each node, or of each process, after the last change;
+//! - **stale** if it is not lost, but is missing from a read that began after it was known;
 //! - **stable** if it was read and is not lost (so a stale element is stable as well);
 //! - **never read** otherwise: no read was required to contain it.
 //!
@@ -21,25 +20,28 @@
 //! reads that no order of adds explains (see `order.rs`). Together these checks are equivalent to
 //! linearizability.
 //!
-//! Jepsen orders reads by invocation, so if the last two reads overlap and disagree, their invocation
-//! order decides whether an element is lost. Here it is stale, because the system may still have it.
+//! Jepsen asks only the last read invoked, so the order of the final reads decides whether it finds an element
+//! that one replica lacks. Here it does not.
 
+use super::final_reads::{FinalReads, Holdings, Losses, elements_read};
 use super::shape::{NONE, Numbering, validate_answer};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
-use crate::evidence::{Evidence, QuotedOperation, SetElementEvidence, time_between};
+use crate::evidence::Evidence;
 use crate::history::{History, OpStatus, Operation};
-use crate::initial::{HINT, State};
+use crate::initial::State;
 use crate::model::DecodeError;
 use crate::stats::Latency;
 use crate::value::Value;
 use crate::verdict::CheckResult;
-use crate::violations::{Tallies, Tally, promote, revealed};
+use crate::violations::{Tallies, promote};
 
 mod order;
+mod problem;
 
 use order::OrderViolation;
+use problem::{Problem, about};
 
 const ALGORITHM: &str = "set-full";
 /// The maximum number of elements listed, and given evidence, in each category.
@@ -82,6 +84,7 @@ pub struct SetFull {
 
 /// The observations of one element. Positions are event positions, or [`NONE`].
 struct Element {
+    number: u32,
     value: Value,
     /// The first attempt to add it that did not fail.
     attempt: u32,
@@ -97,9 +100,10 @@ struct Element {
     /// The invocation and completion of the last read to return it.
     last_present: u32,
     last_present_ret: u32,
-    /// The last read invoked that does not contain it.
+    /// The last read invoked that does not contain it, or the final read that shows its loss.
     last_absent: u32,
     last_absent_time: u64,
+    is_lost: bool,
     /// The index of the last read that contained it, then the invocation of a read that contains it
     /// twice.
     last_read: u32,
@@ -107,8 +111,9 @@ struct Element {
 }
 
 impl Element {
-    fn new(value: Value) -> Self {
+    fn new(number: u32, value: Value) -> Self {
         Element {
+            number,
             value,
             attempt: NONE,
             added: NONE,
@@ -121,6 +126,7 @@ impl Element {
             last_present_ret: 0,
             last_absent: NONE,
             last_absent_time: 0,
+            is_lost: false,
             last_read: NONE,
             duplicated_in: NONE,
         }
@@ -152,7 +158,7 @@ impl Element {
     }
 
     fn lost(&self) -> bool {
-        self.missed() && (!self.seen() || self.last_absent > self.last_present_ret)
+        self.is_lost
     }
 
     fn stale(&self) -> bool {
@@ -184,7 +190,7 @@ impl<'h> Elements<'h> {
     fn index(&mut self, value: ValueRef<'h>) -> usize {
         let index = self.numbering.number(value);
         if index == self.all.len() {
-            self.all.push(Element::new(value.to_value()));
+            self.all.push(Element::new(index as u32, value.to_value()));
         }
         index
     }
@@ -221,7 +227,7 @@ impl Checker for SetFull {
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
-        super::answers::collection(f, request, answer)
+        super::FinalSet.compare_answer(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
@@ -230,17 +236,20 @@ impl Checker for SetFull {
                 "the history has no invocations, so the real-time order of its operations is unknown";
             return CheckResult::unknown(ALGORITHM, reason);
         }
-        match survey(history, self.promise == SetGuarantee::Linearizable, budget) {
-            Ok(survey) => self.conclude(history, &survey),
+        let finals = FinalReads::of_collection(history);
+        match survey(history, &finals, self.promise == SetGuarantee::Linearizable, budget) {
+            Ok(survey) => self.conclude(history, &survey, finals.unanswered.as_ref()),
             Err(reason) => CheckResult::unknown(ALGORITHM, reason),
         }
     }
 }
 
 /// The results of one pass over the operations.
-struct Survey {
+struct Survey<'f> {
     elements: Vec<Element>,
     reads: usize,
+    holdings: Holdings<'f>,
+    losses: Losses,
     /// Operations that cannot be ordered. Only computed when checking linearizability.
     order_violation: Option<OrderViolation>,
 }
@@ -253,7 +262,12 @@ struct Read {
 }
 
 /// Scans all operations. An error is the reason for an `unknown` verdict.
-fn survey(history: &History, linearizable: bool, budget: &Budget<'_>) -> Result<Survey, String> {
+fn survey<'f>(
+    history: &History,
+    finals: &'f FinalReads,
+    linearizable: bool,
+    budget: &Budget<'_>,
+) -> Result<Survey<'f>, String> {
     let mut elements = Elements::of(history);
     for operation in history.operations() {
         match (operation.invocation.f.as_str(), operation.status()) {
@@ -295,27 +309,22 @@ fn survey(history: &History, linearizable: bool, budget: &Budget<'_>) -> Result<
         }
     }
     find_last_absences(history, &reads, &mut elements);
+    let (holdings, losses) = find_losses(history, finals, &mut elements);
     let count = reads.len();
     let order_violation =
         if linearizable { order::find(history, reads, &mut elements, budget)? } else { None };
-    Ok(Survey { elements: elements.all, reads: count, order_violation })
+    Ok(Survey { elements: elements.all, reads: count, holdings, losses, order_violation })
 }
 
 /// Records the elements of a read and returns how many are distinct.
 fn take_read<'h>(
-    history: &History,
+    history: &'h History,
     operation: &Operation<'h>,
     number: u32,
     elements: &mut Elements<'h>,
 ) -> Result<u32, String> {
     let Some((ret, completion)) = operation.completion else { return Ok(0) };
-    let Some(list) = completion.value.as_list() else {
-        let shown: String = completion.value.to_string().chars().take(80).collect();
-        return Err(format!(
-            "event {}: a successful `read` of a set needs a list of elements, not {shown}",
-            history.origin(ret)
-        ));
-    };
+    let list = elements_read(history, ret).map_err(|error| error.to_string())?;
     let call = operation.call as u32;
     let mut size = 0;
     for value in list {
@@ -365,9 +374,33 @@ fn find_last_absences<'h>(history: &'h History, reads: &[Read], elements: &mut E
     }
 }
 
+/// Marks the known elements that a final read lacks.
+fn find_losses<'h, 'f>(
+    history: &'h History,
+    finals: &'f FinalReads,
+    elements: &mut Elements<'h>,
+) -> (Holdings<'f>, Losses) {
+    let mut contents = Vec::new();
+    for read in &finals.reads {
+        let list = order::list(history, read.call as u32);
+        contents.push(list.map(|value| elements.index(value) as u32).collect());
+    }
+    let (holdings, mut losses) = (Holdings::new(finals, contents), Losses::default());
+    for element in elements.all.iter_mut().filter(|element| element.missed()) {
+        let (one, known) = ((element.number as usize, 1), element.known as usize);
+        let shown = || format!("element {}", element.value);
+        if let Some(read) = holdings.find_loss(history, one, known, &mut losses, shown) {
+            element.is_lost = true;
+            (element.last_absent, element.last_absent_time) =
+                (read.call as u32, history.event(read.call).time);
+        }
+    }
+    (holdings, losses)
+}
+
 impl SetFull {
-    fn conclude(&self, history: &History, survey: &Survey) -> CheckResult {
-        let Survey { elements, reads, order_violation } = survey;
+    fn conclude(&self, history: &History, survey: &Survey<'_>, unanswered: Option<&String>) -> CheckResult {
+        let Survey { elements, reads, holdings, losses, order_violation } = survey;
         let of = |belongs: fn(&Element) -> bool| -> Vec<&Element> {
             elements.iter().filter(|element| belongs(element)).collect()
         };
@@ -383,7 +416,8 @@ impl SetFull {
         let mut evidence = Vec::new();
         let mut tallies = Tallies::default();
         let mut report = |affected: &[&Element], problem: Problem| {
-            let describe = |element: &&Element| Evidence::SetElement(problem.evidence(history, element));
+            let describe =
+                |element: &&Element| Evidence::SetElement(problem.evidence(history, element, holdings));
             evidence.extend(affected.iter().take(MAX_REPORTED).map(describe));
             let Some(strongest) = affected.iter().rev().max_by_key(|element| problem.gap(element)) else {
                 return;
@@ -417,9 +451,12 @@ impl SetFull {
                 "{unproved} acknowledged {were} not checked, because no read succeeded after {they} added"
             );
             CheckResult::unknown(ALGORITHM, reason)
+        } else if let Some(reason) = losses.doubt.as_ref().or(unanswered) {
+            CheckResult::unknown(ALGORITHM, reason)
         } else {
             CheckResult::valid(ALGORITHM)
         };
+        let result = holdings.describe(losses, result);
         // The time from when each element became known to the last read that missed it.
         let mut stable_ns: Vec<u64> = stable
             .iter()
@@ -452,142 +489,4 @@ impl SetFull {
         });
         result.with("stable_latency", Latency::of(&mut stable_ns))
     }
-}
-
-/// The anomalies of a single element.
-#[derive(Clone, Copy)]
-enum Problem {
-    Lost,
-    Stale,
-    Duplicated,
-    NeverAdded,
-}
-
-impl Problem {
-    /// Returns how long a stale element stayed invisible, in nanoseconds.
-    fn gap(self, element: &Element) -> Option<u64> {
-        matches!(self, Problem::Stale).then(|| element.last_absent_time.saturating_sub(element.known_time))
-    }
-
-    fn tally(self, history: &History, affected: &[&Element]) -> Tally {
-        let mut tally = Tally::default();
-        for element in affected {
-            let read = match self {
-                Problem::Lost | Problem::Stale => element.last_absent,
-                Problem::Duplicated => element.duplicated_in,
-                Problem::NeverAdded => element.first_present,
-            };
-            tally.add(revealed(history, [read as usize]));
-            tally.longest = tally.longest.max(self.gap(element));
-            if matches!(self, Problem::Lost) {
-                tally.add_acknowledgement(element.known_time);
-            }
-        }
-        tally
-    }
-
-    fn evidence(self, history: &History, element: &Element) -> SetElementEvidence {
-        let Element { value, .. } = element;
-        let add = element.add();
-        let known = if element.known == element.answered { "acknowledged" } else { "read" };
-        let at = |position: u32| history.origin(position as usize);
-        let later = time_between(history, element.known as usize, element.last_absent as usize);
-        let (problem, sentence, calls) = match self {
-            Problem::Lost => (
-                "lost",
-                match later {
-                    Some(later) => {
-                        format!(
-                            "element {value} was {known}, but is missing from the final read {later} later"
-                        )
-                    }
-                    None => format!(
-                        "element {value} was {known} at event {}, but is missing from the final read at \
-                         event {}",
-                        at(element.known),
-                        at(element.last_absent)
-                    ),
-                },
-                vec![add, element.witness(), element.last_present, element.last_absent],
-            ),
-            Problem::Stale => (
-                "stale",
-                match later {
-                    Some(later) => {
-                        format!(
-                            "element {value} was {known}, but is missing from a read that began {later} \
-                             later"
-                        )
-                    }
-                    None => format!(
-                        "element {value} was {known} at event {}, but is missing from the read that \
-                         began at event {}",
-                        at(element.known),
-                        at(element.last_absent)
-                    ),
-                },
-                vec![add, element.first_present, element.last_absent, element.last_present],
-            ),
-            Problem::Duplicated => (
-                "duplicated",
-                format!("the read at event {} contains {value} twice", at(element.duplicated_in)),
-                vec![add, element.duplicated_in],
-            ),
-            Problem::NeverAdded if element.attempt == NONE => (
-                "never-added",
-                format!(
-                    "the read at event {} contains {value}, which no client added{HINT}",
-                    at(element.first_present)
-                ),
-                vec![element.first_present],
-            ),
-            Problem::NeverAdded => (
-                "never-added",
-                format!(
-                    "the read at event {} contains {value}, which no client tried to add before event {}",
-                    at(element.first_present),
-                    at(element.attempt)
-                ),
-                vec![element.first_present, element.attempt],
-            ),
-        };
-        about(history, value, problem, sentence, calls)
-    }
-}
-
-/// Builds evidence about one element from the operations invoked at `calls`, skipping [`NONE`].
-fn about(
-    history: &History,
-    value: &Value,
-    problem: &str,
-    sentence: String,
-    calls: Vec<u32>,
-) -> SetElementEvidence {
-    let mut calls: Vec<usize> =
-        calls.into_iter().filter(|call| *call != NONE).map(|call| call as usize).collect();
-    calls.sort_unstable();
-    calls.dedup();
-    SetElementEvidence {
-        element: value.clone(),
-        problem: problem.to_owned(),
-        sentence,
-        operations: calls.into_iter().map(|call| quote(history, call, value)).collect(),
-    }
-}
-
-/// Quotes an operation. A read may be very long, so it is summarised by whether it contains `element`.
-fn quote(history: &History, call: usize, element: &Value) -> QuotedOperation {
-    let mut quoted = QuotedOperation::at(history, call, false);
-    if let Some(list) = quoted.output.as_ref().and_then(Value::as_list).filter(|_| quoted.f != "add") {
-        let times = list.iter().filter(|value| *value == element).count();
-        let has = match times {
-            0 => format!("without {element}"),
-            1 => format!("with {element}"),
-            n => format!("with {element} {n} times"),
-        };
-        let summary = format!("{} elements, {has}", list.len());
-        quoted.text = format!("process {}: read {summary}", quoted.process);
-        quoted.output = Some(summary.into());
-    }
-    quoted
 }

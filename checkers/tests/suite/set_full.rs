@@ -7,6 +7,7 @@ use checkers::{
     SetGuarantee, Value, Verdict,
 };
 
+use crate::invariants::oracle::{final_reads, is_lost, operations};
 use crate::simulate::Random;
 use crate::text::{history, lines};
 
@@ -94,9 +95,9 @@ fn small_histories_have_expected_verdicts() {
         ),
         (
             "overlapping last reads disagree",
-            Valid,
             Invalid,
-            "stale",
+            Invalid,
+            "lost",
             "0 :invoke :add 1\n0 :ok :add 1\n1 :invoke :read nil\n2 :invoke :read nil\n2 :ok :read []\n1 :ok :read [1]",
         ),
         (
@@ -193,7 +194,8 @@ fn evidence_quotes_reads_without_their_lists() {
     );
     assert_eq!(
         result.reason,
-        "element 1 was acknowledged at event 1, but is missing from the final read at event 6"
+        "element 1 was acknowledged at event 1, but is missing from the final read at event 6; the replicas diverge: \
+         process 1 lacks it, and process 0 has it"
     );
     let Evidence::SetElement(evidence) = &result.evidence[0] else { panic!() };
     let texts: Vec<&str> = evidence.operations.iter().map(|quoted| quoted.text.as_str()).collect();
@@ -227,6 +229,8 @@ fn by_definition(history: &History, promise: SetGuarantee) -> Verdict {
         })
         .collect();
     let adds = || history.operations().filter(|op| op.invocation.f == "add" && op.status() != OpStatus::Fail);
+    let ops = operations(history);
+    let finals = final_reads(&ops);
     let mut invalid = false;
     let mut stable = false;
     let mut unproved = false;
@@ -239,7 +243,9 @@ fn by_definition(history: &History, promise: SetGuarantee) -> Verdict {
         let known = answered.chain(present.iter().map(|read| read.ret)).min();
         let missing: Vec<&Read> =
             reads.iter().filter(|r| !r.list.contains(&x) && known.is_some_and(|at| at < r.call)).collect();
-        let lost = missing.iter().any(|absent| present.iter().all(|read| read.ret < absent.call));
+        let lost = known.is_some_and(|known| is_lost(&finals, known, |read| read.list().contains(&x)));
+        // A replica that lacks the element may have caught up unseen.
+        unproved |= finals.iter().any(|(last, _)| missing.iter().any(|read| read.call == last.call));
         invalid |= lost || promise == SetGuarantee::PerElement && !missing.is_empty();
         stable |= !lost && !present.is_empty() && mine().next().is_some();
         unproved |= mine().any(|op| op.status() == OpStatus::Ok) && present.is_empty();

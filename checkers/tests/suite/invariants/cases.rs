@@ -58,9 +58,9 @@ fn set() {
                 &after("1 invoke read\n1 ok read []\n", &read("[1]")),
             ),
             (
-                "one of two overlapping final reads has it",
-                Valid,
-                "",
+                "only one of two overlapping final reads has it",
+                Invalid,
+                "lost",
                 &after(ADD_1, "1 invoke read\n2 invoke read\n2 ok read []\n1 ok read [1]"),
             ),
             (

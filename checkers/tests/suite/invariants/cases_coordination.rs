@@ -260,7 +260,7 @@ fn convergence() {
                 "",
                 "0 invoke add 1\n0 ok add 1\n1 invoke read\n1 ok read {\"node\":\"a\",\"value\":3}\n1 invoke read\n1 ok read {\"node\":\"b\",\"value\":3}",
             ),
-            ("nothing was updated", Unknown, "nothing was updated", &reads("read", "[1]", "[1]")),
+            ("nothing was updated", Unknown, "no update was acknowledged", &reads("read", "[1]", "[1]")),
         ],
     );
 }

@@ -12,6 +12,7 @@ mod cases_regression;
 mod corpus;
 mod differences;
 pub mod evidence;
+mod final_reads;
 mod malformed;
 mod mutation;
 pub mod oracle;

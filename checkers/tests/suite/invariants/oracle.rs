@@ -50,6 +50,39 @@ impl Op {
     }
 }
 
+/// Returns the last successful read of each replica among `attempts`, and whether it was the last attempt.
+pub fn last_reads<'o>(attempts: &[&'o Op], replica: impl Fn(&Op) -> String) -> Vec<(&'o Op, bool)> {
+    let later = |read: &Op| -> Vec<OpStatus> {
+        let own = attempts.iter().filter(|op| op.call > read.call && replica(op) == replica(read));
+        own.map(|op| op.status).collect()
+    };
+    let last = attempts.iter().filter(|op| op.status == OpStatus::Ok && !later(op).contains(&OpStatus::Ok));
+    last.map(|read| (*read, later(read).is_empty())).collect()
+}
+
+/// Returns the operations `f` that began after every change.
+pub fn quiet_reads<'o>(ops: &'o [Op], f: &str) -> Vec<&'o Op> {
+    let changes = || ops.iter().filter(|op| !op.f.ends_with("read") && op.status != OpStatus::Fail);
+    let end = |change: &Op| if change.status == OpStatus::Ok { change.ret } else { change.call };
+    ops.iter().filter(|op| op.f == f && changes().all(|change| end(change) < op.call)).collect()
+}
+
+/// Returns the final reads of a collection, and whether each proves a loss by itself.
+pub fn final_reads(ops: &[Op]) -> Vec<(&Op, bool)> {
+    let finals = last_reads(&quiet_reads(ops, "read"), |op| op.process.to_string());
+    let reads = || ops.iter().filter(|op| op.ok("read"));
+    match reads().next_back().filter(|_| finals.is_empty()) {
+        Some(last) => reads().filter(|op| op.ret > last.call).map(|op| (op, false)).collect(),
+        None => finals,
+    }
+}
+
+/// Returns whether the final reads prove the loss of what was known at the position `known`.
+pub fn is_lost(finals: &[(&Op, bool)], known: usize, has: impl Fn(&Op) -> bool) -> bool {
+    let is_gone = !finals.iter().any(|(read, _)| has(read));
+    finals.iter().any(|(read, proves)| read.call > known && !has(read) && (*proves || is_gone))
+}
+
 /// Generates a random interleaving of `count` operations by three clients, with nemesis events. Some
 /// operations never complete.
 pub fn random(
@@ -176,9 +209,8 @@ fn set() {
     };
     agree("set", history, |ops, _| {
         let mut found = BTreeSet::new();
-        let Some(last) = ops.iter().filter(|op| op.ok("read")).max_by_key(|op| op.call) else { return found };
-        let finals: Vec<&Op> = ops.iter().filter(|op| op.ok("read") && op.ret > last.call).collect();
-        for read in &finals {
+        let finals = final_reads(ops);
+        for (read, _) in &finals {
             for value in read.list() {
                 if !ops.iter().any(|add| add.may("add") && add.input == *value && add.call < read.ret) {
                     found.insert("unexpected");
@@ -188,8 +220,8 @@ fn set() {
                 }
             }
         }
-        for add in ops.iter().filter(|op| op.ok("add") && op.ret < last.call) {
-            if !finals.iter().any(|read| read.has(&add.input)) {
+        for add in ops.iter().filter(|op| op.ok("add")) {
+            if is_lost(&finals, add.ret, |read| read.has(&add.input)) {
                 found.insert("lost");
             }
         }
@@ -448,35 +480,25 @@ fn durability() {
     };
     agree("durability", history, |ops, _| {
         let mut found = BTreeSet::new();
-        let quiet = |read: &Op| {
-            let over = |write: &Op| {
-                if write.status == OpStatus::Ok { write.ret < read.call } else { write.call < read.call }
-            };
-            ops.iter().filter(|op| op.may("write")).all(over)
-        };
-        let reads: Vec<&Op> = ops.iter().filter(|op| op.ok("read") && quiet(op)).collect();
-        let Some(last) = reads.iter().max_by_key(|op| op.call) else { return found };
-        let finals: Vec<&&Op> = reads.iter().filter(|op| op.ret > last.call).collect();
+        let finals = last_reads(&quiet_reads(ops, "read"), |op| op.process.to_string());
         let fine = |read: &Op| {
             let between =
                 |write: &Op| ops.iter().any(|op| op.ok("write") && op.call > write.ret && op.ret < read.call);
             ops.iter().any(|op| op.may("write") && op.input == read.output && !between(op))
                 || (read.output.is_nil() && !ops.iter().any(|op| op.ok("write")))
         };
-        if finals.iter().any(|read| fine(read)) {
-            return found;
+        for (read, proves) in finals.iter().filter(|(read, _)| !fine(read)) {
+            let value = &read.output;
+            let of = |wanted: fn(&Op) -> bool| {
+                ops.iter().any(|op| op.f == "write" && op.input == *value && wanted(op))
+            };
+            if value.is_nil() || of(|op| op.status != OpStatus::Fail) {
+                let is_gone = !finals.iter().any(|(read, _)| fine(read));
+                found.extend((*proves || is_gone).then_some("lost"));
+            } else {
+                found.insert(if of(|_| true) { "aborted-read" } else { "never-written" });
+            }
         }
-        let value = &finals.iter().max_by_key(|read| read.call).unwrap().output;
-        let of = |wanted: fn(&Op) -> bool| {
-            ops.iter().any(|op| op.f == "write" && op.input == *value && wanted(op))
-        };
-        found.insert(if value.is_nil() || of(|op| op.status != OpStatus::Fail) {
-            "lost"
-        } else if of(|op| op.status == OpStatus::Fail) {
-            "aborted-read"
-        } else {
-            "never-written"
-        });
         found
     });
 }

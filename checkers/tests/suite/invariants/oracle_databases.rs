@@ -1,13 +1,15 @@
 //! Oracles for ordered rows, conditional inserts, ids, replicas and atomic commits.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use checkers::invariants::{Convergence, Monotonic};
 use checkers::registry::checker_by_name;
 use checkers::{Event, EventType, History, OpStatus, Value};
 
-use super::oracle::{Op, agree, agree_about, agree_with, random, status};
+use super::oracle::{
+    Op, agree, agree_about, agree_with, final_reads, is_lost, last_reads, quiet_reads, random, status,
+};
 use crate::simulate::Random;
 
 type Found = BTreeSet<&'static str>;
@@ -96,13 +98,13 @@ fn rows_by_definition(ops: &[Op], global: bool) -> Found {
         Some((get(value, "val")?.as_int()?, get(value, "sts").cloned(), get(value, "proc").cloned()))
     };
     let mut found = Found::new();
-    let Some(last) = ops.iter().filter(|op| op.ok("read")).max_by_key(|op| op.call) else { return found };
-    let finals: Vec<&Op> = ops.iter().filter(|op| op.ok("read") && op.ret > last.call).collect();
+    let finals = final_reads(ops);
     let added = |op: &Op| row(if op.output.is_nil() { &op.input } else { &op.output }).map(|row| row.0);
     let adds: Vec<(&Op, Option<i64>)> =
         ops.iter().filter(|op| op.f == "add").map(|op| (op, added(op))).collect();
-    for read in &finals {
+    for (read, _) in &finals {
         let rows: Vec<Row> = read.list().iter().map(|value| row(value).unwrap()).collect();
+        let mut surplus = BTreeSet::new();
         for (at, (value, ..)) in rows.iter().enumerate() {
             if rows[..at].iter().any(|(other, ..)| other == value) {
                 found.insert("duplicated");
@@ -113,7 +115,14 @@ fn rows_by_definition(ops: &[Op], global: bool) -> Found {
             let may = begun().any(|(op, of)| op.status != OpStatus::Fail && of.is_none_or(|of| of == *value));
             if failed && !may {
                 found.insert("revived");
+            } else if !adds.iter().any(|(op, of)| op.status != OpStatus::Fail && *of == Some(*value)) {
+                surplus.insert(*value);
             }
+        }
+        if surplus.len()
+            > 1 + adds.iter().filter(|(op, of)| op.status == OpStatus::Info && of.is_none()).count()
+        {
+            found.insert("unexpected");
         }
         // All timestamps have the same number of digits, so strings compare like numbers.
         for pair in rows.windows(2) {
@@ -128,10 +137,10 @@ fn rows_by_definition(ops: &[Op], global: bool) -> Found {
             found.insert("value-order");
         }
     }
-    for (op, value) in adds.iter().filter(|(op, _)| op.status == OpStatus::Ok && op.ret < last.call) {
-        let has = |read: &&Op| read.list().iter().any(|item| row(item).map(|row| row.0) == *value);
+    for (op, value) in adds.iter().filter(|(op, _)| op.status == OpStatus::Ok) {
+        let has = |read: &Op| read.list().iter().any(|item| row(item).map(|row| row.0) == *value);
         assert!(value.is_some(), "{op:?}");
-        if !finals.iter().any(has) {
+        if is_lost(&finals, op.ret, has) {
             found.insert("lost");
         }
     }
@@ -296,39 +305,34 @@ fn replicas() {
             let has_final = ops.iter().any(|op| op.f == "final-read");
             let updates: Vec<&Op> =
                 ops.iter().filter(|op| !is_read(op) && op.status != OpStatus::Fail).collect();
-            let after = |read: &Op| {
-                let over = |op: &&&Op| {
-                    if op.status == OpStatus::Ok { op.ret < read.call } else { op.call < read.call }
-                };
-                updates.iter().filter(over).count() == updates.len()
+            let named =
+                |read: &Op| get(&read.output, "node").cloned().zip(get(&read.output, "value").cloned());
+            let replica = |read: &Op| match named(read) {
+                Some((node, _)) => node.as_str().unwrap().to_owned(),
+                None => {
+                    let completion = history.partner(read.call).and_then(|at| history.event(at).node);
+                    let node = completion.or(history.event(read.call).node);
+                    node.map_or_else(|| format!("process {}", read.process), |n| n.to_string())
+                }
             };
-            let wanted = if has_final { "final-read" } else { "read" };
-            // Reads are in invocation order, so the last one of each node wins.
-            let mut last: BTreeMap<String, Value> = BTreeMap::new();
-            for read in ops.iter().filter(|op| op.ok(wanted) && after(op)) {
-                let event = history.event(read.ret);
-                let (node, value) = match get(&read.output, "node").zip(get(&read.output, "value")) {
-                    Some((node, value)) => (node.as_str().unwrap().to_owned(), value.clone()),
-                    None => {
-                        let node = event.node.or(history.event(read.call).node);
-                        let node =
-                            node.map_or_else(|| format!("process {}", read.process), |n| n.to_string());
-                        (node, read.output.clone())
-                    }
-                };
-                let mut list = value.as_list().unwrap().to_vec();
+            let finals =
+                last_reads(&quiet_reads(ops, if has_final { "final-read" } else { "read" }), replica);
+            let lists = finals.iter().filter(|(_, proves)| *proves).map(|(read, _)| {
+                let mut list = named(read).map_or(read.output.clone(), |it| it.1).as_list().unwrap().to_vec();
                 if unordered {
                     list.sort();
                 }
-                last.insert(node, Value::from(list));
-            }
-            let differ = last.values().collect::<BTreeSet<_>>().len() > 1;
+                list
+            });
+            let differ = lists.collect::<BTreeSet<_>>().len() > 1;
             let in_flight = !has_final && updates.iter().any(|op| op.status == OpStatus::Info);
             Found::from_iter((differ && !in_flight).then_some("diverged"))
         }
     };
-    agree("convergence", history, expected(false));
-    agree_with(&Convergence { unordered: true, ..Convergence::default() }, history, expected(true));
+    for unordered in [false, true] {
+        let checker = Convergence { unordered, ..Convergence::default() };
+        agree_about(&checker, |problem| problem == "diverged", history, expected(unordered));
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use checkers::registry::checker_by_name;
 use checkers::{Budget, Checker, EventType, Evidence, History, OpStatus, SetFull, SetGuarantee, Value};
 
-use super::oracle::{Op, operations, random, status};
+use super::oracle::{Op, final_reads, is_lost, operations, random, status};
 use super::{evidence, rounds};
 use crate::simulate::Random;
 use crate::text::lines;
@@ -101,7 +101,8 @@ fn by_definition(ops: &[Op]) -> Outcomes {
         let without = || reads().filter(|read| !read.list().contains(&x));
         let known = known(ops, &x);
         let missed = |read: &&Op| known.is_some_and(|known| read.call > known);
-        let lost = without().filter(missed).any(|read| with().all(|other| other.ret < read.call));
+        let lost =
+            known.is_some_and(|known| is_lost(&final_reads(ops), known, |read| read.list().contains(&x)));
         let stale = !lost && without().any(|read| missed(&read));
         let tried = ops.iter().any(|op| op.may("add") && op.input == x);
         let seen = with().next().is_some();
@@ -205,7 +206,11 @@ fn element_outcomes_match_the_definitions() {
             let without = ops.iter().filter(|op| op.ok("read") && !op.list().contains(&x));
             let overlap =
                 without.clone().any(|one| with.iter().any(|two| one.call < two.ret && two.call < one.ret));
-            assert!(same || overlap || stormglass.unexpected.contains(&x), "{about}");
+            // It also asks only one final read, and trusts it even if its process failed to read again.
+            let finals = final_reads(&ops);
+            let differ = finals.iter().any(|(read, _)| read.list().contains(&x))
+                && finals.iter().any(|(read, _)| !read.list().contains(&x));
+            assert!(same || overlap || differ || stormglass.unexpected.contains(&x), "{about}");
             *tally
                 .entry(format!("{jepsen:?} {}", if same { "agreed" } else { "by overlap" }))
                 .or_default() += 1;

@@ -1,0 +1,215 @@
+//! Selects the final reads of a history: the last read of each replica, once the system had time to settle.
+//!
+//! A replica is the node that an event names, or else its process. Reads can be final
+//!
+//! - in a run, in the last round of its final phase (see `marks.rs`). The last read of each client counts,
+//!   because one address can lead to several replicas;
+//! - otherwise, if the history marks some as final, with `final-read` or Jepsen's `:final? true`;
+//! - otherwise, after the last change. If the test then paused, only the reads after the pause.
+//!
+//! A replica's last read is *early* if the replica may have caught up unseen: a later attempt failed, or its
+//! node was not read in the last round or after the pause. What only an early read lacks makes the verdict
+//! `unknown`. If no read qualifies, the last one invoked and those that overlap it are taken as early.
+
+mod holdings;
+mod last_round;
+mod marks;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::shape::elements;
+use crate::encoding::ValueRef;
+use crate::history::{History, OpStatus, Operation};
+use crate::model::DecodeError;
+
+pub(super) use holdings::{Holdings, Losses};
+pub use last_round::LastRound;
+pub(super) use marks::Marks;
+
+/// The shortest time without reads that can be a wait for the replicas, in nanoseconds.
+const MIN_PAUSE: u64 = 1_000_000_000;
+/// A sentence names at most this many replicas in a row.
+const MAX_NAMED: usize = 8;
+const DIVERGE: &str = "the replicas diverge: ";
+const EVERYWHERE: &str = "it is lost everywhere: ";
+
+/// Returns the part of a sentence about lost data that says which replicas have the data, if it has one.
+pub fn whereabouts(sentence: &str) -> Option<&str> {
+    let find = |start| sentence.rfind(&format!("; {start}"));
+    sentence.get(find(DIVERGE).or_else(|| find(EVERYWHERE))? + 2..)
+}
+
+pub(super) fn is_read(f: &str) -> bool {
+    matches!(f, "read" | "final-read")
+}
+
+/// Returns the node that the events of an operation name.
+pub(super) fn node_of(operation: &Operation<'_>) -> Option<String> {
+    let node = operation.completion.and_then(|(_, event)| event.node).or(operation.invocation.node);
+    node.map(|node| node.as_str().to_owned())
+}
+
+/// Returns the elements of the read that completed at `ret`. Many clients write an empty list as nil.
+pub(super) fn elements_read(
+    history: &History,
+    ret: usize,
+) -> Result<impl Iterator<Item = ValueRef<'_>>, DecodeError> {
+    let list = (!history.event(ret).value.is_nil()).then(|| elements(history, ret)).transpose()?;
+    Ok(list.into_iter().flatten())
+}
+
+/// A successful read, by the positions of its events.
+pub(super) struct FinalRead {
+    pub(super) call: usize,
+    pub(super) ret: usize,
+    node: Option<String>,
+    process: u32,
+    pub(super) is_early: bool,
+}
+
+impl FinalRead {
+    fn of(operation: &Operation<'_>, node: Option<String>, is_early: bool) -> Option<Self> {
+        let ret = operation.ret().filter(|_| operation.status() == OpStatus::Ok)?;
+        Some(FinalRead { call: operation.call, ret, node, process: operation.process().number()?, is_early })
+    }
+
+    pub(super) fn replica(&self) -> String {
+        self.node.clone().unwrap_or_else(|| self.client())
+    }
+
+    fn client(&self) -> String {
+        format!("process {}", self.process)
+    }
+
+    /// Returns the reason for `unknown` if this read is early and `problem` describes its answer.
+    pub(super) fn doubt(&self, history: &History, problem: &str) -> String {
+        format!(
+            "the last read of {}, at event {}, {problem}; no later read shows whether it caught up",
+            self.replica(),
+            history.origin(self.call)
+        )
+    }
+}
+
+/// The final reads of a history.
+pub(super) struct FinalReads {
+    /// In the order of their invocations.
+    pub(super) reads: Vec<FinalRead>,
+    /// Which node gave no final read, if a run recorded that.
+    pub(super) unanswered: Option<String>,
+}
+
+impl FinalReads {
+    /// Selects among the `read`s of a collection that only grows, where any read proves something.
+    pub(super) fn of_collection(history: &History) -> Self {
+        let mut finals = Self::select(history, "read", 0, node_of);
+        if finals.reads.is_empty() {
+            let reads = history.operations().filter(|it| it.invocation.f == "read");
+            finals.reads = reads.filter_map(|it| FinalRead::of(&it, node_of(&it), true)).collect();
+            let newest = finals.reads.last().map_or(0, |read| read.call);
+            finals.reads.retain(|read| read.ret > newest);
+        }
+        finals
+    }
+
+    /// Selects among the operations `f` that were invoked at the position `from` or later.
+    pub(super) fn select(
+        history: &History,
+        f: &str,
+        from: usize,
+        node_of: impl Fn(&Operation<'_>) -> Option<String>,
+    ) -> Self {
+        let attempts = || history.operations().filter(|it| it.invocation.f == f && it.call >= from);
+        let marks = Marks::of(history);
+        let has_flags = marks.is_none() && attempts().any(|it| is_flagged(&it));
+        let (floor, start) = match &marks {
+            Some(marks) => (marks.phase, marks.last_round),
+            None if has_flags || f == "final-read" => (0, 0),
+            None => {
+                let quiet = quiet_from(history);
+                (quiet, after_pause(history, quiet, attempts()))
+            }
+        };
+        let mut last: BTreeMap<_, FinalRead> = BTreeMap::new();
+        for attempt in attempts().filter(|it| it.call >= floor && (!has_flags || is_flagged(it))) {
+            let node = node_of(&attempt);
+            let replica = (node.clone(), (node.is_none() || marks.is_some()).then(|| attempt.process()));
+            match FinalRead::of(&attempt, node, attempt.call < start) {
+                Some(read) => drop(last.insert(replica, read)),
+                None => last.get_mut(&replica).into_iter().for_each(|read| read.is_early = true),
+            }
+        }
+        let mut reads: Vec<FinalRead> = last.into_values().collect();
+        reads.sort_unstable_by_key(|read| read.call);
+        let in_time: BTreeSet<String> =
+            reads.iter().filter(|read| read.call >= start).filter_map(|read| read.node.clone()).collect();
+        // A process that stopped reading need not stand for a replica of its own.
+        reads.retain(|read| read.call >= start || read.node.as_ref().is_some_and(|it| !in_time.contains(it)));
+        FinalReads { reads, unanswered: marks.and_then(|marks| marks.unanswered(history)) }
+    }
+
+    /// Returns the end of a sentence about lost data. It says which replicas have the data, given the index of
+    /// their read, and is empty if only one was read.
+    pub(super) fn whereabouts(&self, has: impl Fn(usize) -> bool) -> String {
+        let sides = |name: fn(&FinalRead) -> String| {
+            let mut sides = [BTreeSet::new(), BTreeSet::new()];
+            for (index, read) in self.reads.iter().enumerate().filter(|(_, read)| !read.is_early) {
+                sides[usize::from(has(index))].insert(name(read));
+            }
+            sides
+        };
+        let [mut without, mut with] = sides(FinalRead::replica);
+        if !with.is_disjoint(&without) {
+            [without, with] = sides(FinalRead::client);
+        }
+        match (with.len(), without.len()) {
+            (_, 0) | (0, 1) => String::new(),
+            (0, _) => format!("; {EVERYWHERE}{} lack it", listed(&without)),
+            (having, lacking) => format!(
+                "; {DIVERGE}{} {} it, and {} {} it",
+                listed(&without),
+                if lacking == 1 { "lacks" } else { "lack" },
+                listed(&with),
+                if having == 1 { "has" } else { "have" }
+            ),
+        }
+    }
+}
+
+fn listed(names: &BTreeSet<String>) -> String {
+    let mut shown: Vec<String> = names.iter().take(MAX_NAMED).cloned().collect();
+    if names.len() > MAX_NAMED {
+        shown.push(format!("{} more", names.len() - MAX_NAMED));
+    }
+    let last = shown.pop().unwrap_or_default();
+    if shown.is_empty() { last } else { format!("{} and {last}", shown.join(", ")) }
+}
+
+fn is_flagged(operation: &Operation<'_>) -> bool {
+    let mut extras =
+        operation.invocation.extra.into_iter().chain(operation.completion.and_then(|it| it.1.extra));
+    extras.any(|extra| extra.other.get("final?").and_then(|flag| flag.as_bool()) == Some(true))
+}
+
+/// Returns the position by which every change was invoked and every successful one had completed.
+pub(super) fn quiet_from(history: &History) -> usize {
+    let changes =
+        history.operations().filter(|it| !is_read(it.invocation.f.as_str()) && it.status() != OpStatus::Fail);
+    changes.map(|change| change.ret().unwrap_or(change.call)).max().unwrap_or(0)
+}
+
+/// Returns the position of the first read after the test waited for the replicas, or `quiet` if it did not. A
+/// wait is at least twice as long as the time between the last change and its start, unlike the gaps between
+/// evenly spaced reads.
+fn after_pause<'h>(history: &History, quiet: usize, reads: impl Iterator<Item = Operation<'h>>) -> usize {
+    let changed_at = history.get(quiet).map_or(0, |event| event.time);
+    let (mut start, mut previous) = (quiet, changed_at);
+    for read in reads.filter(|read| read.call >= quiet && read.status() == OpStatus::Ok) {
+        let pause = read.invocation.time.saturating_sub(previous);
+        if pause >= MIN_PAUSE && pause / 2 >= previous - changed_at {
+            start = read.call;
+        }
+        previous = previous.max(read.completion.map_or(0, |(_, answer)| answer.time));
+    }
+    start
+}
