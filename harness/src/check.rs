@@ -190,7 +190,8 @@ fn incomplete_reason(log: &NemesisLog, plan: &Json) -> Option<String> {
 
 /// Returns what a finished run failed to test, if anything.
 fn untested_reason(history: &History, log: &NemesisLog, plan: &Json) -> Option<String> {
-    if let Some(StrictString(missing)) = log.first::<SettleEvent>().and_then(|settle| settle.missing) {
+    let mut waits = log.marks_of::<SettleEvent>().filter_map(|mark| SettleEvent::from_value(&mark.value));
+    if let Some(StrictString(missing)) = waits.find_map(|settle| settle.missing) {
         return Some(format!(
             "the system did not settle, so the final reads may hide lost writes: {missing}"
         ));

@@ -13,7 +13,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, UNIX_EPOCH};
 
-use checkers::{Event, EventType, jsonl};
+use checkers::{Event, EventType, History, jsonl};
 use results::nemesis::events::WallClockEvent;
 use results::overview::Addresses;
 use serving::simulator::Digest;
@@ -25,6 +25,8 @@ use crate::metrics::{Snapshot, Tally};
 
 /// How long an event may wait in memory before it is written.
 const LINGER: Duration = Duration::from_millis(5);
+/// How long a reader of the history waits for the writer.
+const FLUSH_LIMIT: Duration = Duration::from_secs(30);
 /// The buffer size at which the writer is woken immediately.
 const WAKE_BYTES: usize = 256 << 10;
 
@@ -66,6 +68,8 @@ struct Shared {
 #[derive(Default)]
 struct State {
     next_index: u64,
+    /// The size of the file once all pending bytes are written.
+    length: u64,
     pending: Vec<u8>,
     /// The events, if they go to no file.
     kept: Option<Vec<Event>>,
@@ -124,6 +128,27 @@ impl Recorder {
         self.shared.lock().kept.replace(Vec::new()).unwrap_or_default()
     }
 
+    /// Returns the history so far, or `None` if it cannot be read back. Blocks until it is in the file.
+    pub(crate) fn history(&self) -> Option<History> {
+        let length = {
+            let state = self.shared.lock();
+            if let Some(kept) = &state.kept {
+                return History::new(kept).ok();
+            }
+            state.length
+        };
+        self.shared.wake.notify_one();
+        let file = File::open(&self.shared.path).ok()?;
+        for _ in 0..FLUSH_LIMIT.as_millis() {
+            if file.metadata().ok()?.len() >= length || self.error().is_some() {
+                break;
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        let lines = std::io::BufReader::new(std::io::Read::take(file, length));
+        Some(jsonl::read(lines, jsonl::TruncatedTail::Refuse).ok()?.history)
+    }
+
     /// Returns a hash of the client events of a simulation.
     pub(crate) fn digest(&self) -> u64 {
         self.shared.lock().digest.finish()
@@ -160,7 +185,10 @@ impl Recorder {
         let index = state.next_index;
         let start = state.pending.len();
         match jsonl::write_event(&mut state.pending, index, &event) {
-            Ok(()) => state.next_index += 1,
+            Ok(()) => {
+                state.next_index += 1;
+                state.length += (state.pending.len() - start) as u64;
+            }
             Err(error) => {
                 // Values are JSON-like, so only a bug in the harness can cause this. A gap in the
                 // history must still be reported.

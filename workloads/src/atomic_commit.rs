@@ -52,7 +52,7 @@ impl Workload for AtomicCommit {
     fn settings(&self) -> &'static [Setting] {
         &[Setting {
             name: SETTLE,
-            summary: "seconds that nodes may take to decide after the last commit (default: 3)",
+            summary: "seconds to wait before the nodes list their outcomes (default: 3)",
         }]
     }
 

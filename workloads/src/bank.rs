@@ -138,7 +138,8 @@ impl Workload for Bank {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Adapted::boxed(self.checker(self.total.or(Some(TOTAL)))), Box::new(StatsChecker)]
+        let checker = Adapted::boxed(self.checker(self.total.or(Some(TOTAL))));
+        vec![crate::common::lagging(self.settle, checker), Box::new(StatsChecker)]
     }
 
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {

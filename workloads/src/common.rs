@@ -3,6 +3,9 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use checkers::Checker;
+use checkers::invariants::LastRound;
+
 use crate::client::Op;
 use crate::generator::{Generator, GeneratorExt, each_thread, repeat, sleep};
 use crate::workload::{Workload, WorkloadOptions};
@@ -33,6 +36,11 @@ pub(crate) fn after(settle: Option<Duration>, reads: Box<dyn Generator>) -> Box<
         Some(time) => sleep(time).then(reads).boxed(),
         None => reads,
     }
+}
+
+/// Lets a checker of all reads ignore those that a run repeated, if the system needs time to settle.
+pub(crate) fn lagging(settle: Option<Duration>, checker: Box<dyn Checker>) -> Box<dyn Checker> {
+    if settle.is_some() { Box::new(LastRound(checker)) } else { checker }
 }
 
 pub(crate) fn switch(name: &str, value: &str) -> Result<bool, String> {

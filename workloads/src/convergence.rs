@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use checkers::invariants;
 use checkers::stats::StatsChecker;
-use checkers::{Budget, CheckResult, Checker, History, Name, OpStatus, Value};
+use checkers::{Budget, CheckResult, Checker, History, Name, OpStatus, Value, ValueRef};
 use rand::Rng;
 
 use crate::client::Op;
@@ -26,7 +26,7 @@ const MAX_SETTLE: Duration = Duration::from_secs(20);
 /// The `convergence` workload.
 #[derive(Debug)]
 pub struct Convergence {
-    /// How long replicas may take to agree after the last write.
+    /// The wait between the last write and the first final read.
     settle: Duration,
     deletes: bool,
 }
@@ -38,10 +38,7 @@ impl Default for Convergence {
 }
 
 const SETTINGS: &[Setting] = &[
-    Setting {
-        name: "settle",
-        summary: "seconds that replicas may take to agree after the last write (default: 10, maximum: 20)",
-    },
+    Setting { name: "settle", summary: "seconds to wait before the final reads (default: 10, maximum: 20)" },
     Setting {
         name: "deletes",
         summary: "whether half of the writes store null, which deletes: true or false (default)",
@@ -116,7 +113,8 @@ impl Workload for Convergence {
     }
 }
 
-/// Keeps a store that refuses every delete from passing a test of deletes.
+/// Keeps a store that refuses every delete, or forgets every write, from passing a test of deletes. Any delete
+/// may win, so no single key shows the latter.
 struct SomeDelete;
 
 impl Checker for SomeDelete {
@@ -125,17 +123,18 @@ impl Checker for SomeDelete {
     }
 
     fn check(&self, history: &History, _budget: &Budget<'_>) -> CheckResult {
-        let mut writes =
-            history.operations().filter(|it| it.invocation.f == "write" && it.status() == OpStatus::Ok);
-        if writes.any(|it| it.invocation.value.to_value().as_pair().is_some_and(|(_, value)| value.is_nil()))
-        {
-            CheckResult::valid("counting")
+        let succeeded = |f: &'static str| {
+            history.operations().filter(move |it| it.invocation.f == f && it.status() == OpStatus::Ok)
+        };
+        let is_absent = |pair: ValueRef<'_>| pair.as_pair().is_some_and(|(_, value)| value.is_nil());
+        let reason = if !succeeded("write").any(|it| is_absent(it.invocation.value)) {
+            "no delete succeeded; if the store has none, use --opt deletes=false"
+        } else if succeeded("final-read").filter_map(|it| it.completion).all(|(_, it)| is_absent(it.value)) {
+            "no final read returned a value, so every write may be lost; --opt deletes=false can prove that"
         } else {
-            CheckResult::unknown(
-                "counting",
-                "no delete succeeded; if the store has none, use --opt deletes=false",
-            )
-        }
+            return CheckResult::valid("counting");
+        };
+        CheckResult::unknown("counting", reason)
     }
 }
 

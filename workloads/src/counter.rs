@@ -11,7 +11,7 @@ use checkers::{Checker, Name, Value};
 use rand::Rng;
 
 use crate::client::Op;
-use crate::common::{SETTLE, after, no_option, settle_time};
+use crate::common::{SETTLE, after, lagging, no_option, settle_time};
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, from_fn_while};
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
@@ -35,6 +35,10 @@ fn name(counter: u32) -> String {
 
 fn read(counter: u32) -> Op {
     Op::new("read", Value::pair(name(counter), Value::Nil))
+}
+
+fn bounds() -> Box<dyn Checker> {
+    Box::new(invariants::PerKeyChecker::new(Box::new(invariants::CounterBounds::default())))
 }
 
 impl Workload for Counter {
@@ -66,8 +70,7 @@ impl Workload for Counter {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        let each = invariants::PerKeyChecker::new(Box::new(invariants::CounterBounds::default()));
-        vec![Box::new(each), Box::new(StatsChecker)]
+        vec![bounds(), Box::new(StatsChecker)]
     }
 }
 
@@ -114,7 +117,7 @@ impl Workload for ConfigurableCounter {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        Counter.checkers()
+        vec![lagging(self.settle, bounds()), Box::new(StatsChecker)]
     }
 }
 

@@ -9,7 +9,8 @@ use results::nemesis::events::{HarnessFailureEvent, NodeLostEvent};
 use results::run_results::{CheckerResult, CheckerResults};
 
 /// Checkers that allow an element to be missing for a while. Only final reads can prove it `lost`.
-const NEED_FINAL_READS: [&str; 4] = ["durability", "set", "set-full", "total-queue"];
+const NEED_FINAL_READS: [&str; 6] =
+    ["convergence", "durability", "monotonic", "set", "set-full", "total-queue"];
 
 /// Returns the harness failure recorded in the history, if any.
 pub(super) fn recorded_failure(log: &NemesisLog) -> Option<String> {
@@ -34,7 +35,7 @@ pub(super) fn retract_unproven(checker_results: &mut CheckerResults) {
         {
             continue;
         }
-        let is_proven = |anomaly: &str| !matches!(anomaly, "lost" | "stale");
+        let is_proven = |anomaly: &str| !matches!(anomaly, "lost" | "stale" | "diverged");
         result.evidence.retain(|evidence| is_proven(anomaly(evidence)));
         if let Some(serde_json::Value::Object(totals)) = result.details.get_mut(checkers::violations::DETAIL)
         {

@@ -24,6 +24,7 @@ use workloads::{Generator, GeneratorExt};
 
 use super::cpu_usage::Stopwatch;
 pub use super::failure::ExecuteError;
+use super::final_reads::FinalPhase;
 use super::load::{Load, LoadOptions, Servers, compared};
 use super::monitor;
 use super::opener::WithConnectLimit;
@@ -50,8 +51,6 @@ use crate::plan::Plan;
 use crate::recorder::Recorder;
 use crate::workload::Generators;
 
-/// The time limit for the final reads.
-const FINAL_LIMIT: Duration = Duration::from_secs(30);
 /// The random stream for the workload. The schedule uses other streams of the same seed.
 const LOAD_STREAM: u64 = 100;
 
@@ -364,8 +363,18 @@ impl Phases<'_> {
             && unhealed.lost.len() < self.cluster.names().len()
         {
             self.phase(phase::FINAL_READS);
-            let mut reads = self.rate().apply(reads, self.recorder.now(), FINAL_LIMIT);
-            load.run(&mut reads, None, self.interrupt).await?;
+            let is_damaged = |node: &String| self.expected_crashes.damage_reason(node).is_some();
+            let finals = FinalPhase {
+                plan: self.plan,
+                recorder: self.recorder,
+                progress: self.progress,
+                interrupt: self.interrupt,
+                rate: self.rate(),
+                nodes: self.cluster.names().iter().map(|node| (node.as_str(), is_damaged(node))).collect(),
+                is_recovered: recovered,
+                is_shared: self.shared.is_some(),
+            };
+            finals.run(&mut load, reads).await?;
         }
         if !self.interrupt.is_raised() {
             let is_healthy = recovered && unhealed.lost.is_empty();
@@ -502,10 +511,7 @@ impl Phases<'_> {
             return Ok(false);
         }
         let now = self.recorder.now();
-        let down = |node: &String| {
-            Some(format!("{node} does not start because {}", self.expected_crashes.damage_reason(node)?))
-        };
-        let down = lost.iter().filter_map(down).collect::<Vec<_>>().join("; ");
+        let down = self.describe_damaged(lost).await;
         let served_at = until_serving.served_at().map(|_| began + until_serving.unavailable_for());
         let (recovered, at, reason) = match served_at {
             Some(at) if lost.is_empty() => (Some(true), at, "every client was served".to_owned()),
@@ -525,6 +531,23 @@ impl Phases<'_> {
         let seconds = at.saturating_sub(began) as f64 / 1e9;
         record_event(self.recorder, &Recovery { recovered, seconds: Some(seconds), reason });
         Ok(recovered == Some(true))
+    }
+
+    /// Says what became of the servers that did not come back because their files were damaged.
+    async fn describe_damaged(&self, nodes: &[String]) -> String {
+        let mut states = Vec::new();
+        for node in nodes {
+            let Some(why) = self.expected_crashes.damage_reason(node) else { continue };
+            if self.cluster.server_state(node).await.is_ok_and(|state| state.running) {
+                let state = format!("{node} runs, but did not become ready after {why}");
+                // A server that stops shows the damage to its operator. One that runs can hide it.
+                self.progress.warn(self.recorder, &format!("{state}; its replica may never have caught up"));
+                states.push(state);
+            } else {
+                states.push(format!("{node} does not start because {why}"));
+            }
+        }
+        states.join("; ")
     }
 
     async fn settle(&self, settled: &Settled<'_>, lost: &[String]) {

@@ -75,6 +75,7 @@ pub struct Load {
     workers: Vec<mpsc::UnboundedSender<Call>>,
     completions: mpsc::UnboundedReceiver<Completion>,
     processes: Vec<Process>,
+    homes: Vec<usize>,
     threads: Vec<Thread>,
     free: VecDeque<Thread>,
     /// The threads that pause after a refusal, each after the time at which it becomes free.
@@ -86,6 +87,8 @@ pub struct Load {
 
 struct Call {
     process: Process,
+    /// The index of the node that the thread's client belongs to.
+    home: usize,
     op: Op,
 }
 
@@ -124,14 +127,15 @@ impl Load {
         rng: ChaCha8Rng,
     ) -> Self {
         let (done, completions) = mpsc::unbounded_channel();
-        let mut workers = Vec::new();
+        let (mut workers, mut homes) = (Vec::new(), Vec::new());
+        let nodes: Arc<[Name]> = options.nodes.as_slice().into();
         for thread in 0..options.concurrency {
             let (calls, inbox) = mpsc::unbounded_channel();
             let home = thread as usize % options.nodes.len().max(1);
             let worker = Worker {
                 thread,
                 home,
-                node: options.nodes.get(home).cloned(),
+                nodes: Arc::clone(&nodes),
                 op_timeout: options.op_timeout,
                 opener: Arc::clone(&opener),
                 recorder: Arc::clone(&recorder),
@@ -144,6 +148,7 @@ impl Load {
                 Servers::Shared => tokio::task::spawn_local(backoff::limited(options.concurrency, serve)),
             };
             workers.push(calls);
+            homes.push(home);
         }
         let threads: Vec<_> = (0..options.concurrency).map(Thread::Client).collect();
         Load {
@@ -158,6 +163,7 @@ impl Load {
             programs,
             rng,
             workers,
+            homes,
             completions,
         }
     }
@@ -237,7 +243,9 @@ impl Load {
         let event = self.recorder.record(event);
         generator.update(thread, &event);
         self.outstanding += 1;
-        self.workers[t as usize].send(Call { process, op }).map_err(|_| LoadError::WorkerLost)
+        self.workers[t as usize]
+            .send(Call { process, home: self.homes[t as usize], op })
+            .map_err(|_| LoadError::WorkerLost)
     }
 
     /// Waits for a completion or for the run's clock to reach `until`, then processes all available
@@ -275,15 +283,28 @@ impl Load {
         generator.update(id, &event);
         if event.event_type == EventType::Info {
             // The operation may still take effect, so the thread continues as a new process.
-            let next = u64::from(self.processes[thread as usize].number().unwrap_or(0))
-                + u64::from(self.options.concurrency);
-            self.processes[thread as usize] = Process::client(next).ok_or(LoadError::OutOfProcesses)?;
+            self.replace_process(thread)?;
         }
         match pause {
             Some(pause) => drop(self.paused.insert((event.time + pause.as_nanos() as u64, id))),
             None => self.free.push_back(id),
         }
         Ok(())
+    }
+
+    fn replace_process(&mut self, thread: u32) -> Result<(), LoadError> {
+        let process = &mut self.processes[thread as usize];
+        let next = u64::from(process.number().unwrap_or(0)) + u64::from(self.options.concurrency);
+        *process = Process::client(next).ok_or(LoadError::OutOfProcesses)?;
+        Ok(())
+    }
+
+    /// Gives an idle thread another home node. A session belongs to its node, so it continues as a new process.
+    pub(super) fn move_client(&mut self, thread: u32, home: usize) -> Result<(), LoadError> {
+        if std::mem::replace(&mut self.homes[thread as usize], home) == home {
+            return Ok(());
+        }
+        self.replace_process(thread)
     }
 
     async fn drain(&mut self, generator: &mut dyn Generator) -> Result<(), LoadError> {
@@ -304,7 +325,7 @@ impl Load {
 struct Worker {
     thread: u32,
     home: usize,
-    node: Option<Name>,
+    nodes: Arc<[Name]>,
     op_timeout: Duration,
     opener: Arc<dyn OpenClient>,
     recorder: Arc<Recorder>,
@@ -319,6 +340,9 @@ impl Worker {
         done: mpsc::UnboundedSender<Completion>,
     ) {
         while let Some(call) = calls.recv().await {
+            if call.home != self.home {
+                (self.home, self.client) = (call.home, None);
+            }
             let f = call.op.f.clone();
             let began = serving::simulator::is_active().then(Instant::now);
             let outcome = self.perform(&call).await;
@@ -330,7 +354,7 @@ impl Worker {
                 .client
                 .as_ref()
                 .and_then(|client| client.last_node().cloned())
-                .or_else(|| self.node.clone())
+                .or_else(|| self.nodes.get(self.home).cloned())
                 .filter(|node| !node.as_str().is_empty());
             let (event_type, value, error) = match outcome {
                 Outcome::Ok(value) => (EventType::Ok, value, None),

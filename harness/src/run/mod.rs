@@ -14,6 +14,7 @@
 //! | `rate` | applies `--rate` after the load |
 //! | [`recovery`] | detects that the system serves requests again |
 //! | `settle` | waits for failovers before the final reads |
+//! | `final_reads` | repeats the final reads while a node lags or does not answer |
 //! | `shared` | warnings and cleanup on existing servers |
 //! | [`monitor`] | records primaries and log growth |
 //! | `context` | collects the commit, pipeline and suite |
@@ -24,6 +25,7 @@ pub mod cpu_usage;
 mod deploy;
 pub mod execute;
 mod failure;
+mod final_reads;
 pub mod load;
 pub mod monitor;
 pub mod opener;

@@ -205,13 +205,13 @@ pub(super) fn validate_run(words: &[String]) -> Result<Estimate, PlanError> {
         return Err(PlanError::Bad(message.to_owned()));
     }
     // Every phase has a time limit, so this timeout only catches a hung run.
-    let longest = args.time_limit * 2 + args.recovery_limit + args.check_limit + MAX_OVERHEAD;
+    let longest = args.time_limit * 2 + args.recovery_limit * 3 + args.check_limit + MAX_OVERHEAD;
     let seconds = expected_seconds(&args);
     match Plan::with_options(&args, &options, "stormglass", 1) {
         Ok(plan) => {
-            // A low rate extends both the recovery and the final reads.
+            // A low rate extends the recovery, and the first and the last round of final reads.
             let extension = Rate::new(plan.rate, plan.concurrency, plan.nodes.len()).max_extension;
-            let longest = longest.saturating_add(extension.saturating_mul(2));
+            let longest = longest.saturating_add(extension.saturating_mul(3));
             Ok(Estimate { missing: None, seconds, longest })
         }
         Err(PlanError::Missing(reason)) => Ok(Estimate { missing: Some(reason), seconds, longest }),

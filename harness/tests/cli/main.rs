@@ -28,6 +28,7 @@
 //! | `terminal` | progress, summaries and the context of a run |
 //! | `servers` | unexpected server crashes |
 //! | `verdicts` | consistent runs that must not be `valid` |
+//! | `final_reads` | nodes that lag, diverge or stay silent at the end of a run |
 //! | `endpoints` | runs against existing servers |
 //! | `versions` | old and new versions of PostgreSQL and ZooKeeper |
 //! | `suites`, `resume`, `campaigns` | `suite` and `merge` |
@@ -50,6 +51,7 @@ mod documentation;
 mod endpoints;
 mod explain;
 mod files;
+mod final_reads;
 mod fixtures;
 mod hostile;
 mod kubernetes;

@@ -160,7 +160,14 @@ pub(super) fn extent(result: &CheckerResult, groups: &[Group]) -> Option<String>
             }
             _ => String::new(),
         };
-        return Some(capitalized(&format!("{} {verb} lost{all}{when}.", main.amount)));
+        let kept = match count(&["diverged_count"]).zip(count(&["lost_everywhere_count"])) {
+            None | Some((0, _)) => String::new(),
+            Some((_, 0)) => " Each is still on another node.".to_owned(),
+            Some((_, gone)) => {
+                format!(" No node has {} of them; the others are still on some.", number(gone))
+            }
+        };
+        return Some(capitalized(&format!("{} {verb} lost{all}{when}.{kept}", main.amount)));
     }
     let at_least = |is_bound: bool| if is_bound { "at least " } else { "" };
     let keys =

@@ -16,7 +16,11 @@ pub(super) fn describe(record: &Record<'_>, evidence: &Evidence, roles: Roles<'_
         Evidence::TransactionCycle(found) => cycle(record, found),
         _ => pair(record, evidence, roles),
     };
-    own.unwrap_or_else(|| reported(record, evidence, roles))
+    let Some(own) = own else { return reported(record, evidence, roles) };
+    match checkers::invariants::whereabouts(evidence.sentence()) {
+        Some(replicas) => format!("{own} {}.", super::words::capitalized(&clean(replicas, 300))),
+        None => own,
+    }
 }
 
 fn pair(record: &Record<'_>, evidence: &Evidence, roles: Roles<'_>) -> Option<String> {

@@ -53,6 +53,10 @@ pub(super) fn of(object: &Object<'_>, checker: &str, last: usize) -> Option<Json
         if !is_queue && ret < last && (!uses_all_reads || scanned > MAX_SCANNED) {
             break;
         }
+        // Another replica may still have what this read lacks.
+        if !is_queue && ret > last && call != last {
+            continue;
+        }
         searched.push(call);
         for value in returned(object, &object.operation(call)) {
             scanned += 1;
