@@ -11,6 +11,7 @@ use crate::event::Process;
 use crate::history::OpStatus;
 use crate::model::{DecodeError, Model, Recorded};
 use crate::value::Value;
+use crate::words::canonical;
 
 pub use crate::mismatch::Mismatch;
 
@@ -117,7 +118,7 @@ fn same_step(requested: ValueRef<'_>, returned: ValueRef<'_>) -> bool {
         return requested == returned;
     };
     let f = requested.next();
-    let reads = matches!(f.and_then(ValueRef::as_str), Some("r" | ":r" | "rp"));
+    let reads = matches!(f.and_then(ValueRef::as_str).map(canonical), Some("r" | "rp"));
     f == returned.next()
         && requested.next() == returned.next()
         && (reads || requested.next().is_none_or(|value| value.is_nil() || Some(value) == returned.next()))

@@ -198,6 +198,19 @@ impl History {
         self.names.iter().position(|name| name == f).map(|at| at as u16)
     }
 
+    /// Gives the client events of the function `from` the function `to`.
+    #[doc(hidden)]
+    pub fn rename_function(&mut self, from: &str, to: &str) {
+        let Some(from) = self.f_number(from) else { return };
+        let Some(to) = self.f_number(to) else {
+            self.names[usize::from(from)] = to.into();
+            return;
+        };
+        for head in self.heads.iter_mut().filter(|head| head.f == from && !head.process.is_nemesis()) {
+            head.f = to;
+        }
+    }
+
     /// Returns the position of the completion for an invocation, or of the invocation for a completion.
     #[inline]
     pub fn partner(&self, position: usize) -> Option<usize> {

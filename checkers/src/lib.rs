@@ -59,6 +59,8 @@ mod compat;
 pub mod encoding;
 pub mod event;
 pub mod evidence;
+#[doc(hidden)]
+pub mod exercise;
 #[cfg(feature = "formats")]
 pub mod formats;
 #[cfg(any(feature = "transactions", feature = "invariants"))]
@@ -97,6 +99,7 @@ pub mod transactions;
 pub mod value;
 pub mod verdict;
 pub mod violations;
+mod words;
 
 pub use checker::{Budget, Checker, check_guarded};
 pub use encoding::ValueRef;

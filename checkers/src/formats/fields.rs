@@ -45,9 +45,16 @@ fn has_separate_keys(history: &History) -> bool {
     history.client_extras().any(|(position, extra)| {
         let Some(key) = extra.other.get(KEY).filter(|key| !key.is_nil()) else { return false };
         let request = history.event(history.partner(position).map_or(position, |other| other.min(position)));
-        // The steps of a transaction name their own keys.
-        !names_key(request, key) && request.f != "txn"
+        !names_key(request, key) && !labels_transaction(request, key)
     })
+}
+
+/// The steps of a transaction name their own keys. Any other key is that of a separate store.
+fn labels_transaction(request: EventRef<'_>, key: &Value) -> bool {
+    let has_key = |step: crate::ValueRef<'_>| {
+        step.as_list().and_then(|mut parts| parts.nth(1)).is_some_and(|it| it == *key)
+    };
+    request.f == "txn" && request.value.as_list().is_none_or(|mut steps| steps.any(has_key))
 }
 
 fn names_key(event: EventRef<'_>, key: &Value) -> bool {

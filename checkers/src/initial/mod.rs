@@ -18,6 +18,10 @@
 //! let history = History::new([
 //!     Event::new(1, client, EventType::Invoke, "read", Value::Nil),
 //!     Event::new(2, client, EventType::Ok, "read", Value::Int(7)),
+//!     Event::new(3, client, EventType::Invoke, "write", Value::Int(8)),
+//!     Event::new(4, client, EventType::Ok, "write", Value::Int(8)),
+//!     Event::new(5, client, EventType::Invoke, "read", Value::Nil),
+//!     Event::new(6, client, EventType::Ok, "read", Value::Int(8)),
 //! ])?;
 //! let checker = registry::linearizable_by_name("register").unwrap();
 //! let result = Initial::of(7).check(checker.as_ref(), &history, &Budget::default());

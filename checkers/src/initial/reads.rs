@@ -49,7 +49,7 @@ impl Reads<'_> {
         if first.is_nil() || lists && first.as_list().is_some_and(<[Value]>::is_empty) {
             return Ok(step.to_value());
         }
-        if !matches!(f.as_str(), Some("r" | ":r")) {
+        if !matches!(f.as_str().map(crate::words::canonical), Some("r")) {
             if !lists && value == *first {
                 return Err(InitialError(format!(
                     "event {position} writes {} to the key {}, which is also its initial value; \

@@ -188,7 +188,10 @@ pub(super) fn watch(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Com
         let events = field(answer, "events").unwrap_or(answer).as_list();
         let first = events.map(|mut events| events.next());
         let fits = first.is_some_and(|event| event.is_none_or(|event| event.as_pair().is_some()));
-        return shaped(fits, "events [[revision, value], …]", f, answer);
+        shaped(fits, "events [[revision, value], …]", f, answer)?;
+        let mut bounds = ["to", "compacted"].into_iter().filter_map(|name| field(answer, name));
+        let fits = bounds.all(|bound| bound.is_nil() || bound.as_int().is_some());
+        return shaped(fits, "integers in `to` and `compacted`", f, answer);
     }
     shaped(revision(answer).is_some(), "the revision", f, answer)?;
     let written = answer.as_pair().map(|(_, value)| value).or_else(|| field(answer, "value"));
@@ -204,6 +207,9 @@ pub(super) fn election(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> 
 
 #[inline]
 pub(super) fn lock(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Compared {
+    if f != "release" && answer.as_bool() == Some(false) {
+        return Err(Mismatch::new(format!("the `ok` of `{f}` has false; record a refusal as `fail`")));
+    }
     if !matches!(f, "use" | "write") || request == answer {
         return Ok(());
     }

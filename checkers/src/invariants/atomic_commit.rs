@@ -7,9 +7,9 @@
 //! |---|---|---|
 //! | `commit` | id, or `{"txn": id, …}` | a client requests a commit: `ok` means committed, `fail` aborted |
 //! | `vote` | `{"txn": id, "participant": p, "vote": "yes" or "no"}` | `ok`: the participant cast this vote |
-//! | `outcome` | returns `{"txn": id, "participant": p, "outcome": o}` or a list of them | a participant's decision: `committed`, `aborted`, or anything else for undecided |
+//! | `outcome` | returns `{"txn": id, "participant": p, "outcome": o}` or a list of them | a participant's decision: `committed`, `aborted`, or another word or nil for undecided |
 //!
-//! `participant` defaults to the event's node.
+//! `participant` defaults to the event's node. Words may be in any case.
 //!
 //! | anomaly | meaning |
 //! |---|---|
@@ -27,8 +27,9 @@ use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
+use crate::exercise::Exercise;
 use crate::hash::FastHash;
-use crate::history::{History, OpStatus};
+use crate::history::{History, OpStatus, Operation};
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
@@ -60,7 +61,15 @@ impl Checker for AtomicCommit {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        validate_operations(self, history, "a commit protocol", &["commit", "vote", "outcome"])
+        validate_operations(self, history, "a commit protocol", &["commit", "vote", "outcome"])?;
+        for operation in history.operations().filter(|operation| operation.status() == OpStatus::Ok) {
+            match operation.invocation.f.as_str() {
+                "vote" => _ = vote(history, &operation)?,
+                "outcome" => _ = Self::reports(history, &operation)?,
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -72,7 +81,60 @@ impl Checker for AtomicCommit {
     }
 }
 
+/// Returns the transaction of a successful `vote`, and whether the vote is yes.
+fn vote<'h>(history: &History, operation: &Operation<'h>) -> Result<(ValueRef<'h>, bool), DecodeError> {
+    let invoked = operation.invocation.value;
+    let answered = operation.completion.and_then(|(_, event)| field(event.value, "vote"));
+    let is_yes = answered.or_else(|| field(invoked, "vote")).and_then(|vote| match word(vote) {
+        Some("yes" | "commit") => Some(true),
+        Some("no" | "abort") => Some(false),
+        _ => vote.as_bool(),
+    });
+    let needed = r#"{"txn": id, "participant": p, "vote": "yes" or "no"}"#;
+    field(invoked, "txn").zip(is_yes).ok_or_else(|| shape_error(history, operation.call, needed))
+}
+
+/// What a participant knows of one transaction.
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct Report<'h> {
+    pub txn: ValueRef<'h>,
+    pub outcome: ValueRef<'h>,
+    /// Whether the transaction committed, or `None` while it is undecided.
+    pub committed: Option<bool>,
+    entry: ValueRef<'h>,
+}
+
 impl AtomicCommit {
+    /// Returns the transaction that a `commit` requests.
+    #[doc(hidden)]
+    pub fn requested(request: ValueRef<'_>) -> ValueRef<'_> {
+        field(request, "txn").unwrap_or(request)
+    }
+
+    /// Decodes the answer of a successful `outcome`.
+    ///
+    /// # Errors
+    /// Fails if an entry lacks its transaction, or its outcome is not a word.
+    #[doc(hidden)]
+    pub fn reports<'h>(history: &History, operation: &Operation<'h>) -> Result<Vec<Report<'h>>, DecodeError> {
+        let Some((at, answer)) = operation.completion else { return Ok(Vec::new()) };
+        let report = |entry| {
+            let txn = field(entry, "txn").or_else(|| field(operation.invocation.value, "txn"))?;
+            let outcome = field(entry, "outcome")?;
+            let committed = match word(outcome) {
+                Some("committed" | "commit") => Some(true),
+                Some("aborted" | "abort" | "rollback" | "rolled-back" | "rolled_back") => Some(false),
+                None if !outcome.is_nil() => return None,
+                _ => None,
+            };
+            Some(Report { txn, outcome, committed, entry })
+        };
+        let entries = answer.value.as_list().map_or_else(|| vec![answer.value], Iterator::collect);
+        let needed = r#"{"txn": id, "participant": p, "outcome": word}, or a list of them,"#;
+        entries.into_iter().map(report).collect::<Option<_>>().ok_or_else(|| shape_error(history, at, needed))
+    }
+
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         let mut meter = BudgetMeter::for_scan(budget);
@@ -94,7 +156,7 @@ impl AtomicCommit {
             let invoked = operation.invocation.value;
             match operation.invocation.f.as_str() {
                 "commit" => {
-                    let number = numbering.number(field(invoked, "txn").unwrap_or(invoked));
+                    let number = numbering.number(Self::requested(invoked));
                     txns.resize(numbering.len(), Txn::default());
                     match status {
                         OpStatus::Ok => txns[number].acknowledged = Some(call),
@@ -104,40 +166,21 @@ impl AtomicCommit {
                     txns[number].may_have_committed |= status != OpStatus::Fail;
                 }
                 "vote" if status == OpStatus::Ok => {
-                    let bad = || shape_error(history, call, "{\"txn\": id, \"participant\": p, \"vote\": v}");
-                    let number = numbering.number(field(invoked, "txn").ok_or_else(bad)?);
+                    let (id, is_yes) = vote(history, &operation)?;
+                    let number = numbering.number(id);
                     txns.resize(numbering.len(), Txn::default());
-                    let answered = operation.completion.and_then(|(_, event)| field(event.value, "vote"));
-                    let vote = answered.or_else(|| field(invoked, "vote")).ok_or_else(bad)?;
-                    if word(vote) == Some("no") || vote.as_bool() == Some(false) {
+                    if !is_yes {
                         txns[number].voted_no = Some((call, participant(invoked)));
                     }
                 }
                 "outcome" if status == OpStatus::Ok => {
-                    let Some((at, answer)) = operation.completion else { continue };
-                    let bad = || {
-                        shape_error(
-                            history,
-                            at,
-                            "{\"txn\": id, \"participant\": p, \"outcome\": o}, or a list of them,",
-                        )
-                    };
-                    let several = answer.value.as_list();
-                    let all: Vec<ValueRef<'_>> =
-                        several.map_or_else(|| vec![answer.value], Iterator::collect);
-                    for value in all {
+                    for Report { txn: id, committed, entry, .. } in Self::reports(history, &operation)? {
                         meter.scanned(1)?;
-                        let id = field(value, "txn").or_else(|| field(invoked, "txn")).ok_or_else(bad)?;
                         let number = numbering.number(id);
                         txns.resize(numbering.len(), Txn::default());
                         let txn = &mut txns[number];
-                        let outcome = field(value, "outcome").ok_or_else(bad)?;
-                        let committed = match word(outcome) {
-                            Some("committed" | "commit") => true,
-                            Some("aborted" | "abort") => false,
-                            _ => continue,
-                        };
-                        let who = participant(value);
+                        let Some(committed) = committed else { continue };
+                        let who = participant(entry);
                         txn.answers += 1;
                         let decided = if committed { &mut txn.committed } else { &mut txn.aborted };
                         if decided.is_none() {
@@ -201,7 +244,13 @@ impl AtomicCommit {
         }
         let answers: usize = txns.iter().map(|txn| txn.answers).sum();
         let result = findings.conclude(ALGORITHM, || {
-            valid_unless(ALGORITHM, (answers == 0).then(|| "no participant reported a decision".to_owned()))
+            let exercise = txns.iter().map(|txn| match (&txn.committed, txn.acknowledged) {
+                (Some(_), _) => Exercise::Tested,
+                (None, Some(_)) => Exercise::Unread,
+                (None, None) => Exercise::Unchanged,
+            });
+            let reason = (answers == 0).then(|| "no participant reported a decision".to_owned());
+            exercise.max().unwrap_or_default().qualify(valid_unless(ALGORITHM, reason))
         });
         Ok(result.with("transaction_count", txns.len()).with("outcome_count", answers))
     }

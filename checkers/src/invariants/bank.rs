@@ -17,9 +17,10 @@
 //! first transfer began. It never requires a transfer to be visible, so it also holds under snapshot
 //! isolation, which may return an old state.
 //!
-//! Missing parameters are inferred. The **total** is the most frequent sum among the reads, or the
-//! earliest of those on a tie. Different sums are a violation whichever is correct, so this choice only
-//! affects which reads are reported. The **accounts** are those in the first completed read, plus those
+//! Missing parameters are inferred. The **total** is the most frequent sum among the reads that
+//! completed before the first transfer began, or else among all reads; on a tie, it is the earliest.
+//! Different sums are a violation whichever is correct, so this choice only affects which reads are
+//! reported. The **accounts** are those in the first completed read, plus those
 //! named by a transfer.
 
 use std::collections::HashMap;
@@ -29,6 +30,7 @@ use super::shape::{Key, Undecided, entries, field, or_unknown, shape_error, vali
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::{ValueRef, ValueWriter};
+use crate::exercise::Accesses;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
 use crate::initial::{State, is_setup};
@@ -145,6 +147,9 @@ impl Bank {
         // Transfers that may have taken effect, in invocation order.
         let mut transfers = Vec::new();
         let mut acknowledged = 0_usize;
+        let mut accesses = Accesses::new(history);
+        // The first balance that a read returned for each account, until one differs.
+        let mut first_seen: Table<'_, Option<i64>> = Table::default();
         for operation in history.operations() {
             match (operation.invocation.f.as_str(), operation.status(), operation.ret()) {
                 ("read", OpStatus::Ok, Some(ret)) => {
@@ -154,9 +159,19 @@ impl Bank {
                     // history.
                     let complete = read.balances.iter().all(|(_, balance)| balance.is_some());
                     reads.push((ret, operation.call, complete.then_some(read.total)));
+                    accesses.read((), operation.call, ret);
+                    let differs =
+                        |(key, balance): &(_, _)| first_seen.entry(*key).or_insert(*balance) != balance;
+                    if !accesses.is_tested() && read.balances.iter().any(differs) {
+                        accesses.saw_change();
+                    }
                 }
                 ("transfer", status, _) if status != OpStatus::Fail => {
-                    transfers.push((operation.call, transfer(history, operation.call)?));
+                    let (from, to, amount) = transfer(history, operation.call)?;
+                    transfers.push((operation.call, (from, to, amount)));
+                    if status == OpStatus::Ok && from != to && amount != 0 {
+                        accesses.change((), operation.call);
+                    }
                     acknowledged += usize::from(status == OpStatus::Ok);
                 }
                 _ => {}
@@ -173,7 +188,18 @@ impl Bank {
                 "the initial balances do not add up to the given total",
             ));
         }
-        let total = given_total.or_else(|| most_frequent_total(reads.iter().map(|(.., total)| *total)));
+        let first_transfer = transfers.first().map(|(call, _)| *call).filter(|_| !history.completions_only());
+        let early = reads.iter().take_while(|(ret, ..)| Some(*ret) < first_transfer);
+        // An old snapshot may have no accounts yet.
+        let early =
+            early.filter(|(ret, ..)| entries(history.event(*ret).value).is_none_or(|all| !all.is_empty()));
+        let most_frequent = |reads: Vec<&(usize, usize, Option<i128>)>, source| {
+            Some((most_frequent_total(reads.into_iter().map(|(.., total)| *total))?, source))
+        };
+        let total = given_total
+            .map(|total| (total, ""))
+            .or_else(|| most_frequent(early.collect(), " (the total before the first transfer)"))
+            .or_else(|| most_frequent(reads.iter().collect(), " (the total of most reads)"));
         // Encode the given accounts so that they can be compared with those in the history.
         let mut encoded = Vec::new();
         for account in self.accounts.iter().flatten() {
@@ -227,20 +253,20 @@ impl Bank {
         let result = findings.conclude(ALGORITHM, || {
             let reason = (reads.len() == usize::from(setup.is_some()))
                 .then_some("no read succeeded, so the balances were never observed");
-            valid_unless(ALGORITHM, reason.map(str::to_owned))
+            accesses.exercise().qualify(valid_unless(ALGORITHM, reason.map(str::to_owned)))
         });
-        let total = total.and_then(|total| i64::try_from(total).ok());
+        let total = total.and_then(|(total, _)| i64::try_from(total).ok());
         let result = result.with("read_count", reads.len()).with("transfer_count", acknowledged);
         Ok(result.with("account_count", accounts.len()).with("total", total))
     }
 
-    /// Reports the first rule that `read` violates.
+    /// Reports the first rule that `read` violates. `total` comes with the words that name its source.
     fn check_read(
         &self,
         history: &History,
         read: &Read<'_>,
         accounts: &Table<'_, Account>,
-        total: Option<i128>,
+        total: Option<(i128, &str)>,
         findings: &mut Findings<'_>,
     ) {
         let at = history.origin(read.ret);
@@ -253,16 +279,9 @@ impl Bank {
             findings.add("nil-balance", &calls, || {
                 format!("the read completed at event {at} has no balance for account {key}")
             });
-        } else if let Some(total) = total.filter(|total| *total != read.total) {
+        } else if let Some((total, inferred)) = total.filter(|(total, _)| *total != read.total) {
             findings.add("wrong-total", &calls, || {
-                let (sum, inferred) = (
-                    read.total,
-                    if self.total.is_none() && !is_setup(history, 0) {
-                        " (the total of most reads)"
-                    } else {
-                        ""
-                    },
-                );
+                let sum = read.total;
                 format!(
                     "the balances in the read completed at event {at} sum to {sum} instead of \
                      {total}{inferred}"

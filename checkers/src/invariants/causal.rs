@@ -13,6 +13,9 @@
 //!
 //! Jepsen drops indeterminate operations, so it rejects a read of an indeterminate write. Here such a
 //! write may take effect once, at any later time.
+//!
+//! The operations must follow each other. If two successful ones overlap, their order is unknown, so the
+//! check ends there and the verdict is `unknown` at best.
 
 use std::collections::HashSet;
 
@@ -23,6 +26,7 @@ use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::event::EventRef;
+use crate::exercise::Accesses;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
 use crate::model::DecodeError;
@@ -64,9 +68,24 @@ impl Causal {
         require_invocations(history)?;
         // Successful operations are ordered by completion, indeterminate writes by invocation.
         let mut steps: Vec<(usize, usize, bool)> = Vec::new();
+        let mut accesses = Accesses::new(history);
+        // The latest successful operation with its completion, and the first pair that overlaps.
+        let (mut latest, mut overlap) = (None::<(usize, usize)>, None);
         for operation in history.operations() {
             match (operation.status(), operation.ret()) {
-                (OpStatus::Ok, Some(ret)) => steps.push((ret, operation.call, true)),
+                (OpStatus::Ok, Some(ret)) => {
+                    if let Some((earlier, _)) = latest.filter(|(_, ret)| operation.call < *ret) {
+                        overlap = Some((earlier, operation.call));
+                        steps.retain(|(_, call, _)| *call < earlier);
+                        break;
+                    }
+                    latest = Some((operation.call, ret));
+                    steps.push((ret, operation.call, true));
+                    match operation.invocation.f.as_str() {
+                        "write" => accesses.change((), operation.call),
+                        _ => accesses.read((), operation.call, ret),
+                    }
+                }
                 (OpStatus::Info, _) if operation.invocation.f == "write" => {
                     steps.push((operation.call, operation.call, false));
                 }
@@ -129,6 +148,7 @@ impl Causal {
             }
             if let Some(written) = seen.as_int().filter(|seen| maybe.remove(seen)) {
                 value = written;
+                accesses.saw_change();
                 continue;
             }
             let shown = shorten(&seen);
@@ -146,7 +166,15 @@ impl Causal {
             }
         }
         let result = findings.conclude(ALGORITHM, || {
-            valid_unless(ALGORITHM, (reads == 0).then(|| "no read succeeded".to_owned()))
+            let overlap = overlap.map(|(one, other)| {
+                let (one, other) = (history.origin(one), history.origin(other));
+                format!(
+                    "the operations invoked at events {one} and {other} overlap, but this check needs one \
+                     at a time; for concurrent clients, use the model `register`"
+                )
+            });
+            let reason = overlap.or_else(|| (reads == 0).then(|| "no read succeeded".to_owned()));
+            accesses.exercise().qualify(valid_unless(ALGORITHM, reason))
         });
         Ok(result.with("read_count", reads).with("last_value", value))
     }

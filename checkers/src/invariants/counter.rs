@@ -19,9 +19,10 @@ use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::event::EventType;
+use crate::exercise::{Accesses, Exercise};
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
-use crate::initial::State;
+use crate::initial::{State, is_setup};
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
@@ -83,6 +84,26 @@ fn amount(history: &History, call: usize) -> Result<i64, DecodeError> {
 }
 
 impl CounterBounds {
+    fn exercise(&self, history: &History) -> Exercise {
+        let (mut accesses, mut start) = (Accesses::new(history), i128::from(self.initial));
+        for operation in history.operations().filter(|operation| operation.status() == OpStatus::Ok) {
+            let (call, Some((ret, answer))) = (operation.call, operation.completion) else { continue };
+            if answer.f == "read" {
+                accesses.read((), call, ret);
+                if answer.value.as_int().is_some_and(|sum| i128::from(sum) != start) {
+                    accesses.saw_change();
+                }
+            } else if let Ok(amount @ (..=-1 | 1..)) = amount(history, call) {
+                start += if is_setup(history, call) { i128::from(amount) } else { 0 };
+                accesses.change((), call);
+            }
+            if accesses.is_tested() {
+                break;
+            }
+        }
+        accesses.exercise()
+    }
+
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
@@ -180,7 +201,7 @@ impl CounterBounds {
             } else {
                 None
             };
-            valid_unless(ALGORITHM, reason.map(str::to_owned))
+            self.exercise(history).qualify(valid_unless(ALGORITHM, reason.map(str::to_owned)))
         });
         Ok(result.with("read_count", reads).with("add_count", adds).with("range", range))
     }

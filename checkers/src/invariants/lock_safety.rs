@@ -59,7 +59,7 @@ use crate::checker::{Budget, Checker};
 use crate::encoding::{ValueRef, View};
 use crate::event::EventType;
 use crate::hash::FastHash;
-use crate::history::History;
+use crate::history::{History, OpStatus};
 use crate::initial::State;
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
@@ -99,7 +99,23 @@ impl Checker for LockSafety {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        validate_operations(self, history, "a lock", FUNCTIONS)
+        validate_operations(self, history, "a lock", FUNCTIONS)?;
+        for operation in history.operations().filter(|operation| operation.status() == OpStatus::Ok) {
+            let (call, request) = (operation.call, operation.invocation);
+            if !matches!(request.f.as_str(), "acquire" | "renew") {
+                continue;
+            }
+            let is_known = |mode| matches!(word(mode), Some("read" | "shared" | "write" | "exclusive"));
+            if field(request.value, "mode").is_some_and(|mode| !mode.is_nil() && !is_known(mode)) {
+                return Err(shape_error(history, call, "`read` or `write` as its `mode`"));
+            }
+            for (at, event) in [(call, request)].into_iter().chain(operation.completion) {
+                if !has_readable_times(event.value) {
+                    return Err(shape_error(history, at, "numbers as `lease_ms` and `waited_ms`"));
+                }
+            }
+        }
+        Ok(())
     }
 
     fn state(&self) -> Option<State> {
@@ -262,11 +278,6 @@ impl LockSafety {
                     largest_used = Some((number, call));
                 }
                 continue;
-            }
-            for (at, value) in [(call, invocation.value), (position, event.value)] {
-                if !has_readable_times(value) {
-                    return Err(shape_error(history, at, "numbers as `lease_ms` and `waited_ms`").into());
-                }
             }
             if renews {
                 holds.renew(call, position, &mut findings, &mut losses);

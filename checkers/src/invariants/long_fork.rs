@@ -26,6 +26,7 @@ use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
+use crate::exercise::Accesses;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus, Operation};
 use crate::initial::{HINT, State};
@@ -122,6 +123,7 @@ impl LongFork {
         let mut keys: Vec<Key<'_>> = Vec::new();
         let none = Key { write: None, writes: 0, failed: None, seen: None, ambiguous: false };
         let mut reads = Vec::new();
+        let mut accesses = Accesses::new(history);
         for operation in history.operations() {
             let status = operation.status();
             let txn = match parse(history, &operation) {
@@ -133,6 +135,9 @@ impl LongFork {
             match txn {
                 Txn::Write(key, value) => {
                     meter.scanned(1)?;
+                    if status == OpStatus::Ok {
+                        accesses.change(key, operation.call);
+                    }
                     let number = numbering.number(key);
                     keys.resize(numbering.len(), none);
                     let key = &mut keys[number];
@@ -145,6 +150,12 @@ impl LongFork {
                 }
                 Txn::Read(txn) if status == OpStatus::Ok => {
                     meter.scanned(txn.len())?;
+                    for (key, value) in &txn {
+                        accesses.read(*key, operation.call, operation.ret().unwrap_or(operation.call));
+                        if !value.is_nil() {
+                            accesses.saw_change();
+                        }
+                    }
                     reads.push((operation.call, txn));
                 }
                 Txn::Read(_) => {}
@@ -250,7 +261,7 @@ impl LongFork {
                 let reason = "no two successful reads covered the same group of two or more keys";
                 (compared == 0).then(|| reason.to_owned())
             };
-            valid_unless(ALGORITHM, unclear.or_else(nothing))
+            accesses.exercise().qualify(valid_unless(ALGORITHM, unclear.or_else(nothing)))
         });
         let result = result.with("read_count", reads.len()).with("early_read_count", early);
         Ok(result.with("late_read_count", late).with("group_count", order.len()).with("fork_count", forks))

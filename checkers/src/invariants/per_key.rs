@@ -16,6 +16,7 @@ use crate::checker::{Budget, Checker, check_guarded};
 use crate::encoding::ValueRef;
 use crate::event::EventRef;
 use crate::evidence::Evidence;
+use crate::exercise::is_untested;
 use crate::history::{EventHead, History, HistoryBuilder, OpStatus, Rules};
 use crate::initial::State;
 use crate::meter::BudgetMeter;
@@ -35,6 +36,7 @@ const MAX_REPORTED: usize = 16;
 /// to their events, and memory is divided among the threads. An `ok` must also have the value
 /// `[key, value]`; operations that return no state may use nil. A history without operations is
 /// `unknown`. A key that was read but never updated is accepted if an update of another key was acknowledged.
+/// So is a key on which no read could have seen a change, if another key was tested.
 ///
 /// If the inner checker rejects the operations of any key, the whole history is `unknown`, and the
 /// reason names the event.
@@ -138,6 +140,9 @@ struct Totals {
     tallies: Tallies,
     /// The keys that are correct, but show nothing because they were never updated.
     not_updated: usize,
+    /// The number of keys that are correct but [untested](is_untested), and the first with its reason.
+    untested: usize,
+    first_untested: Option<(usize, String)>,
     /// For each anomaly that has gaps: the largest one, the first key that has it, and its evidence.
     strongest: BTreeMap<String, ((i64, Reverse<usize>), Evidence)>,
 }
@@ -278,6 +283,10 @@ impl PerKeyChecker {
             )
         } else if count == 0 {
             CheckResult::unknown(ALGORITHM, "there is no operation on any key")
+        } else if let Some((_, reason)) =
+            totals.first_untested.filter(|_| totals.untested + totals.not_updated == count)
+        {
+            CheckResult::unknown(ALGORITHM, reason)
         } else if totals.not_updated > 0 && !has_acknowledged_update(history) {
             CheckResult::unknown(ALGORITHM, "no update was acknowledged")
         } else if let Some(reason) =
@@ -316,7 +325,14 @@ impl PerKeyChecker {
                 let outcome = self.check_key(history, split, number, &split.share(number, budget));
                 let outcome = outcome.map(|result| {
                     let is_not_updated = result.verdict == Verdict::Unknown && result.reason == NOT_UPDATED;
-                    let verdict = if is_not_updated { Verdict::Valid } else { result.verdict };
+                    let is_untested = is_untested(&result);
+                    let verdict = if is_not_updated || is_untested { Verdict::Valid } else { result.verdict };
+                    if is_untested && let Ok(mut totals) = totals.lock() {
+                        totals.untested += 1;
+                        if totals.first_untested.as_ref().is_none_or(|(first, _)| number < *first) {
+                            totals.first_untested = Some((number, result.reason.clone()));
+                        }
+                    }
                     if (verdict == Verdict::Invalid || is_not_updated)
                         && let Ok(mut totals) = totals.lock()
                     {

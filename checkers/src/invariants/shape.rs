@@ -11,6 +11,7 @@ use crate::history::{History, Operation};
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
+use crate::words::canonical;
 
 /// The sentinel for a missing index or position.
 pub(super) const NONE: u32 = u32::MAX;
@@ -223,14 +224,16 @@ impl std::fmt::Display for Key<'_> {
     }
 }
 
-/// Returns a field of a map, ignoring leading colons in its keys.
+/// Returns a field of a map, ignoring case and leading colons in its keys.
 pub(super) fn field<'h>(value: ValueRef<'h>, name: &str) -> Option<ValueRef<'h>> {
     let mut entries = value.as_map()?;
-    let named = |key: ValueRef<'_>| key.as_str().is_some_and(|key| key.trim_start_matches(':') == name);
+    let named = |key: ValueRef<'_>| {
+        key.as_str().is_some_and(|key| key.trim_start_matches(':').eq_ignore_ascii_case(name))
+    };
     entries.find(|(key, _)| named(*key)).map(|(_, value)| value)
 }
 
-/// Returns a string without the leading colon of a keyword.
+/// Returns a string in its [`canonical`] spelling.
 pub(super) fn word<'h>(value: ValueRef<'h>) -> Option<&'h str> {
-    value.as_str().map(|text| text.strip_prefix(':').unwrap_or(text))
+    value.as_str().map(canonical)
 }

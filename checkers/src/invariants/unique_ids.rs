@@ -91,7 +91,8 @@ impl UniqueIds {
         }
         let duplicated = findings.count("duplicated");
         let result = findings.conclude(ALGORITHM, || {
-            valid_unless(ALGORITHM, (acknowledged == 0).then(|| "no id was issued".to_owned()))
+            let reason = ["no id was issued", "only one id was issued"].get(acknowledged);
+            valid_unless(ALGORITHM, reason.map(|reason| (*reason).to_owned()))
         });
         let result = result.with("attempted_count", attempted).with("acknowledged_count", acknowledged);
         Ok(result.with("duplicated_count", duplicated))

@@ -70,7 +70,14 @@ impl Checker for WatchDelivery {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        validate_operations(self, history, "a watched store", &["write", "watch"])
+        validate_operations(self, history, "a watched store", &["write", "watch"])?;
+        for watch in history.operations().filter(|operation| operation.invocation.f == "watch") {
+            let from = field(watch.invocation.value, "from");
+            if from.is_some_and(|from| !from.is_nil() && from.as_int().is_none()) {
+                return Err(shape_error(history, watch.call, "an integer as `from`"));
+            }
+        }
+        Ok(())
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -285,7 +292,7 @@ impl WatchDelivery {
                     let start = start.unwrap_or_default();
                     findings.add("replayed", &calls, || {
                         format!(
-                            "the watch at event {shown} resumed from revision {start}, but received \
+                            "the watch at event {shown} began at revision {start}, but received \
                              the earlier revision {revision}"
                         )
                     });

@@ -4,10 +4,10 @@ use std::collections::HashSet;
 
 use super::shrink::is_of_key;
 use crate::checker::{Budget, Checker, check_guarded};
+use crate::exercise::is_untested;
 use crate::hash::FastHash;
 use crate::history::{History, HistoryBuilder, OpStatus, Rules};
 use crate::value::Value;
-use crate::verdict::Verdict;
 
 /// Returns those `values` that the operation invoked at `read` could legally have returned.
 ///
@@ -57,7 +57,8 @@ pub(super) fn possible_answers_without(
         Some(builder.finish())
     };
     let is_possible = |value: &&Value| {
-        with_result(value).is_some_and(|part| check_guarded(checker, &part, budget).verdict == Verdict::Valid)
+        let result = with_result(value).map(|part| check_guarded(checker, &part, budget));
+        result.is_some_and(|result| result.is_valid() || is_untested(&result))
     };
     let has_time = |_: &&Value| budget.stop.is_none_or(|stop| stop().is_none());
     values.iter().take_while(has_time).filter(is_possible).cloned().collect()

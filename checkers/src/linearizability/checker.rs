@@ -13,9 +13,10 @@ use super::solve::SEARCH;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
+use crate::exercise::Exercise;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus, Operation};
-use crate::initial::State;
+use crate::initial::{State, is_setup};
 use crate::model::{Call, Calls, DecodeError, Decoded, Footprint, Model, Recorded, footprint, observation};
 use crate::special::{SpecialResult, register};
 use crate::value::Value;
@@ -126,7 +127,7 @@ impl<M: Model> Checker for Linearizability<M> {
 
     fn changes_nothing(&self, operation: &Operation<'_>) -> bool {
         if self.model.register_family().is_some() {
-            return operation.invocation.f.as_str() == "read";
+            return matches!(operation.invocation.f.as_str(), "read" | "get");
         }
         let decoded = self.model.decode(&Recorded::new(operation));
         // An operation that decodes to `None` either failed or has no effect.
@@ -159,7 +160,13 @@ impl<M: Model> Checker for Linearizability<M> {
         let family = self.model.register_family();
         match family.and_then(|family| registers::decode(history, family, budget.threads)) {
             Some(registers) => {
-                check_registers(self.model.name(), self.general_only, history, &registers, budget)
+                let result =
+                    check_registers(self.model.name(), self.general_only, history, &registers, budget);
+                // Nearly every history has a read of a written value, which saves decoding it again.
+                if !result.is_valid() || registers.saw_value && !is_setup(history, 0) {
+                    return result;
+                }
+                self.exercise(history, &self.objects(history).unwrap_or_default()).qualify(result)
             }
             None => match self.objects(history) {
                 Ok(objects) => self.check_objects(history, objects, budget),
@@ -170,6 +177,10 @@ impl<M: Model> Checker for Linearizability<M> {
 }
 
 impl<M: Model> Linearizability<M> {
+    fn exercise(&self, history: &History, objects: &[Object<M>]) -> Exercise {
+        observation::exercise(&self.model, history, objects.iter().map(|object| &object.calls))
+    }
+
     pub(super) fn check_objects(
         &self,
         history: &History,
@@ -181,6 +192,7 @@ impl<M: Model> Linearizability<M> {
         if let Some(unknown) = nothing_to_check(SEARCH, answered, observed) {
             return unknown;
         }
+        let exercise = self.exercise(history, &objects);
         let operations: usize = objects.iter().map(|object| object.calls.len()).sum();
         let threads = if operations < PARALLEL_THRESHOLD { 1 } else { budget.threads };
         // After cancellation, the remaining objects go to the search, which reports the reason.
@@ -207,8 +219,9 @@ impl<M: Model> Linearizability<M> {
             name = if algorithm == SEARCH { name } else { algorithm };
             answers.push(FirstPass { special, left: object.calls });
         }
-        search_the_rest(&self.model, history, name, named, answers, budget, when_hard(self.general_only))
-            .with("model", self.model.name())
+        let result =
+            search_the_rest(&self.model, history, name, named, answers, budget, when_hard(self.general_only));
+        exercise.qualify(result).with("model", self.model.name())
     }
 }
 

@@ -35,6 +35,8 @@ pub(super) struct Registers<'h> {
     pub(super) answered: bool,
     /// Whether any operation observed a value.
     pub(super) observed: bool,
+    /// Whether any read returned a value other than nil.
+    pub(super) saw_value: bool,
     /// The intern table.
     interned: Vec<ValueRef<'h>>,
 }
@@ -77,6 +79,7 @@ struct Part<'h> {
     ops: Vec<Vec<RegisterOp>>,
     answered: bool,
     observed: bool,
+    saw_value: bool,
     /// This part's intern table. Its IDs are not valid in other parts.
     interned: Vec<ValueRef<'h>>,
 }
@@ -105,11 +108,18 @@ pub(super) fn decode(history: &History, family: RegisterFamily, threads: usize) 
 }
 
 fn merge(parts: Vec<Part<'_>>, keyed: bool) -> Registers<'_> {
-    let mut all = Registers { registers: Vec::new(), answered: false, observed: false, interned: Vec::new() };
+    let mut all = Registers {
+        registers: Vec::new(),
+        answered: false,
+        observed: false,
+        saw_value: false,
+        interned: Vec::new(),
+    };
     let mut table = Keys::default();
     for part in parts {
         all.answered |= part.answered;
         all.observed |= part.observed;
+        all.saw_value |= part.saw_value;
         all.interned.extend(part.interned);
         for (key, ops) in part.keys.into_iter().zip(part.ops) {
             let at = table.number(key) as usize;
@@ -196,6 +206,7 @@ impl<'h> Decoder<'h> {
             ops: Vec::new(),
             answered: false,
             observed: false,
+            saw_value: false,
             interned: Vec::new(),
         };
         let mut keys = Keys::default();
@@ -216,6 +227,7 @@ impl<'h> Decoder<'h> {
             part.answered |= completion.is_some_and(|(_, event)| event.event_type == EventType::Ok);
             let Some(op) = self.operation(request, completion, &mut interner)? else { continue };
             part.observed |= op.span.answered() && op.act != Action::Write;
+            part.saw_value |= op.act == Action::Read && op.value != INITIAL;
             let at = keys.number(key) as usize;
             if at == part.ops.len() {
                 part.keys.push(key);

@@ -15,6 +15,7 @@ use crate::checker::{Budget, Checker, check_guarded};
 use crate::encoding::ValueRef;
 use crate::event::{EventType, Process};
 use crate::evidence::{Evidence, QuotedOperation};
+use crate::exercise::is_untested;
 use crate::hash::FastHash;
 use crate::history::{EventHead, History, HistoryBuilder, Rules};
 use crate::value::Value;
@@ -216,7 +217,7 @@ impl Shrinker<'_, '_> {
         };
         let result = check_guarded(self.checker, &part, self.budget);
         // A sub-history without observations is trivially linearizable.
-        let explained = [UNANSWERED, UNOBSERVED].contains(&result.reason.as_str());
+        let explained = [UNANSWERED, UNOBSERVED].contains(&result.reason.as_str()) || is_untested(&result);
         if explained { Verdict::Valid } else { result.verdict }
     }
 

@@ -1,6 +1,11 @@
 //! Decides whether the calls on an object can test anything.
 
-use super::{Call, Model};
+use std::collections::{BTreeMap, VecDeque};
+
+use super::{Call, Calls, Model};
+use crate::exercise::Exercise;
+use crate::history::History;
+use crate::initial::is_setup;
 
 /// The maximum number of states in which [`depends_on_state`] tries each result.
 const SAMPLE_STATES: usize = 16;
@@ -15,6 +20,71 @@ pub(crate) fn needs_check<M: Model>(model: &M, calls: &[Call<M::Input, M::Output
     let mut completed = calls.iter().filter(|call| call.ret.is_some());
     model.observes(calls)
         || completed.try_fold(model.initial(), |state, call| successor(model, &state, call)).is_none()
+}
+
+/// Returns how far a history without violations tests its objects. The calls on each are in invocation
+/// order.
+pub(crate) fn exercise<'c, M: Model<Input: 'c, Output: 'c>>(
+    model: &M,
+    history: &History,
+    objects: impl IntoIterator<Item = &'c Calls<M>>,
+) -> Exercise {
+    let mut best = Exercise::Unchanged;
+    for calls in objects {
+        best = best.max(exercise_of_object(model, history, calls));
+        if best == Exercise::Tested {
+            break;
+        }
+    }
+    best
+}
+
+/// A call saw a change if its result is impossible at the start. It could have seen one if its result is
+/// impossible in one of the last states that the other acknowledged calls produce before it completes.
+/// This needs no hints, and also holds for a model that has several keys or elements in one object.
+fn exercise_of_object<M: Model>(model: &M, history: &History, calls: &Calls<M>) -> Exercise {
+    let completed = calls.iter().filter_map(|call| Some((call, call.ret?)));
+    let setup = completed.clone().take_while(|(call, _)| is_setup(history, call.call));
+    let own = completed.skip_while(|(call, _)| is_setup(history, call.call));
+    let start =
+        setup.fold(model.initial(), |state, (call, _)| successor(model, &state, call).unwrap_or(state));
+    let rejects = |state: &M::State, call: &Call<M::Input, M::Output>| {
+        !model.accepts(state, &call.input, call.output.as_ref())
+    };
+    if own.clone().any(|(call, _)| rejects(&start, call)) {
+        return Exercise::Tested;
+    }
+    let mut states: VecDeque<M::State> = VecDeque::new();
+    // The calls that changed nothing, by completion. They may see changes that begin before then.
+    let mut open: BTreeMap<usize, &Call<M::Input, M::Output>> = BTreeMap::new();
+    for (call, ret) in own {
+        while let Some(read) = open.first_entry().filter(|read| *read.key() < call.call)
+            && !history.completions_only()
+        {
+            let read = read.remove();
+            if states.iter().any(|state| rejects(state, read)) {
+                return Exercise::Tested;
+            }
+        }
+        if states.iter().any(|state| rejects(state, call)) {
+            return Exercise::Tested;
+        }
+        let state = states.back().unwrap_or(&start);
+        match successor(model, state, call).filter(|next| next != state) {
+            Some(next) => states.push_back(next),
+            None => _ = open.insert(ret, call),
+        }
+        if states.len() > SAMPLE_STATES {
+            states.pop_front();
+        }
+    }
+    if open.values().any(|read| states.iter().any(|state| rejects(state, read))) {
+        Exercise::Tested
+    } else if states.is_empty() {
+        Exercise::Unchanged
+    } else {
+        Exercise::Unread
+    }
 }
 
 /// Returns whether some result is impossible in one of the first states that `calls` produce.

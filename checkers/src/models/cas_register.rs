@@ -60,9 +60,9 @@ impl Model for CasRegister {
 
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
         match (operation.f, operation.fate) {
-            ("read", _) => register::read(operation, "per-key-cas-register"),
-            ("write", OpStatus::Fail) => Ok(None),
-            ("write", _) => register::write(operation).map(Some),
+            ("read" | "get", _) => register::read(operation, "per-key-cas-register"),
+            ("write" | "set" | "put", OpStatus::Fail) => Ok(None),
+            ("write" | "set" | "put", _) => register::write(operation).map(Some),
             ("cas", status) => {
                 let Some((from, to)) = operation.argument.as_pair() else {
                     if let Some(key) = operation.key {

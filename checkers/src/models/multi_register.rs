@@ -7,6 +7,7 @@ use crate::models::footprints;
 use crate::models::persistent_map::PersistentMap;
 use crate::models::shape::{self, decoded};
 use crate::value::Value;
+use crate::words::canonical;
 
 /// Named registers, initially null. One operation accesses several atomically, so they cannot be checked
 /// independently.
@@ -168,9 +169,9 @@ fn txn(operation: &Recorded<'_>) -> Result<Transaction, DecodeError> {
     let parts = |value: ValueRef<'_>| -> Option<Vec<(bool, Value, Value)>> {
         let parts = value.as_list()?.map(|part| {
             let (f, name, value) = part.as_triple()?;
-            let reads = match f.as_str()? {
-                "r" | "read" | ":r" | ":read" => true,
-                "w" | "write" | ":w" | ":write" => false,
+            let reads = match canonical(f.as_str()?) {
+                "r" | "read" => true,
+                "w" | "write" => false,
                 _ => return None,
             };
             Some((reads, name.to_value(), value.to_value()))

@@ -68,6 +68,12 @@ impl Model for Mutex {
             "release" | "unlock" => MutexInput::Release { by },
             _ => return Err(shape::unknown_function(operation, self.name(), "`acquire` and `release`")),
         };
+        if matches!(input, MutexInput::Acquire { .. })
+            && operation.result.and_then(|it| it.as_bool()) == Some(false)
+        {
+            let problem = format!("the `ok` of `{}` has false; record a refused lock as `fail`", operation.f);
+            return Err(operation.bad_completion(problem));
+        }
         let output = shape::is_ok(operation).then_some(MutexDone);
         Ok((operation.fate != OpStatus::Fail).then_some(Decoded { key: None, input, output }))
     }

@@ -22,6 +22,7 @@ use crate::value::Value;
 /// let recorder = Recorder::new();
 /// let mut client = recorder.client();
 /// client.invoke("write", ("x", 1)).ok(());
+/// client.invoke("read", ("x", ())).ok(("x", 1));
 /// client.invoke("read", ("y", ())).ok(("y", ()));
 /// let checker = Linearizability::new(PerKey::new(CasRegister::default()));
 /// let result = checker.check(&recorder.history()?, &Budget::default());

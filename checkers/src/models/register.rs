@@ -4,12 +4,14 @@ use crate::encoding::ValueRef;
 use crate::history::OpStatus;
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded, RegisterFamily, StateDependence};
 use crate::models::footprints;
-use crate::models::register_hints;
+use crate::models::{register_hints, shape};
 use crate::value::Value;
 
 pub(crate) use super::register_ops::{RegisterInput, RegisterOutput, is_read_only};
 
 /// A register with `read` and `write v`. It holds [`Value::Nil`] until it is written.
+///
+/// `get` means `read`, and `set` and `put` mean `write`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Register;
 
@@ -41,9 +43,9 @@ impl Model for Register {
 
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
         match (operation.f, operation.fate) {
-            ("read", _) => read(operation, "per-key-register"),
-            ("write", OpStatus::Fail) => Ok(None),
-            ("write", _) => write(operation).map(Some),
+            ("read" | "get", _) => read(operation, "per-key-register"),
+            ("write" | "set" | "put", OpStatus::Fail) => Ok(None),
+            ("write" | "set" | "put", _) => write(operation).map(Some),
             (f, _) => Err(operation.bad_call(format!(
                 "the model `register` supports `read` and `write`, not `{f}`; choose another model"
             ))),
@@ -111,7 +113,7 @@ where
     if operation.fate != OpStatus::Ok {
         return Ok(None);
     }
-    let value = operation.result.map(ValueRef::to_value).unwrap_or_default();
+    let value = shape::answer(operation)?.map(ValueRef::to_value).unwrap_or_default();
     let output = Some(RegisterOutput::Holds(value));
     Ok(Some(Decoded { key: None, input: RegisterInput::Read, output }))
 }

@@ -28,7 +28,7 @@ pub const ANOMALIES: &[Listed] = &[
     listed("unseen", "an acknowledged message was never delivered"),
     listed("gap", "a watcher missed an event"),
     listed("gap-after-resume", "a watcher missed an event when it resumed"),
-    listed("replayed", "an event was delivered again"),
+    listed("replayed", "a watch received an event from before its start"),
     listed("revived", "a row appeared although its insert had failed"),
     listed("out-of-order", "writes were observed out of order"),
     listed("inconsistent-offsets", "one log offset held two different messages"),

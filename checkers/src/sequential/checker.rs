@@ -136,7 +136,10 @@ impl<M: Model> Checker for Sequential<M> {
             Err(error) => return CheckResult::unknown(SEARCH, error.to_string()),
         };
         // A failed CAS can be an observation too.
-        let observed = all.calls().iter().any(|calls| observation::needs_check(&self.model, calls));
+        let calls = all.calls();
+        let observed = calls.iter().any(|calls| observation::needs_check(&self.model, calls));
+        let exercise = observation::exercise(&self.model, history, &calls);
+        drop(calls);
         if !observed && !history.operations().any(|operation| operation.status() == OpStatus::Ok) {
             return CheckResult::unknown(
                 SEARCH,
@@ -221,7 +224,8 @@ impl<M: Model> Checker for Sequential<M> {
             (Verdict::Valid, _) | (_, Scope::Whole) => result,
             _ => result.with("keys_valid", valid).with("keys_invalid", invalid),
         };
-        result
+        exercise
+            .qualify(result)
             .with("model", self.model.name())
             .with("objects", objects)
             .with("operations", operations)

@@ -14,6 +14,7 @@ use crate::evidence::{Evidence, Finding};
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
 use crate::initial::{HINT, State};
+use crate::model::observation;
 use crate::model::{Call, Calls, DecodeError, Model, Recorded};
 use crate::models::{PerKey, Register as RegisterModel};
 use crate::value::Value;
@@ -108,6 +109,7 @@ impl Checker for Staleness {
                 "no read or write completed; there is nothing to measure",
             );
         }
+        let exercise = observation::exercise(&RegisterModel, history, keys.iter().map(|(_, calls)| calls));
         let mut measured = Vec::new();
         let mut unwritten = Vec::new();
         let mut unmeasured = Vec::new();
@@ -142,7 +144,7 @@ impl Checker for Staleness {
         all_ns.sort_unstable();
         let figures = Figures { measured: &measured, all_ns: &all_ns };
         let result = self.verdict(history, keyed, &measured, &unwritten, &unmeasured);
-        figures.add_to(history, keyed, result)
+        figures.add_to(history, keyed, exercise.qualify(result))
     }
 }
 
@@ -310,7 +312,9 @@ impl Staleness {
     }
 
     fn observed(&self, history: &History) -> usize {
-        let reads = history.operations().filter(|operation| operation.invocation.f == "read");
+        let reads = history
+            .operations()
+            .filter(|operation| matches!(operation.invocation.f.as_str(), "read" | "get"));
         reads
             .filter(|read| read.completion.is_some_and(|(_, event)| event.event_type == EventType::Ok))
             .count()

@@ -5,6 +5,7 @@ use super::consistency::{
     Anomaly, AnomalySet, Boundary, ConsistencyModel, ModelSet, all_that_imply, boundary, ruled_out,
 };
 use super::cycles::{Found, find};
+use super::exercise::exercise;
 use super::explain::{Explain, cycle_evidence};
 use super::history::{Txn, parts};
 use super::orders::Orders;
@@ -159,7 +160,7 @@ pub(super) fn check_guarantee(
     } else if let Some(uncheckable) = uncheckable {
         CheckResult { evidence, ..CheckResult::unknown(algorithm, uncheckable) }
     } else {
-        CheckResult { evidence, ..CheckResult::valid(algorithm) }
+        exercise(history).qualify(CheckResult { evidence, ..CheckResult::valid(algorithm) })
     };
     if result.verdict == Verdict::Valid && !all.is_empty() {
         result.reason = format!("found {}, which this guarantee allows", names(all).join(", "));

@@ -14,6 +14,7 @@ use crate::history::{History, OpStatus};
 use crate::model::DecodeError;
 use crate::text::truncated;
 use crate::value::Value;
+use crate::words::canonical;
 
 /// The sentinel for a missing transaction, position or version.
 pub const NONE: u32 = u32::MAX;
@@ -205,12 +206,12 @@ pub(super) fn parts(mop: ValueRef<'_>) -> Option<(&str, ValueRef<'_>, ValueRef<'
             Some(b"r") => "r",
             Some(b"w") => "w",
             Some(b"append") => "append",
-            _ => f.as_str()?,
+            _ => canonical(f.as_str()?),
         };
         return Some((f, key, value));
     }
     let (f, key) = mop.as_pair()?;
-    (f.as_str()? == "r").then_some(("r", key, ValueRef::NIL))
+    (canonical(f.as_str()?) == "r").then_some(("r", key, ValueRef::NIL))
 }
 
 /// A micro-operation that borrows its value from the history.

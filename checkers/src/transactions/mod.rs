@@ -19,6 +19,7 @@ pub mod closed_predicate;
 mod columns;
 pub mod consistency;
 mod cycles;
+mod exercise;
 mod explain;
 mod guarantee;
 pub mod history;

@@ -50,4 +50,5 @@ mod transactions_mutation;
 mod transactions_oracle;
 mod transactions_own_appends;
 mod transactions_random;
+mod untested;
 mod violations;

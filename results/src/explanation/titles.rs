@@ -27,7 +27,7 @@ const TITLES: &[(&str, &str)] = &[
     ("unseen", "Acknowledged message was never delivered"),
     ("gap", "Watcher missed an event"),
     ("gap-after-resume", "Resumed watcher missed an event"),
-    ("replayed", "Event was delivered twice"),
+    ("replayed", "Watch received an event from before its start"),
     ("revived", "Failed insert took effect"),
     ("out-of-order", "Writes were seen out of order"),
     ("inconsistent-offsets", "Two messages at one offset"),

@@ -130,7 +130,7 @@ fn compare(condition: ValueRef<'_>) -> Option<Compare> {
 fn action(part: ValueRef<'_>) -> Option<Action> {
     let parts: Vec<ValueRef<'_>> = part.as_list()?.collect();
     let key = parts.get(1)?.to_value();
-    match (parts[0].as_str()?, parts.len()) {
+    match (crate::words::canonical(parts[0].as_str()?), parts.len()) {
         ("get" | "read" | "r", 2 | 3) => Some(Action::Get(key)),
         ("put" | "write" | "w", 3) => Some(Action::Put(key, parts[2].to_value())),
         ("delete", 2 | 3) => Some(Action::Delete(key)),

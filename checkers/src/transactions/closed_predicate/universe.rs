@@ -182,7 +182,8 @@ impl<'h> Universe<'h> {
         for mop in value.as_list().ok_or_else(|| not_a_txn(position, value))? {
             let mut parts = mop.as_list().ok_or_else(|| not_a_mop(position, mop))?;
             let (f, key, value) = (parts.next(), parts.next(), parts.next().unwrap_or(ValueRef::NIL));
-            let (Some(f), Some(key)) = (f.and_then(ValueRef::as_str), key) else {
+            let (Some(f), Some(key)) = (f.and_then(ValueRef::as_str).map(crate::words::canonical), key)
+            else {
                 return Err(not_a_mop(position, mop));
             };
             let wrong = |what: &str| DecodeError { position, problem: format!("{mop}: {what}") };

@@ -1,5 +1,6 @@
 //! The isolation level checker.
 
+use super::super::exercise::exercise;
 use super::super::guarantee::{NOTHING_READ, has_ok_read};
 use super::super::history::{Holds, TxnHistory};
 use super::bad_reads;
@@ -94,7 +95,9 @@ impl Isolation {
             Decision::Invalid(finding) => CheckResult::invalid(algorithm, vec![Evidence::Finding(finding)]),
             Decision::Unknown(reason) => CheckResult::unknown(algorithm, reason),
             Decision::Valid if !has_ok_read(history) => CheckResult::unknown(algorithm, NOTHING_READ),
-            Decision::Valid if ambiguous.is_empty() => CheckResult::valid(algorithm),
+            Decision::Valid if ambiguous.is_empty() => {
+                exercise(history).qualify(CheckResult::valid(algorithm))
+            }
             Decision::Valid => {
                 let named: Vec<String> = ambiguous
                     .iter()
