@@ -17,6 +17,16 @@ pub(crate) trait Adapter: Send + Sync {
         None
     }
 
+    /// Verifies the shapes that the editor and [`revise`](Self::revise) rely on.
+    fn understands(&self, _history: &History) -> Result<(), DecodeError> {
+        Ok(())
+    }
+
+    /// Runs the inner checker on the edited history.
+    fn check(&self, edited: &History, budget: &Budget<'_>) -> CheckResult {
+        self.inner().check(edited, budget)
+    }
+
     fn revise(&self, history: &History, result: CheckResult) -> CheckResult;
 }
 
@@ -50,6 +60,7 @@ impl Adapted {
     }
 
     fn edited(&self, history: &History) -> Result<Option<History>, DecodeError> {
+        self.adapter.understands(history)?;
         let Some(mut edit) = self.adapter.editor(history) else { return Ok(None) };
         let refuse = |problem: String| DecodeError { position: 0, problem };
         // An initial state adds events, and a copy would lose the original positions.
@@ -86,9 +97,9 @@ impl Checker for Adapted {
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         match self.edited(history) {
-            Ok(edited) => self
-                .adapter
-                .revise(history, self.adapter.inner().check(edited.as_ref().unwrap_or(history), budget)),
+            Ok(edited) => {
+                self.adapter.revise(history, self.adapter.check(edited.as_ref().unwrap_or(history), budget))
+            }
             Err(error) => CheckResult::unknown("none", error.problem),
         }
     }

@@ -8,13 +8,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use checkers::stats::StatsChecker;
-use checkers::transactions::{Guarantee, ListAppend};
+use checkers::transactions::ListAppend;
+use checkers::transactions::history::Holds;
 use checkers::{Checker, Name, Value};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
 use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, from_fn_while};
+use crate::isolation::Isolation;
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
 /// The number of keys in use at once. It is small so that transactions conflict.
@@ -30,7 +32,7 @@ const FINAL_READ_TRIES: u32 = 10;
 /// The `append` workload.
 #[derive(Debug, Default)]
 pub struct Append {
-    promise: Guarantee,
+    isolation: Isolation,
     /// The number of keys that the main phase has used, shared with the final phase.
     used: Arc<AtomicU64>,
 }
@@ -64,8 +66,7 @@ impl Workload for Append {
         if name != "isolation" {
             return Err(format!("the workload `append` has no option `{name}`"));
         }
-        let models: Vec<&str> = value.split('+').collect();
-        self.promise = Guarantee::models(&models).map_err(|error| format!("{name}={value}: {error}"))?;
+        self.isolation = Isolation::parse(value)?;
         Ok(())
     }
 
@@ -87,7 +88,9 @@ impl Workload for Append {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(ListAppend { promise: self.promise.clone() }), Box::new(StatsChecker)]
+        let mut checkers = self.isolation.checkers(Holds::Lists, |promise| Box::new(ListAppend { promise }));
+        checkers.push(Box::new(StatsChecker));
+        checkers
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use checkers::evidence::Finding;
 use checkers::invariants;
-use checkers::{Budget, CheckResult, Checker, Evidence, History, OpStatus, StatsChecker, Value};
+use checkers::{Budget, CheckResult, Checker, Evidence, History, OpStatus, StatsChecker, Value, ValueRef};
 use rand::Rng;
 
 use crate::client::Op;
@@ -19,8 +19,7 @@ use crate::operation::Operation;
 use crate::workload::{Setting, Workload, WorkloadOptions};
 
 const ALGORITHM: &str = "final outcomes";
-const COMMITTED: [&str; 2] = ["committed", "commit"];
-const ABORTED: [&str; 2] = ["aborted", "abort"];
+const NO_FINALS: &str = "no node listed its outcomes at the end";
 const OUTCOME_ONE_IN: u32 = 4;
 /// `outcome` asks about one of this many latest transactions.
 const RECENT: i64 = 200;
@@ -80,16 +79,23 @@ impl Workload for AtomicCommit {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(invariants::AtomicCommit), Box::new(Termination), Box::new(StatsChecker)]
+        vec![
+            Box::new(invariants::AtomicCommit),
+            Box::new(Termination { is_run: true }),
+            Box::new(StatsChecker),
+        ]
     }
 
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(invariants::AtomicCommit)]
+        vec![Box::new(invariants::AtomicCommit), Box::new(Termination { is_run: false })]
     }
 }
 
 /// After recovery, every transaction is decided, and every committed one is known at every node.
-struct Termination;
+struct Termination {
+    /// Whether the history must end with the outcomes of every node.
+    is_run: bool,
+}
 
 impl Checker for Termination {
     fn name(&self) -> &str {
@@ -105,30 +111,40 @@ impl Checker for Termination {
             history.operations().filter(move |it| it.invocation.f == f && it.status() == OpStatus::Ok)
         };
         let commits = || history.operations().filter(|it| it.invocation.f == "commit");
-        let last_commit = commits().map(|it| it.call).max().unwrap_or(0);
+        let last_commit = commits().map(|it| it.ret().unwrap_or(it.call)).max().unwrap_or(0);
+        // The last listing of each node, or of each process if the history names no nodes.
         let mut finals = BTreeMap::new();
         for read in succeeded("outcome").filter(|it| it.invocation.value.is_nil() && it.call >= last_commit) {
-            let Some((_, answer)) = read.completion else { continue };
-            let value = answer.value.to_value();
-            let states = value.as_list().map_or_else(|| vec![value.clone()], <[Value]>::to_vec);
-            finals.insert(answer.node.map(|node| node.as_str()), (read.call, states));
+            // Another tool may leave the request empty when it asks about one transaction.
+            let is_listing = |answer: ValueRef<'_>| self.is_run || answer.as_list().is_some();
+            let Some((_, answer)) = read.completion.filter(|(_, it)| is_listing(it.value)) else { continue };
+            let reports = match invariants::AtomicCommit::reports(history, &read) {
+                Ok(reports) => reports,
+                Err(error) => return CheckResult::unknown(ALGORITHM, error.to_string()),
+            };
+            let node = answer.node.or(read.invocation.node).map(|node| node.as_str());
+            finals.insert(node.ok_or(read.process()), (read.call, reports));
         }
-        let is = |state: &Value, words: [&str; 2]| words.iter().any(|word| state["outcome"] == *word);
-        let mut committed: Vec<(Value, usize)> =
-            succeeded("commit").map(|it| (it.invocation.value.to_value(), it.call)).collect();
-        for (call, states) in finals.values() {
+        if finals.is_empty() && !self.is_run {
+            let warning = format!("stuck and lost transactions were not checked, because {NO_FINALS}");
+            return CheckResult::valid(ALGORITHM).with("warning", warning);
+        }
+        let requested = invariants::AtomicCommit::requested;
+        let mut committed: Vec<(ValueRef<'_>, usize)> =
+            succeeded("commit").map(|it| (requested(it.invocation.value), it.call)).collect();
+        for (call, reports) in finals.values() {
             committed
-                .extend(states.iter().filter(|it| is(it, COMMITTED)).map(|it| (it["txn"].clone(), *call)));
+                .extend(reports.iter().filter(|it| it.committed == Some(true)).map(|it| (it.txn, *call)));
         }
         let mut evidence = Vec::new();
-        for (node, (read, states)) in &finals {
+        for (node, (read, reports)) in &finals {
             let node = node.unwrap_or("a node");
-            if let Some(state) = states.iter().find(|it| !is(it, COMMITTED) && !is(it, ABORTED)) {
-                let (txn, outcome) = (&state["txn"], &state["outcome"]);
+            if let Some(report) = reports.iter().find(|it| it.committed.is_none()) {
+                let (txn, outcome) = (report.txn, report.outcome);
                 let sentence = format!("transaction {txn} is still {outcome} at {node} after the recovery");
                 evidence.push(Finding::new(history, "stuck-transaction", sentence, &[*read]));
             }
-            let known: HashSet<&Value> = states.iter().map(|state| &state["txn"]).collect();
+            let known: HashSet<ValueRef<'_>> = reports.iter().map(|report| report.txn).collect();
             if let Some((txn, call)) = committed.iter().find(|(txn, _)| !known.contains(txn)) {
                 let sentence = format!("transaction {txn} was committed, but {node} has no record of it");
                 evidence.push(Finding::new(history, "lost", sentence, &[*call, *read]));
@@ -139,13 +155,11 @@ impl Checker for Termination {
         }
         let asked = history.operations().filter(|it| it.invocation.f == "outcome");
         let mut nodes = asked.filter_map(|it| it.completion?.1.node).map(|node| node.as_str());
-        match nodes.find(|node| !finals.contains_key(&Some(*node))) {
+        match nodes.find(|node| !finals.contains_key(&Ok(*node))) {
             Some(node) => {
                 CheckResult::unknown(ALGORITHM, format!("{node} did not list its outcomes at the end"))
             }
-            None if finals.is_empty() => {
-                CheckResult::unknown(ALGORITHM, "no node listed its outcomes at the end")
-            }
+            None if finals.is_empty() => CheckResult::unknown(ALGORITHM, NO_FINALS),
             None => CheckResult::valid(ALGORITHM),
         }
     }
@@ -170,7 +184,7 @@ mod tests {
             recorder.client().invoke("commit", 1).ok(1);
             recorder.client().invoke("outcome", ()).ok(serde_json::from_str::<Value>(outcomes).unwrap());
             assert_eq!(
-                Termination.check(&recorder.history().unwrap(), &Budget::default()).verdict,
+                Termination { is_run: true }.check(&recorder.history().unwrap(), &Budget::default()).verdict,
                 expected,
                 "{outcomes}"
             );

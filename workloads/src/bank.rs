@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use checkers::{CheckResult, Checker, Event, EventType, History, StatsChecker, Value, invariants};
+use checkers::{Budget, CheckResult, Checker, Event, EventType, History, StatsChecker, Value, invariants};
 use rand::Rng;
 
 use crate::action::map;
@@ -48,9 +48,10 @@ impl Bank {
         Op::new("read", map((0..self.accounts()).map(|number| (account(number), Value::Nil))))
     }
 
-    fn checker(&self, total: Option<i64>) -> BankChecker {
-        let inner = invariants::Bank { accounts: None, total, negative_balances: self.negative_balances };
-        BankChecker { inner, isolation: self.isolation.clone() }
+    fn checker(&self, default_total: Option<i64>) -> BankChecker {
+        let inner =
+            invariants::Bank { accounts: None, total: self.total, negative_balances: self.negative_balances };
+        BankChecker { inner, default_total, isolation: self.isolation.clone() }
     }
 }
 
@@ -138,17 +139,19 @@ impl Workload for Bank {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        let checker = Adapted::boxed(self.checker(self.total.or(Some(TOTAL))));
+        let checker = Adapted::boxed(self.checker(Some(TOTAL)));
         vec![crate::common::lagging(self.settle, checker), Box::new(StatsChecker)]
     }
 
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
-        vec![Adapted::with_state(self.checker(self.total))]
+        vec![Adapted::with_state(self.checker(None))]
     }
 }
 
 struct BankChecker {
     inner: invariants::Bank,
+    /// The total if neither an option nor an `open` gives it.
+    default_total: Option<i64>,
     isolation: Isolation,
 }
 
@@ -188,6 +191,19 @@ impl Adapter for BankChecker {
                 event.event_type = EventType::Fail;
             }
         }))
+    }
+
+    fn check(&self, edited: &History, budget: &Budget<'_>) -> CheckResult {
+        let opened = || {
+            let mut opens = edited.operations().filter(|operation| operation.invocation.f == "open");
+            let request = opens.next()?.invocation.value;
+            // A repeated `open` changes nothing, but different ones may each create some of the accounts.
+            let mut balances =
+                request.as_map().filter(|_| opens.all(|open| open.invocation.value == request))?;
+            balances.try_fold(0_i64, |sum, (_, balance)| sum.checked_add(balance.as_int()?))
+        };
+        let total = self.inner.total.or_else(opened).or(self.default_total);
+        invariants::Bank { total, ..self.inner.clone() }.check(edited, budget)
     }
 
     fn revise(&self, _history: &History, result: CheckResult) -> CheckResult {

@@ -1,9 +1,10 @@
 //! The `isolation` option of the transactional workloads.
 
-use checkers::transactions::Guarantee;
 use checkers::transactions::consistency::{Anomaly, ConsistencyModel};
+use checkers::transactions::history::Holds;
+use checkers::transactions::{self, Guarantee, Level};
 use checkers::violations::DETAIL;
-use checkers::{CheckResult, Evidence, Value, Verdict};
+use checkers::{CheckResult, Checker, Evidence, Value, Verdict};
 
 use crate::workload::Setting;
 
@@ -19,28 +20,62 @@ fn shows(evidence: &Evidence, anomaly: &str) -> bool {
 
 /// The isolation levels that a system must keep.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Isolation(pub(crate) Guarantee);
+pub(crate) struct Isolation {
+    /// The levels that are defined by the anomalies that they forbid.
+    inferred: Guarantee,
+    /// The other levels, such as `causal`, which only a decision procedure can refute.
+    decided: Vec<Level>,
+}
+
+fn refutable(name: &str) -> Option<ConsistencyModel> {
+    ConsistencyModel::by_name(name).filter(|model| !model.proscribes().is_empty())
+}
 
 impl Isolation {
     pub(crate) fn parse(value: &str) -> Result<Self, String> {
-        let names: Vec<&str> = value.split('+').collect();
-        let guarantee = Guarantee::models(&names).map_err(|error| format!("isolation={value}: {error}"))?;
-        match guarantee.uncheckable_models().first() {
+        let (mut names, mut decided) = (Vec::new(), Vec::new());
+        for name in value.split('+') {
+            match Level::by_name(name).filter(|_| refutable(name).is_none()) {
+                Some(level) => decided.push(level),
+                None => names.push(name),
+            }
+        }
+        let inferred = Guarantee::models(&names).map_err(|error| format!("isolation={value}: {error}"))?;
+        match inferred.uncheckable_models().first() {
             Some(model) => Err(format!(
-                "isolation={value}: no known transaction anomaly violates `{}`; choose a level such as serializable",
+                "isolation={value}: `{}` cannot be checked; choose a level of `stormglass list consistency`",
                 model.name()
             )),
-            None => Ok(Isolation(guarantee)),
+            None => Ok(Isolation { inferred, decided }),
         }
     }
 
+    /// Returns the checkers for transactions: the one that `inference` builds, if a level forbids
+    /// anomalies, and one for each other level.
+    pub(crate) fn checkers(
+        &self,
+        holds: Holds,
+        inference: impl FnOnce(Guarantee) -> Box<dyn Checker>,
+    ) -> Vec<Box<dyn Checker>> {
+        let inference = (!self.inferred.models.is_empty()).then(|| inference(self.inferred.clone()));
+        let decision = |level: &Level| Box::new(transactions::Isolation::new(*level, holds)) as _;
+        inference.into_iter().chain(self.decided.iter().map(decision)).collect()
+    }
+
+    /// Returns the inferred levels, and those that the decided ones imply.
+    fn models(&self) -> impl Iterator<Item = ConsistencyModel> {
+        let weaker = self.decided.iter().flat_map(|level| level.all_weaker());
+        self.inferred.models.iter().copied().chain(weaker.filter_map(|level| refutable(level.name())))
+    }
+
     pub(crate) fn forbids(&self, anomaly: &str) -> bool {
-        self.0.proscribes().contains(Anomaly::by_name(anomaly).expect("callers name known anomalies"))
+        let anomaly = Anomaly::by_name(anomaly).expect("callers name known anomalies");
+        self.models().any(|model| model.proscribes().contains(anomaly))
     }
 
     pub(crate) fn implies(&self, level: &str) -> bool {
         let level = ConsistencyModel::by_name(level).expect("callers name known levels");
-        self.0.models.iter().any(|model| *model == level || model.implies().contains(level))
+        self.models().any(|model| model == level || model.implies().contains(level))
     }
 
     /// Returns whether a transaction must see all that ended before it began.
@@ -62,7 +97,8 @@ impl Isolation {
         if let Some(first) = result.evidence.first() {
             result.reason = first.sentence().to_owned();
         } else {
-            let levels: Vec<_> = self.0.models.iter().map(|model| model.name()).collect();
+            let inferred = self.inferred.models.iter().map(|model| model.name());
+            let levels: Vec<_> = inferred.chain(self.decided.iter().map(|level| level.name())).collect();
             result.verdict = Verdict::Valid;
             result.reason = format!("found {}, which {} allows", found.join(", "), levels.join("+"));
             result.details.remove(DETAIL);

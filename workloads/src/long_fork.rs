@@ -33,10 +33,6 @@ impl LongFork {
         let is_forbidden = self.isolation.forbids("G-nonadjacent-item") || self.isolation.implies("prefix");
         is_forbidden.then(|| Box::new(checker) as Box<dyn Checker>)
     }
-
-    fn transactions(&self) -> Box<dyn Checker> {
-        Box::new(rw_register::checker(&self.isolation))
-    }
 }
 
 impl Workload for LongFork {
@@ -98,10 +94,11 @@ impl Workload for LongFork {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        self.forks().into_iter().chain([self.transactions(), Box::new(StatsChecker)]).collect()
+        let transactions = rw_register::checkers(&self.isolation);
+        self.forks().into_iter().chain(transactions).chain([Box::new(StatsChecker) as _]).collect()
     }
 
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
-        vec![self.forks().unwrap_or_else(|| self.transactions())]
+        self.forks().map_or_else(|| rw_register::checkers(&self.isolation), |forks| vec![forks])
     }
 }

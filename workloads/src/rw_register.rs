@@ -65,9 +65,11 @@ impl Keys {
     }
 }
 
-/// Returns a checker that assumes nothing about the order of the writes to a key.
-pub(crate) fn checker(isolation: &Isolation) -> transactions::RwRegister {
-    transactions::RwRegister { promise: isolation.0.clone(), ..Default::default() }
+/// Returns checkers that assume nothing about the order of the writes to a key.
+pub(crate) fn checkers(isolation: &Isolation) -> Vec<Box<dyn Checker>> {
+    isolation.checkers(Holds::Registers, |promise| {
+        Box::new(transactions::RwRegister { promise, ..Default::default() })
+    })
 }
 
 #[derive(Debug)]
@@ -86,12 +88,10 @@ impl Default for RwRegister {
     }
 }
 
-impl RwRegister {
-    fn decided(&self, inference: transactions::RwRegister) -> Box<dyn Checker> {
-        let levels = self.isolation.0.models.iter().filter_map(|model| Level::by_name(model.name()));
-        let levels = levels.map(|level| transactions::Isolation::new(level, Holds::Registers)).collect();
-        Box::new(Decided { inference: Box::new(inference), levels })
-    }
+fn decided(inference: transactions::RwRegister) -> Box<dyn Checker> {
+    let levels = inference.promise.models.iter().filter_map(|model| Level::by_name(model.name()));
+    let levels = levels.map(|level| transactions::Isolation::new(level, Holds::Registers)).collect();
+    Box::new(Decided { inference: Box::new(inference), levels })
 }
 
 impl Workload for RwRegister {
@@ -154,17 +154,22 @@ impl Workload for RwRegister {
 
     /// Reads reveal little about the order of writes, so this adds each order that the level implies.
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        let inference = transactions::RwRegister {
-            wfr_keys: self.isolation.forbids("G1c"),
-            sequential_keys: self.isolation.forbids("G-single-item-process"),
-            linearizable_keys: self.isolation.has_fresh_reads(),
-            ..checker(&self.isolation)
-        };
-        vec![Adapted::with_state(ImpliedOrders(self.decided(inference))), Box::new(StatsChecker)]
+        let mut checkers = self.isolation.checkers(Holds::Registers, |promise| {
+            Adapted::with_state(ImpliedOrders(decided(transactions::RwRegister {
+                promise,
+                wfr_keys: self.isolation.forbids("G1c"),
+                sequential_keys: self.isolation.forbids("G-single-item-process"),
+                linearizable_keys: self.isolation.has_fresh_reads(),
+                ..Default::default()
+            })))
+        });
+        checkers.push(Box::new(StatsChecker));
+        checkers
     }
 
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
-        vec![self.decided(checker(&self.isolation))]
+        let inference = |promise| decided(transactions::RwRegister { promise, ..Default::default() });
+        self.isolation.checkers(Holds::Registers, inference)
     }
 }
 

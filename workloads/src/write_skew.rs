@@ -76,11 +76,12 @@ impl Workload for WriteSkew {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        let checker: Box<dyn Checker> = match self.predicates {
-            true => Adapted::boxed(Inserts(self.isolation.clone())),
-            false => Box::new(rw_register::checker(&self.isolation)),
+        let mut checkers = match self.predicates {
+            true => vec![Adapted::boxed(Inserts(self.isolation.clone()))],
+            false => rw_register::checkers(&self.isolation),
         };
-        vec![checker, Box::new(StatsChecker)]
+        checkers.push(Box::new(StatsChecker));
+        checkers
     }
 }
 

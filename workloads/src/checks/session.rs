@@ -5,17 +5,22 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use checkers::answers::Mismatch;
 use checkers::evidence::Finding;
+use checkers::exercise::{Accesses, Exercise};
+use checkers::initial::State;
+use checkers::invariants::FinalSet;
+use checkers::model::DecodeError;
 use checkers::{
-    Budget, CheckResult, Checker, Evidence, History, OpStatus, Process, Staleness, Value, ValueRef,
+    Budget, CheckResult, Checker, Evidence, History, OpStatus, Operation, Process, Staleness, ValueRef,
+    registry,
 };
 
 const ALGORITHM: &str = "sessions";
 const MAX_FINDINGS: usize = 8;
 
-fn conclude(findings: Vec<Finding>, reads: usize) -> CheckResult {
+fn conclude(findings: Vec<Finding>, reads: usize, exercise: Exercise) -> CheckResult {
     match (findings.is_empty(), reads) {
         (true, 0) => CheckResult::unknown(ALGORITHM, "no read succeeded"),
-        (true, _) => CheckResult::valid(ALGORITHM),
+        (true, _) => exercise.qualify(CheckResult::valid(ALGORITHM)),
         (false, _) => CheckResult::invalid(
             ALGORITHM,
             findings.into_iter().take(MAX_FINDINGS).map(Evidence::Finding).collect(),
@@ -23,22 +28,71 @@ fn conclude(findings: Vec<Finding>, reads: usize) -> CheckResult {
     }
 }
 
-/// A client never reads a value that it has overwritten: one that it had read or written before its own
-/// acknowledged write. Each value is written to a key at most once. A read may return a list of concurrent values.
-pub(crate) struct ReadYourWrites;
-
-#[derive(Default)]
-struct Session {
-    /// The values that the client has seen since its last write, with the operation that showed each.
-    seen: Vec<(Value, usize)>,
-    /// The values that it has overwritten, with that operation and the write.
-    overwritten: HashMap<Value, [usize; 2]>,
+/// Returns the position and the value of an `ok`. Without invocations, it may have come after any other event.
+fn answer<'h>(history: &History, operation: &Operation<'h>) -> Option<(usize, ValueRef<'h>)> {
+    let (ret, event) = operation.completion.filter(|_| operation.status() == OpStatus::Ok)?;
+    Some((if history.completions_only() { usize::MAX } else { ret }, event.value))
 }
 
-/// Returns the key of an operation, and the value that it writes or its reads return.
-fn key_and_value(f: &str, value: &Value) -> Option<(Value, Value)> {
-    let (key, value) = value.as_pair()?;
-    Some((key.clone(), if f == "cas" { value.as_pair()?.1 } else { value }.clone()))
+/// A client never reads a write that it has overwritten: one that it had read or made before its own acknowledged
+/// write. Values may repeat, and writing null deletes. A read may return a list of concurrent values.
+pub(crate) struct ReadYourWrites;
+
+/// What one client knows of one key.
+#[derive(Default)]
+struct Session<'h> {
+    /// Its last acknowledged write.
+    last_write: Option<usize>,
+    met: HashMap<ValueRef<'h>, Met>,
+}
+
+/// The writes of one value that a client has made or read.
+#[derive(Clone, Copy)]
+struct Met {
+    /// The least number of them.
+    writes: usize,
+    /// The last operation that showed the value.
+    call: usize,
+}
+
+impl<'h> Session<'h> {
+    /// Explains a read of `value` by one of its `writes` writes, or returns false if all are overwritten.
+    fn read(&mut self, value: ValueRef<'h>, call: usize, writes: usize) -> bool {
+        // Before the first write, null may be the initial state, which uses up no delete.
+        if value.is_nil() && self.last_write.is_none() {
+            return true;
+        }
+        let met = self.met.get(&value).copied();
+        let is_current = met.is_some_and(|met| Some(met.call) >= self.last_write);
+        let needed = met.map_or(0, |met| met.writes) + usize::from(!is_current);
+        if needed <= writes {
+            self.met.insert(value, Met { writes: needed, call });
+        }
+        needed <= writes
+    }
+
+    fn write(&mut self, value: ValueRef<'h>, call: usize) {
+        let writes = self.met.get(&value).map_or(0, |met| met.writes) + 1;
+        self.met.insert(value, Met { writes, call });
+        self.last_write = Some(call);
+    }
+}
+
+/// An operation on a register.
+struct Request<'h> {
+    key: ValueRef<'h>,
+    compared: Option<ValueRef<'h>>,
+    written: Option<ValueRef<'h>>,
+}
+
+fn request<'h>(operation: &Operation<'h>) -> Option<Request<'h>> {
+    let (key, value) = operation.invocation.value.as_pair()?;
+    let (compared, written) = match operation.invocation.f.as_str() {
+        "read" | "get" => (None, None),
+        "cas" => value.as_pair().unzip(),
+        _ => (None, Some(value)),
+    };
+    Some(Request { key, compared, written })
 }
 
 impl Checker for ReadYourWrites {
@@ -46,133 +100,196 @@ impl Checker for ReadYourWrites {
         "read-your-writes"
     }
 
+    fn understands(&self, history: &History) -> Result<(), DecodeError> {
+        registry::linearizable_by_name("per-key-cas-register").map_or(Ok(()), |it| it.understands(history))
+    }
+
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
         Staleness::default().compare_answer(f, request, answer)
     }
 
     fn check(&self, history: &History, _budget: &Budget<'_>) -> CheckResult {
-        let writes =
-            history.operations().filter(|it| it.invocation.f != "read" && it.status() != OpStatus::Fail);
-        let mut written = HashMap::new();
-        for write in writes {
-            if let Some(pair) = key_and_value(write.invocation.f.as_str(), &write.invocation.value.to_value())
-            {
-                written.entry(pair).or_insert(write.call);
+        if let Err(error) = self.understands(history) {
+            return CheckResult::unknown(ALGORITHM, error.to_string());
+        }
+        // The invocations of the writes that may have stored each value.
+        let mut writes: HashMap<(ValueRef<'_>, ValueRef<'_>), Vec<usize>> = HashMap::new();
+        for operation in history.operations().filter(|it| it.status() != OpStatus::Fail) {
+            if let Some(Request { key, written: Some(value), .. }) = request(&operation) {
+                writes.entry((key, value)).or_default().push(operation.call);
             }
         }
-        let (mut sessions, mut findings, mut reads) =
-            (HashMap::<(Process, Value), Session>::new(), Vec::new(), 0);
-        for operation in
-            history.operations().filter(|it| it.status() == OpStatus::Ok && !it.process().is_nemesis())
-        {
-            let (f, call, process) = (operation.invocation.f.as_str(), operation.call, operation.process());
-            let Some((key, value)) =
-                operation.completion.and_then(|(_, it)| key_and_value(f, &it.value.to_value()))
+        let mut sessions: HashMap<(Process, ValueRef<'_>), Session<'_>> = HashMap::new();
+        let (mut accesses, mut findings, mut reads) = (Accesses::new(history), Vec::new(), 0);
+        for operation in history.operations() {
+            let (Some(Request { key, compared, written }), Some((ret, answer))) =
+                (request(&operation), answer(history, &operation))
             else {
-                return CheckResult::unknown(
-                    ALGORITHM,
-                    format!("event {} is not of the form [key, value]", history.origin(call)),
-                );
+                continue;
             };
-            let session = sessions.entry((process, key.clone())).or_default();
-            if f != "read" {
-                let request = operation.invocation.value.to_value();
-                let compared =
-                    request.as_pair().and_then(|(_, change)| change.as_pair()).filter(|_| f == "cas");
-                session.seen.extend(compared.map(|(from, _)| (from.clone(), call)));
-                session.overwritten.entry(Value::Nil).or_insert([call, call]);
-                session.overwritten.extend(session.seen.drain(..).map(|(value, seen)| (value, [seen, call])));
-                session.seen.push((value, call));
+            let (call, process) = (operation.call, operation.process());
+            let begun =
+                |value| writes.get(&(key, value)).map_or(0, |all| all.partition_point(|at| *at < ret));
+            let session = sessions.entry((process, key)).or_default();
+            if let Some(value) = written {
+                // A cas that compares with its own new value cannot have found its own write.
+                if let Some(from) = compared {
+                    session.read(from, call, begun(from).saturating_sub(usize::from(from == value)));
+                }
+                session.write(value, call);
+                if !value.is_nil() {
+                    accesses.change(key, call);
+                }
                 continue;
             }
             reads += 1;
-            let returned = operation.completion.map_or(call, |(position, _)| position);
-            let was_written =
-                |value: &Value| written.get(&(key.clone(), value.clone())).is_some_and(|at| *at < returned);
-            for value in value.as_list().unwrap_or(std::slice::from_ref(&value)) {
-                let (anomaly, what, calls) = match session.overwritten.get(value) {
-                    Some([seen, write]) => {
-                        ("stale-read", "it had overwritten itself", vec![*seen, *write, call])
+            accesses.read(key, call, ret);
+            let found = answer.as_pair().map_or(ValueRef::NIL, |(_, found)| found);
+            let mut values: Vec<_> = match found.as_list() {
+                Some(concurrent) if begun(found) == 0 => concurrent.collect(),
+                _ => vec![found],
+            };
+            if values.is_empty() {
+                values.push(ValueRef::NIL);
+            }
+            for value in values {
+                if session.read(value, call, begun(value)) {
+                    if !value.is_nil() {
+                        accesses.saw_change();
                     }
-                    None if value.is_nil() || was_written(value) => {
-                        session.seen.push((value.clone(), call));
-                        continue;
-                    }
-                    None => ("unwritten-value", "no write can have stored", vec![call]),
-                };
-                if findings.len() < MAX_FINDINGS {
+                } else if findings.len() < MAX_FINDINGS {
+                    let met = session.met.get(&value).map(|met| met.call);
+                    let (anomaly, what, before) = match met.is_some() || value.is_nil() {
+                        true => ("stale-read", "it had overwritten itself", [met, session.last_write]),
+                        false => ("unwritten-value", "no write can have stored", [None, None]),
+                    };
+                    let calls: Vec<usize> = before.into_iter().flatten().chain([call]).collect();
                     let sentence = format!("process {process} read {value} from {key}, which {what}");
                     findings.push(Finding::new(history, anomaly, sentence, &calls).about(
                         history,
-                        key.clone(),
+                        key.to_value(),
                         true,
                     ));
                 }
             }
         }
-        conclude(findings, reads)
+        conclude(findings, reads, accesses.exercise())
     }
 }
 
 /// A read of a set that has an element also has its causes: all that the same client had added or read before.
-/// Elements are unique integers.
+/// No read has an element that was not added.
 pub(crate) struct CausalOrder;
 
 /// The elements that a client has met: in order, each with the operation that showed it, and as a set.
-type Met = (Vec<(i64, usize)>, HashSet<i64>);
+type Past<'h> = (Vec<(ValueRef<'h>, usize)>, HashSet<ValueRef<'h>>);
+
+/// The first add of an element that did not fail.
+struct Add {
+    call: usize,
+    process: Process,
+    /// The number of elements that its client had met. It is 0 if the element was added again.
+    causes: usize,
+}
 
 impl Checker for CausalOrder {
     fn name(&self) -> &str {
         "causal-order"
     }
 
+    fn understands(&self, history: &History) -> Result<(), DecodeError> {
+        FinalSet.understands(history)?;
+        let mut reads = history.operations().filter(|it| it.invocation.f != "add");
+        let is_odd = |found: ValueRef<'_>| !found.is_nil() && found.as_list().is_none();
+        match reads.find(|it| answer(history, it).is_some_and(|(_, found)| is_odd(found))) {
+            Some(read) => Err(DecodeError {
+                position: history.origin(read.ret().unwrap_or(read.call)),
+                problem: "`read` needs a list of elements as its answer".to_owned(),
+            }),
+            None => Ok(()),
+        }
+    }
+
+    fn state(&self) -> Option<State> {
+        FinalSet.state()
+    }
+
     fn check(&self, history: &History, _budget: &Budget<'_>) -> CheckResult {
-        let mut known: HashMap<Process, Met> = HashMap::new();
-        let (mut adds, mut reads) = (HashMap::new(), Vec::new());
-        for operation in history.operations().filter(|it| !it.process().is_nemesis()) {
-            let (call, process) = (operation.call, operation.process());
-            let (met, is_met) = known.entry(process).or_default();
-            let answer =
-                operation.completion.filter(|_| operation.status() == OpStatus::Ok).map(|(_, it)| it.value);
-            let mut meet = |met: &mut Vec<_>, element: i64| {
-                met.extend(is_met.insert(element).then_some((element, call)))
-            };
-            if let Some(element) =
-                operation.invocation.value.as_int().filter(|_| operation.invocation.f == "add")
-            {
-                adds.insert(element, (process, met.len(), call));
-                if answer.is_some() {
-                    meet(met, element);
+        if let Err(error) = self.understands(history) {
+            return CheckResult::unknown(ALGORITHM, error.to_string());
+        }
+        let mut pasts: HashMap<Process, Past<'_>> = HashMap::new();
+        let (mut adds, mut failed) = (HashMap::<ValueRef<'_>, Add>::new(), HashMap::new());
+        let (mut reads, mut repeated, mut accesses) = (Vec::new(), None, Accesses::new(history));
+        for operation in history.operations() {
+            let (call, process, element) = (operation.call, operation.process(), operation.invocation.value);
+            let (met, is_met) = pasts.entry(process).or_default();
+            let mut meet =
+                |met: &mut Vec<_>, element| met.extend(is_met.insert(element).then_some((element, call)));
+            match (operation.invocation.f == "add", operation.status(), answer(history, &operation)) {
+                (true, OpStatus::Fail, _) => _ = failed.insert(element, call),
+                (true, _, answer) => {
+                    let add = adds.entry(element).or_insert(Add { call, process, causes: met.len() });
+                    if add.call != call {
+                        (add.causes, repeated) = (0, Some(element));
+                    }
+                    if answer.is_some() {
+                        meet(met, element);
+                        accesses.change((), call);
+                    }
                 }
-            } else if let Some(read) = answer.filter(|_| operation.invocation.f == "read") {
-                let elements: Vec<i64> =
-                    read.as_list().into_iter().flatten().filter_map(|it| it.as_int()).collect();
-                elements.iter().for_each(|element| meet(met, *element));
-                reads.push((call, elements));
+                (false, _, Some((ret, found))) => {
+                    found.as_list().into_iter().flatten().for_each(|element| meet(met, element));
+                    accesses.read((), call, ret);
+                    reads.push((call, ret, found));
+                }
+                (false, _, None) => {}
             }
         }
-        let broken = |(read, elements): &(usize, Vec<i64>)| {
+        let broken = |(read, ret, found): &(usize, usize, ValueRef<'_>)| {
             // A client's latest element has all the causes of its earlier ones.
-            let mut latest = BTreeMap::new();
-            for element in elements {
-                let Some((process, causes, add)) = adds.get(element) else { continue };
-                let entry = latest.entry(*process).or_insert((*add, *causes, *element));
-                *entry = (*add, *causes, *element).max(*entry);
+            let mut latest: BTreeMap<Process, (&Add, ValueRef<'_>)> = BTreeMap::new();
+            let mut present = HashSet::new();
+            for element in found.as_list().into_iter().flatten() {
+                let Some(add) = adds.get(&element).filter(|add| add.call < *ret) else {
+                    let add = failed.get(&element).copied();
+                    let what = if add.is_some() { "whose add failed" } else { "which no client had added" };
+                    let calls: Vec<usize> = add.into_iter().chain([*read]).collect();
+                    return Some(Finding::new(
+                        history,
+                        "unexpected",
+                        format!("a read has {element}, {what}"),
+                        &calls,
+                    ));
+                };
+                if !present.insert(element) && repeated.is_none() {
+                    let sentence = format!("a read has {element} more than once");
+                    return Some(Finding::new(history, "duplicated", sentence, &[add.call, *read]));
+                }
+                let entry = latest.entry(add.process).or_insert((add, element));
+                if (add.causes, add.call) > (entry.0.causes, entry.0.call) {
+                    *entry = (add, element);
+                }
             }
-            let present: HashSet<i64> = elements.iter().copied().collect();
-            latest.into_iter().find_map(|(process, (add, causes, element))| {
-                let (cause, met) = known[&process].0[..causes].iter().find(|(cause, _)| !present.contains(cause))?;
+            latest.into_iter().find_map(|(process, (add, element))| {
+                let (cause, met) = pasts[&process].0[..add.causes].iter().find(|(cause, _)| !present.contains(cause))?;
                 let sentence = format!("a read has {element} but not {cause}, which the client that added {element} had seen before");
-                Some(Finding::new(history, "broken-link", sentence, &[*met, add, *read]))
+                Some(Finding::new(history, "broken-link", sentence, &[*met, add.call, *read]))
             })
         };
-        conclude(reads.iter().filter_map(broken).take(MAX_FINDINGS).collect(), reads.len())
+        let findings: Vec<_> = reads.iter().filter_map(broken).take(MAX_FINDINGS).collect();
+        if let Some(element) = repeated.filter(|_| findings.is_empty()) {
+            let reason =
+                format!("{element} was added twice, so its causes are unknown; add each element once");
+            return CheckResult::unknown(ALGORITHM, reason);
+        }
+        conclude(findings, reads.len(), accesses.exercise())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use checkers::{Event, EventType, Verdict};
+    use checkers::{Event, EventType, Value, Verdict};
 
     use super::*;
 
@@ -185,7 +302,13 @@ mod tests {
             let (f, end) = f.strip_suffix('!').map_or((f, EventType::Ok), |f| (f, EventType::Fail));
             let (process, value): (_, Value) =
                 (Process::client(process.parse().unwrap()).unwrap(), serde_json::from_str(value).unwrap());
-            [EventType::Invoke, end].map(|kind| Event::new(0, process, kind, f, value.clone()))
+            let request = match (f, value.as_pair()) {
+                ("read", Some((key, _))) if *key == "k" || *key == "j" => Value::pair(key.clone(), ()),
+                ("read", _) => Value::Nil,
+                _ => value.clone(),
+            };
+            [(EventType::Invoke, request), (end, value)]
+                .map(|(kind, value)| Event::new(0, process, kind, f, value))
         });
         checker.check(&History::new(events).unwrap(), &Budget::default()).verdict
     }
@@ -206,6 +329,18 @@ mod tests {
             (r#"1 read ["k",1]; 0 write ["k",1]"#, Verdict::Invalid),
             (r#"1 write ["k",1]; 0 cas ["k",[1,2]]; 0 read ["k",1]"#, Verdict::Invalid),
             (r#"0 write ["k",1]"#, Verdict::Unknown),
+            (r#"0 write ["k",1]; 0 read ["j",null]"#, Verdict::Unknown),
+            (r#"0 write ["k",1]; 0 append ["k",2]; 0 read ["k",1]"#, Verdict::Unknown),
+            (r#"0 write ["k",1]; 0 write ["k",2]; 0 write ["k",1]; 0 read ["k",1]"#, Verdict::Valid),
+            (r#"0 write ["k",1]; 0 write ["k",2]; 0 write ["k",1]; 0 read ["k",2]"#, Verdict::Invalid),
+            (r#"0 write ["k",1]; 0 write ["k",2]; 1 write ["k",1]; 0 read ["k",1]"#, Verdict::Valid),
+            (r#"0 write ["k",1]; 0 write ["k",1]; 0 write ["k",2]; 0 read ["k",1]"#, Verdict::Invalid),
+            (r#"0 write ["k",1]; 0 write ["k",null]; 0 read ["k",null]"#, Verdict::Valid),
+            (r#"0 write ["k",1]; 0 write ["k",null]; 0 read ["k",1]"#, Verdict::Invalid),
+            (r#"0 write ["k",1]; 1 write ["k",null]; 0 read ["k",null]"#, Verdict::Valid),
+            (r#"1 write ["k",null]; 0 read ["k",null]; 0 write ["k",1]; 0 read ["k",null]"#, Verdict::Valid),
+            (r#"0 write ["k",null]; 0 write ["k",1]; 0 read ["k",null]"#, Verdict::Invalid),
+            (r#"0 write ["k",[1,2]]; 0 read ["k",[1,2]]"#, Verdict::Valid),
         ] {
             assert_eq!(verdict(&ReadYourWrites, operations), expected, "{operations}");
         }
@@ -219,6 +354,12 @@ mod tests {
             ("0 add 1; 0 add 2; 1 read [2]", Verdict::Invalid),
             ("0 add 1; 1 add 5; 2 read [1,5]; 2 add 6; 3 read [5,6]", Verdict::Invalid),
             ("0 add 1; 1 read [1]; 1 add 2; 2 read [2]", Verdict::Invalid),
+            (r#"0 add "a"; 0 add "b"; 1 read ["b"]"#, Verdict::Invalid),
+            ("0 add 1; 0 add! 2; 1 read [1,2]; 1 read [1]", Verdict::Invalid),
+            ("0 add 1; 1 read [1,7]; 1 read [1]", Verdict::Invalid),
+            ("0 add 1; 1 read [1,1]; 1 read [1]", Verdict::Invalid),
+            ("0 add 1; 0 add 2; 1 add 2; 2 read [2]", Verdict::Unknown),
+            ("0 add! 1; 1 read []", Verdict::Unknown),
         ] {
             assert_eq!(verdict(&CausalOrder, operations), expected, "{operations}");
         }

@@ -97,7 +97,9 @@ impl Check {
             if origin == Origin::Run { workload.checkers() } else { workload.checkers_of_others() };
         let check = |checker: Box<dyn Checker>| match checker.name().to_owned().as_str() {
             "stats" => None,
-            "linearizable" => Some(Check::new(at, checker, "per-key-cas-register", true)),
+            "linearizable" | "read-your-writes" if workload.name() == "register" => {
+                Some(Check::new(at, checker, "per-key-cas-register", true))
+            }
             name => Some(Check { is_built_in: true, ..Check::new(at, checker, name, false) }),
         };
         checkers.into_iter().filter_map(check).collect()

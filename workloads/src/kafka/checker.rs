@@ -1,11 +1,13 @@
-//! Translates sends and polls into Jepsen's micro-operations, and checks the final polls.
+//! Translates sends and polls into Jepsen's micro-operations, and checks where polls begin and end.
 
 use std::collections::{BTreeMap, HashMap};
 
 use checkers::evidence::Finding;
 use checkers::invariants::Kafka;
+use checkers::model::DecodeError;
 use checkers::{
-    CheckResult, Checker, Event, EventType, Evidence, History, OpStatus, Process, Value, Verdict,
+    CheckResult, Checker, Event, EventType, Evidence, History, OpStatus, Operation, Process, Value, ValueRef,
+    Verdict,
 };
 
 use super::generator::end_of;
@@ -19,8 +21,14 @@ impl Adapter for Logs {
         &Kafka { subscription: None, complete: false }
     }
 
+    fn understands(&self, history: &History) -> Result<(), DecodeError> {
+        if has_requests(history) { steps(history).try_for_each(|step| step.map(drop)) } else { Ok(()) }
+    }
+
     fn editor<'a>(&'a self, history: &'a History) -> Option<Editor<'a>> {
-        history.operations().find(|operation| operation.invocation.value.get("key").is_some())?;
+        if !has_requests(history) {
+            return None;
+        }
         let mut positions = Positions::default();
         Some(Box::new(move |position, event: &mut Event| {
             let call = history.partner(position).map_or(position, |partner| partner.min(position));
@@ -43,7 +51,8 @@ impl Adapter for Logs {
     }
 
     fn revise(&self, history: &History, result: CheckResult) -> CheckResult {
-        match lost_message(history).filter(|_| result.verdict != Verdict::Invalid) {
+        let is_open = result.verdict != Verdict::Invalid && has_requests(history);
+        match is_open.then(|| missing_message(history)).flatten() {
             Some(finding) => CheckResult::invalid(result.algorithm, vec![Evidence::Finding(finding)]),
             None => {
                 reworded(result, |old| old.starts_with(char::is_numeric).then(|| format!("message {old}")))
@@ -79,37 +88,115 @@ impl Positions {
     }
 }
 
-/// Finds an acknowledged message that the final polls of its log lack.
-fn lost_message(history: &History) -> Option<Finding> {
-    // The message, invocation and completion of each send, by key and offset.
-    let mut sent: HashMap<&str, BTreeMap<i64, _>> = HashMap::new();
-    for operation in history.operations().filter(|operation| operation.status() == OpStatus::Ok) {
-        let (request, (ret, answer)) = (operation.invocation.value, operation.completion?);
-        let key = request.get("key")?.as_str()?;
-        let log = sent.entry(key).or_default();
-        if let Some(message) = request.get("message") {
-            log.insert(answer.value.as_int()?, (message, operation.call, ret));
+/// Returns whether the history has this workload's requests, rather than Jepsen's micro-operations.
+fn has_requests(history: &History) -> bool {
+    history.operations().any(|operation| operation.invocation.value.as_map().is_some() && is_step(&operation))
+}
+
+fn is_step(operation: &Operation<'_>) -> bool {
+    matches!(operation.invocation.f.as_str(), "send" | "poll")
+}
+
+/// A successful send or poll.
+struct Step<'h> {
+    key: ValueRef<'h>,
+    call: usize,
+    ret: usize,
+    kind: Kind<'h>,
+}
+
+enum Kind<'h> {
+    Send {
+        offset: i64,
+        message: ValueRef<'h>,
+    },
+    /// `pass` marks a final poll.
+    Poll {
+        from: i64,
+        pass: Option<ValueRef<'h>>,
+        found: BTreeMap<i64, ValueRef<'h>>,
+    },
+}
+
+/// Decodes the sends and polls, and yields those that have offsets to compare.
+fn steps(history: &History) -> impl Iterator<Item = Result<Step<'_>, DecodeError>> {
+    let operations = history.operations().filter(|it| is_step(it) && it.status() != OpStatus::Fail);
+    operations.filter_map(|operation| step(&operation).transpose())
+}
+
+fn step<'h>(operation: &Operation<'h>) -> Result<Option<Step<'h>>, DecodeError> {
+    let (call, f, request) = (operation.call, operation.invocation.f, operation.invocation.value);
+    let bad = |position, needed: &str, value: ValueRef<'_>| DecodeError {
+        position,
+        problem: format!("`{f}` needs {needed}, not {:.80}", value.to_string()),
+    };
+    let (message, from) = (request.get("message"), request.get("from").filter(|from| !from.is_nil()));
+    let (fits, needed) = match f.as_str() {
+        "send" => (message.is_some(), r#"{"key": k, "message": m}"#),
+        _ => (from.is_none_or(|from| from.as_int().is_some()), r#"{"key": k, "from": offset}"#),
+    };
+    let key = request.get("key").filter(|_| fits).ok_or_else(|| bad(call, needed, request))?;
+    let Some((ret, answer)) = operation.completion.filter(|_| operation.status() == OpStatus::Ok) else {
+        return Ok(None);
+    };
+    let kind = match message.filter(|_| f == "send") {
+        Some(_) if answer.value.is_nil() => None,
+        Some(message) => {
+            let offset =
+                answer.value.as_int().ok_or_else(|| bad(ret, "an offset as its answer", answer.value))?;
+            Some(Kind::Send { offset, message })
         }
-        let Some(pass) = request.get("pass") else { continue };
-        let entries = answer.value.as_list()?.map(|entry| {
-            let (offset, message) = entry.as_pair()?;
-            Some((offset.as_int()?, message))
-        });
-        let found: BTreeMap<i64, _> = entries.collect::<Option<_>>()?;
-        // A poll may stop early, but the last one may be empty only at the end of the log.
-        let last = found.keys().next_back().copied().or((pass.as_str() == Some("last")).then_some(i64::MAX));
-        let covered =
-            log.range(request.get("from")?.as_int()?..).take_while(|(offset, _)| Some(**offset) <= last);
-        for (offset, (message, call, acknowledged)) in covered {
-            if *acknowledged < operation.call && found.get(offset) != Some(message) {
-                let sentence = format!(
-                    "message {message} was acknowledged at event {acknowledged} with offset {offset}, but is \
-                     missing from the final poll at event {ret}"
-                );
-                let finding = Finding::new(history, "lost", sentence, &[*call, operation.call]);
-                return Some(finding.about(history, key.into(), false));
+        None => {
+            let entry =
+                |entry: ValueRef<'h>| entry.as_pair().and_then(|(at, message)| Some((at.as_int()?, message)));
+            let found = answer.value.as_list().and_then(|entries| entries.map(entry).collect());
+            let found =
+                found.ok_or_else(|| bad(ret, "[[offset, message], …] as its answer", answer.value))?;
+            let pass = request.get("pass");
+            from.and_then(ValueRef::as_int).or(pass.map(|_| 0)).map(|from| Kind::Poll { from, pass, found })
+        }
+    };
+    Ok(kind.map(|kind| Step { key, call, ret, kind }))
+}
+
+/// Finds an acknowledged message that a final poll lacks, or else one that a poll skips after the offset
+/// that it asked for. The inner checker sees neither, because it does not know that offset.
+fn missing_message(history: &History) -> Option<Finding> {
+    // The message, invocation and completion of each send, by key and offset.
+    let mut sent: HashMap<ValueRef<'_>, BTreeMap<i64, _>> = HashMap::new();
+    for Step { key, call, ret, kind } in steps(history).flatten() {
+        let log = sent.entry(key).or_default();
+        match kind {
+            Kind::Send { offset, message } => _ = log.insert(offset, (message, call, ret)),
+            Kind::Poll { pass: None, .. } => {}
+            Kind::Poll { from, pass: Some(pass), found } => {
+                // A poll may stop early, but the last one may be empty only at the end of the log.
+                let end = (pass.as_str() == Some("last")).then_some(i64::MAX);
+                let last = found.keys().next_back().copied().or(end);
+                let mut covered = log.range(from..).take_while(|(offset, _)| Some(**offset) <= last);
+                let lost = covered.find(|(at, (message, _, acknowledged))| {
+                    *acknowledged < call && found.get(at) != Some(message)
+                });
+                if let Some((offset, (message, send, acknowledged))) = lost {
+                    let sentence = format!(
+                        "message {message} was acknowledged at event {acknowledged} with offset {offset}, but is \
+                         missing from the final poll at event {ret}"
+                    );
+                    let finding = Finding::new(history, "lost", sentence, &[*send, call]);
+                    return Some(finding.about(history, key.to_value(), false));
+                }
             }
         }
     }
-    None
+    steps(history).flatten().find_map(|Step { key, call, ret, kind }| {
+        let Kind::Poll { from, found, .. } = kind else { return None };
+        let last = *found.keys().next_back()?;
+        let mut covered = sent.get(&key)?.range(from..).take_while(|(offset, _)| **offset < last);
+        let (offset, (message, send, _)) = covered.find(|(offset, _)| !found.contains_key(offset))?;
+        let sentence = format!(
+            "the poll from offset {from} at event {ret} reached offset {last}, but skipped message {message} at \
+             offset {offset}"
+        );
+        Some(Finding::new(history, "poll-skip", sentence, &[*send, call]).about(history, key.to_value(), false))
+    })
 }
