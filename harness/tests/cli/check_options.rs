@@ -1,4 +1,4 @@
-//! Every option of `check` is either applied or rejected, and none changes a stored run.
+//! Every option of `check` is applied, rejected or ignored with a warning, and none changes a stored run.
 
 use std::fs;
 use std::path::Path;
@@ -46,7 +46,6 @@ fn rejects_inapplicable_options() {
     let dir = TestDir::new();
     dir.file("h", &serial(r#"txn [["r",1,null]] [["r",1,null]]"#));
     for (words, text) in [
-        ("-w list-append -c serializable --linearizable-keys", "--linearizable-keys does not apply"),
         ("--model set -c staleness", "registers"),
         ("--checker linearizable", "--model NAME -c linearizable"),
         ("--checker stats --initial 0", "has no initial state"),
@@ -256,4 +255,119 @@ fn a_run_records_its_initial_state_for_later_checks() {
     check(&dir, "stored/latest --initial null").with_code(1);
     check(&dir, "stored/latest").with_code(0);
     assert_output(finish(stormglass(["run", "raft-kv", "--initial", "1"])), 254, "always starts empty");
+}
+
+#[test]
+fn a_flag_that_no_checker_uses_is_ignored_with_a_warning() {
+    let dir = TestDir::new();
+    dir.file("h", &serial("write 1 1; read null 1"));
+    for flag in ["--prove", "--wfr-keys", "--negative-balances", "--max-k 2", "--anomalies G0"] {
+        let name = flag.split(' ').next().unwrap();
+        assert_output(
+            check(&dir, &format!("h --model register {flag}")),
+            0,
+            &format!("warning: {name} does not"),
+        );
+    }
+    assert_output(check(&dir, "h --model register --opt cas=false"), 254, "--opt does not apply");
+    // The workload is stricter than the checker of the same name.
+    dir.file("set", &serial("add 1 1; read null []; read null [1]"));
+    check(&dir, "set -w set --prove").with_code(1);
+}
+
+#[test]
+fn a_run_and_its_exported_history_get_the_checks_of_its_workload() {
+    let dir = TestDir::new();
+    for (run, workload, options, code) in [
+        (
+            "commit -f kill,partition --fault-interval 500ms -t 5s -r 200 --opt settle=0",
+            "atomic-commit",
+            "",
+            1,
+        ),
+        ("multi-leader -f partition -t 4s -r 100", "set", " --opt promise=causal", 0),
+    ] {
+        let words = format!("run {run} -w {workload} --backend simulated --seed 1 --out {workload}");
+        let mut command = stormglass(words.split(' '));
+        command.current_dir(dir.path());
+        finish(command).with_code(code);
+        let named = check(&dir, &format!("{workload}/latest -w {workload} --json")).with_code(code).json();
+        assert!(named["plan"].get("check").is_none());
+        let exported =
+            check(&dir, &format!("{workload}/latest/history.jsonl -w {workload}{options}")).with_code(code);
+        assert!(!exported.stderr.contains("not checked"), "{}", exported.stderr);
+        if workload == "set" {
+            check(&dir, "set/latest -c per-element").with_code(1);
+        }
+    }
+}
+
+#[test]
+fn a_file_gets_every_check_of_its_workload_or_a_note() {
+    let dir = TestDir::new();
+    let listing =
+        |outcome: &str| format!(r#"[{{"txn":1,"outcome":"committed"}},{{"txn":2,"outcome":"{outcome}"}}]"#);
+    for (operations, code, text) in [
+        (format!("commit 1 1; outcome null {}", listing("prepared")), 1, "still \"prepared\""),
+        (format!("commit 1 1; outcome null {}", listing("ABORTED")), 0, "VALID"),
+        (format!("commit 2 2; outcome null {}", listing("ABORTED")), 1, "aborted"),
+        (r#"commit 1 1; outcome 1 {"txn":1,"outcome":"committed"}"#.to_owned(), 0, "were not checked"),
+        (r#"commit 1 1; outcome 1 {"txn":1,"outcome":false}"#.to_owned(), 254, "needs"),
+    ] {
+        dir.file("h", &serial(&operations));
+        assert_output(check(&dir, "h -w atomic-commit"), code, text);
+    }
+    dir.file("h", &serial("write 7 1; watch null [[1,7]]"));
+    assert_output(check(&dir, "h -w watch"), 0, "not checked: that every watcher received the last write");
+}
+
+#[test]
+fn every_listed_level_is_a_promise() {
+    let dir = TestDir::new();
+    let read = |value| format!(r#"txn [["r",1,null]] [["r",1,{value}]]"#);
+    let write = |f, value| format!(r#"txn [["{f}",1,{value}]] [["{f}",1,{value}]]"#);
+    for (workload, f, seen) in [("rw-register", "w", "1"), ("append", "append", "[1]")] {
+        dir.file("right", &serial(&format!("{}; {}", write(f, 1), read(seen))));
+        for level in checkers::registry::TRANSACTION_CONSISTENCY {
+            check(&dir, &format!("right -w {workload} --opt promise={}", level.name)).with_code(0);
+        }
+        dir.file("wrong", &serial(&format!("{}; {}", write(f, 1), read("null"))));
+        check(&dir, &format!("wrong -w {workload} --opt promise=causal")).with_code(1);
+        check(&dir, &format!("wrong -w {workload} -c pram")).with_code(1);
+        check(&dir, &format!("wrong -w {workload} -c serializable")).with_code(0);
+    }
+}
+
+#[test]
+fn unusual_shapes_are_understood_or_refused() {
+    let dir = TestDir::new();
+    let send = r#"send {"key":7,"message":1} 0; send {"key":7,"message":2} 1"#;
+    let last = r#"poll {"key":7,"from":0,"pass":"last"}"#;
+    let transfer = r#"transfer {"from":0,"to":1,"amount":3} null"#;
+    for (words, operations, code, text) in [
+        ("--model register", "set 1 1; set 2 2; get null 1", 1, "stale"),
+        ("-w rw-register", r#"txn [["W",1,1]] [["W",1,1]]; txn [["R",1,null]] [["R",1,1]]"#, 0, "VALID"),
+        (
+            "-w kafka",
+            &format!(r#"{send}; poll {{"key":7,"from":0}} [[0,1],[1,2]]; {last} []"#),
+            1,
+            "final poll",
+        ),
+        ("-w kafka", &format!(r#"{send}; poll {{"key":7,"from":0}} [[1,2]]"#), 1, "message 1"),
+        ("-w kafka", &format!(r#"{send}; poll {{"key":7,"from":"0"}} []"#), 254, "offset"),
+        ("-w lock", "acquire null false", 254, "record a refusal as `fail`"),
+        ("--model mutex", "acquire null false", 254, "as `fail`"),
+        ("-w lock", r#"acquire {"mode":"r"} null"#, 254, "`read` or `write`"),
+        ("--checker watch", r#"watch {"from":"3"} []"#, 254, "an integer"),
+        ("--checker watch", r#"write 7 3; watch {"from":9} [[3,7]]"#, 1, "from before its start"),
+        (
+            "--checker bank",
+            &format!("read null [50,0]; {transfer}; read null [47,0]; read null [47,0]"),
+            1,
+            "sum to 47 instead of 50",
+        ),
+    ] {
+        dir.file("h", &serial(operations));
+        assert_output(check(&dir, &format!("h {words}")), code, text);
+    }
 }

@@ -5,7 +5,7 @@ use checkers::model::DecodeError;
 use checkers::{Checker, History};
 use serde_json::Value as Json;
 use workloads::Workload;
-use workloads::checks::{CheckerOptions, Selection, SelectionError, is_checker};
+use workloads::checks::{CheckerOptions, Selection, SelectionError, is_checker, left_out};
 
 use super::custom;
 use super::flags::{self, Group};
@@ -13,9 +13,10 @@ use crate::cli::args::CheckArgs;
 use crate::cli::options::CheckOptions;
 use crate::plan::{PlanError, workload_by_name, workload_option};
 
-type Checkers = Vec<Box<dyn Checker>>;
+pub(super) type Checkers = Vec<Box<dyn Checker>>;
 
 const PER_KEY: &str = "per-key-";
+const ISOLATION: &str = "isolation";
 
 /// The selected checkers.
 pub(super) struct Chosen {
@@ -24,6 +25,12 @@ pub(super) struct Chosen {
     pub(super) checkers: Checkers,
     /// Whether the chosen model has keys.
     keyed: bool,
+    /// Whether they are a workload's, rather than a model's or a single checker.
+    pub(super) is_workload: bool,
+    /// The checks of the workload that this history does not get.
+    pub(super) left_out: Vec<String>,
+    /// A warning for each flag that none of the checkers uses.
+    pub(super) ignored: Vec<String>,
 }
 
 impl Chosen {
@@ -64,25 +71,43 @@ fn missing_key(history: &History, understood: bool) -> Option<DecodeError> {
     })
 }
 
-/// Builds the checkers that the flags select, defaulting to the workload in `plan`. Rejects flags that
-/// none of those checkers uses.
-pub(super) fn choose(args: &CheckArgs, options: &CheckOptions, plan: &Json) -> Result<Chosen, PlanError> {
-    let mut choice = Choice { args, options, taken: vec![Group::General], selection: selection(args) };
+/// Builds the checkers that the flags select, defaulting to the workload in `plan`. `is_exported` says
+/// that the history is a file that a run recorded.
+pub(super) fn choose(
+    args: &CheckArgs,
+    options: &CheckOptions,
+    plan: &Json,
+    is_exported: bool,
+) -> Result<Chosen, PlanError> {
+    let mut choice = Choice {
+        args,
+        options,
+        taken: vec![Group::General],
+        translated: Vec::new(),
+        selection: Selection::new(checker_options(args)),
+        left_out: Vec::new(),
+    };
+    let of_run = plan["workload"].as_str();
     let (name, checkers) = match (
         custom::select(args, plan)?,
         &args.model,
         &args.checker,
-        &args.workload,
-        plan["workload"].as_str(),
+        args.workload.as_deref().or(of_run),
     ) {
         (Some(custom), ..) => {
             choice.taken.push(Group::Workload);
-            (format!("workload `{}`", custom.workload.name()), custom::checkers(custom, &options.opt, plan)?)
+            let name = format!("workload `{}`", custom.workload.name());
+            let (checkers, left_out) = custom::checkers(custom, &options.opt, plan, is_exported)?;
+            choice.left_out = left_out;
+            (name, checkers)
         }
         (_, Some(model), ..) => (format!("model `{model}`"), choice.of_model(model)?),
-        (_, _, Some(checker), ..) => (format!("checker `{checker}`"), choice.of_checker(checker)?),
-        (.., Some(workload), _) => (format!("workload `{workload}`"), choice.of_workload(workload)?),
-        (.., Some(workload)) => (format!("workload `{workload}`"), choice.of_plan(workload, plan)?),
+        (_, _, Some(checker), _) => (format!("checker `{checker}`"), choice.of_checker(checker)?),
+        (.., Some(workload)) => {
+            let own_plan = Some(plan).filter(|_| of_run == Some(workload));
+            let is_recorded = own_plan.is_some() || is_exported;
+            (format!("workload `{workload}`"), choice.of_workload(workload, own_plan, is_recorded)?)
+        }
         (.., None) => {
             return Err(PlanError::Bad(
                 "specify what to check: --workload NAME, --model NAME or --checker NAME (see \
@@ -91,19 +116,35 @@ pub(super) fn choose(args: &CheckArgs, options: &CheckOptions, plan: &Json) -> R
             ));
         }
     };
-    if let Some(flag) = flags::given(args, options).iter().find(|flag| !choice.uses(flag)) {
-        let (flag, purpose) = (flag.name, flag.group.purpose());
-        return Err(PlanError::Bad(format!(
-            "{flag} does not apply to this check of the {name}; it is for {purpose}"
-        )));
+    let mut ignored = Vec::new();
+    for flag in flags::given(args, options).iter().filter(|flag| !choice.uses(flag)) {
+        let purpose = flag.group.purpose();
+        let text = format!("{} does not apply to this check of the {name}; it is for {purpose}", flag.name);
+        // The other flags were accepted with any checker in 0.1.0, so scripts may still pass them.
+        if flag.group == Group::Workload {
+            return Err(PlanError::Bad(text));
+        }
+        ignored.push(text);
     }
+    ignored.dedup();
     for (flag, value) in [("--max-k", args.max_k), ("--group-size", args.group_size)] {
         if value == Some(0) {
             return Err(PlanError::Bad(format!("{flag} 0: the minimum is 1")));
         }
     }
     let keyed = args.model.as_ref().is_some_and(|model| model.starts_with(PER_KEY) || model == "kv");
-    Ok(Chosen { name, checkers, keyed })
+    let is_workload = choice.taken.contains(&Group::Workload);
+    Ok(Chosen { name, checkers, keyed, is_workload, left_out: choice.left_out, ignored })
+}
+
+/// Returns the checkers of a workload, and the checks that they leave out. Only a history that a run of
+/// this workload recorded is known to have its final phase.
+pub(super) fn for_origin(workload: &dyn Workload, is_recorded: bool) -> (Checkers, Vec<String>) {
+    if is_recorded {
+        (workload.checkers(), Vec::new())
+    } else {
+        (workload.checkers_of_others(), left_out(workload))
+    }
 }
 
 /// Builds checkers and records which flags they use.
@@ -111,66 +152,124 @@ struct Choice<'a> {
     args: &'a CheckArgs,
     options: &'a CheckOptions,
     taken: Vec<Group>,
+    /// The flags that were turned into options of the workload.
+    translated: Vec<&'static str>,
     selection: Selection,
+    left_out: Vec<String>,
 }
 
-impl<'a> Choice<'a> {
+impl Choice<'_> {
     fn uses(&self, flag: &flags::Flag) -> bool {
         let option = flag.name.trim_start_matches('-').replace('-', "_");
-        self.taken.contains(&flag.group) || self.selection.used().contains(&option.as_str())
-    }
-
-    fn take(&mut self, groups: &[Group]) -> &'a CheckArgs {
-        self.taken.extend(groups);
-        self.args
+        self.taken.contains(&flag.group)
+            || self.translated.contains(&flag.name)
+            || self.selection.used().contains(&option.as_str())
     }
 
     fn of_model(&mut self, model: &str) -> Result<Checkers, PlanError> {
         self.selection.of_model(model).map_err(plan_error)
     }
 
-    /// Builds the checkers of the run's workload with its recorded options, which may select the
-    /// guarantee.
-    fn of_plan(&mut self, name: &str, plan: &Json) -> Result<Checkers, PlanError> {
-        let mut workload = workload_by_name(name)?;
-        let options = plan["workload_options"].as_array().into_iter().flatten();
-        for (name, value) in options.filter_map(|option| option.as_str()?.split_once('=')) {
-            workload.set(name, value).map_err(|reason| PlanError::Bad(format!("plan.json: {reason}")))?;
-        }
-        Ok(self.configured(workload)?.checkers())
-    }
-
-    fn of_workload(&mut self, name: &str) -> Result<Checkers, PlanError> {
-        // The flags of a checker select it over the workload of the same name.
-        let given = flags::given(self.args, self.options);
-        if is_checker(name)
-            && given.iter().any(|flag| !matches!(flag.group, Group::General | Group::Workload))
-        {
-            return self.of_checker(name);
-        }
-        match workload_by_name(name) {
-            Ok(workload) => Ok(self.configured(workload)?.checkers_of_others()),
-            Err(_) if is_checker(name) => self.of_checker(name),
-            Err(unknown) => Err(unknown),
-        }
-    }
-
-    fn configured(&mut self, mut workload: Box<dyn Workload>) -> Result<Box<dyn Workload>, PlanError> {
-        self.take(&[Group::Workload]);
-        for text in &self.options.opt {
-            let set = text.split_once('=').ok_or_else(|| format!("write name=value, not `{text}`"));
-            set.and_then(|(name, value)| workload.set(workload_option(workload.as_ref(), name), value))
-                .map_err(|reason| PlanError::Bad(format!("--opt: {reason}")))?;
-        }
-        Ok(workload)
-    }
-
     fn of_checker(&mut self, name: &str) -> Result<Checkers, PlanError> {
         self.selection.of_checker(name).map_err(plan_error)
     }
+
+    /// Builds the checkers of a workload. `plan` is that of a run of it, whose options may select the
+    /// guarantee.
+    fn of_workload(
+        &mut self,
+        name: &str,
+        plan: Option<&Json>,
+        is_recorded: bool,
+    ) -> Result<Checkers, PlanError> {
+        let mut workload = match workload_by_name(name) {
+            Err(_) if is_checker(name) => return self.of_checker(name),
+            workload => workload?,
+        };
+        let given = flags::given(self.args, self.options);
+        let has = |groups: &[Group]| given.iter().any(|flag| groups.contains(&flag.group));
+        // For another tool's history, the flags of a checker select it over the workload of the same name.
+        let is_checker_meant = match name {
+            "rw-register" => has(&[Group::Consistency]),
+            "bank" => has(&[Group::Bank]) && !has(&[Group::Consistency]),
+            "long-fork" => has(&[Group::LongFork]) && !has(&[Group::Consistency]),
+            _ => false,
+        };
+        if is_checker_meant && !is_recorded && !has(&[Group::Workload]) {
+            return self.of_checker(name);
+        }
+        self.taken.push(Group::Workload);
+        let isolation = self.configure(workload.as_mut(), plan)?;
+        let searched = has(&[Group::Anomalies, Group::Prove]);
+        let checker = match name {
+            "append" if searched => Some("list-append"),
+            "rw-register" if searched || has(&[Group::KeyOrder]) => Some(name),
+            _ => None,
+        };
+        if let Some(checker) = checker {
+            let mut options = checker_options(self.args);
+            if options.consistency.is_empty() {
+                options.consistency.extend(isolation.iter().flat_map(|it| it.split('+')).map(str::to_owned));
+            }
+            self.selection = Selection::new(options);
+            return self.of_checker(checker);
+        }
+        self.translate(workload.as_mut(), &given)?;
+        if name == "register" && has(&[Group::Consistency]) && !self.translated.contains(&"--consistency") {
+            return self.of_model("per-key-cas-register");
+        }
+        let (checkers, left_out) = for_origin(workload.as_ref(), is_recorded);
+        self.left_out = left_out;
+        Ok(checkers)
+    }
+
+    /// Applies the run's options and then those of `--opt`. Returns the isolation level, if they name one.
+    fn configure(
+        &self,
+        workload: &mut dyn Workload,
+        plan: Option<&Json>,
+    ) -> Result<Option<String>, PlanError> {
+        let recorded = plan.and_then(|plan| plan["workload_options"].as_array()).into_iter().flatten();
+        let recorded = recorded.filter_map(Json::as_str).map(|text| ("plan.json", text));
+        let mut isolation = None;
+        for (origin, text) in recorded.chain(self.options.opt.iter().map(|text| ("--opt", text.as_str()))) {
+            let bad = |reason| PlanError::Bad(format!("{origin}: {reason}"));
+            let (name, value) =
+                text.split_once('=').ok_or_else(|| bad(format!("write name=value, not `{text}`")))?;
+            let name = workload_option(workload, name);
+            workload.set(name, value).map_err(bad)?;
+            if name == ISOLATION {
+                isolation = Some(value.to_owned());
+            }
+        }
+        Ok(isolation)
+    }
+
+    /// Applies the flags that mean the same as an option of the workload.
+    fn translate(&mut self, workload: &mut dyn Workload, given: &[flags::Flag]) -> Result<(), PlanError> {
+        for flag in given {
+            let (option, value) = match flag.name {
+                "--consistency" => (workload_option(workload, "promise"), self.args.consistency.join("+")),
+                "--total-amount" => ("total", flag.value.clone()),
+                "--negative-balances" => ("negative-balances", true.to_string()),
+                "--group-size" => ("group-size", flag.value.clone()),
+                _ => continue,
+            };
+            if !workload.settings().iter().any(|setting| setting.name == option) {
+                continue;
+            }
+            match workload.set(option, &value) {
+                Ok(()) => self.translated.push(flag.name),
+                // Most consistency models are no promise of a workload.
+                Err(_) if option == "promise" => {}
+                Err(reason) => return Err(PlanError::Bad(format!("{}: {reason}", flag.name))),
+            }
+        }
+        Ok(())
+    }
 }
 
-fn selection(args: &CheckArgs) -> Selection {
+fn checker_options(args: &CheckArgs) -> CheckerOptions {
     let mut options = CheckerOptions::default();
     options.consistency.clone_from(&args.consistency);
     options.anomalies.clone_from(&args.anomalies);
@@ -183,7 +282,7 @@ fn selection(args: &CheckArgs) -> Selection {
     options.group_size = args.group_size;
     options.max_k = args.max_k;
     options.max_stale = args.max_stale;
-    Selection::new(options)
+    options
 }
 
 fn plan_error(error: SelectionError) -> PlanError {
@@ -202,7 +301,8 @@ mod tests {
     use crate::cli::CommandLine;
     use crate::cli::args::Command;
 
-    /// Each flag and the checkers that accept it.
+    const WITH_ISOLATION: &str = "append bank long-fork monotonic rw-register write-skew";
+    /// Each flag and the checkers that use it.
     const FLAGS: [(&str, &str); 12] = [
         ("--consistency=serializable", "list-append rw-register closed-predicate"),
         ("--anomalies=G0", "list-append rw-register closed-predicate"),
@@ -215,17 +315,18 @@ mod tests {
         ("--group-size=2", "long-fork"),
         ("--max-k=2", "staleness"),
         ("--max-stale=1s", "staleness"),
-        ("--opt=isolation=serializable", "append bank long-fork monotonic rw-register write-skew"),
+        ("--opt=isolation=serializable", WITH_ISOLATION),
     ];
 
-    fn chosen(words: &str) -> Result<Chosen, PlanError> {
+    /// Returns the checkers, or `None` if a flag is refused or ignored.
+    fn chosen(words: &str) -> Option<Chosen> {
         let line = CommandLine::try_parse_from(format!("stormglass check file {words}").split(' ')).unwrap();
         let Command::Check(args) = &line.command else { unreachable!() };
-        choose(args, &line.check, &Json::Null)
+        choose(args, &line.check, &Json::Null, false).ok().filter(|chosen| chosen.ignored.is_empty())
     }
 
     #[test]
-    fn each_flag_is_accepted_only_by_its_checkers() {
+    fn each_flag_is_used_only_by_its_checkers() {
         let checkers = CHECKERS
             .iter()
             .flat_map(|listed| [("--checker=", listed.name), ("--checker=per-key-", listed.name)]);
@@ -234,12 +335,13 @@ mod tests {
         for (kind, name) in checkers.chain(models).chain(workloads) {
             for (flag, takers) in FLAGS {
                 let words = format!("{kind}{name} {flag}");
-                let applies = kind == "--workload=" || !flag.starts_with("--opt");
-                assert_eq!(
-                    chosen(&words).is_ok(),
-                    applies && takers.split(' ').any(|taker| taker == name),
-                    "{words}"
-                );
+                let takes = |takers: &str, name| takers.split(' ').any(|taker| taker == name);
+                let expected = match (kind == "--workload=", flag) {
+                    (true, "--consistency=serializable") => takes(WITH_ISOLATION, name),
+                    (true, _) => takes(takers, name) || name == "append" && takes(takers, "list-append"),
+                    (false, _) => takes(takers, name) && !flag.starts_with("--opt"),
+                };
+                assert_eq!(chosen(&words).is_some(), expected, "{words}");
             }
         }
     }
@@ -258,10 +360,10 @@ mod tests {
 
     #[test]
     fn the_consistency_level_decides_which_flags_apply() {
-        assert!(chosen("--model=register -c sequential --max-k=2").is_err());
-        assert!(chosen("--model=register -c sequential,staleness --max-k=2").is_ok());
-        assert!(chosen("-w rw-register -c repeatable-read --prove").is_err());
-        assert!(chosen("-w rw-register -c causal-memory --wfr-keys").is_err());
+        assert!(chosen("--model=register -c sequential --max-k=2").is_none());
+        assert!(chosen("--model=register -c sequential,staleness --max-k=2").is_some());
+        assert!(chosen("-w rw-register -c repeatable-read --prove").is_none());
+        assert!(chosen("-w rw-register -c causal-memory --wfr-keys").is_none());
         assert_eq!(chosen("-w rw-register -c causal-memory --anomalies=G0").unwrap().checkers.len(), 2);
     }
 }

@@ -1,9 +1,9 @@
 //! Builds the checkers of a workload from a file or from a stored run.
 
-use checkers::Checker;
 use serde_json::Value as Json;
 use workloads::Workload;
 
+use super::choice::{Checkers, for_origin};
 use crate::cli::args::CheckArgs;
 use crate::plan::{PlanError, workload_option};
 use crate::workload::Custom;
@@ -21,12 +21,14 @@ pub(super) fn select(args: &CheckArgs, plan: &Json) -> Result<Option<Custom>, Pl
     }
 }
 
-/// Applies the run's options and then those of `--opt`, and returns the checkers.
+/// Applies the run's options and then those of `--opt`, and returns the checkers with the checks that they
+/// leave out. `is_exported` says that a run recorded the history file.
 pub(super) fn checkers(
     mut custom: Custom,
     typed: &[String],
     plan: &Json,
-) -> Result<Vec<Box<dyn Checker>>, PlanError> {
+    is_exported: bool,
+) -> Result<(Checkers, Vec<String>), PlanError> {
     let is_of_run = custom.is_of(plan);
     let recorded = plan["workload_options"].as_array().filter(|_| is_of_run).into_iter().flatten();
     let recorded = recorded.filter_map(Json::as_str).map(|text| ("plan.json", text));
@@ -48,6 +50,6 @@ pub(super) fn checkers(
         }
     }
     custom.find(custom.workload.checker_programs())?;
-    let named = if is_of_run { custom.workload.checkers() } else { custom.workload.checkers_of_others() };
-    Ok(custom.with_programs(named, plan))
+    let (named, left_out) = for_origin(&custom.workload, is_of_run || is_exported);
+    Ok((custom.with_programs(named, plan), left_out))
 }

@@ -9,6 +9,7 @@ use checkers::formats::{self, DETECT_BYTES, Format, FormatError, charset};
 use checkers::jsonl::ReadError;
 use results::store::file as stored;
 
+use crate::cli::args::CheckArgs;
 use crate::output;
 
 mod compressed;
@@ -86,6 +87,18 @@ pub fn read(path: &Path, format: Option<Format>) -> Result<History, Box<dyn std:
         output::err(format_args!("warning: {shown}: {warning}"));
     }
     Ok(history)
+}
+
+/// Gives the operations on registers their usual names, by which violations are named and explained.
+pub(super) fn fit_names(mut history: History, args: &CheckArgs) -> History {
+    let name = args.model.as_ref().or(args.checker.as_ref()).or(args.workload.as_ref());
+    let name = name.map_or("", |name| name.trim_start_matches("per-key-"));
+    if matches!(name, "register" | "cas-register" | "staleness") {
+        for (other, usual) in [("get", "read"), ("set", "write"), ("put", "write")] {
+            history.rename_function(other, usual);
+        }
+    }
+    history
 }
 
 /// Returns a hint for an error that a different `--format` may avoid.

@@ -1,4 +1,4 @@
-//! The checker-specific flags of `check`. A flag is rejected if no selected checker uses it.
+//! The checker-specific flags of `check`. A flag that no selected checker uses gets a warning.
 
 use crate::cli::args::CheckArgs;
 use crate::cli::options::CheckOptions;
@@ -19,7 +19,7 @@ pub(super) enum Group {
 }
 
 impl Group {
-    /// Describes what the flags apply to, for error messages.
+    /// Describes what the flags apply to, for messages.
     pub(super) fn purpose(self) -> &'static str {
         match self {
             Group::Consistency => "models and transactions (list-append, rw-register, closed-predicate)",
@@ -41,7 +41,7 @@ impl Group {
 pub(super) struct Flag {
     pub(super) name: &'static str,
     pub(super) group: Group,
-    value: String,
+    pub(super) value: String,
 }
 
 impl Flag {

@@ -10,6 +10,8 @@ use checkers::formats::Format;
 use checkers::initial::Initial;
 use results::compose::RunError;
 use results::coverage::Requirements;
+use results::nemesis::NemesisLog;
+use results::nemesis::events::phase;
 use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::RunDir;
@@ -41,6 +43,8 @@ type AnyError = Box<dyn std::error::Error>;
 
 /// The field of `plan` in the results that lists the flags of a check. A run's original results lack it.
 pub(super) const CHECK_FLAGS_FIELD: &str = "check";
+/// The field of `plan` in the results that lists the workload's checks that were not made.
+const LEFT_OUT_FIELD: &str = "left_out";
 /// The default of `--check-limit`. With less time a check may find less evidence than the run has stored.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(5 * 60);
 
@@ -76,6 +80,8 @@ struct Subject {
     chosen: Chosen,
     plan: Json,
     run: Option<RunDir>,
+    /// Whether the history is judged as a run: it must have finished, and have had enough service.
+    is_run: bool,
     /// The results stored in the run.
     stored: Option<RunResults>,
 }
@@ -93,18 +99,21 @@ impl Subject {
         }
         let history = stored.history.ok_or("this run has no history.jsonl, so there is nothing to check")?;
         let plan = stored.plan.unwrap_or_default();
-        let chosen = choose(args, options, &plan)?;
-        Ok(Subject { path: args.path.clone(), history, chosen, plan, run: Some(run), stored: stored.results })
+        let chosen = choose(args, options, &plan, false)?;
+        let (path, run) = (args.path.clone(), Some(run));
+        Ok(Subject { path, history, chosen, plan, run, is_run: true, stored: stored.results })
     }
 
     fn of_file(args: &CheckArgs, options: &CheckOptions, path: PathBuf) -> Result<Self, AnyError> {
-        let history = file::fit_keys(file::read(&path, args.format)?, args)?;
+        let history = file::fit_names(file::fit_keys(file::read(&path, args.format)?, args)?, args);
+        let is_exported = NemesisLog::of(&history).phases.iter().any(|it| it.name == phase::LOAD);
         let mut plan = json!({"file": path.file_name().map(|name| name.to_string_lossy())});
         if !history.warnings().is_empty() {
             plan["warnings"] = json!(history.warnings());
         }
-        let chosen = choose(args, options, &plan)?;
-        Ok(Subject { path, history, chosen, plan, run: None, stored: None })
+        let chosen = choose(args, options, &plan, is_exported)?;
+        let is_run = is_exported && chosen.is_workload;
+        Ok(Subject { path, history, chosen, plan, run: None, is_run, stored: None })
     }
 
     /// Returns the initial state from `--initial` or from the run, after verifying that the checkers
@@ -137,10 +146,24 @@ impl Subject {
     /// Runs the checkers, writes and prints the results, and returns the exit code.
     fn check(self, args: &CheckArgs, options: &CheckOptions, junit: &JunitFile) -> Result<u8, AnyError> {
         let initial = self.validated_initial(options)?;
-        let Subject { path, history, chosen, plan, run, stored } = self;
+        let Subject { path, history, chosen, mut plan, run, is_run, stored } = self;
+        for warning in &chosen.ignored {
+            output::err(format_args!("warning: {}", visible(warning)));
+        }
+        if !chosen.left_out.is_empty() {
+            let (name, checks) = (visible(&chosen.name), chosen.left_out.join("; "));
+            output::err(format_args!(
+                "note: no run of the {name} recorded this history; not checked: {checks}"
+            ));
+            if let Json::Object(plan) = &mut plan {
+                plan.insert(LEFT_OUT_FIELD.to_owned(), json!(chosen.left_out));
+            }
+        }
         let outputs = Outputs { args, options, run: run.as_ref() };
         outputs.validate(&path)?;
-        let check_flags: Vec<String> = flags::given(args, options).iter().map(flags::Flag::to_arg).collect();
+        let is_default = |flag: &flags::Flag| flag.name == "--workload" && plan["workload"] == flag.value;
+        let given = flags::given(args, options).into_iter().filter(|flag| !is_default(flag));
+        let check_flags: Vec<String> = given.map(|flag| flag.to_arg()).collect();
         let is_original_check =
             check_flags.is_empty() && args.check_limit >= DEFAULT_LIMIT && !outputs.has_dir();
         let detail =
@@ -154,7 +177,7 @@ impl Subject {
             history: &history,
             checkers: chosen.checkers,
             demands: if run.is_some() { Requirements::of_run(classes) } else { Requirements::of_file() },
-            is_run: run.is_some(),
+            is_run,
             trouble: failure.map_or(RunError::None, |reason| RunError::Failed(reason.to_owned())),
             limit: args.check_limit,
             seed: plan["seed"].as_u64(),
