@@ -129,6 +129,21 @@ impl<'t> ValueRef<'t> {
         std::str::from_utf8(text).ok()
     }
 
+    /// Returns the first number in this value that a reader kept as text because it is too wide. A checker
+    /// that calculates with numbers must reject it, and not take it for text or for a missing number.
+    pub(crate) fn wide_number(self) -> Option<&'t str> {
+        match self.view() {
+            View::Str(text) => {
+                let is_numeric = text.bytes().all(|byte| byte.is_ascii_digit() || b"-.e".contains(&byte));
+                let digits = text.bytes().filter(u8::is_ascii_digit).count();
+                let is_number = || text.parse::<i64>().is_err() && text.parse::<f64>().is_ok();
+                (is_numeric && digits > f64::DIGITS as usize && is_number()).then_some(text)
+            }
+            View::List(mut items) | View::Map(Entries(mut items)) => items.find_map(ValueRef::wide_number),
+            _ => None,
+        }
+    }
+
     /// Returns the bytes of a string of at most 255 bytes, without UTF-8 validation.
     #[inline]
     pub(crate) fn as_short_text(self) -> Option<&'t [u8]> {

@@ -17,6 +17,7 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 mod error;
 pub(crate) mod fast_path;
+mod wide;
 
 pub use error::ReadError;
 use fast_path::RecentNames;
@@ -198,7 +199,8 @@ fn read_fast_lines(
 }
 
 fn parse_line(text: &[u8], line: usize, expected: u64) -> Result<Event, ReadError> {
-    let mut json = serde_json::Deserializer::from_slice(text);
+    let text = wide::spell_exactly(text);
+    let mut json = serde_json::Deserializer::from_slice(&text);
     let syntax = |error: serde_json::Error| {
         let reason = error.to_string();
         // serde_json adds its own position, which counts from the start of this line.
@@ -439,7 +441,7 @@ mod tests {
             (format!("{one}\n{}", &rest[..20]), "line 2: the file is cut off"),
             (one.replace("\"time\":1,", "") + "\n", "line 1, column 68: missing field `time`"),
             (one.replace(":0,\"type", ":-1,\"type") + "\n", "invalid type: integer `-1`, expected a process"),
-            (one.replace('7', "99999999999999999999") + "\n", "does not fit in 64 bits"),
+            (one.replace('7', "1e19") + "\n", "may have been rounded"),
             (one.replace("\"invoke\"", "\"started\"") + "\n", "unknown variant `started`"),
             (
                 GOOD.replace("\"time\":3", "\"time\":1"),
@@ -480,6 +482,8 @@ mod tests {
             "123456789012345678",
             "9223372036854775807",
             "9223372036854775808",
+            "[-9223372036854775809,\"\\\"\",99999999999999999999]",
+            "17000000000000000.010",
             "\"\"",
             "\"a b\"",
             "\"\u{e9}\"",

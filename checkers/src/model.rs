@@ -304,6 +304,19 @@ impl<S> Debug for DeadStates<S> {
     }
 }
 
+/// Rejects a history that may increment a wide number. A model sees text in its place, and would take the
+/// increment for a violation.
+pub(crate) fn reject_wide_sums(history: &History) -> Result<(), DecodeError> {
+    if !history.names().any(|name| name.starts_with("increment")) {
+        return Ok(());
+    }
+    let mut events = history.events().enumerate().filter(|(_, event)| !event.process.is_nemesis());
+    events.try_for_each(|(position, event)| {
+        let wide = event.value.as_pair().map_or(event.value, |(_, value)| value).wide_number();
+        wide.map_or(Ok(()), |number| Err(DecodeError { position, problem: crate::text::too_wide(number) }))
+    })
+}
+
 /// How an operation changes the state. See [`Model::effect`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect<S> {

@@ -32,7 +32,7 @@ pub enum Value {
     Nil,
     /// A boolean.
     Bool(bool),
-    /// A 64-bit integer. Readers reject larger integers instead of rounding them.
+    /// A 64-bit integer. Readers convert a wider number to its decimal text instead of rounding it.
     Int(i64),
     /// A number with a fractional part. Readers convert whole numbers to [`Int`](Value::Int), because
     /// some clients write 1 and read back 1.0.
@@ -346,12 +346,14 @@ impl<'de> Visitor<'de> for ValueVisitor {
         Ok(Value::Int(n))
     }
     fn visit_u64<E: de::Error>(self, n: u64) -> Result<Value, E> {
-        i64::try_from(n).map(Value::Int).map_err(|_| too_large(n))
+        Ok(n.into())
     }
     fn visit_f64<E: de::Error>(self, x: f64) -> Result<Value, E> {
         // serde_json turns integers beyond 64 bits into floats; two of them could become equal.
         if x.fract() == 0.0 && x.abs() >= 9_223_372_036_854_775_808.0 {
-            return Err(too_large(x));
+            return Err(E::custom(format_args!(
+                "a number as large as {x:e} may have been rounded; write it as text"
+            )));
         }
         Ok(x.into())
     }
@@ -377,10 +379,6 @@ impl<'de> Visitor<'de> for ValueVisitor {
         }
         Ok(Value::Map(entries.into()))
     }
-}
-
-fn too_large<E: de::Error>(number: impl fmt::LowerExp) -> E {
-    E::custom(format_args!("an integer as large as {number:e} does not fit in 64 bits; write it as text"))
 }
 
 #[cfg(test)]

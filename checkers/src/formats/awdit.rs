@@ -113,7 +113,6 @@ mod tests {
             ("w 0 1\nx 1 2\n", "line 2, column 1: expected `w KEY VALUE`"),
             ("w 0 1 2\n", "expected `w KEY VALUE`"),
             ("w a 1\n", "expected a key (an integer), not `a`"),
-            ("w 0 99999999999999999999\n", "does not fit in 64 bits"),
         ] {
             let error = read(text.as_bytes()).map(|history| history.len()).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}\nshould contain\n{expected}");

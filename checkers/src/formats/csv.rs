@@ -18,15 +18,16 @@
 //!
 //! | column | meaning |
 //! |---|---|
-//! | `process` or `client` | a number, or `nemesis`. Without this column, each operation gets its own process |
+//! | `process` or `client` | a number, a name, or `nemesis`. Without this column, each operation gets its own process |
 //! | `f` or `op` | the function |
-//! | `value` | a number, `nil`, `[1 2]` or other EDN; anything else is a string. An empty cell is nil |
+//! | `value` | JSON or EDN, such as `3` or `[1 2]`; anything else is a string. An empty cell, `null` and `None` are nil |
 //! | `key` | optional: the value is then the pair `[key, value]` |
 //! | `type` | `invoke`, `ok`, `fail` or `info`; in a table of operations it defaults to `ok` |
+//! | `error`, `status`, `success`, `result` | decide the type of an operation without one. `result` may hold the answer instead |
 //! | `time` | nanoseconds or an RFC 3339 date; optional |
 //! | `start`, `end` | nanoseconds, or seconds if any value has a fraction. An operation without an end never completed. A start sorts before an equal end. An operation gets its own process if it starts just as another operation of its process starts or ends, or after one that never completed |
 //! | `index` | must not decrease |
-//! | `node`, `error`, others | stored with the event |
+//! | `node`, others | stored with the event |
 //!
 //! Quote a value that contains a comma, a quote, or leading or trailing spaces, and double the quotes
 //! inside it. In a table of operations, the value of a `read` or `get` is its result. For all other
@@ -40,23 +41,25 @@ use std::io::BufRead;
 
 use super::FormatError;
 use super::charset::BYTE_ORDER_MARK;
-use super::edn::text::Cursor;
 use super::events::{Events, Fields, ProcessField};
-use super::operation::Syntax;
 use super::source::{MAX_EVENT_BYTES, Source};
 use super::timestamp::{Timestamp, Unit};
+use super::words::{self, is_null};
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Process};
 use crate::hash::FastHash;
 use crate::history::{History, Lines};
-use crate::syntax::too_large;
 use crate::text::shortened;
 
 mod cells;
+mod outcomes;
 mod processes;
+mod values;
 
 use cells::{Cell, OPEN_QUOTE, RowError, cells};
+use outcomes::Outcomes;
 use processes::Processes;
+use values::NullWord;
 
 /// The maximum number of title and comment lines before the header.
 const MAX_TITLE_LINES: usize = 100;
@@ -193,8 +196,8 @@ struct Table {
     lines: Lines,
     /// The key of the latest invocation of each process.
     keys: HashMap<Process, Option<Vec<u8>>, FastHash>,
-    /// The first line with a value that other programs write for null.
-    null_word: Option<(usize, String)>,
+    null_word: NullWord,
+    outcomes: Outcomes,
     names: Vec<String>,
     columns: Vec<Column>,
     /// Whether rows are operations rather than events.
@@ -205,7 +208,6 @@ struct Table {
     unit: Unit,
     /// The next process number to assign if there is no process column.
     next_synthetic: u32,
-    bytes: Vec<u8>,
 }
 
 /// An operation that is buffered until all rows can be sorted by time.
@@ -261,7 +263,8 @@ impl Table {
             separator,
             lines: Lines::default(),
             keys: HashMap::default(),
-            null_word: None,
+            null_word: NullWord::default(),
+            outcomes: Outcomes::of(&names),
             names,
             columns,
             operations,
@@ -269,7 +272,6 @@ impl Table {
             rows: Vec::new(),
             unit: Unit::Nanoseconds,
             next_synthetic: 0,
-            bytes: Vec::new(),
         })
     }
 
@@ -304,16 +306,12 @@ impl Table {
         }
         let mut row = Cells::default();
         for (position, cell) in cells.iter().enumerate() {
-            self.cell(position, cell, &mut row).map_err(|reason| at((cell.0, reason)))?;
-            if self.columns[position] == Column::Value
-                && matches!(&*cell.1, "null" | "NULL" | "None" | "<nil>" | "NaN" | "NA" | "N/A")
-            {
-                self.null_word.get_or_insert_with(|| (line, cell.1.to_string()));
-            }
+            self.cell(position, cell, &mut row, line).map_err(|reason| at((cell.0, reason)))?;
         }
         if row.f.is_empty() {
             return Err(at((0, "this row has no function".into())));
         }
+        self.read_outcome(cells, &mut row, line).map_err(|reason| at((0, reason)))?;
         let f = self.events.name(&row.f).map_err(|error| FormatError::History { line, error })?;
         let node = match &row.node {
             Some(node) => Some(self.events.name(node).map_err(|error| FormatError::History { line, error })?),
@@ -323,7 +321,8 @@ impl Table {
             return self.operation(row, f, node, line);
         }
         self.complete_key(&mut row);
-        let value = self.pair(&row.key, &row.value).map_err(|reason| at((0, reason)))?;
+        let value = row.answer.as_ref().unwrap_or(&row.value);
+        let value = self.pair(&row.key, value).map_err(|reason| at((0, reason)))?;
         self.events.value().copy(ValueRef::new(&value));
         let fields = Fields {
             process: row.process,
@@ -338,6 +337,37 @@ impl Table {
         self.push(fields, line)
     }
 
+    /// Takes the answer and the type of a row from other columns if it lacks them.
+    fn read_outcome(&mut self, cells: &[Cell], row: &mut Cells, line: usize) -> Result<(), String> {
+        if row.event_type == Some(EventType::Invoke) || row.process == ProcessField::Known(Process::NEMESIS) {
+            return Ok(());
+        }
+        let value = self.columns.iter().position(|column| *column == Column::Value);
+        let value = value.filter(|_| !row.value.is_empty()).map_or("", |position| &*cells[position].1);
+        let answer = self.outcomes.answer(cells, &row.f, value)?;
+        let is_decided = row.event_type.is_none() && row.end.is_some();
+        if is_decided {
+            row.event_type = Some(self.outcomes.event_type(cells, &row.f, value, line)?);
+        }
+        let mut unused = answer;
+        if let Some(position) = unused.take_if(|_| row.value.is_empty()) {
+            row.answer = Some(values::parse(&cells[position].1)?);
+        }
+        // What was used is neither reported as ignored nor compared with the type.
+        let is_used =
+            |at: &usize| unused != Some(*at) && (answer == Some(*at) || is_decided && self.outcomes.has(*at));
+        if let Some(extra) = &mut row.extra {
+            for position in (0..cells.len()).filter(is_used) {
+                let text = extra.other.remove(&self.names[position]);
+                if extra.error.is_none() && row.event_type != Some(EventType::Ok) {
+                    extra.error = text;
+                }
+            }
+        }
+        row.extra.take_if(|extra| **extra == crate::Extra::default());
+        Ok(())
+    }
+
     /// Gives a completion with an empty key the key of its invocation.
     fn complete_key(&mut self, row: &mut Cells) {
         let (ProcessField::Known(process), Some(key)) = (row.process, &row.key) else { return };
@@ -350,18 +380,19 @@ impl Table {
         }
     }
 
-    fn cell(&mut self, position: usize, cell: &Cell, row: &mut Cells) -> Result<(), String> {
+    fn cell(&mut self, position: usize, cell: &Cell, row: &mut Cells, line: usize) -> Result<(), String> {
         let text = &*cell.1;
         let column = self.columns[position];
-        if text.is_empty() && !matches!(column, Column::Key) {
+        let is_text = matches!(column, Column::Key | Column::Value | Column::F);
+        if (text.is_empty() && column != Column::Key) || (!is_text && is_null(text)) {
             return Ok(());
         }
         match column {
-            Column::Process => row.process = ProcessField::Known(process(text)?),
-            Column::F => row.f = text.strip_prefix(':').unwrap_or(text).to_owned(),
-            Column::Value => row.value = self.value(text)?,
-            Column::Key => row.key = Some(self.value(text)?),
-            Column::Type => row.event_type = Some(event_type(text)?),
+            Column::Process => row.process = ProcessField::Known(self.events.clients.parse(text)?),
+            Column::F => row.f = words::function(text.strip_prefix(':').unwrap_or(text)).to_owned(),
+            Column::Value => row.value = self.null_word.parse(text, line)?,
+            Column::Key => row.key = Some(values::parse(text)?),
+            Column::Type => row.event_type = Some(words::event_type(text)?),
             Column::Time => {
                 if let Ok(time @ 0..) = text.parse::<i64>() {
                     row.time = Some(time as u64);
@@ -371,7 +402,7 @@ impl Table {
                 // `start` and `end` order a table of operations.
                 row.time = (!self.operations).then(|| self.events.time(stamp));
             }
-            Column::Index => row.index = Some(whole(text)?),
+            Column::Index => row.index = super::sessions::number(text, "an index")?.small(),
             Column::Start => row.start = Some(self.stamp(text)?),
             Column::End => row.end = Some(self.stamp(text)?),
             Column::Node => row.node = Some(text.to_owned()),
@@ -382,27 +413,6 @@ impl Table {
             }
         }
         Ok(())
-    }
-
-    /// Parses a cell as EDN. Invalid EDN and bare names become strings.
-    fn value(&mut self, text: &str) -> Result<Vec<u8>, String> {
-        self.bytes.clear();
-        let mut cursor = Cursor::new(text.as_bytes(), true);
-        let whole = cursor
-            .value(&mut ValueWriter::new(&mut self.bytes), 1)
-            // What EDN would skip as a comment, as in `a;b`, is part of a cell's text.
-            .is_ok_and(|()| text.as_bytes()[cursor.at()..].trim_ascii().is_empty());
-        if !whole {
-            // Treating an oversized number as a string would hide the overflow.
-            let digits = text.strip_prefix('-').unwrap_or(text);
-            let number = digits.bytes().all(|byte| byte.is_ascii_digit()) && !digits.starts_with('0');
-            if !digits.is_empty() && number {
-                return Err(too_large(text));
-            }
-            self.bytes.clear();
-            ValueWriter::new(&mut self.bytes).str(text).map_err(|error| error.to_string())?;
-        }
-        Ok(self.bytes.clone())
     }
 
     fn parse_time(&self, text: &str) -> Result<(Timestamp, bool), String> {
@@ -470,8 +480,8 @@ impl Table {
             }
         };
         let reads = matches!(&*row.f, "read" | "get" | "r");
-        let answer = self.pair(&row.key, &row.value).map_err(error)?;
-        let request = if reads { self.pair(&row.key, &[]).map_err(error)? } else { answer.clone() };
+        let answer = self.pair(&row.key, row.answer.as_ref().unwrap_or(&row.value)).map_err(error)?;
+        let request = self.pair(&row.key, if reads { &[] } else { &row.value }).map_err(error)?;
         self.rows.push(Row {
             line,
             process,
@@ -529,9 +539,7 @@ impl Table {
             self.push(fields, line)?;
         }
         let mut history = self.events.finish(self.lines)?;
-        history.file.warnings.extend(self.null_word.map(|(line, word)| {
-            format!("line {line}: the value `{word}` is read as text; for no value, leave the cell empty or write nil")
-        }));
+        history.file.warnings.extend(self.null_word.warning().into_iter().chain(self.outcomes.warning()));
         Ok(history)
     }
 }
@@ -542,6 +550,8 @@ struct Cells {
     process: ProcessField,
     f: String,
     value: Vec<u8>,
+    /// The answer, if it has its own column.
+    answer: Option<Vec<u8>>,
     key: Option<Vec<u8>>,
     event_type: Option<EventType>,
     time: Option<u64>,
@@ -550,41 +560,6 @@ struct Cells {
     index: Option<i64>,
     node: Option<String>,
     extra: Option<Box<crate::Extra>>,
-}
-
-fn process(text: &str) -> Result<Process, String> {
-    match text.strip_prefix(':').unwrap_or(text) {
-        "nemesis" => Ok(Process::NEMESIS),
-        number => {
-            number.parse().ok().or_else(|| integral(number)).and_then(Process::client).ok_or_else(|| {
-                format!(
-                    "a process must be a number from 0 to {} or nemesis, not `{}`",
-                    Process::MAX_CLIENT,
-                    shortened(text)
-                )
-            })
-        }
-    }
-}
-
-/// A whole number as spreadsheets and data frames may write it: `3.0`, `3E+00`.
-fn integral(text: &str) -> Option<u64> {
-    text.parse().ok().filter(|x: &f64| *x >= 0.0 && x.fract() == 0.0).map(|x| x as u64)
-}
-
-fn event_type(text: &str) -> Result<EventType, String> {
-    match text.strip_prefix(':').unwrap_or(text) {
-        "invoke" => Ok(EventType::Invoke),
-        "ok" => Ok(EventType::Ok),
-        "fail" => Ok(EventType::Fail),
-        "info" => Ok(EventType::Info),
-        word if word.bytes().any(|byte| byte.is_ascii_uppercase()) => event_type(&text.to_ascii_lowercase()),
-        _ => Err(format!("the type must be invoke, ok, fail or info, not `{}`", shortened(text))),
-    }
-}
-
-fn whole(text: &str) -> Result<i64, String> {
-    super::sessions::number(text, "an index")
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ use std::collections::HashMap;
 use std::io::BufRead;
 
 use super::FormatError;
-use super::sessions::{Access, Sessions, TransactionId, Zero, number};
+use super::sessions::{Access, Integer, Sessions, TransactionId, Zero, number};
 use super::source::Source;
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::hash::FastHash;
@@ -170,7 +170,7 @@ impl JsonReader {
                     at,
                     format!(
                         "`{}` is not an event; expected {{\"Read\":{{\"variable\":0,\"version\":1}}}}, the same with `Write`, \
-                         or [\"r\",0,1]; numbers fit in 64 bits",
+                         or [\"r\",0,1]",
                         shortened(&event.to_string())
                     ),
                 );
@@ -199,7 +199,7 @@ impl JsonReader {
             self.sessions.abort(id);
         }
         for access in accesses {
-            self.sessions.access(id, *access);
+            self.sessions.access(id, access.clone());
         }
         Ok(())
     }
@@ -229,12 +229,12 @@ fn access(event: ValueRef<'_>) -> Option<(Access, bool)> {
 }
 
 fn accessed(write: bool, key: ValueRef<'_>, version: ValueRef<'_>) -> Option<Access> {
-    let value = match version.as_int() {
+    let value = match Integer::of(version) {
         Some(version) => Some(version),
         None if version.is_nil() && !write => None,
         None => return None,
     };
-    Some(Access { write, key: key.as_int()?, value })
+    Some(Access { write, key: Integer::of(key)?, value })
 }
 
 /// Reads a history in dbcop's text format.
@@ -322,7 +322,7 @@ impl TextReader {
                     key
                 }
             };
-            self.sessions.access(transaction, Access { write, key, value });
+            self.sessions.access(transaction, Access { write, key: Integer::Small(key), value });
         }
         Ok(())
     }
@@ -371,7 +371,6 @@ mod tests {
             ("[1]", "column 2: expected a session"),
             ("[[1]]", "column 3: expected a transaction"),
             ("[[\n{\"events\":[1]}]]", "line 2, column 1: `1` is not an event"),
-            ("[[{\"events\":[[\"w\",0,99999999999999999999]]}]]", "does not fit in 64 bits"),
             ("[[]", "the file ends in the middle"),
             ("[[]] x", "column 6: expected the end of the file"),
         ] {

@@ -7,6 +7,7 @@ use super::FormatError;
 use super::order::Times;
 use super::source::Source;
 use super::timestamp::Timestamp;
+use super::words::Clients;
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Extra, Process};
 use crate::hash::FastHash;
@@ -75,6 +76,7 @@ pub(crate) struct Events {
     txn: Option<NameId>,
     /// Whether the reader has combined a `key` field with a value.
     pub(super) key_field: bool,
+    pub(super) clients: Clients,
     /// Warnings, each with the position of the first event that caused it.
     warnings: Vec<(usize, &'static str)>,
     times: Times,
@@ -103,6 +105,7 @@ impl Events {
             builder: HistoryBuilder::new(Rules::LENIENT),
             txn: None,
             key_field: false,
+            clients: Clients::default(),
             warnings: Vec::new(),
             times: Times::default(),
             last_time: 0,
@@ -159,6 +162,7 @@ impl Events {
             let line = history.line(position).unwrap_or(position + 1);
             history.file.warnings.push(format!("line {line}: {warning}"));
         }
+        history.file.warnings.extend(self.clients.warning());
         super::fields::interpret(&mut history)?;
         self.times.apply(&mut history)?;
         Ok(history)

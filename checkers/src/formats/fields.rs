@@ -1,6 +1,9 @@
-//! Fields beyond Jepsen's standard ones: `key` becomes part of the value, the others cause a warning.
+//! Fields beyond Jepsen's standard ones: `key` becomes part of the value, and the others cause a warning,
+//! or an error if ignoring them would change the verdict.
 
-use super::FormatError;
+use std::collections::HashMap;
+
+use super::{FormatError, outcome};
 use crate::event::{EventRef, EventType};
 use crate::history::History;
 use crate::text::shortened;
@@ -8,9 +11,10 @@ use crate::value::Value;
 
 const KEY: &str = "key";
 
-/// Fields that a checker reads, or that only serve diagnosis.
-const EXPECTED: &[&str] =
-    &["link", "position", "seek-to-beginning?", "rebalance-log", "exception", "final?", "node"];
+/// Fields that a checker reads.
+const CHECKED: &[&str] = &["link", "position", "seek-to-beginning?", "rebalance-log", "final?"];
+/// Fields that Jepsen adds for diagnosis.
+const DIAGNOSTIC: &[&str] = &["exception", "node"];
 
 /// Standard fields, each with other names that files use for it.
 const SYNONYMS: &[(&str, &[&str])] = &[
@@ -30,9 +34,58 @@ pub(super) fn interpret(history: &mut History) -> Result<(), FormatError> {
         let only_nil = only_nil_lacks_keys(history);
         move_keys_into_values(history, only_nil)?;
     }
+    outcome::verify(history)?;
+    reject_misnamed(history)?;
     let warning = ignored_fields(history);
     history.file.warnings.extend(warning);
     Ok(())
+}
+
+/// Returns whether the content of the field `name` can reach a checker.
+pub(super) fn is_checked(name: &str) -> bool {
+    name == KEY || CHECKED.contains(&name)
+}
+
+/// Rejects a history that has its keys or values only under another name, such as `k` or `val`.
+fn reject_misnamed(history: &History) -> Result<(), FormatError> {
+    let is_blank = |event: EventRef<'_>| {
+        let keyed = event.value.as_pair().filter(|_| history.key_field());
+        event.process.is_nemesis() || keyed.map_or(event.value, |(_, value)| value).is_nil()
+    };
+    let mut lacks_values = None;
+    // For each name, the field that it may mean and its first content.
+    let mut seen: HashMap<&str, (Option<&str>, &Value)> = HashMap::new();
+    for (position, extra) in history.client_extras() {
+        for (name, value) in extra.other.iter().filter(|(name, value)| *name != KEY && !value.is_nil()) {
+            let (meant, first) = *seen.entry(name).or_insert_with(|| (standard_name(name), value));
+            let event = history.event(position);
+            let is_needed = match meant {
+                Some(KEY) => {
+                    let has_key = || event.value.as_list().is_some() || event.value.as_map().is_some();
+                    first != value && !event.value.is_nil() && !has_key()
+                }
+                Some("value") if outcome::Role::of(name).is_none() => {
+                    *lacks_values.get_or_insert_with(|| history.events().all(is_blank))
+                }
+                _ => false,
+            };
+            if let Some(meant) = meant.filter(|_| is_needed) {
+                let reason = format!(
+                    "the checkers would ignore the field `{}`, which seems to be the {meant}; rename it to \
+                     `{meant}`, or remove it",
+                    shortened(name).escape_debug()
+                );
+                return Err(FormatError::at_event(history, position, reason));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn standard_name(name: &str) -> Option<&'static str> {
+    let plain = name.trim().trim_start_matches(':').to_ascii_lowercase();
+    let found = SYNONYMS.iter().find(|(standard, others)| *standard == plain || others.contains(&&*plain));
+    found.map(|(standard, _)| *standard)
 }
 
 fn key_at(history: &History, position: usize) -> Option<&Value> {
@@ -117,7 +170,9 @@ fn move_keys_into_values(history: &mut History, only_nil: bool) -> Result<(), Fo
 fn ignored_fields(history: &History) -> Option<String> {
     let mut names: Vec<&str> = Vec::new();
     for (name, value) in history.client_extras().flat_map(|(_, extra)| &extra.other) {
-        if !names.contains(&name.as_str()) && !EXPECTED.contains(&name.as_str()) && !value.is_nil() {
+        if ![&names[..], CHECKED, DIAGNOSTIC].iter().any(|known| known.contains(&name.as_str()))
+            && !value.is_nil()
+        {
             names.push(name);
             if names.len() > MAX_NAMED {
                 break;
@@ -132,9 +187,8 @@ fn ignored_fields(history: &History) -> Option<String> {
 
 fn describe(name: &str) -> String {
     let shown = format!("`{}`", shortened(name).escape_debug());
-    let plain = name.trim().trim_start_matches(':').to_ascii_lowercase();
-    match SYNONYMS.iter().find(|(standard, others)| *standard == plain || others.contains(&plain.as_str())) {
-        Some((standard, _)) if *standard != name => format!("{shown} (if it means `{standard}`, rename it)"),
+    match standard_name(name) {
+        Some(standard) if standard != name => format!("{shown} (if it means `{standard}`, rename it)"),
         _ => shown,
     }
 }

@@ -17,6 +17,7 @@ use super::edn::text::Cursor;
 use super::events::{Events, Fields, ProcessField};
 use super::operation::Syntax;
 use super::source::Source;
+use super::words;
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Process};
 use crate::history::History;
@@ -97,18 +98,13 @@ impl<'a> Logged<'a> {
             at = end;
             let process = before.replace(process(&line[start..end]));
             let Some(Some(process)) = process else { continue };
-            let event_type = match &line[start..end] {
-                b":invoke" => EventType::Invoke,
-                b":ok" => EventType::Ok,
-                b":fail" => EventType::Fail,
-                b":info" => EventType::Info,
-                _ => continue,
-            };
+            let keyword = std::str::from_utf8(&line[start..end]).ok().filter(|word| word.starts_with(':'));
+            let Some(Ok(event_type)) = keyword.map(words::event_type) else { continue };
             let Some((start, end)) = word(line, end) else {
                 return syntax_error(line.len(), "the function that was called is missing");
             };
             let f = utf8(start, &line[start..end])?;
-            let f = f.strip_prefix(':').unwrap_or(f);
+            let f = words::function(f.strip_prefix(':').unwrap_or(f));
             return Ok(Some(Logged { line, process, event_type, f, rest: end }));
         }
         Ok(None)

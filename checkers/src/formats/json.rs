@@ -127,4 +127,8 @@ impl<'a> Syntax<'a> for JsonOperations<'a> {
     fn value(&mut self, writer: &mut ValueWriter<'_>, depth: usize) -> Parse<()> {
         self.0.value(writer, depth)
     }
+
+    fn unparsed(&mut self, start: usize) -> Parse<Option<&'a [u8]>> {
+        self.0.unparsed(start)
+    }
 }

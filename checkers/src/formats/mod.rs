@@ -30,10 +30,12 @@ pub mod json;
 pub mod kv;
 mod operation;
 mod order;
+mod outcome;
 pub mod plume;
 mod sessions;
 mod source;
 mod timestamp;
+mod words;
 
 use std::fmt;
 use std::io::{self, BufRead};

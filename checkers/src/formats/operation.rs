@@ -8,6 +8,7 @@ use super::charset::BYTE_ORDER_MARK;
 use super::events::{Events, Fields, ProcessField};
 use super::source::Source;
 use super::timestamp::Timestamp;
+use super::{fields, words};
 use crate::encoding::{ValueRef, ValueWriter, View};
 use crate::event::{EventType, Extra, Process};
 use crate::history::{History, NameId};
@@ -53,6 +54,10 @@ pub(crate) trait Syntax<'a> {
 
     /// Parses the value at the cursor into `writer`. `depth` is the number of open brackets.
     fn value(&mut self, writer: &mut ValueWriter<'_>, depth: usize) -> Parse<()>;
+
+    /// Moves past the value at `start` without parsing it, and returns its bytes. Returns `None` if its
+    /// brackets or quotes do not match.
+    fn unparsed(&mut self, start: usize) -> Parse<Option<&'a [u8]>>;
 }
 
 /// Reads a list of operations, or a stream of operations without an enclosing list.
@@ -188,6 +193,8 @@ pub(crate) struct Operations {
     /// A buffer for values that are not written directly to the history.
     scratch: Vec<u8>,
     key: Vec<u8>,
+    /// Why the value of this operation was kept as text.
+    bad_value: Option<Stop>,
     /// A cache of the first function names, which avoids most hash table lookups.
     recent: Vec<(Box<[u8]>, NameId)>,
 }
@@ -233,6 +240,7 @@ impl Operations {
             fields: Fields::default(),
             scratch: Vec::new(),
             key: Vec::new(),
+            bad_value: None,
             recent: Vec::new(),
         }
     }
@@ -243,6 +251,18 @@ impl Operations {
         self.key.clear();
         // Discard any partial value from an earlier attempt.
         events.value();
+        self.bad_value = None;
+        let read = self.read_fields(cursor, events);
+        match self.bad_value.take() {
+            // No checker reads the value of a fault, and the process may follow the value.
+            Some(_) if read.is_ok() && self.fields.process == ProcessField::Known(Process::NEMESIS) => read,
+            Some(error) if !matches!(read, Err(Stop::More)) => Err(error),
+            _ => read,
+        }
+    }
+
+    #[inline]
+    fn read_fields<'a>(&mut self, cursor: &mut impl Syntax<'a>, events: &mut Events) -> Parse<()> {
         let mut seen = Seen(0);
         cursor.bump();
         let mut first = true;
@@ -261,8 +281,12 @@ impl Operations {
                 b"evidence" => Key::Evidence,
                 b"key" if self.keyed == Keyed::Yes => Key::Separate,
                 _ => {
-                    self.scratch(cursor)?;
                     let name = utf8(at, &name)?;
+                    if fields::is_checked(name) {
+                        self.scratch(cursor)?
+                    } else {
+                        self.anything(cursor)?
+                    }
                     if self.extra().other.len() >= MAX_OTHER_KEYS {
                         return syntax_error(
                             at,
@@ -298,11 +322,14 @@ impl Operations {
     fn field<'a>(&mut self, key: Key, cursor: &mut impl Syntax<'a>, events: &mut Events) -> Parse<()> {
         match key {
             Key::Type => self.fields.event_type = Some(self.event_type(cursor)?),
-            Key::Process => self.fields.process = self.process(cursor)?,
+            Key::Process => self.fields.process = self.process(cursor, events)?,
             Key::F => self.fields.f = self.name(cursor, events)?,
             Key::Value => {
                 self.fields.value_is_list = matches!(cursor.peek()?, b'[' | b'(');
-                cursor.value(&mut events.value(), 1)?;
+                let start = cursor.at();
+                if let Err(stop) = cursor.value(&mut events.value(), 1) {
+                    self.bad_value = Some(as_text(cursor, start, stop, &mut events.value())?);
+                }
             }
             Key::Time => self.fields.time = self.time(cursor, events)?,
             Key::Index => {
@@ -323,7 +350,7 @@ impl Operations {
                 None => self.other("node"),
             },
             Key::Error => {
-                self.scratch(cursor)?;
+                self.anything(cursor)?;
                 let error = ValueRef::new(&self.scratch);
                 if !error.is_nil() {
                     self.extra().error = Some(error.to_value());
@@ -334,7 +361,7 @@ impl Operations {
                 None => self.other("outcome"),
             },
             Key::Evidence => {
-                self.scratch(cursor)?;
+                self.anything(cursor)?;
                 self.extra().evidence =
                     Some(ValueRef::new(&self.scratch).to_value()).filter(|evidence| !evidence.is_nil());
             }
@@ -347,7 +374,8 @@ impl Operations {
     }
 
     fn is_read(&self) -> bool {
-        self.recent.iter().any(|(name, id)| self.fields.f == Some(*id) && matches!(&**name, b"read" | b"get"))
+        let reads = |name: &[u8]| name.eq_ignore_ascii_case(b"read") || name.eq_ignore_ascii_case(b"get");
+        self.recent.iter().any(|(name, id)| self.fields.f == Some(*id) && reads(name))
     }
 
     fn extra(&mut self) -> &mut Extra {
@@ -367,9 +395,18 @@ impl Operations {
         cursor.value(&mut ValueWriter::new(&mut self.scratch), 1)
     }
 
-    /// Parses a value into `scratch` and returns it if it is a string.
+    /// Like [`scratch`](Self::scratch), but keeps a value that cannot be parsed as text.
+    fn anything<'a>(&mut self, cursor: &mut impl Syntax<'a>) -> Parse<()> {
+        let start = cursor.at();
+        self.scratch(cursor).or_else(|stop| {
+            self.scratch.clear();
+            as_text(cursor, start, stop, &mut ValueWriter::new(&mut self.scratch)).map(drop)
+        })
+    }
+
+    /// Parses anything into `scratch` and returns it if it is a string.
     fn text<'a>(&mut self, cursor: &mut impl Syntax<'a>) -> Parse<Option<String>> {
-        self.scratch(cursor)?;
+        self.anything(cursor)?;
         Ok(ValueRef::new(&self.scratch).as_str().map(str::to_owned))
     }
 
@@ -383,48 +420,35 @@ impl Operations {
             b"ok" => Ok(EventType::Ok),
             b"fail" => Ok(EventType::Fail),
             b"info" => Ok(EventType::Info),
-            _ => syntax_error(
-                at,
-                format!("the type must be invoke, ok, fail or info, not `{}`", shortened(utf8(at, &word)?)),
-            ),
+            _ => words::event_type(utf8(at, &word)?).or_else(|reason| syntax_error(at, reason)),
         }
     }
 
     #[inline]
-    fn process<'a>(&mut self, cursor: &mut impl Syntax<'a>) -> Parse<ProcessField> {
+    fn process<'a>(&mut self, cursor: &mut impl Syntax<'a>, events: &mut Events) -> Parse<ProcessField> {
         let at = cursor.at();
-        if let Some(number) = cursor.integer() {
-            return match Process::client(number as u64) {
-                Some(process) => Ok(ProcessField::Known(process)),
-                None => syntax_error(at, not_a_process(&number)),
-            };
-        }
-        self.scratch(cursor)?;
-        let value = ValueRef::new(&self.scratch);
-        if let Some(process) = value.as_int().and_then(|n| Process::client(u64::try_from(n).ok()?)) {
-            return Ok(ProcessField::Known(process));
-        }
-        if value.is_nil() {
-            return Ok(ProcessField::Absent);
-        }
-        match value.as_str() {
-            Some("nemesis" | ":nemesis") => Ok(ProcessField::Known(Process::NEMESIS)),
-            Some(text) if text.bytes().all(|byte| byte.is_ascii_digit()) && !text.is_empty() => {
-                match text.parse().ok().and_then(Process::client) {
-                    Some(process) => Ok(ProcessField::Known(process)),
-                    None => syntax_error(at, not_a_process(&value)),
+        let process = match cursor.integer() {
+            Some(number) => events.clients.numbered(number as u64),
+            None => {
+                self.scratch(cursor)?;
+                let value = ValueRef::new(&self.scratch);
+                match value.view() {
+                    View::Nil => return Ok(ProcessField::Absent),
+                    View::Int(number @ 0..) => events.clients.numbered(number as u64),
+                    View::Str(text) => events.clients.parse(text),
+                    _ => Err(words::not_a_process(&value.to_string())),
                 }
             }
-            _ => syntax_error(at, not_a_process(&value)),
-        }
+        };
+        process.map(ProcessField::Known).or_else(|reason| syntax_error(at, reason))
     }
 
     fn name<'a>(&mut self, cursor: &mut impl Syntax<'a>, events: &mut Events) -> Parse<Option<NameId>> {
         let at = cursor.at();
         let text = match cursor.word()? {
             Some(text) => text,
-            None => match self.text(cursor)? {
-                Some(text) => text.into_bytes().into(),
+            None => match self.scratch(cursor).map(|()| ValueRef::new(&self.scratch).as_str())? {
+                Some(text) => text.as_bytes().to_vec().into(),
                 None if ValueRef::new(&self.scratch).is_nil() => return Ok(None),
                 None => return syntax_error(at, "expected the function that was called, such as :read"),
             },
@@ -432,7 +456,7 @@ impl Operations {
         if let Some((_, name)) = self.recent.iter().find(|(name, _)| **name == *text) {
             return Ok(Some(*name));
         }
-        match events.name(utf8(at, &text)?) {
+        match events.name(words::function(utf8(at, &text)?)) {
             Ok(name) => {
                 if self.recent.len() < RECENT {
                     self.recent.push((text.into(), name));
@@ -477,12 +501,21 @@ impl Operations {
     }
 }
 
-fn not_a_process(value: &dyn std::fmt::Display) -> String {
-    format!(
-        "a process must be a number from 0 to {} or nemesis, not {}",
-        Process::MAX_CLIENT,
-        shortened(&value.to_string())
-    )
+/// Writes the value at `start`, which failed to parse with `stop`, as text. Returns `stop`, as an error if
+/// the value has no clear end.
+#[cold]
+fn as_text<'a>(
+    cursor: &mut impl Syntax<'a>,
+    start: usize,
+    stop: Stop,
+    writer: &mut ValueWriter<'_>,
+) -> Parse<Stop> {
+    if matches!(stop, Stop::More) {
+        return Err(stop);
+    }
+    let Some(bytes) = cursor.unparsed(start)? else { return Err(stop) };
+    encoded(start, writer.str(&String::from_utf8_lossy(bytes)))?;
+    Ok(stop)
 }
 
 fn duplicate_key<T>(at: usize, name: &str) -> Parse<T> {

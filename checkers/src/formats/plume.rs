@@ -16,14 +16,14 @@ use std::collections::HashMap;
 use std::io::BufRead;
 
 use super::FormatError;
-use super::sessions::{Access, Sessions, TransactionId, Zero, number};
+use super::sessions::{Access, Integer, Sessions, TransactionId, Zero, number};
 use super::source::Source;
 use crate::hash::FastHash;
 use crate::history::History;
 use crate::text::shortened;
 
 /// The transaction number that marks aborted accesses.
-const ABORTED: i64 = -1;
+const ABORTED: Integer = Integer::Small(-1);
 
 /// Reads a history in Plume's format.
 ///
@@ -32,8 +32,8 @@ const ABORTED: i64 = -1;
 pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     let mut source = Source::new(input);
     let mut sessions = Sessions::default();
-    let mut numbers: HashMap<i64, u32, FastHash> = HashMap::default();
-    let mut transactions: HashMap<(i64, i64), TransactionId, FastHash> = HashMap::default();
+    let mut numbers: HashMap<Integer, u32, FastHash> = HashMap::default();
+    let mut transactions: HashMap<(u32, Integer), TransactionId, FastHash> = HashMap::default();
     let mut line_number = 0;
     while let Some((line, length)) = source.line()? {
         line_number += 1;
@@ -43,14 +43,14 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
         let Some(Line { access, session, transaction }) = parsed else { continue };
         let next = numbers.len() as u32;
         let number = *numbers.entry(session).or_insert(next);
-        let id = match transactions.get(&(session, transaction)) {
+        let id = match transactions.get(&(number, transaction.clone())) {
             Some(id) => *id,
             None => {
                 let id = sessions.begin(number, line_number)?;
                 if transaction == ABORTED {
                     sessions.abort(id);
                 } else {
-                    transactions.insert((session, transaction), id);
+                    transactions.insert((number, transaction), id);
                 }
                 id
             }
@@ -67,8 +67,8 @@ pub(super) fn looks_like(line: &[u8]) -> bool {
 
 struct Line {
     access: Access,
-    session: i64,
-    transaction: i64,
+    session: Integer,
+    transaction: Integer,
 }
 
 fn parse(line: &[u8]) -> Result<Option<Line>, String> {
@@ -127,7 +127,6 @@ mod tests {
             ("w(0,1,5)\n", "line 1, column 1: expected `w(KEY,VALUE,SESSION,TRANSACTION)`"),
             ("\nx(0,1,5,1)\n", "line 2, column 1: expected `w(KEY"),
             ("w(a,1,5,1)\n", "expected a key (an integer), not `a`"),
-            ("w(0,1,5,99999999999999999999)\n", "does not fit in 64 bits"),
             ("ü", "expected `w(KEY"),
         ] {
             let error = read(text.as_bytes()).map(|history| history.len()).unwrap_err().to_string();

@@ -6,10 +6,11 @@
 use std::collections::HashSet;
 
 use super::FormatError;
-use crate::encoding::ValueWriter;
-use crate::event::{EventType, Process};
+use crate::encoding::{EncodeError, ValueRef, ValueWriter};
+use crate::event::{EventType, Name, Process};
 use crate::hash::FastHash;
 use crate::history::{EventHead, History, HistoryBuilder, Lines, Rules};
+use crate::syntax::number::Number;
 
 /// The meaning of a read that returns 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,14 +21,48 @@ pub(super) enum Zero {
     IsInitial,
 }
 
+/// An integer of any size.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Integer {
+    Small(i64),
+    Wide(Name),
+}
+
+impl Integer {
+    const ZERO: Integer = Integer::Small(0);
+
+    /// Returns the integer that the JSON parser made `value` of.
+    pub(super) fn of(value: ValueRef<'_>) -> Option<Integer> {
+        match value.as_int() {
+            Some(n) => Some(Integer::Small(n)),
+            None => number(value.as_str()?, "").ok().filter(|number| number.small().is_none()),
+        }
+    }
+
+    pub(super) fn small(&self) -> Option<i64> {
+        match self {
+            Integer::Small(n) => Some(*n),
+            Integer::Wide(_) => None,
+        }
+    }
+
+    fn write(&self, writer: &mut ValueWriter<'_>) -> Result<(), EncodeError> {
+        match self {
+            Integer::Small(n) => writer.int(*n),
+            Integer::Wide(digits) => writer.str(digits)?,
+        }
+        Ok(())
+    }
+}
+
 /// A read or a write.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Access {
     pub(super) write: bool,
     /// The key, or the index of its name if keys are named.
-    pub(super) key: i64,
+    pub(super) key: Integer,
     /// `None` for a read of the initial state.
-    pub(super) value: Option<i64>,
+    pub(super) value: Option<Integer>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -81,10 +116,13 @@ impl Sessions {
     }
 
     pub(super) fn finish(mut self, zero: Zero) -> Result<History, FormatError> {
-        let mut zeros: HashSet<i64, FastHash> = HashSet::default();
+        let mut zeros: HashSet<Integer, FastHash> = HashSet::default();
         if zero == Zero::IsInitial {
-            let written = self.accesses.iter().filter(|(_, access)| access.write && access.value == Some(0));
-            zeros.extend(written.map(|(_, access)| access.key));
+            let written = self
+                .accesses
+                .iter()
+                .filter(|(_, access)| access.write && access.value == Some(Integer::ZERO));
+            zeros.extend(written.map(|(_, access)| access.key.clone()));
         }
         // Most files keep the accesses of a transaction together, so this sort is usually linear.
         self.accesses.sort_by_key(|(transaction, _)| *transaction);
@@ -103,9 +141,10 @@ impl Sessions {
             let mut writer = builder.value();
             let list = writer.begin();
             for (_, access) in accesses {
-                let initial =
-                    zero == Zero::IsInitial && access.value == Some(0) && !zeros.contains(&access.key);
-                let value = if initial && !access.write { None } else { access.value };
+                let initial = zero == Zero::IsInitial
+                    && access.value == Some(Integer::ZERO)
+                    && !zeros.contains(&access.key);
+                let value = access.value.as_ref().filter(|_| !initial || access.write);
                 self.write(&mut writer, access, value).map_err(|reason| syntax(transaction, reason))?;
             }
             writer.end_list(list, count).map_err(|error| syntax(transaction, error.to_string()))?;
@@ -122,16 +161,21 @@ impl Sessions {
         Ok(history)
     }
 
-    fn write(&self, writer: &mut ValueWriter<'_>, access: &Access, value: Option<i64>) -> Result<(), String> {
+    fn write(
+        &self,
+        writer: &mut ValueWriter<'_>,
+        access: &Access,
+        value: Option<&Integer>,
+    ) -> Result<(), String> {
         let list = writer.begin();
-        let text = |error: crate::encoding::EncodeError| error.to_string();
+        let text = |error: EncodeError| error.to_string();
         writer.str(if access.write { "w" } else { "r" }).map_err(text)?;
-        match self.names.get(access.key as usize).filter(|_| access.key >= 0) {
+        match access.key.small().and_then(|key| self.names.get(usize::try_from(key).ok()?)) {
             Some(name) => writer.str(name).map_err(text)?,
-            None => writer.int(access.key),
+            None => access.key.write(writer).map_err(text)?,
         }
         match value {
-            Some(value) => writer.int(value),
+            Some(value) => value.write(writer).map_err(text)?,
             None => writer.nil(),
         }
         writer.end_list(list, 3).map_err(text)
@@ -143,10 +187,12 @@ fn syntax(transaction: &Transaction, reason: String) -> FormatError {
 }
 
 /// Parses an integer. `what` names it in the error message.
-pub(super) fn number(text: &str, what: &str) -> Result<i64, String> {
+pub(super) fn number(text: &str, what: &str) -> Result<Integer, String> {
     let plain = text.strip_prefix('-').unwrap_or(text);
-    if plain.is_empty() || !plain.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Err(format!("expected {what} (an integer), not `{}`", crate::text::shortened(text)));
+    let is_integer = !plain.is_empty() && plain.bytes().all(|byte| byte.is_ascii_digit());
+    match is_integer.then(|| Number::exact(text.starts_with('-'), plain, 0)) {
+        Some(Number::Int(n)) => Ok(Integer::Small(n)),
+        Some(Number::Text(digits)) => Ok(Integer::Wide(digits.into())),
+        _ => Err(format!("expected {what} (an integer), not `{}`", crate::text::shortened(text))),
     }
-    text.parse().map_err(|_| crate::syntax::too_large(text))
 }

@@ -48,6 +48,9 @@ impl Timestamp {
         if let Ok(whole) = text.parse::<i64>() {
             return Ok((Timestamp(i128::from(whole) * ONE), false));
         }
+        if let Ok(whole) = text.parse::<u64>() {
+            return Ok((Timestamp::whole(whole.into()), false));
+        }
         if let Some(nanoseconds) = date(text) {
             return Ok((Timestamp::whole(nanoseconds.into()), false));
         }

@@ -73,6 +73,11 @@ impl History {
         self
     }
 
+    /// The names of all functions and nodes.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.names.iter().map(|name| name.as_str())
+    }
+
     /// The client events that have an [`Extra`], with their positions.
     pub(crate) fn client_extras(&self) -> impl Iterator<Item = (usize, &Extra)> {
         let extras = self.extras.iter().map(|(position, extra)| (*position as usize, extra));

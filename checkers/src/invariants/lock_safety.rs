@@ -123,6 +123,12 @@ impl Checker for LockSafety {
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        let tokens =
+            [answer].into_iter().chain(["token", "fence"].into_iter().filter_map(|name| field(answer, name)));
+        if let Some(number) = tokens.filter(|token| token.as_str().is_some()).find_map(ValueRef::wide_number)
+        {
+            return Err(Mismatch::new(crate::text::too_wide(number)));
+        }
         super::answers::lock(f, request, answer)
     }
 

@@ -43,6 +43,9 @@ pub(crate) fn has_recorder_layout(bytes: &[u8]) -> bool {
         && line.eat(b",\"time\":")
         && line.short_integer().is_some()
         && line.eat(b",\"process\":")
+        // The recorder writes neither names of clients nor capitals.
+        && (line.eat(b"\"nemesis\"") || line.short_integer().is_some() || !line.eat(b"\""))
+        && !(line.eat(b",\"type\":\"") && line.peek().is_ok_and(|first| first.is_ascii_uppercase()))
 }
 
 /// Parses the first line of `bytes` and writes its value to `builder`.

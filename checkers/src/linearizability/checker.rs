@@ -85,6 +85,7 @@ impl<M: Model> Linearizability<M> {
     /// Returns an error for the first event that the model cannot decode. This indicates the wrong
     /// model, not a fault in the system.
     pub fn objects(&self, history: &History) -> Result<Vec<Object<M>>, DecodeError> {
+        crate::model::reject_wide_sums(history)?;
         let mut objects: Vec<Object<M>> = Vec::new();
         let mut by_key: HashMap<Option<Value>, usize, FastHash> = HashMap::default();
         for operation in history.operations() {

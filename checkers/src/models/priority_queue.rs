@@ -5,6 +5,7 @@ use crate::models::footprints;
 use crate::models::multiset::{add_one, listed, remove_one};
 use crate::models::persistent_map::PersistentMap;
 use crate::models::queue::{self, QueueInput, QueueOutput};
+use crate::text::too_wide;
 use crate::value::Value;
 
 /// An initially empty double-ended priority queue.
@@ -87,6 +88,11 @@ impl Model for PriorityQueue {
     }
 
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
+        // As text, such a priority would be in the wrong order.
+        let argument = operation.argument;
+        if let Some(number) = argument.as_pair().map_or(argument, |(priority, _)| priority).wide_number() {
+            return Err(operation.bad_call(too_wide(number)));
+        }
         queue::decode(operation, self, "`insert`, `enqueue`, `dequeue`, `dequeue-min` and `dequeue-max`")
     }
 

@@ -45,6 +45,7 @@ impl<I: Clone + Eq + Hash, O: Clone> Entries<I, O> {
         model: &M,
         history: &History,
     ) -> Result<Self, DecodeError> {
+        crate::model::reject_wide_sums(history)?;
         let mut all = Entries { entries: Vec::new(), setup: Vec::new(), keys: Vec::new() };
         let mut object_of: HashMap<Option<Value>, u32, FastHash> = HashMap::default();
         for operation in history.operations() {

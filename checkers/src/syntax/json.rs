@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-use super::{Parse, Stop, encoded, syntax_error, too_large, unicode_escape, utf8};
+use super::number::Number;
+use super::{Parse, Stop, encoded, syntax_error, unicode_escape, utf8};
 use crate::encoding::ValueWriter;
 use crate::text::shortened;
 
@@ -49,6 +50,16 @@ impl<'a> Cursor<'a> {
 
     pub(crate) fn is_at_end(&self) -> bool {
         self.ended && self.at >= self.bytes.len()
+    }
+
+    /// Moves past the value at `start` without parsing it, and returns its bytes.
+    #[cfg(feature = "formats")]
+    pub(crate) fn unparsed(&mut self, start: usize) -> Parse<Option<&'a [u8]>> {
+        let Some(end) = super::skip::end_of_value(self.bytes, self.ended, start, false)? else {
+            return Ok(None);
+        };
+        self.at = end;
+        Ok(Some(&self.bytes[start..end]))
     }
 
     /// Skips whitespace. In the recorder's dialect, stops at a newline.
@@ -338,13 +349,9 @@ impl<'a> Cursor<'a> {
         let text = utf8(start, &self.bytes[start..start + length])?;
         let unsigned = text.strip_prefix('-').unwrap_or(text);
         if is_number(unsigned) {
-            if unsigned.bytes().all(|byte| byte.is_ascii_digit()) {
-                let Ok(n) = text.parse() else {
-                    return syntax_error(start, too_large(text));
-                };
+            if let Some(exact) = Number::unless_float(text.starts_with('-'), unsigned) {
                 self.at += length;
-                writer.int(n);
-                return Ok(());
+                return encoded(start, exact.write(writer));
             }
             if self.dialect != Dialect::Recorder {
                 match text.parse::<f64>() {
@@ -371,7 +378,7 @@ impl<'a> Cursor<'a> {
 }
 
 /// Returns whether `unsigned` is a number without a sign as defined in RFC 8259, §6.
-fn is_number(unsigned: &str) -> bool {
+pub(crate) fn is_number(unsigned: &str) -> bool {
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {
         Some((mantissa, exponent)) => (mantissa, Some(exponent.strip_prefix(['+', '-']).unwrap_or(exponent))),

@@ -3,9 +3,11 @@
 use std::borrow::Cow;
 
 use crate::encoding::EncodeError;
-use crate::text::shortened;
 
 pub(crate) mod json;
+pub(crate) mod number;
+#[cfg(feature = "formats")]
+pub(crate) mod skip;
 
 /// The reason a parser stopped.
 #[derive(Debug)]
@@ -35,11 +37,6 @@ pub(crate) fn encoded(at: usize, result: Result<(), EncodeError>) -> Parse<()> {
         Ok(()) => Ok(()),
         Err(error) => syntax_error(at, error.to_string()),
     }
-}
-
-/// Returns the error message for a number that overflows [`i64`].
-pub(crate) fn too_large(text: &str) -> String {
-    format!("the number {} does not fit in 64 bits; write it as text", shortened(text))
 }
 
 pub(crate) fn utf8(at: usize, bytes: &[u8]) -> Parse<&str> {

@@ -55,6 +55,15 @@ const SEEDS: &[(Format, &str)] = &[
     ),
     (Format::DbcopText, "// c\n[x:=1 y==?] [x==1]!\n---\n[y:=2]\n"),
     (Format::Csv, "process,type,f,value,time\n0,invoke,w,\"a \"\"b\",1\n0,ok,w,,2\n"),
+    (
+        Format::Csv,
+        "client,op,value,result,start,end,status,error\nann,WRITE,\"{\"\"a\"\":null}\",OK,1,2,200,\nbo,READ,None,18446744073709551616,3,4,ok,\nbo,cas,[1 2],false,5,6,,timeout\n",
+    ),
+    (
+        Format::Edn,
+        "{:type :INVOKE :process :ann :f :WRITE :value [0xffffffffffffffffff 1.23456789012345678e3M] :x #<A b>}\
+         {:value {1 1 1 #\"\\d\"} :process :nemesis :type :info :f :kill :error [007 \\( ; ]\n #'a]}",
+    ),
     (Format::Csv, "op,key,value,start,end,type\nput,1,[1 2],0.5,1,\nget,1,,1,2,info\n"),
 ];
 

@@ -14,8 +14,10 @@
 //! | a set | a sorted list |
 //! | a tagged value, `#inst "…"`, `#jepsen.history.Op{…}` | the value without its tag |
 //! | a ratio | `4/2` is 2, `2/3` is the text `2/3` |
-//! | an integer beyond 64 bits, a decimal beyond 15 digits | an error; never rounded |
+//! | an integer outside `i64`, a decimal with `M` beyond 15 digits | its decimal text; never rounded |
+//! | the symbols `null`, `NULL` and `None` | nil |
 //! | `:process :nemesis` | the nemesis, whose events are not operations |
+//! | `:process` is a name throughout | clients are numbered from 0 |
 //! | `:process` missing or nil throughout | each operation gets its own process. A completion is paired with the only outstanding operation that has the same function and arguments; an ambiguous completion is an error |
 //! | no `:f` | `txn`, if the value is a list |
 //! | `:index` missing, negative or with gaps | accepted; file order is used. A decreasing index is an error |
@@ -24,7 +26,7 @@
 //! | `:key k, :value v` | the value `[k v]` |
 //! | a process that continues after `:info` | treated like a new process |
 //! | completions without any invocation | [`History::completions_only`](crate::History::completions_only) |
-//! | `:error`, other keys | [`Extra`](crate::Extra) |
+//! | `:error`, other keys | [`Extra`](crate::Extra); as text if they are not valid EDN |
 
 mod number;
 pub(crate) mod text;

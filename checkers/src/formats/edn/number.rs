@@ -1,76 +1,55 @@
 //! Parses EDN numbers. Integers, decimals and ratios are never rounded.
 
-use crate::syntax::too_large;
+use crate::syntax::number::Number;
 use crate::text::shortened;
 
-/// A number that the fast path for short unsigned integers does not handle.
-pub(super) enum Number {
-    Int(i64),
-    Float(f64),
-    /// A ratio in lowest terms, such as `2/3`.
-    Ratio(String),
-}
+/// Converting to decimal takes quadratic time.
+const MAX_HEX_DIGITS: usize = 1_024;
 
-/// Distinct decimals with up to this many digits convert to distinct floats.
-const EXACT_DIGITS: usize = 15;
-
-impl Number {
-    pub(super) fn parse(text: &str) -> Result<Number, String> {
-        let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
-        let negative = text.starts_with('-');
-        let bad = || format!("`{}` is not a number", shortened(text));
-        if let Some(digits) = unsigned.strip_prefix("0x").or(unsigned.strip_prefix("0X")) {
-            if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-                return Err(bad());
-            }
-            let n = i128::from_str_radix(digits, 16).unwrap_or(i128::MAX);
-            return i64::try_from(if negative { -n } else { n })
-                .map(Number::Int)
-                .map_err(|_| too_large(text));
-        }
-        let integer = unsigned.strip_suffix('N').unwrap_or(unsigned);
-        if is_digits(integer) {
-            if integer.len() > 1 && integer.starts_with('0') {
-                return Err(format!("the number `{}` begins with 0", shortened(text)));
-            }
-            return parse_int(negative, integer).map(Number::Int).ok_or_else(|| too_large(text));
-        }
-        if let Some((above, below)) = unsigned.split_once('/').filter(|(a, b)| is_digits(a) && is_digits(b)) {
-            let (Some(above), Some(below)) = (parse_int(negative, above), parse_int(false, below)) else {
-                return Err(too_large(text));
-            };
-            let divisor = greatest_divisor(above.unsigned_abs(), below.unsigned_abs()) as i64;
-            return match (below, divisor) {
-                (0, _) => Err(format!("`{}` divides by zero", shortened(text))),
-                _ if below == divisor => Ok(Number::Int(above / below)),
-                _ => Ok(Number::Ratio(format!("{}/{}", above / divisor, below / divisor))),
-            };
-        }
-        let (float, exact) = match unsigned.strip_suffix('M') {
-            Some(decimal) => (decimal, true),
-            None => (unsigned, false),
-        };
-        if !is_float(float) {
+pub(super) fn parse(text: &str) -> Result<Number, String> {
+    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let negative = text.starts_with('-');
+    let bad = || format!("`{}` is not a number", shortened(text));
+    let too_long = || format!("the number `{}` has too many digits; write it as text", shortened(text));
+    let integer = unsigned.strip_suffix('N').unwrap_or(unsigned);
+    if let Some(digits) = integer.strip_prefix("0x").or(integer.strip_prefix("0X")) {
+        if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err(bad());
         }
-        if exact {
-            if is_digits(float) {
-                return parse_int(negative, float).map(Number::Int).ok_or_else(|| too_large(text));
-            }
-            let mantissa = float.split(['e', 'E']).next().unwrap_or_default();
-            let digits =
-                mantissa.bytes().filter(u8::is_ascii_digit).skip_while(|digit| *digit == b'0').count();
-            if digits > EXACT_DIGITS {
-                return Err(format!(
-                    "the decimal `{}` would have to be rounded; write it as text",
-                    shortened(text)
-                ));
-            }
+        if digits.len() > MAX_HEX_DIGITS {
+            return Err(too_long());
         }
-        match float.parse::<f64>() {
-            Ok(x) if x.is_finite() => Ok(Number::Float(if negative { -x } else { x })),
-            _ => Err(format!("the number `{}` is too large for a float; write it as text", shortened(text))),
+        return Ok(Number::exact(negative, &decimal_of_hex(digits), 0));
+    }
+    if is_digits(integer) {
+        if integer.len() > 1 && integer.starts_with('0') {
+            return Err(format!("the number `{}` begins with 0", shortened(text)));
         }
+        return Ok(Number::exact(negative, integer, 0));
+    }
+    if let Some((above, below)) = unsigned.split_once('/').filter(|(a, b)| is_digits(a) && is_digits(b)) {
+        let (Ok(above), Ok(below)) = (above.parse::<u128>(), below.parse::<u128>()) else {
+            return Err(too_long());
+        };
+        let divisor = greatest_divisor(above, below);
+        return match (above / divisor, below / divisor) {
+            (_, 0) => Err(format!("`{}` divides by zero", shortened(text))),
+            (above, 1) => Ok(Number::exact(negative, &above.to_string(), 0)),
+            (above, below) => Ok(Number::Text(format!("{}{above}/{below}", if negative { "-" } else { "" }))),
+        };
+    }
+    let float = unsigned.strip_suffix('M').unwrap_or(unsigned);
+    if !is_float(float) {
+        return Err(bad());
+    }
+    if unsigned.ends_with('M') {
+        let (mantissa, exponent) = float.split_once(['e', 'E']).unwrap_or((float, "0"));
+        return Ok(Number::exact(negative, mantissa, exponent.parse().map_err(|_| too_long())?));
+    }
+    match (Number::unless_float(negative, float), float.parse::<f64>()) {
+        (Some(exact), _) => Ok(exact),
+        (_, Ok(x)) if x.is_finite() => Ok(Number::Float(if negative { -x } else { x })),
+        _ => Err(format!("the number `{}` is too large for a float; write it as text", shortened(text))),
     }
 }
 
@@ -88,12 +67,23 @@ fn is_float(text: &str) -> bool {
     is_digits(whole) && (fraction.is_empty() || is_digits(fraction)) && is_digits(exponent)
 }
 
-fn parse_int(negative: bool, digits: &str) -> Option<i64> {
-    let n: i128 = digits.parse().ok()?;
-    i64::try_from(if negative { -n } else { n }).ok()
+fn decimal_of_hex(hex: &str) -> String {
+    // The least significant digit comes first.
+    let mut digits = vec![0];
+    for mut carry in hex.chars().filter_map(|digit| digit.to_digit(16)) {
+        for digit in &mut digits {
+            carry += *digit * 16;
+            (*digit, carry) = (carry % 10, carry / 10);
+        }
+        while carry > 0 {
+            digits.push(carry % 10);
+            carry /= 10;
+        }
+    }
+    digits.into_iter().rev().filter_map(|digit| char::from_digit(digit, 10)).collect()
 }
 
-fn greatest_divisor(mut one: u64, mut other: u64) -> u64 {
+fn greatest_divisor(mut one: u128, mut other: u128) -> u128 {
     while other != 0 {
         (one, other) = (other, one % other);
     }

@@ -94,15 +94,7 @@ fn converts_edn_values() {
 fn errors_include_line_and_column() {
     let op = |value: &str| format!("{{:type :invoke, :process 0, :f :w,\n :value {value}}}");
     let cases = [
-        (
-            op("9223372036854775808"),
-            "line 2, column 9: the number 9223372036854775808 does not fit in 64 bits; write it as text",
-        ),
-        (op("-9223372036854775809"), "does not fit in 64 bits"),
-        (op("99999999999999999999999999999999999999999999"), "does not fit in 64 bits"),
-        (op("0xffffffffffffffff"), "does not fit in 64 bits"),
-        (op("18446744073709551617/3"), "does not fit in 64 bits"),
-        (op("1234567890.1234567M"), "would have to be rounded"),
+        (op(&format!("1{}/3", "0".repeat(40))), "line 2, column 9: the number `1000"),
         (op("007"), "begins with 0"),
         (op("1x"), "`1x` is not a number"),
         (op("1/0"), "divides by zero"),
@@ -127,11 +119,8 @@ fn errors_include_line_and_column() {
             op("1").replace(":invoke", ":start"),
             "line 1, column 8: the type must be invoke, ok, fail or info, not `start`",
         ),
-        (
-            op("1").replace("s 0", "s -1"),
-            "a process must be a number from 0 to 4294967294 or nemesis, not -1",
-        ),
-        (op("1").replace("s 0", "s :a"), "not \"a\""),
+        (op("1").replace("s 0", "s -1"), "a process must be a number from 0, a name or nemesis, not `-1`"),
+        (op("1").replace("s 0", "s [1]"), "not `[1]`"),
         (op("1").replace(":type :invoke,", ""), "line 1, column 1: this operation has no `type`"),
         (op("1").replace(":f :w", ""), "this operation has no `f`"),
         ("[1 2]".into(), "line 1, column 2: expected an operation, such as {:type"),

@@ -5,9 +5,10 @@
 
 use std::borrow::Cow;
 
-use super::number::Number;
+use super::number;
 use crate::encoding::ValueWriter;
 use crate::formats::operation::Syntax;
+use crate::syntax::skip::end_of_value;
 use crate::syntax::{Parse, Stop, bytes, encoded, syntax_error, unicode_escape, utf8};
 use crate::text::shortened;
 
@@ -129,6 +130,12 @@ impl<'a> Syntax<'a> for Cursor<'a> {
     #[inline]
     fn value(&mut self, writer: &mut ValueWriter<'_>, depth: usize) -> Parse<()> {
         self.any_value(writer, depth)
+    }
+
+    fn unparsed(&mut self, start: usize) -> Parse<Option<&'a [u8]>> {
+        let Some(end) = end_of_value(self.bytes, self.ended, start, true)? else { return Ok(None) };
+        self.at = end;
+        Ok(Some(&self.bytes[start..end]))
     }
 }
 
@@ -418,7 +425,7 @@ impl<'a> Cursor<'a> {
         let at = self.at;
         let byte = self.peek()?;
         match self.token()? {
-            "nil" => writer.nil(),
+            "nil" | "null" | "NULL" | "None" => writer.nil(),
             "true" => writer.bool(true),
             "false" => writer.bool(false),
             "" => {
@@ -555,13 +562,10 @@ impl<'a> Cursor<'a> {
     fn any_number(&mut self, writer: &mut ValueWriter<'_>) -> Parse<()> {
         let at = self.at;
         let text = self.token()?;
-        match Number::parse(text) {
-            Ok(Number::Int(n)) => writer.int(n),
-            Ok(Number::Float(x)) => writer.float(x),
-            Ok(Number::Ratio(text)) => return encoded(at, writer.str(&text)),
-            Err(reason) => return syntax_error(at, reason),
+        match number::parse(text) {
+            Ok(number) => encoded(at, number.write(writer)),
+            Err(reason) => syntax_error(at, reason),
         }
-        Ok(())
     }
 }
 

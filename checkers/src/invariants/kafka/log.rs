@@ -156,6 +156,11 @@ impl<'h> Operations<'h> {
                 "a list of [\"send\", key, message] and [\"poll\", {key: [[offset, message], …]}]",
             )
         };
+        // An offset that is not an integer counts as absent, which would hide a wide one.
+        let narrow = |offset: ValueRef<'_>| match offset.wide_number() {
+            Some(_) => Err(shape_error(history, position, "offsets that fit in a signed 64-bit integer")),
+            None => Ok(()),
+        };
         let (first_send, first_poll) = (self.sends.len(), self.polls.len());
         let mut asked = invoked.as_list();
         let mut unknown_poll = false;
@@ -168,6 +173,7 @@ impl<'h> Operations<'h> {
                     let plain =
                         asked.and_then(|asked| asked.as_triple()).is_some_and(|(_, _, asked)| asked == sent);
                     let pair = sent.as_pair().filter(|_| !plain && answered.is_some());
+                    pair.map_or(Ok(()), |(offset, _)| narrow(offset))?;
                     let (offset, value) =
                         pair.map_or((None, sent), |(offset, value)| (offset.as_int(), value));
                     let key = self.key(key);
@@ -189,6 +195,7 @@ impl<'h> Operations<'h> {
                         let key = self.key(key);
                         for pair in polled.as_list().ok_or_else(bad)? {
                             let (offset, value) = pair.as_pair().ok_or_else(bad)?;
+                            narrow(offset)?;
                             let message = self.message(key, value);
                             let known = &mut self.messages[message as usize];
                             known.polled = true;

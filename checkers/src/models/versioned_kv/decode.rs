@@ -124,6 +124,9 @@ fn compare(condition: ValueRef<'_>) -> Option<Compare> {
         ">" => Relation::Above,
         _ => return None,
     };
+    if matches!(relation, Relation::Below | Relation::Above) && with.wide_number().is_some() {
+        return None;
+    }
     Some(Compare { key: key.to_value(), target, relation, with: with.to_value() })
 }
 
@@ -143,6 +146,9 @@ fn answered(
     input: &Transaction,
     answer: ValueRef<'_>,
 ) -> Result<Response, DecodeError> {
+    if let Some(number) = wide_revision(answer) {
+        return Err(operation.bad_completion(crate::text::too_wide(number)));
+    }
     // Except for `txn`, an `ok` implies that the comparison held.
     let mut answered = Response { succeeded: (operation.f != "txn").then_some(true), ..Response::default() };
     let is_acknowledgement = answer.is_nil() || answer == operation.argument;
@@ -172,6 +178,17 @@ fn answered(
         }
     }
     Ok(answered)
+}
+
+/// Returns a revision or a version in `answer` that does not fit in an `i64`.
+fn wide_revision(answer: ValueRef<'_>) -> Option<&str> {
+    let is_revision = |name: &str| name.ends_with("revision") || name == "version";
+    let mut fields = answer.as_map().into_iter().flatten();
+    let in_field = fields.find_map(|(name, value)| match name.as_str()? {
+        "results" => wide_revision(value),
+        name => value.wide_number().filter(|_| is_revision(name)),
+    });
+    in_field.or_else(|| answer.as_list()?.find_map(wide_revision))
 }
 
 fn action_results(

@@ -60,11 +60,21 @@ impl<'h> Predicate<'h> {
             (State::Unborn | State::Dead, _) => false,
             (State::Held(_), Predicate::True) => true,
             (State::Held(value), Predicate::Equals(goal)) => value.as_bytes() == goal.as_bytes(),
-            (State::Held(value), Predicate::Modulo { modulus, remainder }) => {
-                value.as_int().is_some_and(|n| n.rem_euclid(modulus) == remainder)
-            }
+            (State::Held(value), Predicate::Modulo { modulus, remainder }) => value
+                .as_int()
+                .or_else(|| congruent(value, modulus))
+                .is_some_and(|n| n.rem_euclid(modulus) == remainder),
         }
     }
+}
+
+/// Returns a small integer that has the same remainder as the wide integer `value`.
+fn congruent(value: ValueRef<'_>, modulus: i64) -> Option<i64> {
+    let text = value.as_str().and(value.wide_number())?;
+    let append =
+        |rest: i128, digit: char| Some((rest * 10 + i128::from(digit.to_digit(10)?)) % i128::from(modulus));
+    let rest = text.trim_start_matches('-').chars().try_fold(0, append)? as i64;
+    Some(if text.starts_with('-') { -rest } else { rest })
 }
 
 /// A micro-operation.

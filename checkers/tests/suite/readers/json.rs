@@ -135,19 +135,29 @@ fn render_text(random: &mut Random, text: &str, out: &mut String) {
     out.push('"');
 }
 
-/// Returns whether the document has a duplicate key or an integer that overflows.
+/// Returns whether the document has a duplicate key.
 fn rejected(document: &Document) -> bool {
     match document {
-        Number(text) => {
-            let digits = text.strip_prefix('-').unwrap_or(text);
-            digits.bytes().all(|byte| byte.is_ascii_digit()) && text.parse::<i64>().is_err()
-        }
         List(items) => items.iter().any(rejected),
         Object(entries) => {
             let twice = |at: usize| entries[..at].iter().any(|(key, _)| *key == entries[at].0);
             (0..entries.len()).any(twice) || entries.iter().any(|(_, value)| rejected(value))
         }
-        Word(_) | Text(_) => false,
+        Word(_) | Text(_) | Number(_) => false,
+    }
+}
+
+/// Replaces the numbers that serde_json would round by what the readers make of them.
+fn exact(document: &Document) -> Document {
+    match document {
+        Number(text) => match text.trim_end_matches(".0").parse::<i128>() {
+            Ok(n) if i64::try_from(n).is_err() => Text(n.to_string()),
+            Ok(n) if n.abs() >= 10_i128.pow(16) => Number(n.to_string()),
+            _ => document.clone(),
+        },
+        List(items) => List(items.iter().map(exact).collect()),
+        Object(entries) => Object(entries.iter().map(|(key, value)| (key.clone(), exact(value))).collect()),
+        Word(_) | Text(_) => document.clone(),
     }
 }
 
@@ -210,7 +220,9 @@ fn agrees(random: &mut Random, document: &Document, edn: bool) {
             "{{\"index\":0,\"time\":7,\"process\":3,\"type\":\"invoke\",\"f\":\"x\",\"value\":{rendered}}}\n"
         )
     };
-    let reference: Result<serde_json::Value, _> = serde_json::from_str(&line);
+    let mut reference = String::from("{\"value\":");
+    render(random, &exact(document), edn, &mut reference);
+    let reference: Result<serde_json::Value, _> = serde_json::from_str(&(reference + "}"));
     let expected = reference
         .ok()
         .filter(|_| !rejected(document))
@@ -264,7 +276,7 @@ fn numbers_follow_rfc_8259() {
         ("1e", None),
         ("1e+", None),
         ("0x1", None),
-        ("9223372036854775808", None),
+        ("9223372036854775808", Some("9223372036854775808".into())),
     ] {
         let line = format!(
             "{{\"index\":0,\"time\":7,\"process\":3,\"type\":\"invoke\",\"f\":\"x\",\"value\":{number}}}\n"
@@ -311,6 +323,13 @@ fn mutated_json_agrees_with_serde_json() {
             if alone.is_err() && within {
                 continue;
             }
+            // serde_json rounds a long decimal.
+            let digits = bytes
+                .split(|byte| *byte == b'.')
+                .map(|part| part.iter().rev().take_while(|b| b.is_ascii_digit()));
+            if digits.map(Iterator::count).any(|count| count > 16) {
+                continue;
+            }
             match (read(&mut random, format, &line), alone) {
                 (Ok(history), Ok(expected)) => {
                     good += 1;
@@ -321,8 +340,6 @@ fn mutated_json_agrees_with_serde_json() {
                 }
                 (Err(_), Err(_)) => bad += 1,
                 (Err(error), Ok(expected)) => panic!("{}: {error}, not {expected}", about()),
-                // Only the strict reader rejects a number with an exponent that exceeds 64 bits.
-                (Ok(_), Err(error)) if format == Format::Json && error.to_string().contains("64 bits") => {}
                 (Ok(history), Err(error)) => panic!("{}: {}, but {error}", about(), history.event(0).value),
             }
         }

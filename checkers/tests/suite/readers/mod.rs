@@ -8,6 +8,7 @@ use checkers::{History, Value};
 use crate::simulate::Random;
 
 mod edn;
+mod foreign;
 mod json;
 mod lines;
 mod saved;

@@ -200,7 +200,7 @@ fn values_are_kept_and_assumptions_are_reported() {
         ("process,type,f\n1.0,invoke,w\n", "null", ""),
         ("[INFO] 0\t:invoke\t:w\t1\nc0\t:ok\t:w\t1\n", "1", "line 2: lines that resemble an operation"),
         ("key,type,f\n# 1,invoke,w\n", r##"["# 1",null]"##, ""),
-        ("type,f,value\nok,read,NULL\n", r#""NULL""#, "line 2: the value `NULL` is read as text"),
+        ("type,f,value\nok,read,NULL\n", "null", "line 2: the value `NULL` is read as null"),
     ] {
         let history = open(text).unwrap();
         assert_eq!(history.event(0).value.to_string(), value, "{text}");
