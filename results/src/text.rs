@@ -33,6 +33,23 @@ pub fn visible(text: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
+/// Like [`visible`], for a shell command whose words are in single quotes. The shell reads the same words
+/// from the result, in which a line break is `$'\n'`.
+pub(crate) fn visible_command(command: &str) -> String {
+    let mut out = String::with_capacity(command.len());
+    for c in command.chars() {
+        match c {
+            '\n' => out.push_str(r"'$'\n''"),
+            c if is_unsafe(c) => {
+                let bytes: String = c.to_string().bytes().map(|byte| format!("\\x{byte:02x}")).collect();
+                out.push_str(&format!("'$'{bytes}''"));
+            }
+            c => out.push(c),
+        }
+    }
+    out
+}
+
 /// Like [`visible`], but keeps line breaks and tabs.
 pub fn visible_lines(text: &str) -> String {
     let line = |line: &str| line.split('\t').map(visible).collect::<Vec<_>>().join("\t");

@@ -9,6 +9,7 @@ use results::coverage::Requirements;
 use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::RunDir;
+use results::store::file::{HISTORY, PLAN};
 use serde_json::Value as Json;
 
 use crate::check::{CheckInput, check_history};
@@ -56,6 +57,15 @@ pub(super) struct Loaded {
 
 /// Loads a run, and prints a note for each missing part. `path` is `dir` as the user gave it.
 pub(super) fn load(dir: &RunDir, path: &Path) -> Result<Loaded, AnyError> {
+    let is_run = [PLAN, HISTORY].iter().any(|name| dir.join(name).exists());
+    if !is_run && crate::suite::stored::read(dir.path()).is_ok() {
+        let path = path.display();
+        return Err(format!(
+            "{path} holds the results of a suite; name the directory of one of its runs, or write its \
+             reports again with `stormglass merge {path} --out DIR`"
+        )
+        .into());
+    }
     let (mut notes, mut damaged) = (Vec::new(), false);
     let history = match dir.read_history() {
         Ok(Some((history, 0))) => Some(history),
@@ -98,7 +108,7 @@ pub(super) fn load(dir: &RunDir, path: &Path) -> Result<Loaded, AnyError> {
 
 /// Builds results with statistics but no verdict, for a run that was never checked.
 fn unchecked_results(dir: &RunDir, history: &checkers::History, notes: &[String], path: &Path) -> RunResults {
-    let plan = std::fs::read(dir.join(results::store::file::PLAN));
+    let plan = std::fs::read(dir.join(PLAN));
     let plan: Json = plan.ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
     let mut results = check_history(CheckInput {
         history,

@@ -10,7 +10,7 @@ use crate::compose::exit_code;
 use crate::run_results::{FORMAT, RunResults};
 use crate::suite::SuiteRun;
 use crate::suite::campaign::CampaignResults;
-use crate::text::{visible, wrap};
+use crate::text::{visible, visible_command, wrap};
 
 /// Leaves room for the final line break.
 const MAX_BYTES: usize = 1998;
@@ -48,6 +48,10 @@ impl Room {
 
     fn whole(self, text: &str) -> Option<String> {
         Some(visible(text).into_owned()).filter(|text| (1..=self.exact).contains(&text.len()))
+    }
+
+    fn command(self, command: &str) -> Option<String> {
+        self.whole(&visible_command(command))
     }
 }
 
@@ -101,7 +105,7 @@ impl Explanation {
         let others: Vec<_> =
             self.groups.iter().skip(1).map(|it| format!("{}: {}", it.title, it.amount)).collect();
         let command =
-            results.rerun().map(|it| room.whole(it).unwrap_or("see `rerun` in plan.json".to_owned()));
+            results.rerun().map(|it| room.command(it).unwrap_or("see `rerun` in plan.json".to_owned()));
         let end = [
             (!others.is_empty()).then(|| prose("Also found: ", &others.join("; "))),
             self.next_step.as_ref().map(|step| prose("Next step: ", step)),
@@ -161,7 +165,7 @@ impl Explanation {
             "faults": faults.collect::<Json>(),
             "groups": groups.collect::<Json>(),
             "log_tail": self.last_lines(room).collect::<Json>(),
-            "rerun": results.rerun().and_then(|command| room.whole(command)),
+            "rerun": results.rerun().and_then(|command| room.command(command)),
             "truncated": lengths.iter().any(|length| *length > room.items) || exact.any(|it| it.len() > room.exact),
         })
     }
@@ -207,7 +211,7 @@ pub fn brief_of_suite(results: &CampaignResults, dir: &Path, format: BriefFormat
                     "exit_code": run.exit_code,
                     "sentence": room.cut(&reason(run)),
                     "run": path(run),
-                    "rerun": room.whole(&run.rerun),
+                    "rerun": room.command(&run.rerun),
                 })
             });
             let brief = json!({
@@ -230,7 +234,7 @@ pub fn brief_of_suite(results: &CampaignResults, dir: &Path, format: BriefFormat
             lines.push(format!("\n{}, seed {}", room.cut(case), run.seed));
             lines.push(wrap("  ", &room.cut(&reason(run))));
             lines.extend(path(run).map(|path| format!("  Stored in: {path}")));
-            lines.extend(room.whole(&run.rerun).map(|command| format!("  Run again: {command}")));
+            lines.extend(room.command(&run.rerun).map(|command| format!("  Run again: {command}")));
         }
         if failures.len() > room.items {
             lines.push(format!(

@@ -5,7 +5,7 @@ use super::{Explanation, KeyOperation, Role};
 use crate::context::Context;
 use crate::run_results::RunResults;
 use crate::summary::markdown::{fenced, markdown};
-use crate::text::visible;
+use crate::text::visible_command;
 
 fn escaped(text: &str) -> String {
     markdown(text, 1000)
@@ -59,7 +59,7 @@ impl Explanation {
         blocks.extend(table(["Violation", "How many", "Longest"], groups).filter(|_| self.groups.len() > 1));
         blocks.extend(self.next_step.iter().map(|step| format!("**Next step:** {}", escaped(step))));
         if let Some(command) = results.rerun() {
-            blocks.push(format!("Run it again:\n\n{}", fenced("sh", &visible(command)).trim_end()));
+            blocks.push(format!("Run it again:\n\n{}", fenced("sh", &visible_command(command)).trim_end()));
         }
         blocks.push(facts(results).iter().map(|fact| format!("- {}\n", escaped(fact))).collect());
         blocks.join("\n\n")

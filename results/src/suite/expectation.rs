@@ -40,7 +40,7 @@ impl Expectation {
         let (word, names) = text.split_once(':').map_or((text, None), |(word, names)| (word, Some(names)));
         let names: Vec<String> =
             names.into_iter().flat_map(|names| names.split('|')).map(str::to_owned).collect();
-        match word {
+        match &*word.to_ascii_lowercase() {
             "valid" if names.is_empty() => Ok(Expectation::Valid),
             "not-recovered" if names.is_empty() => Ok(Expectation::NotRecovered),
             "invalid" if names.iter().all(|name| !name.is_empty()) => Ok(Expectation::Invalid(names)),

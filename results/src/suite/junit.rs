@@ -18,7 +18,7 @@ use super::campaign::CampaignResults;
 use super::view::{CaseView, RunView, counted};
 use super::{RunOutcome, Skipped, SuiteResults, SuiteRun, control_outcome};
 use crate::compose::exit_code;
-use crate::text::{shorten, visible};
+use crate::text::{shorten, visible, visible_command};
 
 const MAX_MESSAGE_CHARS: usize = 2000;
 const MAX_COMMAND_CHARS: usize = 20_000;
@@ -246,7 +246,7 @@ impl<'a> Writer<'a> {
         for (program, version) in &run.versions {
             test.add_property(Property::new(sanitize(&format!("version.{program}")), sanitize(version)));
         }
-        test.add_property(Property::new("rerun", sanitize(&rerun)));
+        test.add_property(Property::new("rerun", sanitize(&visible_command(&rerun))));
         test.add_properties(run.folder.iter().map(|folder| Property::new("files", sanitize(folder))));
         test
     }
@@ -351,7 +351,7 @@ fn case_details(view: &CaseView<'_>) -> Vec<String> {
 }
 
 fn run_again(command: &str) -> String {
-    format!("run again: {}", visible(&shorten(command, MAX_COMMAND_CHARS)))
+    format!("run again: {}", visible_command(&shorten(command, MAX_COMMAND_CHARS)))
 }
 
 /// Shortens and escapes text for display.

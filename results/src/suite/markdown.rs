@@ -6,7 +6,7 @@ use super::campaign::CampaignResults;
 use super::view::{CaseView, RunView, address, counted, listed, notable_runs, ranked_cases, sign};
 use super::{Skipped, SuiteResults};
 use crate::compose::exit_code;
-use crate::text::{shorten, visible};
+use crate::text::{shorten, visible, visible_command};
 
 const MAX_CELL_CHARS: usize = 200;
 const MAX_REASON_CHARS: usize = 1000;
@@ -180,12 +180,26 @@ impl Skipped {
 
 /// Shortens and escapes text for a table cell.
 fn cell(text: &str) -> String {
-    escape(&shorten(text, MAX_CELL_CHARS))
+    escape(&plain(&shorten(text, MAX_CELL_CHARS)))
 }
 
 /// Like [`cell`], with room for a cause and its remedy.
 fn sentence(text: &str) -> String {
-    escape(&shorten(text, MAX_REASON_CHARS))
+    escape(&plain(&shorten(text, MAX_REASON_CHARS)))
+}
+
+/// Keeps text from becoming emphasis or code. An underscore inside a word means nothing in Markdown.
+fn plain(text: &str) -> String {
+    let (mut out, text) = (String::with_capacity(text.len()), visible(text));
+    for (at, c) in text.char_indices() {
+        let is_in_word =
+            || out.ends_with(char::is_alphanumeric) && text[at + 1..].starts_with(char::is_alphanumeric);
+        if matches!(c, '\\' | '`' | '*' | '~') || (c == '_' && !is_in_word()) {
+            out.push('\\');
+        }
+        out.push(c);
+    }
+    out
 }
 
 /// Keeps text from ending a cell or becoming HTML, an image or a link with a hidden address.
@@ -195,7 +209,7 @@ fn escape(text: &str) -> String {
 
 /// Formats a command so that it can be copied from the rendered summary.
 fn command(text: &str) -> String {
-    let text = visible(&shorten(text, MAX_COMMAND_CHARS)).into_owned();
+    let text = visible_command(&shorten(text, MAX_COMMAND_CHARS));
     if !text.contains(['`', '<']) {
         return format!("```sh\n{text}\n```");
     }
@@ -207,7 +221,7 @@ fn command(text: &str) -> String {
     format!("run again: {}", text.chars().map(escape).collect::<String>())
 }
 
-/// Like [`cell`], for text between backticks.
+/// Like [`cell`], for text between backticks, where a backslash would show.
 fn code(text: &str) -> String {
-    cell(text).replace('`', "'")
+    escape(&shorten(text, MAX_CELL_CHARS)).replace('`', "'")
 }

@@ -8,7 +8,7 @@ use super::view::{CaseView, RunView, address, listed, ranked_cases, report_path}
 use super::{SuiteResults, SuiteRun};
 use crate::compose::exit_code;
 use crate::page::{Page, script_json};
-use crate::text::{shorten, visible};
+use crate::text::{shorten, visible, visible_command};
 
 const MAX_REASON_CHARS: usize = 1000;
 /// The maximum number of runs that get a cell.
@@ -109,7 +109,7 @@ fn of_run(view: &RunView<'_>, worst: Option<usize>) -> Value {
             "further": finding.further().map(sentence).chain(retried).collect::<Vec<_>>(),
             "others": others.collect::<Vec<_>>(),
             "folder": view.run.folder.as_deref().map(sentence),
-            "rerun": visible(&view.rerun()),
+            "rerun": visible_command(&view.rerun()),
         });
     }
     run

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::campaign::CampaignResults;
 use super::view::{CaseView, RunView, counted, listed, notable_runs, ranked_cases};
-use crate::text::{columns, visible, wrap, wrap_command};
+use crate::text::{columns, visible, visible_command, wrap, wrap_command};
 
 const MAX_CASES: usize = 200;
 const MAX_RUNS: usize = 10;
@@ -122,7 +122,9 @@ impl Text {
         if let Some((label, path)) = view.files() {
             self.lines.push(format!("  {label:11}{}", visible(&dir.join(path).to_string_lossy())));
         }
-        for (number, line) in wrap_command(&visible(&view.rerun()), self.width - 13).iter().enumerate() {
+        for (number, line) in
+            wrap_command(&visible_command(&view.rerun()), self.width - 13).iter().enumerate()
+        {
             self.lines.push(format!("  {:11}{line}", if number == 0 { "run again" } else { "" }));
         }
     }

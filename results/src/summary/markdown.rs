@@ -6,7 +6,7 @@ use super::FullSummary;
 use super::lead::paragraph;
 use crate::context::{Context, SuiteCase};
 use crate::service::Served;
-use crate::text::{shorten, visible, visible_lines};
+use crate::text::{shorten, visible, visible_command, visible_lines};
 
 impl FullSummary<'_> {
     /// Renders the summary as a Markdown section.
@@ -36,7 +36,7 @@ impl FullSummary<'_> {
         }
         out.push('\n');
         if let Some(command) = results.rerun() {
-            let _ = writeln!(out, "Run it again:\n\n{}", fenced("sh", &visible(command)));
+            let _ = writeln!(out, "Run it again:\n\n{}", fenced("sh", &visible_command(command)));
         }
         if let Some(sentence) = self.frequency() {
             let _ = writeln!(out, "{}\n", markdown(&sentence, 300));

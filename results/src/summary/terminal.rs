@@ -11,7 +11,7 @@ use crate::explanation::Explanation;
 use crate::run_results::HARNESS;
 use crate::service::Served;
 use crate::start_failure::StartFailure;
-use crate::text::{columns, visible, wrap, wrap_command};
+use crate::text::{columns, visible, visible_command, wrap, wrap_command};
 
 const MIN_WIDTH: usize = 24;
 /// Longer lines of prose are hard to read. Commands use the whole window.
@@ -93,7 +93,10 @@ impl FullSummary<'_> {
             screen.verbatim("report", &[visible(report).into_owned()]);
         }
         if let Some(command) = self.results.rerun() {
-            screen.verbatim("run again", &wrap_command(&visible(command), screen.width - screen.indent()));
+            screen.verbatim(
+                "run again",
+                &wrap_command(&visible_command(command), screen.width - screen.indent()),
+            );
         }
         screen.row("how often", self.frequency(), 2);
         screen.out
