@@ -52,6 +52,8 @@ use workload::Chosen;
 pub const FORMAT: u32 = 1;
 /// More clients than this would measure the machine, not the system.
 const MAX_CONCURRENCY: u32 = 10_000;
+/// Recovery and the final reads need operations from every client, which would take days at a lower rate.
+const MIN_RATE: f64 = 0.01;
 /// The default cluster size.
 const DEFAULT_NODES: usize = 5;
 
@@ -293,6 +295,12 @@ impl Plan {
         };
         if !args.rate.is_finite() || args.rate < 0.0 {
             return bad(format!("--rate {}: expected operations per second, or 0 for no limit", args.rate));
+        }
+        if args.rate > 0.0 && args.rate < MIN_RATE {
+            return bad(format!(
+                "--rate {:?}: use at least {MIN_RATE} operations per second, or 0 for no limit",
+                args.rate
+            ));
         }
         let seed = options.seed;
         let backend_kind = backend_kind(args);

@@ -3,6 +3,7 @@
 //! A schedule is a pure function of its options and the seed. It is stored with the run, and
 //! `--schedule` replays it.
 
+mod numbers;
 mod timeline;
 
 use std::collections::BTreeSet;
@@ -312,6 +313,7 @@ impl Schedule {
             return Err(ScheduleError::TooLong { path: path(), count: self.steps.len() });
         }
         let mut ids = std::collections::HashSet::new();
+        let left_out = self.left_out();
         for step in &self.steps {
             let id = step.id;
             let bad = |reason: String| Err(ScheduleError::Step { path: path(), id, reason });
@@ -344,9 +346,9 @@ impl Schedule {
                         return bad(reason);
                     }
                     if let Fault::Membership { change: Change::Add, nodes, .. } = fault
-                        && nodes.as_deref().is_none_or(
-                            |nodes| !matches!(nodes, [one] if Some(one.as_str()) == self.left_out()),
-                        )
+                        && nodes
+                            .as_deref()
+                            .is_none_or(|nodes| !matches!(nodes, [one] if Some(one.as_str()) == left_out))
                     {
                         return bad("every `membership:add` step must name the same single node".to_owned());
                     }
@@ -360,7 +362,8 @@ impl Schedule {
 fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, ScheduleError> {
     let text = targets::user_file::read_text(path, MAX_FILE_MIB)
         .map_err(|source| ScheduleError::Read { path: path.to_owned(), source })?;
-    serde_json::from_str(&text).map_err(|source| ScheduleError::Parse { path: path.to_owned(), source })
+    let parsed = serde_json::from_str(&text).or_else(|_| serde_json::from_str(&numbers::plain(&text)));
+    parsed.map_err(|source| ScheduleError::Parse { path: path.to_owned(), source })
 }
 
 fn validate_nodes(
@@ -400,11 +403,14 @@ fn pattern_kill(pattern: Pattern, cut: &Fault) -> Option<Fault> {
 fn avoid_down_nodes(steps: &mut [Step], nodes: &[String], seed: u64) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(RESELECTION_STREAM);
+    let mut running: Vec<usize> = Vec::new();
     for at in 0..steps.len() {
         let (before, now) = steps.split_at_mut(at);
         let Some(step) = now.first_mut() else { return };
+        running.extend(at.checked_sub(1));
+        running.retain(|other| before[*other].at_ms + before[*other].for_ms > step.at_ms);
         let Some(selected) = step.fault.nodes().filter(|_| step.fault.needs_servers()) else { continue };
-        let still = before.iter().filter(|other| other.at_ms + other.for_ms > step.at_ms);
+        let still = running.iter().map(|other| &before[*other]);
         let down: Vec<&String> = still
             .filter(|other| other.fault.brings_down())
             .flat_map(|other| other.fault.nodes().unwrap_or_default())

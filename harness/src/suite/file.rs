@@ -12,11 +12,13 @@ use targets::Bug;
 use targets::file::FileError;
 use targets::user_file::{self, CONFIG_MIB};
 use toml::Spanned;
+use workloads::file::syntax_reason;
 
 pub use super::case::{Case, SuiteError};
 use super::case::{Estimate, Source, expectation, seeds_and_minimum, validate_run};
 use super::limits::{MAX_CASES, MAX_PATTERNS, Size, within};
 use super::matrix::MatrixTable;
+use super::numbers;
 use crate::search::rate::Rate;
 
 /// A parsed and validated suite file.
@@ -52,11 +54,14 @@ struct CaseTable {
     precedent: String,
     run: Spanned<String>,
     expect: Spanned<String>,
+    #[serde(default, deserialize_with = "numbers::count")]
     runs: Option<usize>,
+    #[serde(default, deserialize_with = "numbers::list")]
     seeds: Option<Vec<u64>>,
-    #[serde(rename = "at_least", alias = "least")]
+    #[serde(default, deserialize_with = "numbers::count", rename = "at_least", alias = "least")]
     least: Option<usize>,
     control: Option<Spanned<String>>,
+    #[serde(default, deserialize_with = "numbers::count")]
     controls: Option<usize>,
     /// How often the case failed when it was shrunk.
     rate: Option<Spanned<String>>,
@@ -67,9 +72,11 @@ struct CaseTable {
 #[serde(deny_unknown_fields)]
 struct BugsTable {
     names: Vec<Spanned<String>>,
+    #[serde(default, deserialize_with = "numbers::count")]
     runs: Option<usize>,
-    #[serde(rename = "at_least", alias = "least")]
+    #[serde(default, deserialize_with = "numbers::count", rename = "at_least", alias = "least")]
     least: Option<usize>,
+    #[serde(default, deserialize_with = "numbers::count")]
     controls: Option<usize>,
 }
 
@@ -121,8 +128,10 @@ impl Suite {
 
     fn parse(file: &Path, text: &str, now: SystemTime) -> Result<(Self, BTreeSet<String>), SuiteError> {
         let mut source = Source { file, text, defines_faults: false };
-        let table: SuiteFile = toml::from_str(text)
-            .map_err(|error| source.error(error.span().map_or(0, |span| span.start), error.message()))?;
+        let table: SuiteFile = toml::from_str(text).map_err(|error| {
+            let place = source.error(error.span().map_or(0, |span| span.start), "");
+            SuiteError { reason: syntax_reason(text, place.line, error.message()).to_owned(), ..place }
+        })?;
         if table.fault.is_some() {
             source.defines_faults = true;
             targets::file::load_faults(file).map_err(|FileError { place, reason }| SuiteError {

@@ -7,6 +7,7 @@ use toml::Spanned;
 
 use super::case::{Case, Estimate, Source, SuiteError, seeds_and_minimum, validate_run};
 use super::limits::{MAX_PATTERNS, Size, within};
+use super::numbers;
 use crate::plan::{PlanError, secrets::mask_command};
 use crate::workload::Custom;
 
@@ -34,9 +35,11 @@ pub(super) struct MatrixTable {
     /// Exceptions for individual cases.
     #[serde(default, rename = "except", alias = "but")]
     exceptions: Vec<Exception>,
+    #[serde(default, deserialize_with = "numbers::count")]
     runs: Option<usize>,
+    #[serde(default, deserialize_with = "numbers::list")]
     pub(super) seeds: Option<Vec<u64>>,
-    #[serde(rename = "at_least", alias = "least")]
+    #[serde(default, deserialize_with = "numbers::count", rename = "at_least", alias = "least")]
     least: Option<usize>,
 }
 

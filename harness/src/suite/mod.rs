@@ -19,6 +19,7 @@ pub(crate) mod fingerprint;
 pub(crate) mod folder;
 pub(crate) mod limits;
 pub mod matrix;
+mod numbers;
 pub mod order;
 pub(crate) mod plan;
 pub mod progress;

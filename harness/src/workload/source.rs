@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use targets::Target;
-use targets::user_file::{self, CONFIG_MIB};
+use targets::user_file;
 use workloads::Workload;
-use workloads::file::Definition;
+use workloads::file::{Definition, MAX_MIB};
 
 use super::{Custom, bad};
 use crate::cli::args::RunArgs;
@@ -28,7 +28,7 @@ impl Custom {
         }
         let path = Path::new(place);
         let unreadable = |error| bad(format_args!("{place}: cannot read the workload file: {error}"));
-        let text = user_file::read_text(path, CONFIG_MIB).map_err(unreadable)?;
+        let text = user_file::read_text(path, MAX_MIB).map_err(unreadable)?;
         let dir = std::path::absolute(path).map_err(unreadable)?.parent().map(Path::to_owned);
         let table: toml::Table = toml::from_str(&text).unwrap_or_default();
         if !["workload", "node"].iter().any(|name| table.get(*name).is_some_and(toml::Value::is_table)) {

@@ -3,11 +3,13 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::process::Command;
+use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use nix::sys::signal::Signal;
 
-use crate::program::{Ended, TestDir, finish, stormglass};
+use crate::program::{Ended, Running, TestDir, finish, is_ok, schedule, stormglass};
 
 /// Runs the program in `dir`, limited to 512 MiB of data and 20 s of CPU time.
 fn capped(dir: &TestDir, words: &str) -> Ended {
@@ -169,4 +171,115 @@ fn bank_balances_may_be_a_list() {
         let text = format!("op,value,start,end\nread,[5 5],1,2\ntransfer,{transfer},3,4\nread,{last},5,6\n");
         expect(text, "check input --checker bank", code, "");
     }
+}
+
+/// Runs a command on the file `name` with this content, and returns its output.
+#[track_caller]
+fn output(name: &str, content: &str, words: &str, code: i32) -> String {
+    let dir = TestDir::new();
+    dir.file(name, content);
+    let ended = capped(&dir, words).with_code(code);
+    ended.stdout + &ended.stderr
+}
+
+const SIMULATED: &str = "run raft-kv --backend simulated --seed 1 -r 50 -t 1s";
+
+fn kills(count: usize) -> String {
+    let kill = serde_json::json!({"class": "kill", "aim": "one", "nodes": ["n2"]});
+    let step = |id| serde_json::json!({"id": id, "at_ms": 100, "for_ms": 200, "fault": kill});
+    schedule(&(0..count).map(step).collect::<Vec<_>>())
+}
+
+#[test]
+fn numbers_may_be_in_quotes_or_end_with_a_point_and_zero() {
+    let steps = kills(1).replace("100", "\"100\"").replace("200", "200.0");
+    expect(&steps, &format!("{SIMULATED} --schedule input"), 0, "kill");
+    expect(steps.replace("200.0", "200.5"), &format!("{SIMULATED} --schedule input"), 254, "`200.5`");
+
+    let target =
+        "max_nodes = \"2\"\n[node]\ncommand = \"true\"\n[client]\nprotocol = \"redis\"\naddress = \"a:1\"";
+    assert!(output("t.toml", target, "run t.toml -n 3", 254).contains("supports 1 to 2 nodes"));
+
+    let workload = "extends = \"register\"\nload = [{ inherit = true, weight = \"2\" }]";
+    output("w.toml", workload, &format!("{SIMULATED} -f none -w w.toml"), 0);
+}
+
+#[test]
+fn a_suite_with_quoted_numbers_gets_a_summary_without_markup() {
+    let dir = TestDir::new();
+    let run = "raft-kv --backend simulated -r 50 -t 1s -f none";
+    let case = format!("name = \"a\"\nrun = \"{run}\"\nexpect = \"VALID\"\nseeds = [\"7\"]\nat_least = 1.0");
+    dir.file("s.toml", &format!("title = \"**a** `b` _c_d\"\n[[case]]\n{case}"));
+    let _ = capped(&dir, "suite s.toml").with_code(0);
+    let summary = fs::read_to_string(dir.path().join("runs/suite-s/summary.md")).unwrap();
+    assert!(summary.starts_with(r"# \*\*a\*\* \`b\` \_c_d"), "{summary}");
+    let error = capped(&dir, "report runs/suite-s").with_code(254).stderr;
+    assert!(error.contains("holds the results of a suite") && !error.contains("damaged"), "{error}");
+}
+
+#[test]
+fn long_chains_in_templates_are_refused() {
+    let chains =
+        [("", "+1"), ("", "|int"), ("not ", ""), ("-", ""), ("", ".a"), ("", "[0]"), ("1 if 1 else ", "")];
+    let templates = |links: usize| {
+        let chain =
+            |(before, after): (&str, &str)| format!("{}(1){}", before.repeat(links), after.repeat(links));
+        let branches = format!("{{% if 0 %}}{}{{% endif %}}", "{% elif 0 %}".repeat(links));
+        let disguised = format!("{{# ' #}}{{{{ {{1: {{1: '}}}}'}}}} and {} }}}}", chain(chains[0]));
+        chains.map(|it| format!("{{{{ {} }}}}", chain(it))).into_iter().chain([branches, disguised])
+    };
+    let error = |template: String| {
+        let node = format!("[node]\ncommand = \"true\"\nargs = [\"{template}\", \"{{{{ end }}}}\"]");
+        output(
+            "t.toml",
+            &format!("{node}\n[client]\nprotocol = \"redis\"\naddress = \"a:1\""),
+            "run t.toml -n 1",
+            254,
+        )
+    };
+    assert!(templates(50_000).map(error).all(|error| error.contains("t.toml:3: node.args: more than 500")));
+    let list = format!("{{{{ [{}] }}}}", "{'a': 1 + 1}, ".repeat(1_000));
+    assert!(templates(490).chain([list]).map(error).all(|error| !error.contains("more than 500")));
+}
+
+#[test]
+fn input_that_would_take_too_long_is_refused_with_its_limit() {
+    expect(
+        kills(1_001),
+        &format!("{SIMULATED} --schedule input"),
+        254,
+        "more than 1000 steps overlap at 100 ms",
+    );
+    expect("", "run raft-kv --backend simulated --rate 0.000001", 254, "use at least 0.01 operations");
+    let with_workload = format!("{SIMULATED} -w w.toml");
+    assert!(output("w.toml", &"#".repeat(5 << 20), &with_workload, 254).contains("limit of 1 MiB"));
+    for deep in [format!("a = {}", "[".repeat(200)), format!("{}a = 1", "a.".repeat(200))] {
+        for words in [&with_workload, "run w.toml", "suite w.toml", "run redis --opt-file w.toml"] {
+            assert!(output("w.toml", &deep, words, 254).contains("nested too deeply"), "{words}");
+        }
+    }
+}
+
+#[test]
+fn a_bad_value_of_an_option_is_reported_with_its_name() {
+    for (target, option) in
+        [("patroni", "ttl=30s"), ("rabbitmq", "net-ticktime=x"), ("galera", "suspect-timeout=1S;a=1")]
+    {
+        expect("", &format!("run {target} --opt {option}"), 254, &format!("--opt {option} ("));
+    }
+}
+
+#[test]
+fn run_again_keeps_a_line_break_in_an_argument() {
+    let words = format!("{SIMULATED} -f none --out a\nb");
+    assert!(output("unused", "", &words, 0).contains(r"'a'$'\n''b'"));
+}
+
+#[test]
+fn a_simulation_ends_at_the_first_sigterm() {
+    let dir = TestDir::new();
+    let mut running = Running::start(dir.run("raft-kv --backend simulated -t 24h -r 50"));
+    running.await_some("operations", |_| dir.history().iter().any(is_ok).then_some(()));
+    running.signal(Signal::SIGTERM);
+    let _ = running.end_within(Duration::from_secs(60)).with_code(130);
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use thiserror::Error;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
-use workloads::file::paste_hint;
+use workloads::file::syntax_reason;
 
 /// An error in a target file.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -77,7 +77,7 @@ impl<'s> Source<'s> {
         DeTable::parse(self.text).map_err(|error| {
             let line = error.span().map_or(0, |span| self.line(span.start));
             let location = Location { file: Arc::clone(&self.file), line, field: String::new() };
-            location.error(paste_hint(self.text, line).unwrap_or(error.message()).replace('\n', "; "))
+            location.error(syntax_reason(self.text, line, error.message()).replace('\n', "; "))
         })
     }
 
@@ -199,10 +199,14 @@ impl<'d> Field<'d> {
             .ok_or_else(|| self.invalid(&format!("value; expected one of: {}", known())))
     }
 
-    /// Returns the value as an integer within `range`. `what` names it in the error.
+    /// Returns the value as an integer within `range`, also if it is in quotes. `what` names it in the error.
     pub fn number(&self, range: RangeInclusive<i64>, what: &str) -> Result<i64, FileError> {
-        let integer = self.value.get_ref().as_integer();
-        let number = integer.and_then(|n| i64::from_str_radix(n.as_str(), n.radix()).ok());
+        let whole = |text: &str| text.trim().trim_end_matches(".0").parse().ok();
+        let number = match self.value.get_ref() {
+            DeValue::Integer(n) => i64::from_str_radix(n.as_str(), n.radix()).ok(),
+            DeValue::Float(n) => whole(n.as_str()),
+            other => other.as_str().and_then(whole),
+        };
         number.filter(|number| range.contains(number)).ok_or_else(|| {
             self.invalid(&format!("{what}; expected a number from {} to {}", range.start(), range.end()))
         })

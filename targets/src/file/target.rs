@@ -17,7 +17,7 @@ use super::open::FileClient;
 use super::primary_client::{Candidate, PrimaryClient, RoleProbe};
 use super::probes::{self, ReadyProbe};
 use super::validate::placeholder_cluster;
-use super::{FileTarget, Stage, option_error};
+use super::{FileError, FileTarget, Stage, option_error};
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::endpoints::Kind;
 use crate::fault_command::CommandContext;
@@ -27,6 +27,29 @@ use crate::target::{
     Access, Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, READY_WITHIN, ServerInfo, Target,
     TargetOption, TargetOptions, is_installed,
 };
+
+impl FileTarget {
+    /// Names the option that causes `error`, if the error goes away without that option.
+    fn blame_option(&self, options: &TargetOptions, error: FileError) -> OptionError {
+        let is_cause = |name: &String| {
+            let mut others = options.clone();
+            others.options.retain(|(other, _)| other != name);
+            self.check(&others).err().is_none_or(|other| other != error)
+        };
+        let cause = self.definition.options.iter().find_map(|option| {
+            let (_, value) = options.options.iter().rfind(|(name, _)| *name == option.name)?;
+            is_cause(&option.name).then_some((option, value))
+        });
+        let reason = match cause {
+            Some((option, _)) if option.secret => format!("--opt {}: {error}", option.name),
+            Some((OptionDefinition { name, summary, .. }, value)) => {
+                format!("--opt {name}={} ({summary}): {error}", value.escape_debug())
+            }
+            None => error.to_string(),
+        };
+        OptionError { reason }
+    }
+}
 
 #[async_trait]
 impl Target for FileTarget {
@@ -94,7 +117,7 @@ impl Target for FileTarget {
                 return Err(OptionError { reason });
             }
         }
-        self.check(options).map_err(option_error)
+        self.check(options).map_err(|error| self.blame_option(options, error))
     }
 
     fn expect_clients(&self, clients: u32) {

@@ -1,5 +1,7 @@
 //! Renders the templates of a target file with per-node variables.
 
+mod depth;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -41,6 +43,7 @@ impl Templates {
 
     /// Renders an item of a list. Returns `None` if it is `omit`.
     pub fn render_argument(&self, text: &Text, scope: &Scope) -> Result<Option<String>, FileError> {
+        depth::of_template(text)?;
         let rendered = self.0.render_str(&keep_line_ends(&text.text), &scope.0);
         match rendered.map_err(|error| template_error(text, &error, &scope.0))? {
             rendered if rendered == OMIT => Ok(None),
@@ -55,6 +58,7 @@ impl Templates {
 
     /// Evaluates an expression. An undefined result is an error.
     pub fn evaluate(&self, expression: &Text, scope: &Scope) -> Result<Value, FileError> {
+        depth::of_expression(expression)?;
         let value = self.0.compile_expression(&expression.text).and_then(|compiled| compiled.eval(&scope.0));
         let value = value.map_err(|error| template_error(expression, &error, &scope.0))?;
         // minijinja returns an undefined value without an error, and it would be mistaken for nil.
@@ -66,6 +70,7 @@ impl Templates {
 
     /// Checks the syntax of a template without rendering it.
     pub fn check(&self, text: &Text) -> Result<(), FileError> {
+        depth::of_template(text)?;
         self.0
             .template_from_str(&text.text)
             .map(|_| ())
@@ -74,6 +79,7 @@ impl Templates {
 
     /// Checks the syntax of an expression without evaluating it.
     pub fn check_expression(&self, text: &Text) -> Result<(), FileError> {
+        depth::of_expression(text)?;
         self.0
             .compile_expression(&text.text)
             .map(|_| ())

@@ -12,7 +12,8 @@ use toml::de::{DeTable, DeValue};
 
 use crate::nearest::did_you_mean;
 
-const MAX_BYTES: usize = 1 << 20;
+/// The size limit of a workload file.
+pub const MAX_MIB: u64 = 1;
 pub(super) const MAX_DEPTH: usize = 32;
 const MAX_KEY_BYTES: usize = 256;
 const MAX_NAME_BYTES: usize = 64;
@@ -157,12 +158,20 @@ pub fn paste_hint(text: &str, line: usize) -> Option<&'static str> {
     }
 }
 
+/// Returns the reason for a TOML syntax error in a line, for which the parser has `message`.
+pub fn syntax_reason<'m>(text: &str, line: usize, message: &'m str) -> &'m str {
+    match message.starts_with("cannot recurse") || message.starts_with("recursion limit") {
+        true => "tables and lists are nested too deeply; use fewer levels",
+        false => paste_hint(text, line).unwrap_or(message),
+    }
+}
+
 impl Field {
     /// Parses a document, or only its top-level table `part`, which is empty if absent.
     pub(super) fn from_toml(file: &str, text: &str, part: Option<&str>) -> Parsed<Self> {
         let at = Location::of_file(file);
-        if text.len() > MAX_BYTES {
-            return Err(at.error("the file is larger than 1 MiB; use a generator program"));
+        if text.len() as u64 > MAX_MIB << 20 {
+            return Err(at.error(format!("the file is larger than {MAX_MIB} MiB; use a generator program")));
         }
         let lines = Lines(text.match_indices('\n').map(|(offset, _)| offset).collect());
         let document = DeTable::parse(text).map_err(|error| {
@@ -170,7 +179,7 @@ impl Field {
             let line = lines.at(span.start);
             let reason = match text.get(span) {
                 Some("null" | "nil" | "None") => "TOML has no null; write \"$null\"",
-                _ => paste_hint(text, line).unwrap_or(error.message()),
+                _ => syntax_reason(text, line, error.message()),
             };
             Location { line, ..at.clone() }.error(reason)
         })?;
@@ -323,12 +332,17 @@ impl Field {
         self.get(name).map_or(Ok(default), Field::flag)
     }
 
+    /// Returns an integer, also if it is in quotes.
+    fn as_integer(&self) -> Option<i64> {
+        self.as_scalar()?.as_int().or_else(|| self.as_text()?.trim().parse().ok())
+    }
+
     pub(super) fn integer(&self) -> Parsed<i64> {
-        self.as_scalar().and_then(Value::as_int).ok_or_else(|| self.expected("an integer"))
+        self.as_integer().ok_or_else(|| self.expected("an integer"))
     }
 
     pub(super) fn within(&self, range: RangeInclusive<u32>) -> Parsed<u32> {
-        let number = self.as_scalar().and_then(|value| u32::try_from(value.as_int()?).ok());
+        let number = self.as_integer().and_then(|number| u32::try_from(number).ok());
         number
             .filter(|number| range.contains(number))
             .ok_or_else(|| self.expected(&format!("an integer from {} to {}", range.start(), range.end())))

@@ -33,4 +33,6 @@ pub use capabilities::Requests;
 pub use check::Program;
 pub use field::FileError;
 pub use field::paste_hint;
+#[doc(hidden)]
+pub use field::{MAX_MIB, syntax_reason};
 pub use workload::{Definition, FileWorkload};

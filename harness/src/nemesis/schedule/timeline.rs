@@ -1,6 +1,7 @@
 //! A schedule with faults of every class. It has the file format of [`Schedule`].
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, BinaryHeap};
 use std::path::Path;
 
 use rand::seq::SliceRandom;
@@ -11,6 +12,9 @@ use serde::{Deserialize, Serialize};
 use super::{FORMAT, MAX_STEPS, Schedule, ScheduleError, ScheduleOptions, Step, Trigger};
 use crate::nemesis::any::AnyFault;
 use crate::nemesis::extra::ExtraSpec;
+
+/// Starting or ending a step takes time in proportion to the number of running steps.
+const MAX_OVERLAPPING: usize = 1_000;
 
 /// A [`Step`] with a fault of any class. [`Step`] can be built by a literal, so it cannot gain fields.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -129,6 +133,11 @@ impl Timeline {
         if timeline.steps.len() > MAX_STEPS {
             return Err(ScheduleError::TooLong { path: path.to_owned(), count: timeline.steps.len() });
         }
+        if let Some(step) = timeline.first_crowded() {
+            let reason =
+                format!("more than {MAX_OVERLAPPING} steps overlap at {} ms; spread them out", step.at_ms);
+            return Err(ScheduleError::Step { path: path.to_owned(), id: step.id, reason });
+        }
         let (basic, extra) = timeline.clone().split();
         basic.validate(path, nodes)?;
         let mut ids: BTreeSet<u64> = basic.steps.iter().map(|step| step.id).collect();
@@ -144,6 +153,20 @@ impl Timeline {
             }
         }
         Ok(timeline)
+    }
+
+    /// Returns the first step that begins while [`MAX_OVERLAPPING`] others are running.
+    fn first_crowded(&self) -> Option<&AnyStep> {
+        let mut steps: Vec<&AnyStep> = self.steps.iter().collect();
+        steps.sort_by_key(|step| step.at_ms);
+        let mut ends = BinaryHeap::new();
+        steps.into_iter().find(|step| {
+            while ends.peek().is_some_and(|Reverse(end)| *end <= step.at_ms) {
+                ends.pop();
+            }
+            ends.push(Reverse(step.at_ms.saturating_add(step.for_ms.max(1))));
+            ends.len() > MAX_OVERLAPPING
+        })
     }
 }
 
@@ -174,15 +197,15 @@ fn draw_track(
 }
 
 /// Drops the steps that would start while `max` faults are active.
-fn limit_concurrency(steps: Vec<AnyStep>, max: usize) -> Vec<AnyStep> {
-    let mut kept: Vec<AnyStep> = Vec::new();
-    for step in steps {
-        let active_faults = kept.iter().filter(|other| other.at_ms + other.for_ms > step.at_ms).count();
-        if active_faults < max {
-            kept.push(step);
-        }
-    }
-    kept
+fn limit_concurrency(mut steps: Vec<AnyStep>, max: usize) -> Vec<AnyStep> {
+    let mut ends: Vec<u64> = Vec::new();
+    steps.retain(|step| {
+        ends.retain(|end| *end > step.at_ms);
+        let has_room = ends.len() < max;
+        ends.extend(has_room.then_some(step.at_ms + step.for_ms));
+        has_room
+    });
+    steps
 }
 
 #[cfg(test)]
