@@ -173,10 +173,16 @@ pub(crate) fn record(
 
 fn in_memory(plan: &Plan, interrupt: &Interrupt) -> Result<Sample, Box<dyn std::error::Error>> {
     let (history, trace, trouble) = record(plan, interrupt)?;
-    let (history, settings) = (Arc::new(history), plan.settings_record());
-    let (shared, initial) = (Some(Arc::clone(&history)), plan.initial.clone());
+    let history = Arc::new(history);
+    Ok(Sample { trace, ..Sample::of(&judge(plan, &history, trouble), &history) })
+}
+
+/// Checks the history of a simulated run on this thread.
+pub(crate) fn judge(plan: &Plan, history: &Arc<History>, trouble: RunError) -> RunResults {
+    let (shared, initial, settings) =
+        (Some(Arc::clone(history)), plan.initial.clone(), plan.settings_record());
     let input = CheckInput {
-        history: &history,
+        history,
         checkers: plan.checkers(&settings),
         is_run: true,
         demands: Requirements::of_run(plan.class_names()),
@@ -185,9 +191,7 @@ fn in_memory(plan: &Plan, interrupt: &Interrupt) -> Result<Sample, Box<dyn std::
         plan: settings,
         seed: Some(plan.seed),
     };
-    let checked =
-        check_history_with(&Options { shared, initial, detail: Detail::Summary, is_inline: true }, input);
-    Ok(Sample { trace, ..Sample::of(&checked.results, &history) })
+    check_history_with(&Options { shared, initial, detail: Detail::Summary, is_inline: true }, input).results
 }
 
 /// The sandbox needs a process of its own.

@@ -18,7 +18,7 @@ use results::store::RunDir;
 use results::text::visible;
 use serde_json::{Value as Json, json};
 
-use crate::check::{CheckInput, Detail, Options, check_history_with};
+use crate::check::{CheckInput, CheckOutput, Detail, Options, check_history_with};
 use crate::cli::args::CheckArgs;
 use crate::cli::options::CheckOptions;
 use crate::commands::junit::JunitFile;
@@ -60,11 +60,7 @@ pub fn check_with(args: &CheckArgs, options: &CheckOptions) -> ExitCode {
         Err(exit) => return exit.into(),
     };
     memory::guard(args.json);
-    let subject = file::find(&args.path).and_then(|found| match found {
-        Input::Run => Subject::of_run(args, options),
-        Input::File(path) => Subject::of_file(args, options, path),
-    });
-    match subject.and_then(|subject| subject.check(args, options, &junit)) {
+    match Subject::of(args, options).and_then(|subject| subject.check(args, options, &junit)) {
         Ok(code) => {
             memory::finish(code);
             ExitCode::from(code)
@@ -73,10 +69,22 @@ pub fn check_with(args: &CheckArgs, options: &CheckOptions) -> ExitCode {
     }
 }
 
+/// Returns the results of `stormglass check` with these arguments, without printing or storing them.
+#[cfg(test)]
+pub(crate) fn results_of(words: &[String]) -> Result<RunResults, AnyError> {
+    let line = ["stormglass", "check"].into_iter().chain(words.iter().map(String::as_str));
+    let line = <crate::cli::CommandLine as clap::Parser>::try_parse_from(line)?;
+    let crate::cli::args::Command::Check(args) = &line.command else { unreachable!() };
+    let mut subject = Subject::of(args, &line.check)?;
+    let initial = subject.validated_initial(&line.check)?;
+    let options = Options { detail: Detail::Summary, initial, is_inline: true, shared: None };
+    Ok(subject.judge(args.check_limit, options).results)
+}
+
 /// A history and the checkers selected for it.
 struct Subject {
     path: PathBuf,
-    history: History,
+    history: Arc<History>,
     chosen: Chosen,
     plan: Json,
     run: Option<RunDir>,
@@ -87,6 +95,13 @@ struct Subject {
 }
 
 impl Subject {
+    fn of(args: &CheckArgs, options: &CheckOptions) -> Result<Self, AnyError> {
+        match file::find(&args.path)? {
+            Input::Run => Self::of_run(args, options),
+            Input::File(path) => Self::of_file(args, options, path),
+        }
+    }
+
     fn of_run(args: &CheckArgs, options: &CheckOptions) -> Result<Self, AnyError> {
         if args.format.is_some_and(|format| format != Format::Jsonl) {
             return Err("--format is for history files; a run's history is always `jsonl`".into());
@@ -101,7 +116,7 @@ impl Subject {
         let plan = stored.plan.unwrap_or_default();
         let chosen = choose(args, options, &plan, false)?;
         let (path, run) = (args.path.clone(), Some(run));
-        Ok(Subject { path, history, chosen, plan, run, is_run: true, stored: stored.results })
+        Ok(Subject { path, history: history.into(), chosen, plan, run, is_run: true, stored: stored.results })
     }
 
     fn of_file(args: &CheckArgs, options: &CheckOptions, path: PathBuf) -> Result<Self, AnyError> {
@@ -113,7 +128,7 @@ impl Subject {
         }
         let chosen = choose(args, options, &plan, is_exported)?;
         let is_run = is_exported && chosen.is_workload;
-        Ok(Subject { path, history, chosen, plan, run: None, is_run, stored: None })
+        Ok(Subject { path, history: history.into(), chosen, plan, run: None, is_run, stored: None })
     }
 
     /// Returns the initial state from `--initial` or from the run, after verifying that the checkers
@@ -143,10 +158,28 @@ impl Subject {
         Ok(given)
     }
 
+    /// Runs the chosen checkers, which uses them up.
+    fn judge(&mut self, limit: Duration, options: Options) -> CheckOutput {
+        let classes = self.plan["faults"].as_array().into_iter().flatten().filter_map(Json::as_str);
+        // Older histories do not record that the harness failed.
+        let failure = self.stored.as_ref().and_then(RunResults::harness_failure);
+        let input = CheckInput {
+            history: &self.history,
+            checkers: std::mem::take(&mut self.chosen.checkers),
+            demands: if self.run.is_some() { Requirements::of_run(classes) } else { Requirements::of_file() },
+            is_run: self.is_run,
+            trouble: failure.map_or(RunError::None, |reason| RunError::Failed(reason.to_owned())),
+            limit,
+            seed: self.plan["seed"].as_u64(),
+            plan: initial::record(&options.initial, self.plan.clone()),
+        };
+        check_history_with(&Options { shared: Some(Arc::clone(&self.history)), ..options }, input)
+    }
+
     /// Runs the checkers, writes and prints the results, and returns the exit code.
-    fn check(self, args: &CheckArgs, options: &CheckOptions, junit: &JunitFile) -> Result<u8, AnyError> {
+    fn check(mut self, args: &CheckArgs, options: &CheckOptions, junit: &JunitFile) -> Result<u8, AnyError> {
         let initial = self.validated_initial(options)?;
-        let Subject { path, history, chosen, mut plan, run, is_run, stored } = self;
+        let Subject { path, chosen, plan, run, .. } = &mut self;
         for warning in &chosen.ignored {
             output::err(format_args!("warning: {}", visible(warning)));
         }
@@ -155,12 +188,12 @@ impl Subject {
             output::err(format_args!(
                 "note: no run of the {name} recorded this history; not checked: {checks}"
             ));
-            if let Json::Object(plan) = &mut plan {
+            if let Json::Object(plan) = plan {
                 plan.insert(LEFT_OUT_FIELD.to_owned(), json!(chosen.left_out));
             }
         }
         let outputs = Outputs { args, options, run: run.as_ref() };
-        outputs.validate(&path)?;
+        outputs.validate(path)?;
         let is_default = |flag: &flags::Flag| flag.name == "--workload" && plan["workload"] == flag.value;
         let given = flags::given(args, options).into_iter().filter(|flag| !is_default(flag));
         let check_flags: Vec<String> = given.map(|flag| flag.to_arg()).collect();
@@ -169,34 +202,19 @@ impl Subject {
         let detail =
             if is_original_check || args.json || outputs.any() { Detail::Full } else { Detail::Summary };
 
-        let history = Arc::new(history);
-        let classes = plan["faults"].as_array().into_iter().flatten().filter_map(Json::as_str);
-        // Older histories do not record that the harness failed.
-        let failure = stored.as_ref().and_then(RunResults::harness_failure);
-        let input = CheckInput {
-            history: &history,
-            checkers: chosen.checkers,
-            demands: if run.is_some() { Requirements::of_run(classes) } else { Requirements::of_file() },
-            is_run,
-            trouble: failure.map_or(RunError::None, |reason| RunError::Failed(reason.to_owned())),
-            limit: args.check_limit,
-            seed: plan["seed"].as_u64(),
-            plan: initial::record(&initial, plan),
-        };
-        let mut checked = check_history_with(
-            &Options { shared: Some(history.clone()), detail, initial, is_inline: false },
-            input,
-        );
+        let mut checked = self.judge(args.check_limit, Options { detail, initial, ..Options::default() });
+        let Subject { history, run, stored, .. } = &self;
+        let outputs = Outputs { args, options, run: run.as_ref() };
         if !is_original_check && let plan @ (Json::Null | Json::Object(_)) = &mut checked.results.plan {
             plan[CHECK_FLAGS_FIELD] = json!(check_flags);
         }
 
         crate::cli::rerun::modernize(&mut checked.results);
-        let overview = Overview::of(&checked.results, &history);
+        let overview = Overview::of(&checked.results, history);
         let mut run_report = None;
-        match &run {
+        match run {
             Some(run) if is_original_check => {
-                run_report = stored::refresh(run, stored.as_ref(), &checked, &overview, &history)
+                run_report = stored::refresh(run, stored.as_ref(), &checked, &overview, history)
             }
             Some(_) if !outputs.has_dir() => stored::note_unchanged(stored.as_ref()),
             _ => {}
@@ -205,7 +223,7 @@ impl Subject {
             args,
             &checked.results,
             &overview,
-            outputs.write(&checked, &overview, &history).map(|report| report.or(run_report)),
+            outputs.write(&checked, &overview, history).map(|report| report.or(run_report)),
             junit,
         ))
     }
