@@ -23,6 +23,7 @@
 //! | [`disk`] | disk faults for a single node |
 //! | [`sandbox`] | namespaces that keep anything from outliving the run |
 //! | `search` | explores seeds, and shrinks and confirms failures |
+//! | `reference_table` | tests every workload against broken and awkward stores |
 //! | [`suite`] | executes suite files |
 //! | `kubernetes` | runs a suite as a Kubernetes Job |
 //! | [`serve`] | the web interface for stored runs |
@@ -55,6 +56,8 @@ pub mod nodes;
 pub mod output;
 pub mod plan;
 pub mod recorder;
+#[cfg(test)]
+mod reference_table;
 pub mod run;
 pub mod sandbox;
 mod search;

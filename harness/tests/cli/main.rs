@@ -21,6 +21,7 @@
 //! | `shared_programs` | programs that list their operations and serve several clients |
 //! | `trial` | `try` with correct and with wrong clients |
 //! | `built_in_workloads` | transactions, ids and logs on real servers, and the set-up phase |
+//! | `reference` | the reference stores as real processes, and workload files that detect none of them |
 //! | `databases` | the built-in SQL databases, brokers and document stores |
 //! | `scaffold` | `new`, the helper files and other test frameworks |
 //! | `workload_files` | the documented workload files on built-in clients |
@@ -59,6 +60,7 @@ mod listings;
 mod nodes;
 mod pacing;
 mod program;
+mod reference;
 mod reports;
 mod resume;
 mod run;
