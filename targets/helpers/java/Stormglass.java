@@ -419,10 +419,14 @@ public abstract class Stormglass {
         }
         if (value instanceof Map<?, ?> map) {
             var fields = new StringJoiner(",", "{", "}");
-            map.forEach((name, item) -> fields.add(encode(String.valueOf(name)) + ":" + encode(item)));
+            map.forEach((name, item) -> {
+                if (name instanceof byte[]) throw new Mistake("a key of the result is bytes; convert it");
+                fields.add(encode(String.valueOf(name)) + ":" + encode(item));
+            });
             return fields.toString();
         }
-        if (value instanceof Iterable<?> items) {
+        // Other iterables, such as Jackson's nodes and paths, are not lists of their items.
+        if (value instanceof Collection<?> items) {
             var list = new StringJoiner(",", "[", "]");
             items.forEach(item -> list.add(encode(item)));
             return list.toString();

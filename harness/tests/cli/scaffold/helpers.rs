@@ -206,9 +206,18 @@ fn node_classifies_every_outcome() {
 #[test]
 #[ignore = "slow: run by ci/nightly"]
 fn go_and_java_classify_every_outcome() {
-    for (language, compiler, file) in [("go", "go", "client.go"), ("java", "javac", "Client.java")] {
+    let both = r#"write ["k","text"] mistake replaced
+        read ["list",null] mistake replaced"#;
+    let go = r#"read ["field",null] mistake replaced
+        read ["step",null] mistake replaced
+        read ["raw",null] ok kept ["raw",[7]]"#;
+    let java = r#"read ["iterable",null] mistake replaced
+        read ["key",null] mistake replaced"#;
+    for (language, compiler, file, own) in
+        [("go", "go", "client.go", go), ("java", "javac", "Client.java", java)]
+    {
         if have(compiler) {
-            check(language, file, "sh client.sh", r#"write ["k","text"] mistake replaced"#);
+            check(language, file, "sh client.sh", &format!("{both}\n{own}"));
         }
     }
 }

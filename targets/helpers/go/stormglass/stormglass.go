@@ -7,6 +7,7 @@ package stormglass
 import (
 	"bytes"
 	"context"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -468,13 +469,57 @@ func call(ctx context.Context, method reflect.Value, args []any) (json.RawMessag
 	if err, _ := out[len(out)-1].Interface().(error); err != nil || len(out) == 1 {
 		return nil, err
 	}
-	if _, ok := out[0].Interface().([]byte); ok {
-		panic("the result is bytes; convert them")
+	// Encoding comes first, because it refuses cycles.
+	result := encode(out[0].Interface())
+	if hasBytes(out[0]) {
+		panic("the result has bytes; convert them")
 	}
 	if out[0].Kind() == reflect.Slice && out[0].IsNil() {
 		return json.RawMessage("[]"), nil
 	}
-	return encode(out[0].Interface()), nil
+	return result, nil
+}
+
+// hasBytes returns whether encoding/json would write a part of the value as base64.
+func hasBytes(value reflect.Value) bool {
+	kind := value.Kind()
+	if kind == reflect.Interface || kind == reflect.Pointer {
+		return !value.IsNil() && hasBytes(value.Elem())
+	}
+	if value.Type() == reflect.TypeOf(Step{}) {
+		return hasBytes(value.FieldByName("Result"))
+	}
+	if encodesItself(value) {
+		return false
+	}
+	found := false
+	switch kind {
+	case reflect.Slice, reflect.Array:
+		found = kind == reflect.Slice && value.Type().Elem().Kind() == reflect.Uint8
+		for i := 0; i < value.Len() && !found; i++ {
+			found = hasBytes(value.Index(i))
+		}
+	case reflect.Map:
+		for entry := value.MapRange(); !found && entry.Next(); {
+			found = hasBytes(entry.Value())
+		}
+	case reflect.Struct:
+		for i := 0; i < value.NumField() && !found; i++ {
+			field := value.Type().Field(i)
+			isEncoded := (field.IsExported() || field.Anonymous) && field.Tag.Get("json") != "-"
+			found = isEncoded && hasBytes(value.Field(i))
+		}
+	}
+	return found
+}
+
+func encodesItself(value reflect.Value) bool {
+	t := value.Type()
+	if value.CanAddr() {
+		t = reflect.PointerTo(t)
+	}
+	return t.Implements(reflect.TypeOf((*json.Marshaler)(nil)).Elem()) ||
+		t.Implements(reflect.TypeOf((*encoding.TextMarshaler)(nil)).Elem())
 }
 
 // answerOf returns the value of the `ok` answer for what the method f returned.

@@ -21,10 +21,14 @@ public class Client extends Stormglass {
         return null;
     }
 
+    static final Map<String, Object> RESULTS = Map.of(
+        "k", 7, "bytes", new byte[1], "list", List.of(new byte[1]), "key", Map.of(new byte[1], 7),
+        "iterable", (Iterable<Object>) java.util.Collections::emptyIterator);
+
     public void connect() throws Exception { act(options.get("mode")); }
     public void close() {}
     public boolean isDefinite(Exception error) { return error.getMessage().equals("definite"); }
-    public Object read(String key) throws Exception { act(key); return Map.of("k", 7, "bytes", new byte[1]).get(key); }
+    public Object read(String key) throws Exception { act(key); return RESULTS.get(key); }
     public void write(String key, int value) throws Exception { writes++; act(key); }
     public Boolean cas(String key, long from, long to) throws Exception { act(key); return key.equals("silent") ? null : from < to; }
     public long[] readAll() { return new long[0]; }

@@ -4,6 +4,7 @@ package main
 import (
 	"client/stormglass"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -43,7 +44,12 @@ func (s *scripted) Age() (int, error)                    { s.calls++; return s.c
 func (*scripted) Unblock() (int64, error)                { open(); return writes.Load(), nil }
 
 func (*scripted) Read(_ context.Context, key string) (any, error) {
-	return map[string]any{"k": 7, "bytes": []byte("7")}[key], act(key)
+	seven := []byte("7")
+	return map[string]any{
+		"k": 7, "bytes": seven, "raw": []any{json.RawMessage(seven)}, "list": [][]byte{seven},
+		"field": &struct{ A map[string]any }{map[string]any{"b": seven}},
+		"step":  []stormglass.Step{{F: "r", Result: seven}},
+	}[key], act(key)
 }
 
 func (*scripted) Cas(key string, from, to int) (any, error) {
