@@ -1,7 +1,10 @@
 //! The `queue` workload, which detects lost and duplicated elements.
 //!
 //! Based on Jepsen's `queue`. `enqueue` takes a unique integer. `dequeue` takes null and returns an
-//! element, or null if the queue is empty. The final phase drains the queue.
+//! element, or null if the queue is empty. The final phase drains the queue, and a run then waits for
+//! the elements that are still missing.
+
+mod redeliveries;
 
 use std::time::Duration;
 
@@ -13,6 +16,8 @@ use rand::Rng;
 use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, each_thread, sleep};
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
+#[doc(hidden)]
+pub use redeliveries::await_redeliveries;
 
 /// The default wait before draining, which lets the servers agree on their roles.
 const SETTLE: Duration = Duration::from_secs(5);
@@ -115,7 +120,7 @@ impl Workload for ConfigurableQueue {
             },
             Setting {
                 name: "settle",
-                summary: "seconds to wait for redeliveries before the final drain (default: 5, maximum: 20)",
+                summary: "seconds to wait before the final drain (default: 5, maximum: 20)",
             },
         ]
     }

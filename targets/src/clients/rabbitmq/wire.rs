@@ -5,6 +5,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use crate::clients::definite::{AMQP, ClientError};
 use crate::clients::socket::Socket;
+use crate::clients::web::MAX_BODY;
 
 /// A class and one of its methods.
 pub(super) type Method = (u16, u16);
@@ -21,8 +22,16 @@ const CHANNEL_CLOSE: Method = (20, 40);
 const METHOD_FRAME: u8 = 1;
 const HEADER_FRAME: u8 = 2;
 const BODY_FRAME: u8 = 3;
+const HEARTBEAT_FRAME: u8 = 8;
 const FRAME_END: u8 = 0xCE;
 const MAX_FRAME_BYTES: u32 = 128 << 10;
+/// The smallest limit that the protocol allows.
+const MIN_FRAME_BYTES: u32 = 4096;
+/// The bytes of a frame around its payload.
+const FRAME_OVERHEAD: u32 = 8;
+/// After two or three of these intervals without a frame, the server ends a connection and delivers its
+/// messages again. Otherwise it would have to learn from TCP that the client is gone, which can take for ever.
+const HEARTBEAT_SECONDS: u16 = 3;
 /// The properties of a message: only `delivery-mode` is present, and it means persistent.
 const PERSISTENT: [u8; 3] = [0x10, 0, 2];
 
@@ -64,16 +73,25 @@ fn malformed() -> ClientError {
     ClientError::unanswered("the server sent an unexpected AMQP frame")
 }
 
-async fn read_frame(input: &mut (impl AsyncRead + Unpin), kind: u8) -> Result<Vec<u8>, ClientError> {
+/// Returns the kind and the payload of the next frame.
+async fn read_frame(input: &mut (impl AsyncRead + Unpin)) -> Result<(u8, Vec<u8>), ClientError> {
     let mut head = [0; 7];
     input.read_exact(&mut head).await.map_err(ClientError::unanswered)?;
     let size = (&head[3..]).get_u32();
-    if head[0] != kind || size > MAX_FRAME_BYTES {
+    if size > MAX_FRAME_BYTES {
         return Err(malformed());
     }
     let mut payload = vec![0; size as usize + 1];
     input.read_exact(&mut payload).await.map_err(ClientError::unanswered)?;
-    if payload.pop() == Some(FRAME_END) { Ok(payload) } else { Err(malformed()) }
+    if payload.pop() == Some(FRAME_END) { Ok((head[0], payload)) } else { Err(malformed()) }
+}
+
+/// Returns the size limit for frames, given the server's offer in the arguments of `tune`.
+fn frame_limit(tune: &[u8]) -> Option<u32> {
+    Some(match tune.get(2..6)?.get_u32() {
+        0 => MAX_FRAME_BYTES,
+        offered => offered.clamp(MIN_FRAME_BYTES, MAX_FRAME_BYTES),
+    })
 }
 
 /// Finds a string among the server's properties.
@@ -91,17 +109,20 @@ fn closed(mut arguments: &[u8]) -> Option<ClientError> {
     Some(ClientError::numbered(AMQP, code.into(), &String::from_utf8_lossy(arguments.get(..size.into())?)))
 }
 
-/// A connection with one open channel. It has no heartbeats, because every request has a timeout.
+/// A connection with one open channel. It answers heartbeats only during a request. A heartbeat at another
+/// time ends [`is_idle`](Channel::is_idle), so the client reconnects before the server gives up on it.
 pub(super) struct Channel {
     socket: BufReader<Socket>,
     server: Vec<u8>,
+    frame_limit: u32,
     is_closed: bool,
 }
 
 impl Channel {
     pub(super) async fn open(address: &str, user: &str, password: &str) -> Result<Self, ClientError> {
         let socket = BufReader::new(Socket::connect(address, None).await?);
-        let mut channel = Channel { socket, server: Vec::new(), is_closed: false };
+        let mut channel =
+            Channel { socket, server: Vec::new(), frame_limit: MIN_FRAME_BYTES, is_closed: false };
         channel.write(b"AMQP\0\0\x09\x01").await?;
         channel.server = channel.expect(START).await?;
         // Without this capability, the server answers a wrong password by closing the socket.
@@ -110,9 +131,9 @@ impl Channel {
         let login = format!("\0{user}\0{password}");
         let login = Arguments::default().table(client).short("PLAIN").long(login.as_bytes()).short("en_US");
         channel.send(START_OK, login).await?;
-        channel.expect(TUNE).await?;
-        let limits = Arguments::default().raw(&[0, 1]).raw(&MAX_FRAME_BYTES.to_be_bytes()).raw(&[0, 0]);
-        channel.send(TUNE_OK, limits).await?;
+        channel.frame_limit = frame_limit(&channel.expect(TUNE).await?).ok_or_else(malformed)?;
+        let limits = Arguments::default().raw(&[0, 1]).raw(&channel.frame_limit.to_be_bytes());
+        channel.send(TUNE_OK, limits.raw(&HEARTBEAT_SECONDS.to_be_bytes())).await?;
         channel.call(OPEN, Arguments::default().short("/").short("").raw(&[0])).await?;
         channel.call(CHANNEL_OPEN, Arguments::default().short("")).await?;
         Ok(channel)
@@ -141,14 +162,26 @@ impl Channel {
     ) -> Result<(), ClientError> {
         let size = (body.len() as u64).to_be_bytes();
         let header = [&method.0.to_be_bytes()[..], &[0, 0], &size, &PERSISTENT].concat();
-        let frames =
-            [method_frame(method, &arguments), frame(HEADER_FRAME, 1, &header), frame(BODY_FRAME, 1, body)];
-        self.write(&frames.concat()).await
+        let mut frames = [method_frame(method, &arguments), frame(HEADER_FRAME, 1, &header)].concat();
+        let parts = body.chunks((self.frame_limit - FRAME_OVERHEAD) as usize);
+        frames.extend(parts.flat_map(|part| frame(BODY_FRAME, 1, part)));
+        self.write(&frames).await
+    }
+
+    /// Returns the payload of the next frame that is not a heartbeat.
+    async fn payload(&mut self, expected: u8) -> Result<Vec<u8>, ClientError> {
+        loop {
+            match read_frame(&mut self.socket).await? {
+                (HEARTBEAT_FRAME, _) => self.write(&frame(HEARTBEAT_FRAME, 0, &[])).await?,
+                (kind, payload) if kind == expected => return Ok(payload),
+                _ => return Err(malformed()),
+            }
+        }
     }
 
     /// Returns the next method and its arguments.
     pub(super) async fn receive(&mut self) -> Result<(Method, Vec<u8>), ClientError> {
-        let payload = read_frame(&mut self.socket, METHOD_FRAME).await?;
+        let payload = self.payload(METHOD_FRAME).await?;
         let (mut numbers, arguments) = payload.split_at_checked(4).ok_or_else(malformed)?;
         let method = (numbers.get_u16(), numbers.get_u16());
         if [CLOSE, CHANNEL_CLOSE].contains(&method) {
@@ -163,11 +196,14 @@ impl Channel {
         if method == expected { Ok(arguments) } else { Err(malformed()) }
     }
 
-    /// Returns the message that follows a method. The workload's messages fit into one frame.
+    /// Returns the message that follows a method.
     pub(super) async fn receive_message(&mut self) -> Result<Vec<u8>, ClientError> {
-        let header = read_frame(&mut self.socket, HEADER_FRAME).await?;
+        let header = self.payload(HEADER_FRAME).await?;
         let size = header.get(4..12).ok_or_else(malformed)?.get_u64();
-        let body = if size == 0 { Vec::new() } else { read_frame(&mut self.socket, BODY_FRAME).await? };
+        let mut body = Vec::new();
+        while (body.len() as u64) < size.min(MAX_BODY as u64) {
+            body.extend(self.payload(BODY_FRAME).await?);
+        }
         if body.len() as u64 == size { Ok(body) } else { Err(malformed()) }
     }
 
@@ -188,14 +224,21 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn frames_are_never_larger_than_the_server_allows() {
+        let limit = |offer: u32| frame_limit(&[&[0, 0][..], &offer.to_be_bytes(), &[0, 60]].concat());
+        assert_eq!([8192, 0, u32::MAX].map(limit), [8192, MAX_FRAME_BYTES, MAX_FRAME_BYTES].map(Some));
+        assert_eq!(frame_limit(&[0, 0, 1]), None);
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
         fn any_frame_is_read_whole_and_a_cut_one_is_an_error(payload: Vec<u8>, cut: prop::sample::Index) {
-            let parse = |mut bytes: &[u8]| read_frame(&mut bytes, BODY_FRAME).now_or_never().unwrap();
+            let parse = |mut bytes: &[u8]| read_frame(&mut bytes).now_or_never().unwrap();
             let bytes = frame(BODY_FRAME, 1, &payload);
-            prop_assert_eq!(parse(&bytes), Ok(payload));
+            prop_assert_eq!(parse(&bytes), Ok((BODY_FRAME, payload)));
             prop_assert!(parse(&bytes[..cut.index(bytes.len())]).is_err());
         }
 
