@@ -14,8 +14,8 @@ const TCP_RETRIES: &str = "255";
 
 /// Sets up the network namespace of the calling thread.
 ///
-/// The settings only affect noise and timing. Some kernels and containers lack or protect them, so
-/// failures are ignored.
+/// Some kernels and containers lack or protect these settings, so failures are ignored and no verdict
+/// may depend on them. Without the cap, the plan of a run allows more time for recovery.
 pub(super) fn tune() {
     // Router solicitations and multicast reports would show up as frames on
     // links that should be silent.
