@@ -108,9 +108,18 @@ pub(super) struct Manifest {
 
 /// Returns a short part of an object's name. Different texts give different parts.
 pub(super) fn slug(text: &str) -> String {
-    // With its prefix, the name must fit the 52 characters of a CronJob.
+    slug_of_length(text, 32)
+}
+
+/// Like [`slug`], for a CronJob. Its Jobs add 9 characters to the name and their pods up to 5 for the
+/// index, and all that must fit into 63.
+pub(super) fn cron_slug(text: &str) -> String {
+    Some(slug(text)).filter(|slug| slug.len() <= 38).unwrap_or_else(|| slug_of_length(text, 29))
+}
+
+fn slug_of_length(text: &str, length: usize) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
-    let short: String = text.chars().take(32).map(plain).collect();
+    let short: String = text.chars().take(length).map(plain).collect();
     match short.trim_matches('-') {
         "" => digest(text),
         short if short == text => text.to_owned(),
@@ -404,6 +413,8 @@ mod tests {
             assert!(escaped.split("$$").all(|part| !part.contains("$(")), "{text}");
             assert_eq!(escaped.replace("$$", "$"), text);
             let name = format!("stormglass-{}", slug(&text));
+            let last_index = crate::cli::args::MAX_SHARDS - 1;
+            assert!(format!("stormglass-{}-29999999-{last_index}", cron_slug(&text)).len() <= 63, "{text}");
             assert!(name.len() <= 52 && !name.ends_with('-'), "{name}");
             assert!(name.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-')), "{name}");
         }

@@ -36,7 +36,7 @@ pub(crate) use options::KubernetesOptions;
 use self::campaign::End;
 use self::files::Bundle;
 use self::kubectl::Kubectl;
-use self::manifest::{Manifest, slug};
+use self::manifest::{Manifest, cron_slug, slug};
 use crate::cli::args::SuiteArgs;
 use crate::cli::options::{MergeOptions, SuiteOptions};
 use crate::commands::junit::report_error;
@@ -90,7 +90,7 @@ fn describe(args: &SuiteArgs, options: &SuiteOptions) -> Result<(Planned, Manife
     };
     let stem = args.file.file_stem().unwrap_or_default().to_string_lossy();
     let stem = flags.name.as_deref().unwrap_or(&stem);
-    let name = if flags.schedule.is_some() { slug(stem) } else { slug(&format!("{stem}-{id}")) };
+    let name = if flags.schedule.is_some() { cron_slug(stem) } else { slug(&format!("{stem}-{id}")) };
     let manifest = Manifest {
         options: flags.clone(),
         name: format!("stormglass-{name}"),
