@@ -81,7 +81,7 @@ impl serving::bugs::Bug for Bug {
             bug: Bug::NoTruncateOnConflict,
             name: "raft.no-truncate-on-conflict",
             summary: "a follower acknowledges the leader's entries but keeps its own conflicting ones",
-            precedent: "canonical/raft #470 and #483",
+            precedent: "atomix/copycat #265 and scylladb #9965, whose followers committed such entries",
             workload: "set",
             faults: "partition:rolling",
             run: "--workload set --faults partition:rolling --fault-interval 3s --time-limit 30s",
@@ -92,7 +92,7 @@ impl serving::bugs::Bug for Bug {
             name: "raft.leader-reads-locally",
             summary: "a leader serves reads from its local state and does not notice that it has lost its \
                  quorum",
-            precedent: "redisraft #19; etcd before linearizable reads (quorum=false)",
+            precedent: "etcd #741",
             workload: "register",
             faults: "partition:primaries",
             run: "--workload register --faults partition:primaries --fault-interval 2s --time-limit 20s",
