@@ -29,6 +29,9 @@ pub(crate) fn registry_with(
 ) -> Arc<Programs> {
     let mut programs = Programs::new(plan.workload.name(), &plan.settings, plan.seed, record);
     programs.set_workload(plan.workload.as_ref());
+    if !plan.initial.is_empty() {
+        programs.expect_stored(&checkers::value::to_value(&plan.initial));
+    }
     let operations = plan.workload.operations();
     programs.announce("read_only", operations.iter().filter(|it| it.read_only).map(|it| it.name()).collect());
     if let Some(custom) = &plan.custom {

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::header::{AUTHORIZATION, HOST, HeaderName, HeaderValue};
+use hyper::header::{AUTHORIZATION, HOST, HeaderName, HeaderValue, TRANSFER_ENCODING};
 use hyper::http::uri::Authority;
 use hyper::{Method, Request, Response, Uri};
 use hyper_util::rt::TokioIo;
@@ -60,6 +60,15 @@ impl HttpResponse {
     pub fn is_success(&self) -> bool {
         (200..300).contains(&self.status)
     }
+}
+
+/// What ended the body of a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BodyEnd {
+    /// Its length or its last chunk, so the body is whole.
+    Marked,
+    /// The end of the connection, which a crash of the server also causes.
+    Close,
 }
 
 /// A persistent HTTP connection that sends one request at a time.
@@ -120,11 +129,22 @@ impl WebConnection {
     /// # Errors
     /// Fails if the request cannot be sent or the response is incomplete.
     pub async fn ask(&mut self, ask: &HttpRequest) -> Result<HttpResponse, ClientError> {
+        Ok(self.exchange(ask).await?.0)
+    }
+
+    /// Like [`ask`](Self::ask), but also returns how the end of the body was recognized.
+    pub(crate) async fn exchange(
+        &mut self,
+        ask: &HttpRequest,
+    ) -> Result<(HttpResponse, BodyEnd), ClientError> {
         let response = self.send(ask).await?;
         let status = response.status().as_u16();
+        let is_marked = response.body().size_hint().exact().is_some()
+            || response.headers().contains_key(TRANSFER_ENCODING);
         let body = Limited::new(response.into_body(), MAX_BODY).collect().await;
         let body = body.map_err(ClientError::unanswered)?.to_bytes();
-        Ok(HttpResponse { status, body: String::from_utf8_lossy(&body).into_owned() })
+        let response = HttpResponse { status, body: String::from_utf8_lossy(&body).into_owned() };
+        Ok((response, if is_marked { BodyEnd::Marked } else { BodyEnd::Close }))
     }
 
     /// Sends a request whose response is an unbounded stream of lines.

@@ -143,6 +143,14 @@ impl ClientDefinition {
         }
     }
 
+    /// Returns the requests of the `http` protocol.
+    pub(super) fn http(&self) -> Option<&Rules> {
+        match &self.protocol {
+            ProtocolDefinition::Http(rules) => Some(rules),
+            _ => None,
+        }
+    }
+
     pub(super) fn is_program(&self) -> bool {
         matches!(self.protocol, ProtocolDefinition::Program { .. })
     }

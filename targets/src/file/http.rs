@@ -1,19 +1,27 @@
 //! The `http` protocol: the target file defines each request and how to interpret its response.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 
 use async_trait::async_trait;
-use checkers::Value;
+use checkers::{Name, Value};
 use minijinja::value::{Serde, Value as Named};
-use workloads::Capability;
+use serde::de::IgnoredAny;
+use workloads::client::MISTAKE;
+use workloads::{Capability, Client, Op, Outcome};
 
 use super::fields::{Field, FileError, Table, Text};
 use super::probes::response_variables;
 use super::template::{Scope, Templates};
 use crate::clients::definite::ClientError;
+use crate::clients::external::Programs;
 use crate::clients::store::{Connection, Protocol, Request, from_text};
-use crate::clients::web::{HttpRequest, HttpResponse, WebConnection};
+use crate::clients::web::{BodyEnd, HttpRequest, HttpResponse, WebConnection};
 use crate::target::NodeStatus;
+
+/// The status of a request that the server has not finished, and may never finish.
+const ACCEPTED: u16 = 202;
 
 /// The requests that the file defines. All others are rejected.
 #[derive(Debug)]
@@ -23,6 +31,8 @@ pub struct Rules {
     cas: Option<Rule>,
     add: Option<Rule>,
     elements: Option<Rule>,
+    /// Whether a body that was needed has ended only with its connection.
+    has_unmarked_body: AtomicBool,
 }
 
 /// The definition of one request.
@@ -32,7 +42,7 @@ struct Rule {
     path: Text,
     headers: Vec<(String, Text)>,
     body: Option<Text>,
-    /// Status codes that mean success. If empty, any 2xx code does.
+    /// Status codes that mean success. If empty, any 2xx code except 202 does.
     ok: Vec<u16>,
     /// Status codes that mean the request had no effect and never will.
     fail: Vec<u16>,
@@ -40,6 +50,8 @@ struct Rule {
     elsewhere: Vec<u16>,
     /// Status codes that mean the key does not exist.
     absent: Vec<u16>,
+    /// An expression that is true if the outcome is unknown, whatever the status.
+    unknown: Option<Text>,
     /// An expression that is false if the request was rejected despite a success status.
     done: Option<Text>,
     /// An expression that extracts the value read. The default is the whole body.
@@ -49,6 +61,10 @@ struct Rule {
 impl Rules {
     pub fn compares_and_sets(&self) -> bool {
         self.cas.is_some()
+    }
+
+    pub fn has_unmarked_body(&self) -> bool {
+        self.has_unmarked_body.load(Relaxed)
     }
 
     /// Parses the request definitions in `[client]`.
@@ -71,6 +87,7 @@ impl Rules {
             cas: change("cas", "POST")?,
             add: change("add", "POST")?,
             elements: rule("elements", "GET")?,
+            has_unmarked_body: AtomicBool::new(false),
         };
         if rules.workloads().is_empty() {
             return Err(table.location.error(
@@ -112,7 +129,7 @@ impl Rules {
         ] {
             if let Some(rule) = self.rule(request) {
                 rule.ask(request, templates, scope)?;
-                for expression in rule.done.iter().chain(&rule.value) {
+                for expression in rule.unknown.iter().chain(&rule.done).chain(&rule.value) {
                     templates.check_expression(expression)?;
                 }
             }
@@ -132,6 +149,7 @@ impl Rule {
             "fail",
             "elsewhere",
             "absent",
+            "unknown",
             "done",
             "value",
         ])?;
@@ -148,6 +166,7 @@ impl Rule {
             fail: statuses("fail")?,
             elsewhere: statuses("elsewhere")?,
             absent: statuses("absent")?,
+            unknown: table.text("unknown")?,
             done: table.text("done")?,
             value: table.text("value")?,
         })
@@ -180,14 +199,38 @@ impl Rule {
         })
     }
 
+    fn is_success(&self, answer: &HttpResponse) -> bool {
+        let status = answer.status;
+        let is_listed = [&self.absent, &self.fail, &self.elsewhere].iter().any(|it| it.contains(&status));
+        let by_default = self.ok.is_empty() && answer.is_success() && status != ACCEPTED;
+        !is_listed && (by_default || self.ok.contains(&status))
+    }
+
+    /// Returns whether the outcome depends on the body of `answer`.
+    fn needs_body(&self, request: Request<'_>, answer: &HttpResponse) -> bool {
+        self.unknown.is_some() || self.is_success(answer) && (request.is_read_only() || self.done.is_some())
+    }
+
     fn interpret(
         &self,
+        request: Request<'_>,
         answer: &HttpResponse,
         templates: &Templates,
         scope: &Scope,
     ) -> Result<Value, ClientError> {
         let HttpResponse { status, body } = answer;
         let shown = || format!("{status} {:?}", body.chars().take(200).collect::<String>());
+        let scope = scope.with(response_variables(*status, body));
+        let explain = |error: FileError| format!("{error}; the response was {}", shown());
+        // If the response cannot be interpreted, the outcome is unknown.
+        let holds = |condition: &Option<Text>| {
+            let value = condition.as_ref().map(|text| templates.evaluate(text, &scope)).transpose();
+            let value = value.map_err(|error| ClientError::unanswered(explain(error)))?;
+            Ok::<_, ClientError>(value.map(|value| value.is_true()))
+        };
+        if holds(&self.unknown)? == Some(true) {
+            return Err(ClientError::unanswered(shown()));
+        }
         if self.absent.contains(status) {
             return Ok(Value::Nil);
         }
@@ -197,27 +240,36 @@ impl Rule {
         if self.elsewhere.contains(status) {
             return Err(ClientError::unsent(shown()));
         }
-        let done = if self.ok.is_empty() { answer.is_success() } else { self.ok.contains(status) };
-        if !done {
-            return Err(ClientError::unanswered(format!("unclassified: {}", shown())));
+        if !self.is_success(answer) {
+            let hint =
+                if *status == ACCEPTED { "; if 202 means that it is done, list it in `ok`" } else { "" };
+            return Err(ClientError::unanswered(format!("unclassified: {}{hint}", shown())));
         }
-        let scope = scope.with(response_variables(*status, body));
-        // If the response cannot be interpreted, the outcome is unknown.
-        let evaluate = |text: &Text| {
-            let value = templates.evaluate(text, &scope);
-            value.map_err(|error| ClientError::unanswered(format!("{error}; the response was {}", shown())))
-        };
-        if let Some(done) = &self.done
-            && !evaluate(done)?.is_true()
-        {
+        if holds(&self.done)? == Some(false) {
             return Err(ClientError::refused(shown()));
         }
-        match &self.value {
-            None if body.trim().is_empty() => Ok(Value::Nil),
-            None => Ok(from_text(body.trim())),
-            Some(value) => Ok(parse_strings(checkers::value::to_value(&evaluate(value)?))),
-        }
+        let value = match &self.value {
+            None if body.trim().is_empty() => return Ok(Value::Nil),
+            None => return Ok(from_text(body.trim())),
+            Some(value) => templates.evaluate(value, &scope).map_err(|error| {
+                // A filter such as `int` has refused the value, which must not pass as an outage.
+                let is_mistake = request.is_read_only() && error.reason.starts_with("invalid template");
+                ClientError::unanswered(format!(
+                    "{}{}",
+                    if is_mistake { MISTAKE } else { "" },
+                    explain(error)
+                ))
+            })?,
+        };
+        // JSON narrows the 128-bit integers of the `int` filter.
+        let value = serde_json::to_value(&value).and_then(serde_json::from_value);
+        value.map(parse_strings).map_err(|error| ClientError::unanswered(format!("{MISTAKE}{error}")))
     }
+}
+
+/// Returns whether `body` is empty or only the beginning of a JSON value.
+fn may_be_cut(body: &str) -> bool {
+    serde_json::from_str::<IgnoredAny>(body).is_err_and(|error| error.is_eof())
 }
 
 /// Decodes strings as JSON, because a store may return a written number as a string.
@@ -241,6 +293,7 @@ impl Protocol for Http {
     async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
         Ok(Box::new(HttpConnection {
             web: WebConnection::open(address).await?,
+            address: address.to_owned(),
             rules: Arc::clone(&self.rules),
             templates: Arc::clone(&self.templates),
             scope: self.scope.clone(),
@@ -256,9 +309,31 @@ impl Protocol for Http {
 
 struct HttpConnection {
     web: WebConnection,
+    address: String,
     rules: Arc<Rules>,
     templates: Arc<Templates>,
     scope: Scope,
+}
+
+/// Returns a whole response in place of one that may be cut. Refusing every empty body would hide a server
+/// that has lost its data, so a read is repeated: a server that has crashed cannot answer it alike.
+async fn repeat_read(
+    address: &str,
+    request: Request<'_>,
+    ask: &HttpRequest,
+    first: &HttpResponse,
+) -> Result<HttpResponse, ClientError> {
+    let cut = || ClientError::unanswered("the connection ended, and the response may be incomplete");
+    if !request.is_read_only() {
+        return Err(cut());
+    }
+    let mut web = WebConnection::open(address).await.map_err(|_| cut())?;
+    let (second, end) = web.exchange(ask).await.map_err(|_| cut())?;
+    if end == BodyEnd::Marked || !may_be_cut(&second.body) || second == *first {
+        Ok(second)
+    } else {
+        Err(cut())
+    }
 }
 
 #[async_trait]
@@ -268,7 +343,14 @@ impl Connection for HttpConnection {
             return Err(ClientError::refused("the target file does not define this request"));
         };
         let ask = rule.ask(request, &self.templates, &self.scope).map_err(ClientError::refused)?;
-        let found = rule.interpret(&self.web.ask(&ask).await?, &self.templates, &self.scope)?;
+        let (mut answer, end) = self.web.exchange(&ask).await?;
+        if end == BodyEnd::Close && rule.needs_body(request, &answer) {
+            self.rules.has_unmarked_body.store(true, Relaxed);
+            if may_be_cut(&answer.body) {
+                answer = repeat_read(&self.address, request, &ask, &answer).await?;
+            }
+        }
+        let found = rule.interpret(request, &answer, &self.templates, &self.scope)?;
         Ok(match request {
             // An empty set may not exist on the server.
             Request::Elements if found.is_nil() => Value::list([]),
@@ -282,6 +364,40 @@ impl Connection for HttpConnection {
     }
 }
 
+/// Holds the answers of an HTTP target to the rules for client programs, because a user has also written
+/// how they are decoded.
+pub(super) struct HttpClient {
+    store: Box<dyn Client>,
+    programs: Arc<Programs>,
+}
+
+impl HttpClient {
+    pub(super) fn new(store: Box<dyn Client>) -> Self {
+        HttpClient { store, programs: Programs::current() }
+    }
+}
+
+#[async_trait]
+impl Client for HttpClient {
+    async fn invoke(&mut self, op: &Op) -> Outcome {
+        let rules = &self.programs.rules;
+        rules.argument(op);
+        let outcome = match self.store.invoke(op).await {
+            Outcome::Ok(answer) => rules.of_success(op, Some(&answer), Duration::ZERO),
+            other => other,
+        };
+        let (Outcome::Fail(error) | Outcome::Info(error)) = &outcome else { return outcome };
+        let Some(problem) = error.as_str().and_then(|error| error.strip_prefix(MISTAKE)) else {
+            return outcome;
+        };
+        Outcome::mistake(format!("{problem}; correct `value` or `unknown` in the target file"))
+    }
+
+    fn last_node(&self) -> Option<&Name> {
+        self.store.last_node()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use toml::de::DeTable;
@@ -290,32 +406,45 @@ mod tests {
     use super::*;
     use crate::clients::definite::ErrorClass::{Doubtful, NotHere, Refused};
 
+    fn interpret(fields: &str, status: u16, body: &str) -> Result<Value, ClientError> {
+        let text = format!("rule = {{ path = '/', {fields} }}");
+        let source = Source::new(std::path::Path::new("x.toml").into(), &text);
+        let table = DeTable::parse(&text).unwrap();
+        let rule = Table::whole(&source, table.get_ref()).field("rule").unwrap();
+        let scope = Scope::common(source.file.as_ref(), &Default::default(), &Default::default(), 1);
+        let answer = HttpResponse { status, body: body.to_owned() };
+        Rule::read(&rule, "GET").unwrap().interpret(Request::Elements, &answer, &Templates::default(), &scope)
+    }
+
     #[test]
     fn responses_follow_the_rules_and_default_to_indeterminate() {
-        let text = "rule = { path = '/', absent = [404], fail = [409], elsewhere = [421], \
-                    done = 'json.done', value = 'json.items' }";
-        let source = Source::new(std::path::Path::new("x.toml").into(), text);
-        let table = DeTable::parse(text).unwrap();
-        let rule = Table::whole(&source, table.get_ref()).field("rule").unwrap();
-        let rule = Rule::read(&rule, "GET").unwrap();
-        let scope = Scope::common(source.file.as_ref(), &Default::default(), &Default::default(), 1);
-        let interpret = |status, body: &str| {
-            rule.interpret(&HttpResponse { status, body: body.to_owned() }, &Templates::default(), &scope)
-        };
+        let fields = "absent = [404], fail = [409], elsewhere = [421], unknown = '\"EOF\" in text', \
+                      done = 'json.done', value = 'json.items'";
+        let interpret = |status, body| interpret(fields, status, body);
         let items = Value::list([Value::Int(1), Value::Int(2), Value::Nil]);
         assert_eq!(interpret(200, r#"{"done":true,"items":[1,"2",null]}"#), Ok(items));
         assert_eq!(interpret(404, ""), Ok(Value::Nil));
         for (status, body, meaning) in [
             (200, r#"{"done":false}"#, Refused),
+            (200, r#"{"done":false,"error":"EOF"}"#, Doubtful),
+            (202, r#"{"done":true,"items":[]}"#, Doubtful),
+            (404, "EOF", Doubtful),
             (409, "", Refused),
+            (409, "EOF", Doubtful),
             (421, "", NotHere),
             (500, "", Doubtful),
             (200, r#"{"done":true}"#, Doubtful),
             (200, r#"{"items":[]}"#, Doubtful),
             (200, "what", Doubtful),
         ] {
-            assert_eq!(interpret(status, body).unwrap_err().meaning, meaning, "{status} {body}");
+            let error = interpret(status, body).unwrap_err();
+            assert!(error.meaning == meaning && !error.reason.starts_with(MISTAKE), "{status} {body}");
         }
         assert!(interpret(500, "no idea").unwrap_err().reason.starts_with("unclassified: 500"));
+    }
+
+    #[test]
+    fn a_listed_202_is_a_success() {
+        assert_eq!(interpret("ok = [202]", 202, "7"), Ok(Value::Int(7)));
     }
 }

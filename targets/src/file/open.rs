@@ -4,16 +4,18 @@ use std::path::Path;
 use std::sync::Arc;
 
 use checkers::Process;
+use workloads::Client;
 
 use super::FileTarget;
 use super::client::Transport;
+use super::http::HttpClient;
 use crate::clients::external::{self, ExternalClient, Hello};
 use crate::clients::store_client::StoreClient;
 use crate::locks::StoreAndLock;
 use crate::target::{NodeAddress, TargetOptions};
 
 pub(super) enum FileClient {
-    Store(Box<StoreAndLock>),
+    Store(Box<dyn Client>),
     Program(Box<ExternalClient>),
 }
 
@@ -43,9 +45,13 @@ impl FileTarget {
         let command = match transport {
             Transport::Store(protocol) => {
                 let store = StoreClient::new(Arc::clone(&protocol), nodes, home, route, options.op_timeout);
-                let client =
+                let store =
                     StoreAndLock::with_protocol_locks(store, protocol, address, process, options.op_timeout);
-                return Ok(FileClient::Store(Box::new(client)));
+                // A built-in protocol decodes exactly what it encoded, so any other value is the server's.
+                return Ok(FileClient::Store(match client.http() {
+                    Some(_) => Box::new(HttpClient::new(Box::new(store))),
+                    None => Box::new(store),
+                }));
             }
             Transport::Program(command) => command,
         };

@@ -188,6 +188,14 @@ pub(crate) static NOT_HELD: Problem = Problem {
     remedy: "Begin the error with `held`.",
 };
 
+pub(crate) static UNMARKED_BODY: Problem = Problem {
+    name: "unmarked-body",
+    level: Level::Warning,
+    reason: "The server ends a response only by closing the connection. A number that a crash cuts short \
+        then looks like another value.",
+    remedy: "Send `Content-Length` or chunks.",
+};
+
 pub(crate) static UNPROVEN_FAILURE: Problem = Problem {
     name: "unproven-failure",
     level: Level::Note,

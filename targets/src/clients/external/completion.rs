@@ -1,10 +1,11 @@
-//! Turns the `ok` answer of a client program into the value that the history records.
+//! Turns the `ok` answer of a client program or an HTTP target into the value that the history records.
 //!
 //! A checker must not blame the system for an answer that has the wrong shape, so each operation of
 //! `docs/client-protocol.md` has a rule here. The runner then compares the content with the request.
 
 mod actions;
 mod rules;
+mod types;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -43,7 +44,7 @@ fn of_success(op: &Op, answer: Option<&Value>, startup: Duration) -> Outcome {
     value.map_or_else(|expected| mistake(op, answer, expected), Outcome::Ok)
 }
 
-fn mistake(op: &Op, answer: Option<&Value>, expected: Expected) -> Outcome {
+fn mistake(op: &Op, answer: Option<&Value>, expected: &str) -> Outcome {
     let answer = answer.map_or_else(|| "no value".to_owned(), quote);
     Outcome::mistake(format!(
         "the client answered `{}` {} with {answer}; expected {expected}",
@@ -86,8 +87,11 @@ fn watched_events(answer: &Value) -> &Value {
 }
 
 fn is_leader_report(value: &Value) -> bool {
-    let has_term = |leader_report: &Value| leader_report["term"].as_int().is_some();
-    has_term(value) || is_list_of(value, has_term)
+    let fits = |report: &Value| {
+        report["term"].as_int().is_some()
+            && matches!(report["leader"], Value::Nil | Value::Str(_) | Value::Int(_))
+    };
+    fits(value) || is_list_of(value, fits)
 }
 
 fn of_store(op: &Op, answer: Option<&Value>) -> Result<Value, Expected> {
@@ -250,7 +254,7 @@ mod tests {
                 r#"{"from":1}"#,
                 &["", "[1,2]", r#"{"compacted":5}"#, r#"{"compacted":"5","events":[]}"#],
             ),
-            ("leader", "null", &["", r#"{"leader":"n1"}"#]),
+            ("leader", "null", &["", r#"{"leader":"n1"}"#, r#"{"leader":[],"term":1}"#]),
             ("acquire", "null", &["false", r#"{"lease_ms":"9"}"#, r#"{"token":"c0ffee"}"#]),
             ("acquire", r#"["a",null]"#, &[r#"["b",null]"#]),
         ] {

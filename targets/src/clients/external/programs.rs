@@ -153,6 +153,12 @@ impl Programs {
         self.rules = Rules::of(workload);
     }
 
+    /// Accepts the types in `value` in answers, because the system holds it from the start.
+    #[doc(hidden)]
+    pub fn expect_stored(&self, value: &checkers::Value) {
+        self.rules.expect_stored(value);
+    }
+
     /// Runs `future`. The client programs that it opens belong to this registry.
     pub async fn scope<F: Future>(self: &Arc<Self>, future: F) -> F::Output {
         CURRENT.scope(Arc::clone(self), future).await

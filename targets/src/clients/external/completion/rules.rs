@@ -1,7 +1,6 @@
 //! Decides which of a workload's operations follow the documented rules. All others pass through.
 
 use std::borrow::Cow;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use checkers::{Name, Value};
@@ -9,20 +8,26 @@ use workloads::action::Action;
 use workloads::{Capability, Op, Outcome, Workload};
 
 use super::actions::of_action;
+use super::types::StoredTypes;
 use crate::clients::store::Request;
 
 /// The rules for the operations of one workload. The default knows every capability.
 pub(crate) struct Rules {
     capabilities: &'static [Capability],
     read_only: Vec<Name>,
-    /// Whether a request may have stored a string such as `"7"`. Until then, one in an answer is a
-    /// number that the client did not convert.
-    stores_digits: AtomicBool,
+    stored: StoredTypes,
+    /// Whether `outcome` is the operation of `atomic-commit`, which has no capability.
+    has_outcomes: bool,
 }
 
 impl Default for Rules {
     fn default() -> Self {
-        Rules { capabilities: Capability::ALL, read_only: Vec::new(), stores_digits: true.into() }
+        Rules {
+            capabilities: Capability::ALL,
+            read_only: Vec::new(),
+            stored: StoredTypes::any(),
+            has_outcomes: false,
+        }
     }
 }
 
@@ -50,8 +55,14 @@ impl Rules {
         Rules {
             capabilities: workload.requires(),
             read_only: reads.map(|read| read.example.f).collect(),
-            stores_digits: false.into(),
+            stored: StoredTypes::integers(),
+            has_outcomes: workload.name() == "atomic-commit",
         }
+    }
+
+    /// Accepts the types in `value` in all answers.
+    pub(crate) fn expect_stored(&self, value: &Value) {
+        self.stored.add(value);
     }
 
     fn knows(&self, op: &Op) -> bool {
@@ -72,8 +83,11 @@ impl Rules {
     /// Returns the argument to send to the program, and notes what it may store.
     pub(crate) fn argument<'a>(&self, op: &'a Op) -> Cow<'a, Value> {
         let is_known = self.knows(op);
-        if !is_known || has_quoted_integer(&op.value) {
-            self.stores_digits.store(true, Ordering::SeqCst);
+        let deletes = op.f == *"write" && op.value.as_pair().is_some_and(|(_, value)| value.is_nil());
+        match Request::of(op) {
+            Some(request) if is_known => self.stored.add_request(request),
+            _ if deletes || self.is_read_only(op) => {}
+            _ => self.stored.add_any(),
         }
         if is_known { super::argument(op) } else { Cow::Borrowed(&op.value) }
     }
@@ -83,12 +97,10 @@ impl Rules {
     pub(crate) fn of_success(&self, op: &Op, answer: Option<&Value>, startup: Duration) -> Outcome {
         let value = match (self.action(op), answer) {
             (Some(action), _) => of_action(op, action, answer),
-            _ if self.knows(op) => match super::of_success(op, answer, startup) {
-                Outcome::Ok(value) if self.is_unconverted(op, &value) => {
-                    Err("integers, not strings of digits")
-                }
-                outcome => return outcome,
-            },
+            _ if self.knows(op) => return self.with_stored_types(op, super::of_success(op, answer, startup)),
+            (None, Some(states)) if self.has_outcomes && op.f == *"outcome" && has_foreign_id(states) => {
+                Err(r#"a list of {"txn": integer, "outcome": state}"#)
+            }
             (None, Some(answer)) => Ok(answer.clone()),
             // The placeholders of the request would look like an empty store.
             (None, None) if self.is_read_only(op) || has_read_step(op) => Err("a value"),
@@ -97,13 +109,11 @@ impl Rules {
         value.map_or_else(|expected| super::mistake(op, answer, expected), Outcome::Ok)
     }
 
-    /// Any other string goes to the checkers, because the system may have corrupted the value.
-    fn is_unconverted(&self, op: &Op, value: &Value) -> bool {
-        !self.stores_digits.load(Ordering::SeqCst)
-            && match Request::of(op) {
-                Some(Request::Watch { .. }) => has_quoted_integer(super::watched_events(value)),
-                request => request.is_some() && has_quoted_integer(value),
-            }
+    fn with_stored_types(&self, op: &Op, outcome: Outcome) -> Outcome {
+        let (Some(request), Outcome::Ok(answer)) = (Request::of(op), &outcome) else { return outcome };
+        let Some(foreign) = self.stored.foreign(request, answer) else { return outcome };
+        let expected = format!("{} in place of {}", self.stored.expected(), super::quote(foreign));
+        super::mistake(op, Some(answer), &expected)
     }
 
     /// Returns the outcome of an operation that the program answered with `fail`.
@@ -112,9 +122,9 @@ impl Rules {
     }
 }
 
-fn has_quoted_integer(value: &Value) -> bool {
-    value.as_str().is_some_and(|text| text.parse::<i64>().is_ok())
-        || value.as_list().is_some_and(|items| items.iter().any(has_quoted_integer))
+fn has_foreign_id(states: &Value) -> bool {
+    let states = states.as_list().unwrap_or_default();
+    states.iter().any(|state| state.get("txn").is_some_and(|id| id.as_int().is_none()))
 }
 
 fn has_read_step(op: &Op) -> bool {
@@ -174,22 +184,47 @@ mod tests {
         check(&Rules::default(), lines);
     }
 
+    fn of_integers() -> Rules {
+        Rules { stored: StoredTypes::integers(), ..Rules::default() }
+    }
+
     #[test]
-    fn a_quoted_integer_is_a_mistake_unless_the_workload_may_have_stored_it() {
-        let lines = r#"write ["k",7] "1" ["k",7]
-            read ["k",null] ["k","7"] -
-            read ["k",null] ["k","7x"] ["k","7x"]
-            read null [1,"7"] -
-            dequeue null "7" -
-            txn [["r","a",null]] [["r","a",["7"]]] -
-            watch {"from":1} [[1,"7"]] -
-            watch {"from":1} {"compacted":3,"events":[[1,"7"]]} -"#;
-        for change in [r#"write ["k","7"] - ["k","7"]"#, "reset null - null"] {
-            let rules = Rules { stores_digits: false.into(), ..Rules::default() };
-            for lines in [lines, change, r#"read ["k",null] ["k","7"] ["k","7"]"#] {
-                check(&rules, lines);
+    fn a_value_of_a_type_that_was_never_stored_is_a_mistake() {
+        let places = r#"read ["k",null] ["k",X]
+            final-read ["k",null] ["k",X]
+            read null [1,X]
+            dequeue null X
+            txn [["r","a",null]] [["r","a",[1,X]]]
+            watch {"from":1} [[1,X]]
+            watch {"from":1} {"compacted":3,"events":[[1,X]]}"#;
+        let expect = |rules: &Rules, value: &str, is_recorded: bool| {
+            for place in places.replace('X', value).lines() {
+                let answer = place.rsplit(' ').next().unwrap();
+                check(rules, &format!("{place} {}", if is_recorded { answer } else { "-" }));
             }
+        };
+        for value in [r#""7""#, r#""Nw==""#, "7.5", "true", "[]", "[7]", r#"{"Int64":7}"#] {
+            let rules = of_integers();
+            check(&rules, "add 7 - 7\n write [\"k\",null] - [\"k\",null]");
+            expect(&rules, "8", true);
+            expect(&rules, value, false);
+            for change in [format!("add {value} - {value}"), "reset null - null".to_owned()] {
+                let rules = of_integers();
+                check(&rules, &change);
+                expect(&rules, value, true);
+            }
+            let rules = of_integers();
+            rules.expect_stored(&serde_json::from_str(value).unwrap());
+            expect(&rules, value, true);
         }
+        check(&of_integers(), "read null [null] -\n dequeue null null null");
+    }
+
+    #[test]
+    fn transaction_ids_are_integers() {
+        let lines = r#"outcome null [{"txn":"7"}] -
+            outcome null [{"txn":7}] [{"txn":7}]"#;
+        check(&Rules { has_outcomes: true, ..Rules::default() }, lines);
     }
 
     #[test]
