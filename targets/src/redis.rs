@@ -32,6 +32,7 @@ use crate::target::{
     Access, Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, ServerInfo, Target,
     TargetOption, TargetOptions,
 };
+pub(crate) use config::DEFAULT_SAVE;
 use config::{Reads, Settings, Topology};
 
 const PORT: u16 = 6379;
@@ -132,6 +133,10 @@ impl Target for Redis {
 
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
         Settings::read(options).map(drop)
+    }
+
+    fn changed_settings(&self, options: &TargetOptions) -> Vec<crate::target::ChangedSetting> {
+        Settings::read(options).map(|settings| config::changed(&settings, options.nodes)).unwrap_or_default()
     }
 
     fn missing(&self, options: &TargetOptions) -> Option<String> {

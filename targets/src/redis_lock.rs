@@ -185,6 +185,10 @@ impl Target for RedisLock {
         false
     }
 
+    fn changed_settings(&self, _options: &TargetOptions) -> Vec<crate::target::ChangedSetting> {
+        crate::target::ChangedSetting::new("save", "\"\"", crate::redis::DEFAULT_SAVE).into_iter().collect()
+    }
+
     fn process(
         &self,
         node: &NodeAddress,

@@ -1,6 +1,7 @@
 //! The interface between a system under test and the harness.
 
 pub(crate) mod access;
+mod changed_setting;
 mod launch;
 pub(crate) mod node;
 pub(crate) mod options;
@@ -24,6 +25,8 @@ use crate::fault_command::CommandContext;
 use crate::formation::Formation;
 use crate::membership::Membership;
 pub use access::Access;
+#[doc(hidden)]
+pub use changed_setting::ChangedSetting;
 pub use launch::Launch;
 pub use node::{
     FileContent, NodeAddress, NodeFile, NodeStatus, ProcessSpec, Program, READY_WITHIN, RESERVED, StopSignal,
@@ -188,6 +191,18 @@ pub trait Target: Send + Sync {
     /// validated yet. Unlike [`implied_settings`](Target::implied_settings), they also apply to client programs.
     fn workload_defaults(&self, _workload: &str, _options: &TargetOptions) -> Vec<(String, String)> {
         Vec::new()
+    }
+
+    /// Returns the settings that differ from the server's own defaults and can affect a result.
+    #[doc(hidden)]
+    fn changed_settings(&self, _options: &TargetOptions) -> Vec<ChangedSetting> {
+        Vec::new()
+    }
+
+    /// Returns whether a client has received a body that only the end of its HTTP connection delimited.
+    #[doc(hidden)]
+    fn has_sent_unmarked_body(&self) -> bool {
+        false
     }
 
     /// Checks that a workload suits the values of `--opt`, which include those of the workload.

@@ -10,7 +10,7 @@ const LABELS = new Map(Object.entries({
   op_timeout_ms: "Operation timeout", options: "Target options", rate: "Operations per second", recovery_limit_ms: "Recovery time limit",
 }));
 /** The fields of the plan that are shown in another form, or are internal. */
-const UNLISTED = ["context", "fault_kinds", "faults", "faults_typed", "format", "git", "kernel", "rerun", "sandbox", "seed", "shrunk", "versions"];
+const UNLISTED = ["changed_settings", "context", "fault_kinds", "faults", "faults_typed", "format", "git", "kernel", "rerun", "sandbox", "seed", "shrunk", "versions"];
 
 /** @param {[string, unknown]} field */
 function setting([name, value]) {

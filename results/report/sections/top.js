@@ -86,6 +86,13 @@ function issueText(data) {
   return data.explanation.markdown.trimEnd() + "\n" + link;
 }
 
+/** The settings in which the servers differed from their defaults. @param {Run} data */
+function changedSettings({plan}) {
+  /** @type {{name: string, value: string, default: string}[]} */
+  const settings = Array.isArray(plan?.changed_settings) ? plan.changed_settings : [];
+  return settings.filter(it => it?.name).map(it => `${it.name}=${it.value} (default: ${it.default})`).join(", ");
+}
+
 /** @param {Run} data */
 export function topSection(data) {
   /** @type {Explanation} */
@@ -97,6 +104,7 @@ export function topSection(data) {
     "Extent": found.extent,
     "Note": notes.length && withCode(notes.join(" ")),
     "Next step": withCode(found.next_step),
+    "Settings": changedSettings(data),
     "End of log": logTail(data),
   }).filter(([, value]) => value);
   return banner(status(data)[0], {context: contextItems(data), title: found.title},

@@ -52,6 +52,9 @@ impl FullSummary<'_> {
         item(&mut out, "Recovery", self.recovery_line());
         item(&mut out, "Error", self.error_lines());
         item(&mut out, "Servers", self.server_lines());
+        let changed =
+            self.changed_settings().map(|(setting, default)| format!("{setting} (default: {default})"));
+        item(&mut out, "Changed setting", changed);
         self.write_context(&mut out);
         out
     }

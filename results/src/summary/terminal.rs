@@ -84,6 +84,12 @@ impl FullSummary<'_> {
         screen.row("fault", explanation.fault_sentence.clone(), 20);
         screen.row("warning", limited(self.overview.warnings.clone()), 6);
         screen.row("servers", limited(self.server_lines()), 3);
+        let changed: Vec<String> = self.changed_settings().map(|(setting, _)| setting).collect();
+        screen.row(
+            "settings",
+            (!changed.is_empty()).then(|| format!("not default: {}", changed.join(", "))),
+            4,
+        );
         if !self.never_began() {
             self.write_checks(&mut screen, &explanation);
             self.write_service(&mut screen);

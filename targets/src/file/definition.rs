@@ -8,6 +8,7 @@ use std::sync::Arc;
 use toml::Spanned;
 use toml::de::DeTable;
 
+use super::changed_settings::ChangedSettings;
 use super::client::ClientDefinition;
 use super::cluster::ClusterDefinition;
 use super::fields::{Field, FileError, Location, Source, Table, Text};
@@ -27,6 +28,7 @@ const FIELDS: &[&str] = &[
     "workloads",
     "workload",
     "workload_defaults",
+    "changed_settings",
     "min_nodes",
     "max_nodes",
     "default_nodes",
@@ -52,6 +54,7 @@ pub struct Definition {
     pub workloads: Vec<&'static str>,
     pub own_workloads: OwnWorkloads,
     pub workload_defaults: WorkloadDefaults,
+    pub changed_settings: ChangedSettings,
     pub default_nodes: Option<usize>,
     /// The supported cluster sizes.
     pub nodes: RangeInclusive<usize>,
@@ -118,6 +121,7 @@ impl Definition {
             workloads: own_workloads.offered(&top)?,
             own_workloads,
             workload_defaults: WorkloadDefaults::read(&top)?,
+            changed_settings: ChangedSettings::read(&top)?,
             default_nodes: default_nodes(&top, &nodes)?,
             nodes,
             nodes_location,

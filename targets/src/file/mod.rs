@@ -17,8 +17,10 @@
 //! | `client`, `http`, `open`, `primary_client` | the `[client]` table and its clients |
 //! | `faults` | the `[fault.NAME]` tables |
 //! | `own_workloads`, `workload_defaults` | the file's workloads, and what the system guarantees |
+//! | `changed_settings` | how the servers differ from their defaults |
 //! | `members` | membership changes |
 
+mod changed_settings;
 mod client;
 mod cluster;
 mod command;

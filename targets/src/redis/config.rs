@@ -1,5 +1,6 @@
 //! Parses the options of the Redis target and generates its configuration files.
 
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -7,12 +8,30 @@ use serving::server::parse_duration;
 
 use super::{PORT, SENTINEL_PORT, login};
 use crate::clients::redis::usage::Usage;
-use crate::target::{NodeAddress, NodeFile, OptionError, TargetOptions};
+use crate::target::{ChangedSetting, NodeAddress, NodeFile, OptionError, TargetOptions};
 
 /// The name by which sentinels know the primary.
 pub(super) const PRIMARY: &str = "main";
 /// Three primaries with one replica each.
 const MIN_CLUSTER_NODES: usize = 6;
+
+/// When Redis 7 saves a snapshot by default.
+pub(crate) const DEFAULT_SAVE: &str = "3600 1 300 100 60 10000";
+/// The defaults of Redis 7 for the directives that can affect a result.
+const DEFAULTS: [(&str, &str); 12] = [
+    ("appendonly", "no"),
+    ("appendfsync", "everysec"),
+    ("save", DEFAULT_SAVE),
+    ("min-replicas-to-write", "0"),
+    ("down-after-milliseconds", "30000"),
+    ("failover-timeout", "180000"),
+    ("parallel-syncs", "1"),
+    ("cluster-node-timeout", "15000"),
+    ("min-replicas-max-lag", "10"),
+    ("repl-timeout", "60"),
+    ("repl-ping-replica-period", "10"),
+    ("repl-diskless-sync-delay", "5"),
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Topology {
@@ -146,6 +165,22 @@ pub(super) fn files(
         files.push(login::config_file(node, "sentinel.conf", lines, &[&auth])?);
     }
     Ok(files)
+}
+
+/// Compares the configuration files with the defaults.
+pub(super) fn changed(settings: &Settings, nodes: usize) -> Vec<ChangedSetting> {
+    let ip = Ipv4Addr::LOCALHOST.into();
+    let node = NodeAddress { name: "n1".into(), peer: ip, client: ip, log: None };
+    let mut lines = server(settings, &node, &node, Path::new(""));
+    if settings.topology == Topology::Sentinel {
+        lines.extend(sentinel(settings, &node, &node, nodes));
+    }
+    let text = lines.join("\n").replace("sentinel ", "").replace(&format!(" {PRIMARY} "), " ");
+    let change = |(name, default): (&str, &str)| {
+        let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
+        ChangedSetting::new(name, value, default)
+    };
+    DEFAULTS.into_iter().filter_map(change).collect()
 }
 
 /// Returns the `bind` directive.
