@@ -1,6 +1,7 @@
 //! Validates the arguments of `run` and turns them into a plan, so that bad input is rejected before the
 //! run starts.
 
+mod backoff;
 mod client;
 pub(crate) mod endpoints;
 mod faults;
@@ -340,6 +341,7 @@ impl Plan {
         let initial = initial::for_run(args, &run_options.initial, workload.as_ref())?;
         // Existing servers cannot be frozen, and may yet turn out to have evicted keys.
         let may_stop = !run_options.keep_going && !is_simulated && backend_kind != BackendKind::Endpoints;
+        let backoff = backoff::allowance(backend_kind, is_simulated, &fault_plan.classes, args.time_limit);
         Ok(Plan {
             is_simulated,
             resilience,
@@ -362,7 +364,7 @@ impl Plan {
             seed,
             options,
             op_timeout: args.op_timeout,
-            recovery_limit: args.recovery_limit,
+            recovery_limit: args.recovery_limit.saturating_add(backoff),
             check_limit: args.check_limit,
             out: args.out.clone(),
             rerun,
@@ -442,6 +444,10 @@ impl Plan {
             "versions": {"stormglass": env!("CARGO_PKG_VERSION")},
             "backend": if self.is_simulated { crate::backend::simulated::NAME } else { self.backend.name() },
         });
+        let changed = self.target.changed_settings(&self.options);
+        if !changed.is_empty() && !self.is_simulated {
+            record["changed_settings"] = json!(changed);
+        }
         if let Some(custom) = &self.custom {
             custom.record(&mut record);
         }

@@ -375,6 +375,15 @@ impl Phases<'_> {
                 is_shared: self.shared.is_some(),
             };
             finals.run(&mut load, reads).await?;
+            if recovered
+                && !self.interrupt.is_raised()
+                && let Some((dequeues, limit)) = super::redeliveries::dequeues(self.plan, self.recorder)
+            {
+                self.progress
+                    .println("elements are missing; waiting up to --recovery-limit for redeliveries");
+                let mut dequeues = self.rate().apply(dequeues, self.recorder.now(), limit);
+                load.run(&mut dequeues, None, self.interrupt).await?;
+            }
         }
         if !self.interrupt.is_raised() {
             let is_healthy = recovered && unhealed.lost.is_empty();

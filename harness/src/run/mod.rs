@@ -15,6 +15,7 @@
 //! | [`recovery`] | detects that the system serves requests again |
 //! | `settle` | waits for failovers before the final reads |
 //! | `final_reads` | repeats the final reads while a node lags or does not answer |
+//! | `redeliveries` | waits for the missing elements of a queue |
 //! | `shared` | warnings and cleanup on existing servers |
 //! | [`monitor`] | records primaries and log growth |
 //! | `context` | collects the commit, pipeline and suite |
@@ -36,6 +37,7 @@ pub(crate) mod proof;
 mod proxied;
 pub(crate) mod rate;
 pub mod recovery;
+mod redeliveries;
 mod resilience;
 mod servers;
 mod settle;

@@ -88,6 +88,9 @@ pub(crate) async fn run(
                     false => generated::ask(subject, &subjects[..at], &options, logs, &mut section).await,
                 };
                 section.detects = Some(Detects::of(detections(plan)));
+                if plan.target.has_sent_unmarked_body() {
+                    section.find(&problem::UNMARKED_BODY, "");
+                }
                 // Under faults, a workload that is already wrong would only repeat its findings.
                 if section.level() < Some(Level::Unknown) {
                     probes.extend(found);

@@ -23,6 +23,8 @@
 //! | `built_in_workloads` | transactions, ids and logs on real servers, and the set-up phase |
 //! | `reference` | the reference stores as real processes, and workload files that detect none of them |
 //! | `databases` | the built-in SQL databases, brokers and document stores |
+//! | `answers` | values of the wrong type, and a queue that only seems empty |
+//! | `http_targets` | the `http` protocol, and changed settings in results |
 //! | `scaffold` | `new`, the helper files and other test frameworks |
 //! | `workload_files` | the documented workload files on built-in clients |
 //! | `signals` | SIGKILL and Ctrl-C during a run |
@@ -39,6 +41,7 @@
 //! | `documentation` | the commands in the docs parse |
 //! | `environment` | a full disk, an unprivileged user, a closed pipe |
 
+mod answers;
 mod arguments;
 mod campaigns;
 mod check;
@@ -55,6 +58,7 @@ mod files;
 mod final_reads;
 mod fixtures;
 mod hostile;
+mod http_targets;
 mod kubernetes;
 mod listings;
 mod nodes;

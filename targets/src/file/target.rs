@@ -87,6 +87,19 @@ impl Target for FileTarget {
         self.placeholder_scope(options).and_then(render).unwrap_or_default()
     }
 
+    fn changed_settings(&self, options: &TargetOptions) -> Vec<crate::target::ChangedSetting> {
+        // Runs store these values, so they must not have secrets.
+        let is_secret = |name: &str| self.definition.options.iter().any(|it| it.secret && it.name == name);
+        let mut public = options.clone();
+        public.options.retain(|(name, _)| !is_secret(name));
+        let render = |scope| self.definition.changed_settings.render(&self.templates, &scope);
+        self.placeholder_scope(&public).and_then(render).unwrap_or_default()
+    }
+
+    fn has_sent_unmarked_body(&self) -> bool {
+        self.definition.client.http().is_some_and(super::http::Rules::has_unmarked_body)
+    }
+
     fn elsewhere(&self) -> Option<Kind> {
         self.definition.client.endpoint_kind()
     }
