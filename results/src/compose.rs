@@ -1,8 +1,8 @@
 //! Computes the overall verdict and exit code of a run.
 //!
 //! `invalid` takes precedence over `unknown`, and `unknown` over `valid`. Insufficient coverage turns
-//! `valid` into `unknown`. A system that was safe but did not recover stays `valid` and has a separate
-//! exit code. A run that was interrupted, or in which the harness failed, is never `valid`, but a
+//! `valid` into `unknown`. A system that did not recover keeps its verdict, and has a separate exit code
+//! unless it is `invalid`. A run that was interrupted, or in which the harness failed, is never `valid`, but a
 //! violation in the recorded part still makes it `invalid`. A harness failure without a violation has a
 //! separate exit code.
 
@@ -10,6 +10,7 @@ use checkers::Verdict;
 
 use crate::check_results::{CheckerResults, Recovery};
 use crate::coverage::{Coverage, CoverageVerdict};
+use crate::service::{PROGRESS, SERVICE};
 use crate::start_failure::StartFailure;
 
 #[doc(hidden)]
@@ -70,6 +71,7 @@ pub fn compose(
     // A history that no checker has checked is never valid.
     let worst = checkers.0.iter().map(|(_, result)| result.verdict).max().unwrap_or(Unknown);
     let finding = finding(checkers, worst);
+    let down = if has_worked(checkers) { exit_code::NOT_RECOVERED } else { exit_code::UNKNOWN };
     let (verdict, exit_code, reason) = match (error, worst, coverage.verdict, recovery.recovered) {
         (RunError::Failed(cause), Invalid, _, _) => {
             (Invalid, exit_code::INVALID, format!("{finding} The harness failed later: {}", sentence(cause)))
@@ -95,7 +97,7 @@ pub fn compose(
         (RunError::None, Invalid, _, _) => (Invalid, exit_code::INVALID, finding),
         (RunError::None, Unknown, _, Some(false)) => (
             Unknown,
-            exit_code::UNKNOWN,
+            down,
             format!(
                 "The system did not recover: {} Its consistency is unknown: {finding}",
                 recovery_failure(recovery)
@@ -104,7 +106,7 @@ pub fn compose(
         (RunError::None, Unknown, _, Some(true) | None) => (Unknown, exit_code::UNKNOWN, finding),
         (RunError::None, Valid, Thin, Some(false)) => (
             Unknown,
-            exit_code::UNKNOWN,
+            down,
             format!(
                 "The system did not recover: {} No violation found, but coverage was insufficient: {}",
                 recovery_failure(recovery),
@@ -126,6 +128,16 @@ pub fn compose(
         }
     };
     Overall { verdict, exit_code, reason }
+}
+
+/// Returns whether the system had a service to recover. One that refused every change from the start is
+/// misconfigured, and a client whose answers are malformed only makes it look unavailable.
+pub(crate) fn has_worked(checkers: &CheckerResults) -> bool {
+    checkers.0.iter().all(|(name, result)| match name.as_str() {
+        "clients" => result.verdict != Verdict::Unknown,
+        SERVICE => result.details.get(PROGRESS).is_none_or(|count| *count != 0),
+        _ => true,
+    })
 }
 
 /// Returns the name and reason of the first checker with this verdict.
@@ -202,6 +214,22 @@ mod tests {
     }
 
     #[test]
+    fn a_system_that_never_worked_has_nothing_to_recover() {
+        let coverage = Coverage::of(&checkers::History::default(), &crate::coverage::Requirements::of_file());
+        let recovery = Recovery { recovered: Some(false), ..Recovery::default() };
+        for (name, progress, exit_code) in [(SERVICE, 1, 3), (SERVICE, 0, 2), ("clients", 1, 2)] {
+            let result = check_result(Verdict::Unknown).with(PROGRESS, progress);
+            let checkers =
+                CheckerResults(vec![(name.to_owned(), CheckerResult::new(result, Duration::ZERO))]);
+            assert_eq!(
+                compose(&checkers, &coverage, &recovery, &RunError::None).exit_code,
+                exit_code,
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
     fn composes_verdict_exit_code_and_reason() {
         use CoverageVerdict::{Sufficient, Thin};
         use RunError::{Interrupted, None as Fine};
@@ -216,11 +244,11 @@ mod tests {
                  after the last fault was healed."),
             (&[Valid],          Thin,       Some(true),  &Fine, Unknown, 2, "No violation found, but coverage was insufficient: COVERAGE."),
             (&[Valid],          Thin,       None,        &Fine, Unknown, 2, "No violation found, but coverage was insufficient: COVERAGE."),
-            (&[Valid],          Thin,       Some(false), &Fine, Unknown, 2, "The system did not recover: it was still unavailable 30.0 s after the last fault was \
+            (&[Valid],          Thin,       Some(false), &Fine, Unknown, 3, "The system did not recover: it was still unavailable 30.0 s after the last fault was \
                  healed. No violation found, but coverage was insufficient: COVERAGE."),
             (&[],               Sufficient, Some(true),  &Fine, Unknown, 2, "No checker ran on this history."),
             (&[Valid, Unknown], Sufficient, Some(true),  &Fine, Unknown, 2, "c1: out of steps."),
-            (&[Unknown],        Thin,       Some(false), &Fine, Unknown, 2, "The system did not recover: it was still unavailable 30.0 s after the last fault was \
+            (&[Unknown],        Thin,       Some(false), &Fine, Unknown, 3, "The system did not recover: it was still unavailable 30.0 s after the last fault was \
                  healed. Its consistency is unknown: c0: out of steps."),
             (&[Unknown, Invalid], Sufficient, Some(true),  &Fine, Invalid, 1, "c1: element 1 was lost."),
             (&[Invalid, Valid], Thin,       Some(false), &Fine, Invalid, 1, "c0: element 1 was lost."),

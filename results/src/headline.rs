@@ -14,6 +14,10 @@ use crate::nemesis::{NemesisLog, Outcome};
 
 /// The key in a check result's details that lists the register anomalies found.
 pub const SYMPTOMS: &str = "symptoms";
+/// The key in a check result's details that lists further names of the same violations. Expectations match
+/// them, and reports leave them out.
+#[doc(hidden)]
+pub const IMPLIED: &str = "implied";
 /// The anomaly name for a linearizability violation that has no more specific name.
 pub const NOT_LINEARIZABLE: &str = "not-linearizable";
 /// The algorithm in the result of a checker program.

@@ -42,15 +42,15 @@ pub fn impacts(history: &History, log: &NemesisLog) -> Vec<Impact> {
     let of = |attempt: &&Attempt| {
         let to = attempt.heal.as_ref().filter(|heal| heal.healed).map(|heal| heal.time);
         let others = || log.attempts.iter().filter(|other| other.position != attempt.position);
-        let end = to.unwrap_or(u64::MAX);
+        let (start, end) = (attempt.in_force_from(history), to.unwrap_or(u64::MAX));
         Impact {
             fault: attempt.label(),
             position: attempt.position,
             from: attempt.time,
             to,
-            completed: between(&completions.completed, attempt.time, end).len(),
-            ok: between(&completions.ok, attempt.time, end).len(),
-            longest_gap_ms: completions.longest_gap(attempt.time, end.min(completions.end)) as f64 / 1e6,
+            completed: between(&completions.completed, start, end).len(),
+            ok: between(&completions.ok, start, end).len(),
+            longest_gap_ms: completions.longest_gap(start, end.min(completions.end)) as f64 / 1e6,
             recovery_ms: to
                 .and_then(|to| Some((to, completions.recovered_at(attempt.time, to)?)))
                 .filter(|(from, until)| !others().any(|other| is_active(other, *from, *until)))
@@ -95,7 +95,7 @@ pub(crate) fn while_active(impacts: &[Impact], history: &History, log: &NemesisL
         let to = attempt.heal.as_ref().map_or(end, |heal| {
             FaultEvent::read(&history.event(heal.position).to_event().value).began.unwrap_or(heal.time)
         });
-        let (from, to) = (attempt.time.max(begin), to.min(end));
+        let (from, to) = (attempt.in_force_from(history).max(begin), to.min(end));
         let sent = &operations[operations.partition_point(|(call, _)| *call < from)..];
         let sent = &sent[..sent.partition_point(|(call, _)| *call <= to)];
         let last_ok = between(&ok, 0, from).last().copied().unwrap_or(begin);

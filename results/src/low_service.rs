@@ -7,6 +7,7 @@ use serde::Serialize;
 use crate::compose::exit_code;
 use crate::overview::is_contention;
 use crate::run_results::RunResults;
+use crate::service::{LOCK_SECONDS, SERVICE};
 use crate::suite::SuiteRun;
 
 const TITLE: &str = "No violation found, but the system served almost nothing";
@@ -71,9 +72,14 @@ fn few_operations(results: &RunResults) -> Option<String> {
 fn little_time(results: &RunResults) -> Option<String> {
     // The whole run is no measure, because clients are idle while the system starts and settles.
     let (rate, load) = (results.plan["rate"].as_f64()?, results.plan["time_limit_ms"].as_f64()? / 1e3);
-    let served = results.stats.availability.seconds.iter().filter(|second| second.ok > 0).count();
-    // At a low rate, or while a lock is held, a healthy system also has seconds without a success.
-    let is_busy = (rate == 0.0 || rate >= 2.0) && !results.stats.operations.by_f.contains_key("acquire");
+    let (served, what) = if results.stats.operations.by_f.contains_key("acquire") {
+        (results.checker(SERVICE)?.details.get(LOCK_SECONDS)?.as_u64()?, "The lock was granted or held")
+    } else {
+        let seconds = results.stats.availability.seconds.iter().filter(|second| second.ok > 0);
+        (seconds.count() as u64, "Operations succeeded")
+    };
+    // At a low rate, a healthy system also has seconds without a success.
+    let is_busy = rate == 0.0 || rate >= 2.0;
     (is_busy && served > 0 && (served as f64) < MIN_TIME * load)
-        .then(|| format!("Operations succeeded during at most {served} s of the {load} s of load."))
+        .then(|| format!("{what} during at most {served} s of the {load} s of load."))
 }

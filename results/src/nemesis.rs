@@ -24,6 +24,11 @@ use crate::text::natural_key;
 /// counts as skipped.
 pub const NO_EFFECT: &str = "no_effect";
 
+/// The key in an install event's evidence for the time that the injection took. Such a fault is dated from the
+/// start of its injection, but is certainly in force only from its end.
+#[doc(hidden)]
+pub const CONFIRMED_AFTER: &str = "confirmed_after_ms";
+
 /// The outcome of an attempt to inject a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -56,7 +61,7 @@ pub struct Heal {
 pub struct Attempt {
     /// The position of the event in the history.
     pub position: usize,
-    /// The time of the event, in ns since the start of the run.
+    /// When the injection began, in ns since the start of the run.
     pub time: u64,
     /// The ID that links the heal event to this attempt.
     pub id: Option<i64>,
@@ -210,6 +215,12 @@ impl Attempt {
             nodes => format!(": {nodes}"),
         };
         format!("{}{kind}{affected}", self.class)
+    }
+
+    /// Returns the time from which operations count as under the fault.
+    pub(crate) fn in_force_from(&self, history: &History) -> u64 {
+        let is_gradual = self.evidence.as_ref().is_some_and(|it| it.get(CONFIRMED_AFTER).is_some());
+        history.get(self.position).filter(|_| is_gradual).map_or(self.time, |event| event.time)
     }
 
     /// Returns what to show as affected: the nodes, or else a client process or the servers that no

@@ -5,7 +5,7 @@ use std::time::Duration;
 use checkers::{CheckResult, Evidence, Verdict};
 
 pub use crate::check_results::{CheckerResult, CheckerResults, Counterexample, Recovery};
-use crate::compose::{Overall, RunError, compose, exit_code};
+use crate::compose::{Overall, RunError, compose, exit_code, has_worked};
 use crate::coverage::Coverage;
 use crate::headline::Headline;
 use crate::stats::Stats;
@@ -112,6 +112,11 @@ impl RunResults {
             Some(failure) => Some(&failure.reason),
             None => (self.exit_code == exit_code::HARNESS_FAILURE).then(|| legacy_failure(&self.reason)),
         }
+    }
+
+    /// Returns whether the system had worked, and was still unavailable at the end.
+    pub(crate) fn stayed_down(&self) -> bool {
+        self.recovery.recovered == Some(false) && has_worked(&self.checkers)
     }
 
     pub(crate) fn checker(&self, name: &str) -> Option<&CheckerResult> {

@@ -5,6 +5,7 @@
 //! unavailable while a majority is down or an election is in progress. A fault therefore counts as a
 //! test if changes succeeded while it was active, or both before and after it.
 
+mod locks;
 mod measure;
 mod successes;
 mod windows;
@@ -18,6 +19,7 @@ use serde_json::Value as Json;
 use crate::coverage::{Coverage, CoverageVerdict, Requirements, capitalized, installed};
 use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
+pub use locks::lease;
 pub use measure::{ProgressMeasure, ProgressRules};
 use successes::{Load, Success};
 use windows::Window;
@@ -28,6 +30,10 @@ pub use crate::compat::service::*;
 /// The name of this check among the checkers of a run.
 pub const SERVICE: &str = "service";
 const BY_FAULT: &str = "by_fault";
+/// The detail that counts the operations of the load that made progress.
+pub(crate) const PROGRESS: &str = "progress";
+/// The detail that counts the seconds of the load in which a lock service worked.
+pub(crate) const LOCK_SECONDS: &str = "lock_seconds";
 
 const SECOND: u64 = 1_000_000_000;
 /// A system may pause for this long, or for one operation timeout, when a fault removes its leader.
@@ -65,6 +71,8 @@ pub struct Service {
     load: Served,
     under_faults: Served,
     by_fault: BTreeMap<String, Served>,
+    progress: usize,
+    lock_seconds: Option<u64>,
     /// The reason why the successes are insufficient for `valid`.
     shortfall: Option<String>,
 }
@@ -93,6 +101,8 @@ impl Service {
             load: Served::count(load.successes.iter()),
             under_faults: under(None),
             by_fault,
+            progress: load.progress().count(),
+            lock_seconds: locks::served_seconds(history, &load),
             shortfall,
         })
     }
@@ -103,7 +113,12 @@ impl Service {
             Some(shortfall) => CheckResult::unknown("counting", shortfall),
             None => CheckResult::valid("counting"),
         };
+        let check_result = match self.lock_seconds {
+            Some(seconds) => check_result.with(LOCK_SECONDS, seconds),
+            None => check_result,
+        };
         check_result
+            .with(PROGRESS, self.progress)
             .with("load", self.load)
             .with("under_faults", self.under_faults)
             .with(BY_FAULT, &self.by_fault)

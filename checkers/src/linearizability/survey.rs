@@ -1,11 +1,11 @@
 //! Counts the symptoms of a register history and chooses their examples.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::answers::possible_answers_without;
 use super::symptom_text::{Anomaly, Occurrence};
-use super::symptoms::{Registers, Symptom, registers};
+use super::symptoms::{Registers, Symptom, Witnesses, registers};
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::evidence::Finding;
@@ -15,18 +15,19 @@ use crate::value::Value;
 use crate::verdict::CheckResult;
 use crate::violations::{Tallies, Tally};
 
-/// The reporting order. The first two have no other explanation, so they always come first. Among the
-/// rest, it breaks ties in frequency, most informative first.
+/// The reporting order. The first two have no other explanation, so they always come first. A lost write
+/// follows, because it also explains the stale reads before it. Among the rest, the order breaks ties in
+/// frequency, most informative first.
 const ORDER: [&str; 6] =
-    ["unwritten-value", "aborted-read", "lost-update", "lost-write", "stale-read", "non-monotonic-read"];
+    ["unwritten-value", "aborted-read", "lost-write", "lost-update", "stale-read", "non-monotonic-read"];
 /// The maximum number of alternative results to suggest for a read.
 const MAX_CANDIDATES: usize = 8;
 
 /// An occurrence and the encoded key of its register.
 type Located<'h> = (&'h [u8], Occurrence);
 
-/// Returns the anomalies in a history of `read`, `write` and `cas`: unambiguous ones first, then by
-/// frequency. Each example is the first occurrence.
+/// Returns the anomalies in a history of `read`, `write` and `cas`: unambiguous ones and lost writes
+/// first, then by frequency. Each example is the first occurrence.
 ///
 /// `keyed` means that every value is `[key, value]`. Registers with repeated values are skipped, and
 /// other kinds of history have no symptoms.
@@ -41,22 +42,47 @@ pub struct RegisterSurvey<'h> {
     registers: Registers<'h>,
     /// The occurrences of each symptom, in history order.
     by_name: BTreeMap<&'static str, Vec<Located<'h>>>,
+    /// Every name that fits some occurrence.
+    fitting: BTreeSet<&'static str>,
 }
 
 impl<'h> RegisterSurvey<'h> {
     /// Finds the symptoms. `keyed` means that every value is `[key, value]`.
     pub fn new(history: &'h History, keyed: bool) -> Self {
+        Self::with_final_reads(history, keyed, None)
+    }
+
+    /// Like [`new`](Self::new). With a position, a write is lost only if the reads from there on miss it.
+    #[doc(hidden)]
+    pub fn with_final_reads(history: &'h History, keyed: bool, final_reads: Option<usize>) -> Self {
         let registers = registers(history, keyed).unwrap_or_default();
+        let witnesses = Witnesses::new(history, final_reads);
         let mut by_name: BTreeMap<&'static str, Vec<Located<'h>>> = BTreeMap::new();
+        let mut fitting = BTreeSet::new();
         for (key, register) in registers.iter().filter(|(_, register)| !register.ambiguous) {
-            for occurrence in register.occurrences() {
+            let all = register.occurrences(&witnesses);
+            for occurrence in &all {
+                fitting.insert(occurrence.anomaly.name());
+                // The read that misses a lost write is stale too.
+                fitting.extend(matches!(occurrence.anomaly, Anomaly::Old { .. }).then_some("stale-read"));
+            }
+            for occurrence in named_once(all) {
                 by_name.entry(occurrence.anomaly.name()).or_default().push((*key, occurrence));
             }
         }
         for found in by_name.values_mut() {
             found.sort_unstable_by_key(|(_, occurrence)| occurrence.at);
         }
-        RegisterSurvey { history, keyed, registers, by_name }
+        RegisterSurvey { history, keyed, registers, by_name, fitting }
+    }
+
+    /// Returns the names that also fit a violation, but under which none is reported.
+    #[doc(hidden)]
+    pub fn implied(&self) -> Vec<&'static str> {
+        ORDER
+            .into_iter()
+            .filter(|name| self.fitting.contains(name) && !self.by_name.contains_key(name))
+            .collect()
     }
 
     /// Returns the symptoms, each with the occurrence that has the largest gap as its example.
@@ -125,7 +151,7 @@ impl<'h> RegisterSurvey<'h> {
         let mut symptoms: Vec<Symptom> = symptoms.collect();
         symptoms.sort_by_key(|symptom| {
             let rank = ORDER.iter().position(|name| *name == symptom.name);
-            (rank >= Some(2), Reverse(symptom.count), rank)
+            (rank >= Some(2), rank >= Some(3), Reverse(symptom.count), rank)
         });
         symptoms
     }
@@ -137,7 +163,7 @@ impl<'h> RegisterSurvey<'h> {
         candidates.truncate(MAX_CANDIDATES);
         let value = |key: &[u8]| if self.keyed { ValueRef::new(key).to_value() } else { Value::Nil };
         let registers: Vec<Value> = keys(found).into_iter().map(value).collect();
-        // One stale read makes two values reappear, and must still rank first.
+        // One wrong read can make two values reappear.
         let per_register = matches!(occurrence.anomaly, Anomaly::NonMonotonic { .. });
         let count = if per_register { registers.len() } else { found.len() };
         let (name, example) = (occurrence.anomaly.name(), self.describe((key, occurrence)));
@@ -158,6 +184,27 @@ impl<'h> RegisterSurvey<'h> {
             Anomaly::LostUpdate { .. } | Anomaly::NonMonotonic { .. } => None,
         }
     }
+}
+
+/// Removes the occurrences that only describe the wrong answer of another one again.
+fn named_once(mut all: Vec<Occurrence>) -> Vec<Occurrence> {
+    let (mut updates, mut reads) =
+        (HashSet::<usize, FastHash>::default(), HashSet::<usize, FastHash>::default());
+    for occurrence in &all {
+        match occurrence.anomaly {
+            Anomaly::LostUpdate { other, .. } => updates.insert(other),
+            Anomaly::Old { read, .. } => reads.insert(read),
+            _ => false,
+        };
+    }
+    all.retain(|occurrence| match occurrence.anomaly {
+        Anomaly::Old { read, .. } => !updates.contains(&read),
+        Anomaly::NonMonotonic { other, again, .. } => {
+            ![other, again].iter().any(|call| updates.contains(call) || reads.contains(call))
+        }
+        _ => true,
+    });
+    all
 }
 
 fn keys<'h>(found: &[Located<'h>]) -> HashSet<&'h [u8], FastHash> {

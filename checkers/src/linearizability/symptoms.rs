@@ -8,11 +8,13 @@
 //! | `unwritten-value` | a read of a value that had not been written |
 //! | `aborted-read` | a read of a value whose write had failed |
 //! | `lost-update` | two successful cas operations from the same value |
-//! | `non-monotonic-read` | a confirmed value reappears after another was observed |
-//! | `lost-write` | a read of an old value after a newer one was confirmed; the newer one is never seen again, and other processes see nothing newer before the next write |
+//! | `lost-write` | a read of an old value after a newer one was confirmed, if no node returns the newer one or a later one again |
 //! | `stale-read` | any other read of an old value after a newer one was confirmed |
+//! | `non-monotonic-read` | a confirmed value reappears after another was observed |
+//!
+//! An operation that fits several rows is reported under the first.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use super::symptom_text::{Anomaly, Newer, Occurrence};
 use crate::encoding::ValueRef;
@@ -61,8 +63,30 @@ struct Written {
 struct Seen<'h> {
     value: &'h [u8],
     process: u32,
+    node: Option<&'h str>,
     call: usize,
     ret: usize,
+}
+
+/// What decides whether enough reads missed a write to call it lost.
+pub(super) struct Witnesses {
+    /// The position at which the final reads begin, if only they can show a loss.
+    final_reads: Option<usize>,
+    /// The position of the last completion on each node.
+    last_answers: Vec<usize>,
+}
+
+impl Witnesses {
+    pub(super) fn new(history: &History, final_reads: Option<usize>) -> Self {
+        let mut last: HashMap<&str, usize, FastHash> = HashMap::default();
+        for (position, event) in history.operations().filter_map(|operation| operation.completion) {
+            if let Some(node) = event.node {
+                let known = last.entry(node.as_str()).or_default();
+                *known = position.max(*known);
+            }
+        }
+        Witnesses { final_reads, last_answers: last.into_values().collect() }
+    }
 }
 
 #[derive(Default)]
@@ -114,7 +138,8 @@ pub(super) fn registers(history: &History, keyed: bool) -> Option<Registers<'_>>
             entry.first_seen = Some(entry.first_seen.map_or(ret, |first| first.min(ret)));
             entry.last_seen = entry.last_seen.max(Some(call));
             let process = operation.process().number().unwrap_or(u32::MAX);
-            register.seen.push(Seen { value, process, call, ret });
+            let node = operation.completion.and_then(|(_, event)| Some(event.node?.as_str()));
+            register.seen.push(Seen { value, process, node, call, ret });
         }
         if let Some(written) = written {
             register.ambiguous |= written.is_nil();
@@ -129,8 +154,7 @@ pub(super) fn registers(history: &History, keyed: bool) -> Option<Registers<'_>>
 
 /// A value that the register is known to have held.
 #[derive(Clone, Copy)]
-struct Confirmed<'h> {
-    value: &'h [u8],
+struct Confirmed {
     /// The position from which this entry applies.
     at: usize,
     /// Invocation position of the write.
@@ -141,31 +165,14 @@ struct Confirmed<'h> {
     seen_by: Option<usize>,
 }
 
-/// The newest write observed by any process, and the newest observed by a different process.
-#[derive(Clone, Copy, Default)]
-struct Newest {
-    first: Option<(usize, u32)>,
-    other: Option<(usize, u32)>,
-}
-
-impl Newest {
-    fn add(&mut self, call: usize, process: u32) {
-        match self.first {
-            Some((known, by)) if by == process => self.first = Some((known.max(call), by)),
-            Some((known, _)) if known >= call => {
-                self.other = self.other.filter(|(best, _)| *best >= call).or(Some((call, process)));
-            }
-            before => (self.first, self.other) = (Some((call, process)), before),
-        }
-    }
-
-    fn of_others(&self, process: u32) -> Option<usize> {
-        [self.first, self.other].into_iter().flatten().find(|(_, by)| *by != process).map(|(call, _)| call)
-    }
+/// Returns the newest write that was confirmed before `seen` began.
+fn confirmed_before(newest: &[Confirmed], seen: &Seen<'_>) -> Option<Confirmed> {
+    newest[..newest.partition_point(|confirmed| confirmed.at < seen.call)].last().copied()
 }
 
 impl<'h> Register<'h> {
-    pub(super) fn occurrences(&self) -> Vec<Occurrence> {
+    /// Returns every occurrence of every symptom, so one wrong answer may appear several times.
+    pub(super) fn occurrences(&self, witnesses: &Witnesses) -> Vec<Occurrence> {
         let mut occurrences = Vec::new();
         for written in self.values.values().filter(|written| written.replaced > 1) {
             let [one, other] = written.replacers;
@@ -177,8 +184,8 @@ impl<'h> Register<'h> {
         }
         occurrences.extend(self.non_monotonic_reads());
         let newest = self.newest();
-        let later = self.seen_later();
-        for (seen, later) in self.seen.iter().zip(later) {
+        let lost_from = self.lost_from(&newest, witnesses);
+        for seen in &self.seen {
             let written = &self.values[seen.value];
             let (read, at) = (seen.call, seen.ret);
             let unwritten = written.call.is_none_or(|call| seen.ret < call);
@@ -190,8 +197,7 @@ impl<'h> Register<'h> {
                 occurrences.push(Occurrence { at, anomaly: Anomaly::AbortedRead { write, read } });
                 continue;
             }
-            let before = newest.partition_point(|confirmed| confirmed.at < seen.call);
-            let Some(confirmed) = before.checked_sub(1).map(|at| newest[at]) else { continue };
+            let Some(confirmed) = confirmed_before(&newest, seen) else { continue };
             // The initial value precedes every write.
             let end = match (written.call, written.ret) {
                 (None, _) => 0,
@@ -199,8 +205,7 @@ impl<'h> Register<'h> {
                 (Some(_), None) => continue,
             };
             if end < confirmed.call || written.call.is_none() {
-                let comes_again = self.values[confirmed.value].last_seen.is_some_and(|last| last > seen.call);
-                let is_lost = !comes_again && later.is_some_and(|newest| newest <= confirmed.call);
+                let is_lost = lost_from.is_some_and(|from| seen.call >= from);
                 // A value is stale from the first write that replaced it, not only from the latest.
                 let first =
                     newest.partition_point(|confirmed| written.call.is_some() && confirmed.call <= end);
@@ -223,23 +228,16 @@ impl<'h> Register<'h> {
     }
 
     /// Returns, at each confirmation, the confirmed value whose write began last.
-    fn newest(&self) -> Vec<Confirmed<'h>> {
-        let written =
-            self.values.iter().filter(|(_, written)| !written.failed).filter_map(|(value, written)| {
-                let (call, ret) = written.call.zip(written.ret)?;
-                Some(Confirmed { value, at: ret, call, since: ret, seen_by: None })
-            });
+    fn newest(&self) -> Vec<Confirmed> {
+        let written = self.values.values().filter(|written| !written.failed).filter_map(|written| {
+            let (call, ret) = written.call.zip(written.ret)?;
+            Some(Confirmed { at: ret, call, since: ret, seen_by: None })
+        });
         let seen = self.seen.iter().filter(|seen| self.is_sound(seen)).filter_map(|seen| {
             let call = self.values[seen.value].call?;
-            Some(Confirmed {
-                value: seen.value,
-                at: seen.ret,
-                call,
-                since: seen.ret,
-                seen_by: Some(seen.call),
-            })
+            Some(Confirmed { at: seen.ret, call, since: seen.ret, seen_by: Some(seen.call) })
         });
-        let mut newest: Vec<Confirmed<'h>> = written.chain(seen).collect();
+        let mut newest: Vec<Confirmed> = written.chain(seen).collect();
         newest.sort_unstable_by_key(|confirmed| (confirmed.at, confirmed.call));
         for at in 1..newest.len() {
             if newest[at - 1].call >= newest[at].call {
@@ -249,23 +247,30 @@ impl<'h> Register<'h> {
         newest
     }
 
-    /// For each observation, returns the newest write that other processes observed afterwards and
-    /// before the next write. The entry is the position after that write's invocation, 0 for the initial
-    /// value, or `None` if no other process read.
-    fn seen_later(&self) -> Vec<Option<usize>> {
-        let mut changes: Vec<usize> = self.values.values().filter_map(|written| written.call).collect();
-        changes.sort_unstable();
-        let mut later = vec![None; self.seen.len()];
-        let (mut interval, mut newest) = (usize::MAX, Newest::default());
-        for (at, seen) in self.seen.iter().enumerate().rev() {
-            let own = changes.partition_point(|change| *change < seen.call);
-            if own != interval {
-                (interval, newest) = (own, Newest::default());
-            }
-            later[at] = newest.of_others(seen.process);
-            newest.add(self.values[seen.value].call.map_or(0, |call| call + 1), seen.process);
-        }
-        later
+    /// Returns the invocation position from which every observation misses a lost write, if there is one.
+    ///
+    /// One read of that write or of a later one shows that a node may have had it all along. The absence of
+    /// such a read means something only if the nodes that could have the write were asked.
+    fn lost_from(&self, newest: &[Confirmed], witnesses: &Witnesses) -> Option<usize> {
+        // The latest completion among the writes of the values that are observed from here on.
+        let mut latest = None;
+        let misses = self.seen.iter().rev().take_while(|seen| {
+            let written = &self.values[seen.value];
+            latest = latest.max(written.call.map(|_| written.ret.unwrap_or(usize::MAX)));
+            confirmed_before(newest, seen).is_some_and(|confirmed| latest < Some(confirmed.call))
+        });
+        let (before, misses) = self.seen.split_at(self.seen.len() - misses.count());
+        let first = misses.first()?;
+        let from = witnesses.final_reads.unwrap_or(confirmed_before(newest, first)?.since);
+        let asked = || misses.iter().filter(|seen| seen.call >= from);
+        let is_confirmed = match witnesses.final_reads {
+            Some(_) => asked().next().is_some() && before.last().is_none_or(|seen| seen.call < from),
+            // A single client may be attached to a stale replica.
+            None => asked().any(|seen| seen.process != first.process),
+        };
+        let nodes: HashSet<&str, FastHash> = asked().filter_map(|seen| seen.node).collect();
+        let answering = witnesses.last_answers.iter().filter(|last| **last >= from).count();
+        (is_confirmed && nodes.len() == answering).then_some(first.call)
     }
 
     /// Finds the values that reappear after another one was observed.
@@ -358,7 +363,7 @@ mod tests {
         let never_seen = [&ONE_THEN_TWO[..], &read("1"), &other, &read("null")].concat();
         assert_eq!(symptoms(&never_seen)[0], "lost-write");
         let back = [&ONE_THEN_TWO[..], &read("1"), &read("2"), &read("1")].concat();
-        assert!(symptoms(&back).contains(&"non-monotonic-read"));
+        assert_eq!(symptoms(&back), ["stale-read"]);
         // The first write completed, unobserved, before the second value was read.
         let second = [(2, "invoke", "write", "2")];
         let open = [&ONE_THEN_TWO[..1], &second, &ONE_THEN_TWO[1..2], &read("2"), &read("1")].concat();
@@ -370,10 +375,7 @@ mod tests {
         let failed = [(0, "invoke", "write", "1"), (0, "fail", "write", "1")];
         assert_eq!(symptoms(&[&failed[..], &read("1")].concat()), ["aborted-read"]);
         let cas = |to: &'static str| [(0, "invoke", "cas", to), (0, "ok", "cas", to)];
-        assert_eq!(
-            symptoms(&[&ONE_THEN_TWO[..2], &cas("[1,2]"), &cas("[1,3]")].concat()),
-            ["lost-update", "stale-read"]
-        );
+        assert_eq!(symptoms(&[&ONE_THEN_TWO[..2], &cas("[1,2]"), &cas("[1,3]")].concat()), ["lost-update"]);
     }
 
     #[test]

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use checkers::linearizability::{RegisterSurvey, Symptom, shrink};
 use checkers::{Budget, CheckResult, Checker, Evidence, History, Value};
-use results::headline::{NOT_LINEARIZABLE, SYMPTOMS};
+use results::headline::{IMPLIED, NOT_LINEARIZABLE, SYMPTOMS};
+use results::nemesis::NemesisLog;
+use results::nemesis::events::phase;
 use results::run_results::{CheckerResult, Counterexample};
 
 use super::Detail;
@@ -34,7 +36,7 @@ pub(super) fn with_symptoms(
         Evidence::Finding(finding) => finding.key.is_some(),
         _ => false,
     });
-    let survey = RegisterSurvey::new(history, keyed);
+    let survey = RegisterSurvey::with_final_reads(history, keyed, final_reads(history));
     let mut symptoms = survey.strongest();
     if let Some(first) = symptoms.first_mut().filter(|_| detail == Detail::Full) {
         add_possible_values(first, checker, &survey, budget);
@@ -51,7 +53,17 @@ pub(super) fn with_symptoms(
     let earlier: Vec<_> = symptoms.iter().filter_map(|symptom| survey.earlier_example(symptom)).collect();
     let examples = symptoms.into_iter().map(|symptom| symptom.example).chain(earlier).map(Evidence::Finding);
     let evidence = examples.chain(evidence).collect();
-    CheckResult { verdict, algorithm, reason, evidence, details }.with(SYMPTOMS, names)
+    let result = CheckResult { verdict, algorithm, reason, evidence, details }.with(SYMPTOMS, names);
+    let implied = survey.implied();
+    if implied.is_empty() { result } else { result.with(IMPLIED, implied) }
+}
+
+/// Returns where the final reads of a run begin, which is its end if it has none. Before them, a fault may
+/// hide the node that has a write. Another tool's history has no phases.
+fn final_reads(history: &History) -> Option<usize> {
+    let phases = NemesisLog::of(history).phases;
+    phases.first()?;
+    Some(phases.iter().find(|it| it.name == phase::FINAL_READS).map_or(history.len(), |it| it.position))
 }
 
 /// Adds the values that the read could have returned to the symptom's example.

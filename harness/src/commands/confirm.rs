@@ -19,7 +19,7 @@ use crate::search::pool;
 use crate::search::rate::Rate;
 use crate::search::sample::{self, Sample};
 use crate::search::scenario::Scenario;
-use crate::search::shrink::case::CASE;
+use crate::search::shrink::case::{CASE, ORIGINAL};
 use crate::suite::Suite;
 use crate::suite::file::Case;
 
@@ -45,13 +45,32 @@ pub fn confirm(args: &ConfirmArgs) -> Exit {
         return print_error(Exit::HarnessFailure, &error);
     }
     let has_rate = cases.iter().any(|(_, rate)| rate.failures > 0);
-    let mut exits = cases.iter().map(|(case, rate)| {
-        confirm_case(args, case, *rate, has_rate, &interrupt)
-            .unwrap_or_else(|(exit, error)| print_error(exit, &error))
-    });
-    exits.find(|exit| *exit != Exit::Valid).unwrap_or(Exit::Valid)
+    // A later case can still fail, so no case is called confirmed before all have run.
+    let mut answers = Vec::new();
+    for (case, rate) in &cases {
+        match confirm_case(args, case, *rate, has_rate, &interrupt) {
+            Ok(ControlFlow::Continue(answer)) => answers.push(answer),
+            Ok(ControlFlow::Break(exit)) => return exit,
+            Err((exit, error)) => return print_error(exit, &error),
+        }
+    }
+    answers.iter().for_each(|(verdict, text)| say(verdict, text));
+    if !cases.iter().any(|(case, _)| case.name.ends_with(ORIGINAL)) {
+        say(
+            "warning",
+            "this file lacks the scenario from before shrinking. A change of timing, such as a longer timeout, \
+             can hide a shrunk failure without fixing it; also repeat the original run, or shrink it again.",
+        );
+    }
+    Exit::Valid
 }
 
+fn say(verdict: &str, text: &str) {
+    output::out(output::wrapped(&format!("{verdict}: "), 2, &visible(text)));
+}
+
+/// Continues with the answer for a case that passed, or else prints the answer and breaks.
+///
 /// A case that failed only with its own seeds proves no fix, unless another case `has_rate`.
 fn confirm_case(
     args: &ConfirmArgs,
@@ -59,7 +78,7 @@ fn confirm_case(
     rate: Rate,
     has_rate: bool,
     interrupt: &Interrupt,
-) -> Result<Exit, (Exit, String)> {
+) -> Result<ControlFlow<Exit, (&'static str, String)>, (Exit, String)> {
     let bad = |error| (Exit::BadInput, error);
     let mut base = Scenario::parse(&case.run).map_err(bad)?;
     base.args.out.clone_from(&args.out);
@@ -87,7 +106,7 @@ fn confirm_case(
                 && sample.ok_count > 0
                 && sample.is_judged
                 && !sample.has_skipped_fault;
-        let is_broken = sample.trace.disagreement.is_some() || sample.has_crashed;
+        let is_broken = sample.trace.disagreement.is_some() || sample.crash.is_some();
         let is_clean = is_tested && !is_broken;
         let has_failed =
             is_broken || [exit_code::INVALID, exit_code::NOT_RECOVERED].contains(&sample.exit_code);
@@ -98,12 +117,10 @@ fn confirm_case(
         let is_over = has_failed || clean >= needed_with_listed || inconclusive >= clean + MAX_INCONCLUSIVE;
         if is_over || interrupt.is_raised() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
-    let say =
-        |verdict: &str, text: &str| output::out(output::wrapped(&format!("{verdict}: "), 2, &visible(text)));
     match last {
         _ if clean >= needed_with_listed && rate.failures == 0 && has_rate => {
-            say("passed", &format!("{name} did not fail, but it is too rare to prove a fix."));
-            Ok(Exit::Valid)
+            let text = format!("{name} did not fail, but it is too rare to prove a fix.");
+            Ok(ControlFlow::Continue(("passed", text)))
         }
         _ if clean >= needed_with_listed && rate.failures == 0 => {
             say(
@@ -111,17 +128,14 @@ fn confirm_case(
                 "the case no longer fails. It failed only with its own seed, so any change of timing can hide \
                  the failure; run `stormglass explore` with the flags of the original run.",
             );
-            Ok(Exit::Unknown)
+            Ok(ControlFlow::Break(Exit::Unknown))
         }
         _ if clean >= needed_with_listed => {
             let luck = rate.luck(needed) * 100.0;
-            say(
-                "confirmed",
-                &format!(
-                    "{clean} runs without {name}. Without a fix, the probability of that is {luck:.2} %."
-                ),
+            let text = format!(
+                "{clean} runs without {name}. If nothing had changed, the probability of that would be {luck:.2} %."
             );
-            Ok(Exit::Valid)
+            Ok(ControlFlow::Continue(("confirmed", text)))
         }
         Some((scenario, sample)) if !interrupt.is_raised() => {
             let (exit, verdict) = match sample.exit_code {
@@ -135,13 +149,13 @@ fn confirm_case(
             };
             let broken = sample.trace.disagreement.as_ref().filter(|_| exit == Exit::Unknown);
             let reason = broken.unwrap_or(&sample.reason);
-            say(verdict, &format!("seed {}, after {clean} clean runs: {reason}", scenario.seed()));
+            say(verdict, &format!("{name}, seed {}, after {clean} clean runs: {reason}", scenario.seed()));
             let report = keep(&scenario, &sample, &args.out)
                 .map_err(|error| (Exit::HarnessFailure, error.to_string()))?;
             output::out(format_args!("report: {}", visible(&report)));
-            Ok(exit)
+            Ok(ControlFlow::Break(exit))
         }
-        _ => Ok(Exit::Interrupted),
+        _ => Ok(ControlFlow::Break(Exit::Interrupted)),
     }
 }
 

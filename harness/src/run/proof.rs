@@ -37,10 +37,9 @@ const STATUS_LIMIT: Duration = Duration::from_millis(100);
 const FREEZE_LIMIT: Duration = Duration::from_secs(2);
 
 /// The anomalies that no later event can undo, besides the transaction cycles `G0` to `G2`. Others, such as
-/// `lost`, `deadlock` and `nil-balance`, depend on what the rest of the run shows.
+/// `lost`, `lost-write`, `deadlock` and `nil-balance`, depend on what the rest of the run shows.
 const FINAL: &[&str] = &[
     "stale-read",
-    "lost-write",
     "lost-update",
     "aborted-read",
     "non-monotonic-read",

@@ -1,10 +1,22 @@
 //! Detects whether the system serves requests again after the faults.
 
+mod holders;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::{Event, EventType};
 use targets::clients::backoff::is_refusal;
 use workloads::{Context, Generator, Next, Thread};
+
+use crate::nemesis::runner::Unhealed;
+pub(super) use holders::WithHolders;
+use holders::{Holders, lock_name};
+
+/// Returns whether damaged files explain why no client is served. They do not if a majority has its files
+/// and one of those servers does not start either.
+pub(super) fn is_excused(Unhealed { lost, servers, .. }: &Unhealed, nodes: usize) -> bool {
+    !lost.is_empty() && (servers.is_empty() || 2 * lost.len() >= nodes)
+}
 
 /// Passes a workload's operations through until every client thread has had an `ok`.
 ///
@@ -22,6 +34,10 @@ pub struct UntilServing<G> {
     invoked_at: BTreeMap<Thread, u64>,
     failed: BTreeSet<Thread>,
     unavailable_for: u64,
+    holders: Holders,
+    /// For each waiting thread whose last answers said that a lock is held, that lock and the wait for the
+    /// first of them.
+    blocked: BTreeMap<Thread, (String, u64)>,
 }
 
 impl<G: Generator> UntilServing<G> {
@@ -37,6 +53,8 @@ impl<G: Generator> UntilServing<G> {
             invoked_at: BTreeMap::new(),
             failed: BTreeSet::new(),
             unavailable_for: 0,
+            holders: Holders::default(),
+            blocked: BTreeMap::new(),
         }
     }
 
@@ -44,6 +62,46 @@ impl<G: Generator> UntilServing<G> {
     /// a particular one may wait long for its turn.
     pub(super) fn taking_turns(self, nodes: u32) -> Self {
         UntilServing { nodes: Some(nodes.max(1)), ..self }
+    }
+
+    /// Starts from the holds that the load left open.
+    pub(super) fn with_holders(self, holders: Holders) -> Self {
+        UntilServing { holders, ..self }
+    }
+
+    /// Ends the wait at `now`, and counts the clients as served that only wait for a lock that is in use.
+    ///
+    /// A lock that never comes back is refused in the same words. A refusal therefore counts only if a
+    /// client held that lock in the second half of the wait.
+    pub(super) fn accept_held_locks(&mut self, now: u64) {
+        let Some(began) = self.began.filter(|_| self.served_at.is_none()) else { return };
+        for (thread, (lock, waited)) in std::mem::take(&mut self.blocked) {
+            if self.holders.was_held_since(&lock, began.midpoint(now)) {
+                self.serve(thread, waited, now);
+            }
+        }
+        // A holder need not send anything.
+        let holding: Vec<Thread> = self.holders.threads().map(|thread| self.counted(thread)).collect();
+        for thread in holding {
+            if self.waiting.contains(&thread) && !self.asked.contains(&thread) {
+                self.serve(thread, 0, now);
+            }
+        }
+    }
+
+    /// Returns the thread for which the answers to `thread` count.
+    fn counted(&self, thread: Thread) -> Thread {
+        match (thread, self.nodes) {
+            (Thread::Client(number), Some(nodes)) => Thread::Client(number % nodes),
+            _ => thread,
+        }
+    }
+
+    fn serve(&mut self, thread: Thread, waited: u64, now: u64) {
+        self.unavailable_for = self.unavailable_for.max(waited);
+        self.waiting.remove(&thread);
+        self.blocked.remove(&thread);
+        self.served_at = self.waiting.is_empty().then_some(now);
     }
 
     /// Returns the longest time that a client was seen to wait for the system, in nanoseconds. It
@@ -92,24 +150,31 @@ impl<G: Generator> Generator for UntilServing<G> {
     fn update(&mut self, thread: Thread, event: &Event) {
         self.load.update(thread, event);
         let began = *self.began.get_or_insert(event.time);
-        let counted = match (thread, self.nodes) {
-            (Thread::Client(number), Some(nodes)) => Thread::Client(number % nodes),
-            _ => thread,
-        };
+        let counted = self.counted(thread);
+        self.holders.update(thread, event);
         self.asked.insert(counted);
+        let invoked = self.invoked_at.get(&thread).filter(|_| !self.failed.contains(&counted));
+        let waited = event.time.saturating_sub(*invoked.unwrap_or(&began));
         match event.event_type {
             _ if !self.waiting.contains(&counted) => {}
             EventType::Invoke => drop(self.invoked_at.insert(thread, event.time)),
             EventType::Fail
                 if matches!(event.f.as_str(), "cas" | "transfer" | "insert") && !is_refusal(event) => {}
-            EventType::Fail | EventType::Info => drop(self.failed.insert(counted)),
+            EventType::Fail if event.f == *"acquire" && !is_refusal(event) => {
+                let waited = self.blocked.get(&counted).map_or(waited, |(_, first)| *first);
+                self.blocked.insert(counted, (lock_name(event), waited));
+            }
+            EventType::Fail | EventType::Info => {
+                self.failed.insert(counted);
+                self.blocked.remove(&counted);
+            }
             EventType::Ok => {
-                let invoked = self.invoked_at.get(&thread).filter(|_| !self.failed.contains(&counted));
-                let waited = event.time.saturating_sub(*invoked.unwrap_or(&began));
-                self.unavailable_for = self.unavailable_for.max(waited);
-                self.waiting.remove(&counted);
-                self.served_at = self.waiting.is_empty().then_some(event.time);
+                let waited = self.blocked.get(&counted).map_or(waited, |(_, first)| *first);
+                self.serve(counted, waited, event.time);
             }
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

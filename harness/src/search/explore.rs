@@ -151,7 +151,7 @@ impl Search for Explorer<'_> {
         found.repeated += u64::from(again.is_some());
         found.simulated_seconds += sample.duration.as_secs_f64();
         found.seconds = self.began.elapsed().as_secs_f64();
-        let failures = failures(&sample, again);
+        let failures = failures(&sample, again, self.settings.stop_at.as_deref().unwrap_or_default());
         let is_over = self.settings.stop_at.as_ref().is_some_and(|names| {
             failures
                 .iter()
@@ -204,19 +204,36 @@ impl Explorer<'_> {
     }
 }
 
-/// Returns the name, exit code and reason of each failure of a run.
-fn failures(sample: &Sample, again: Option<u64>) -> Vec<(&str, u8, String)> {
-    let names: Vec<&str> = match sample.exit_code {
-        exit_code::INVALID if sample.anomalies.is_empty() => vec!["invalid"],
-        exit_code::INVALID => sample.anomalies.iter().map(String::as_str).collect(),
-        exit_code::NOT_RECOVERED => vec![NOT_RECOVERED],
-        _ if !sample.has_verdict() => vec![HARNESS_FAILURE],
-        _ if sample.has_crashed => vec![CRASH],
-        _ if !sample.is_judged => vec![NOT_JUDGED],
-        _ => Vec::new(),
+/// Returns the name, exit code and reason of each failure of a run. A further name of a violation is listed
+/// only if it is `wanted`.
+fn failures<'s>(sample: &'s Sample, again: Option<u64>, wanted: &[String]) -> Vec<(&'s str, u8, String)> {
+    let is_asked_for = |name: &&str| {
+        wanted.iter().any(|it| anomaly_matches(it, name))
+            && !sample
+                .reported
+                .iter()
+                .any(|(reported, _)| wanted.iter().any(|it| anomaly_matches(it, reported)))
     };
-    let code = if sample.has_verdict() { sample.exit_code } else { exit_code::HARNESS_FAILURE };
-    let mut all: Vec<_> = names.into_iter().map(|name| (name, code, sample.reason.clone())).collect();
+    let (mut all, code) = (Vec::new(), sample.exit_code);
+    match code {
+        exit_code::INVALID if sample.reported.is_empty() => {
+            all.push(("invalid", code, sample.reason.clone()))
+        }
+        exit_code::INVALID => {
+            all.extend(sample.reported.iter().map(|(name, reason)| (name.as_str(), code, reason.clone())));
+            let further = sample.anomalies.iter().map(String::as_str).find(is_asked_for);
+            all.extend(further.map(|name| (name, code, sample.reason.clone())));
+        }
+        exit_code::NOT_RECOVERED => all.push((NOT_RECOVERED, code, sample.reason.clone())),
+        _ if !sample.has_verdict() => {
+            all.push((HARNESS_FAILURE, exit_code::HARNESS_FAILURE, sample.reason.clone()))
+        }
+        _ if sample.crash.is_none() && !sample.is_judged => {
+            all.push((NOT_JUDGED, code, sample.reason.clone()))
+        }
+        _ => {}
+    }
+    all.extend(sample.crash.clone().map(|reason| (CRASH, exit_code::UNKNOWN, reason)));
     // A verdict follows from the history alone, so what only the servers know is never `invalid`.
     all.extend(
         sample.trace.disagreement.clone().map(|reason| (BROKEN_INVARIANT, exit_code::UNKNOWN, reason)),

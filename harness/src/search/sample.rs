@@ -10,11 +10,12 @@ use checkers::History;
 use checkers::registry::anomaly_matches;
 use results::compose::{RunError, exit_code};
 use results::coverage::Requirements;
+use results::headline::anomaly;
 use results::nemesis::events::phase;
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::RunResults;
 use results::store::RunDir;
-use results::suite::SuiteRun;
+use results::suite::{SuiteRun, reported_anomalies};
 use serving::simulator::Trace;
 use tempfile::TempDir;
 
@@ -38,8 +39,12 @@ const OVERHEAD: Duration = Duration::from_secs(10 * 60);
 pub(crate) struct Sample {
     pub(crate) exit_code: u8,
     pub(crate) reason: String,
+    /// Every name that fits a violation.
     pub(crate) anomalies: Vec<String>,
-    pub(crate) has_crashed: bool,
+    /// The names under which the violations are reported, each with a sentence about one of them.
+    pub(crate) reported: Vec<(String, String)>,
+    /// Describes the server crashes that no fault explains.
+    pub(crate) crash: Option<String>,
     pub(crate) is_judged: bool,
     pub(crate) has_skipped_fault: bool,
     pub(crate) ok_count: usize,
@@ -94,11 +99,19 @@ impl Violation {
 impl Sample {
     pub(crate) fn of(results: &RunResults, history: &History) -> Self {
         let SuiteRun { exit_code, reason, anomalies, ok_count, .. } = SuiteRun::from(results);
+        let describe = |(at, name): (usize, String)| {
+            // The run's reason is about the first anomaly.
+            let own = results.evidence().find(|(_, evidence)| at > 0 && anomaly(evidence) == name);
+            (name, own.map_or(reason.clone(), |(checker, it)| format!("{checker}: {}", it.sentence())))
+        };
+        let reported = reported_anomalies(results).into_iter().enumerate().map(describe).collect();
+        let servers = results.checkers.0.iter().find(|(name, _)| name == SERVERS);
         Sample {
             exit_code,
             reason,
             anomalies,
-            has_crashed: results.checkers.0.iter().any(|(name, _)| name == SERVERS),
+            reported,
+            crash: servers.map(|(name, result)| format!("{name}: {}.", result.reason)),
             is_judged: crate::check::is_judged(results),
             has_skipped_fault: NemesisLog::of(history)
                 .attempts

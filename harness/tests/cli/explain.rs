@@ -123,6 +123,35 @@ fn lost_first_write_names_only_the_fault_before_it_was_first_missed() {
 }
 
 #[test]
+fn a_write_is_lost_only_if_no_node_returns_it_or_a_later_one() {
+    let missed = || {
+        Script::default()
+            .put(100, "n1", "write", json!(["k", 1]))
+            .put(200, "n2", "write", json!(["k", 2]))
+            .read(300, 2, "n1", "k", json!(1))
+            .read(400, 3, "n1", "k", json!(1))
+    };
+    let everywhere = || missed().read(500, 4, "n2", "k", json!(1));
+    let run = || everywhere().mark(0, "phase", json!({"phase": "load"}));
+    let finals =
+        || run().mark(600, "phase", json!({"phase": "final-reads"})).read(700, 2, "n1", "k", json!(1));
+    let overwritten = everywhere().put(600, "n2", "write", json!(["k", 3])).read(700, 4, "n2", "k", json!(3));
+    for (script, anomaly, why) in [
+        (everywhere(), "lost-write", "every node misses it"),
+        (missed(), "stale-read", "the node that acknowledged it was not asked"),
+        (overwritten, "stale-read", "a node returns a later write"),
+        (run(), "stale-read", "the run ended before its final reads"),
+        (finals().read(800, 3, "n2", "k", json!(1)), "lost-write", "every final read misses it"),
+        (finals().read(800, 3, "n2", "other", Json::Null), "stale-read", "n2 has no final read of the key"),
+        (finals().read(650, 3, "n2", "k", json!(2)), "stale-read", "an earlier final read has it"),
+    ] {
+        let it = script.explained("--workload register");
+        assert_eq!(it["anomaly"], anomaly, "{why}");
+        assert_eq!(it["groups"].as_array().unwrap().len(), 1, "{why}: {it:#}");
+    }
+}
+
+#[test]
 fn lost_element_names_only_the_faults_before_it_was_first_missed() {
     let it = Script::default()
         .put(100, "n1", "add", json!(0))

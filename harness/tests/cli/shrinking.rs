@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
-use crate::program::{Ended, TestDir, finish, stormglass};
+use crate::program::{Ended, TestDir, finish, schedule, stormglass};
 use crate::simulation::find;
 
 /// One power failure after one write is enough for this bug.
@@ -57,6 +57,31 @@ fn a_shrunk_case_still_fails_and_is_confirmed_only_without_its_bug() {
     assert!(dir.path().join(report).is_file(), "{report}");
     let fixed = execute(&dir, "confirm case --jobs 1 --without-bugs").with_code(0).stdout;
     assert!(fixed.starts_with("confirmed: "), "{fixed}");
+}
+
+#[test]
+fn a_longer_timeout_that_hides_the_small_case_is_not_confirmed() {
+    let dir = TestDir::new();
+    let bug = "primary-backup -n 3 -t 4s -r 50 -f partition:primaries --fault-interval 2s --bug backup.stale-primary-reads";
+    find(&dir, bug, "stale-read");
+    let _ = execute(&dir, "shrink runs/latest --jobs 1 --budget 1s --out case").with_code(0);
+    // How far shrinking gets depends on the machine. A small case that the timeout hides takes its place.
+    let written = fs::read_to_string(dir.path().join("case/case.toml")).unwrap();
+    let original = &written[written.rfind("[[case]]").unwrap()..];
+    assert!(original.contains("stale-read-before-shrinking"), "{written}");
+    let fault = json!({"class": "partition", "kind": "primaries"});
+    dir.file("case/short.json", &schedule(&[json!({"id": 0, "at_ms": 300, "for_ms": 295, "fault": fault})]));
+    let small = "title = 't'\n[[case]]\nname = 'stale-read'\nexpect = 'invalid:stale-read'\nrate = '10/10'\n\
+                 run = 'primary-backup -n 3 -t 1s -r 50 --backend simulated --schedule short.json \
+                 --bug backup.stale-primary-reads'\n";
+    let confirm = |text: &str| {
+        dir.file("case/case.toml", &text.replace("--bug", "--opt failover-timeout=400ms --bug"));
+        execute(&dir, "confirm case --jobs 1")
+    };
+    let alone = confirm(small).with_code(0).stdout;
+    assert!(alone.starts_with("confirmed: ") && alone.contains("warning: this file lacks"), "{alone}");
+    let both = confirm(&format!("{small}{original}")).with_code(1).stdout;
+    assert!(both.starts_with("not fixed: stale-read-before-shrinking"), "{both}");
 }
 
 #[test]

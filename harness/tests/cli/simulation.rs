@@ -174,3 +174,28 @@ fn a_retry_doubles_an_increment_unless_it_has_an_idempotency_key() {
     let seed = find(&dir, args, "above-upper-bound")["seed"].take();
     explore(&dir, &format!("{args} --idempotency-keys --seed {seed} --seeds 1")).with_code(0);
 }
+
+#[test]
+fn a_bug_in_reads_has_one_name_and_still_meets_its_other_names() {
+    let args =
+        "raft-kv -t 4s -r 50 --fault-interval 2s -f partition:primaries --bug raft.leader-reads-locally";
+    let found = explore(&TestDir::new(), &format!("{args} --seeds 6")).with_code(1).json();
+    assert_eq!(found["failures"].as_object().unwrap().keys().collect::<Vec<_>>(), ["stale-read"]);
+    find(&TestDir::new(), args, "non-monotonic-read");
+}
+
+#[test]
+fn a_lock_that_is_held_beyond_the_recovery_limit_is_valid() {
+    let hold = "{ f = 'renew', repeat = 30, until = 'fail', delay = '300ms' }";
+    let dir = TestDir::new();
+    let text = format!(
+        "check = 'lock-safety'\n[[load]]\neach = 'process'\n\
+             sequence = [{{ f = 'acquire', until = 'ok', stagger = '100ms' }}, {hold}, {{ f = 'release' }}]"
+    );
+    let file = dir.file("long.toml", &text);
+    let args = format!(
+        "raft-kv --backend simulated -n 3 -c 3 -w {file} -f none -t 12s --recovery-limit 2s --seed 1"
+    );
+    let ended = finish(dir.run(&args)).with_code(0);
+    assert!(!ended.stdout.contains("served almost nothing"), "{}", ended.stdout);
+}

@@ -194,7 +194,7 @@ impl Row {
         let status = match Status::of(&run) {
             _ if results.verdict == Verdict::Invalid => Status::Violation,
             Status::Valid if LowService::of(results).is_some() => Status::LowService,
-            Status::Unknown if results.recovery.recovered == Some(false) => Status::NotRecovered,
+            Status::Unknown if results.stayed_down() => Status::NotRecovered,
             status => status,
         };
         let labels = &mut self.labels;

@@ -16,7 +16,7 @@ use crate::run_results::RunResults;
 use crate::start_failure::StartFailure;
 
 const LOG_LINES: usize = 10;
-/// A fault is recorded once it is confirmed, which can be this long after it took effect, in ns.
+/// The fault that ended the service can be dated this long after the last success, in ns.
 const CONFIRMATION: u64 = 500_000_000;
 
 fn plain(outcome: Outcome, title: &str, text: &str, next_step: Option<&str>) -> Explanation {
@@ -53,7 +53,7 @@ pub(super) fn explain(record: &Record<'_>) -> Explanation {
             "No violation was found up to then",
             Some(next),
         )
-    } else if results.recovery.recovered == Some(false) && !has_client_mistake(results) {
+    } else if results.stayed_down() {
         not_recovered(record)
     } else if let Some(low) = LowService::of(results) {
         let next = "Look at the errors, and run again with fewer faults or a longer --fault-interval";
@@ -66,11 +66,6 @@ pub(super) fn explain(record: &Record<'_>) -> Explanation {
     } else {
         unknown(record)
     }
-}
-
-/// A client whose every answer is malformed also makes the system look unavailable.
-fn has_client_mistake(results: &RunResults) -> bool {
-    results.checkers.0.iter().any(|(name, result)| name == "clients" && result.verdict == Verdict::Unknown)
 }
 
 /// Returns what else went wrong, and is not in the title.
@@ -155,7 +150,9 @@ fn not_recovered(record: &Record<'_>) -> Explanation {
     });
     let time = down_since.or(began);
     let faults = time.map(|time| Faults::around(record, time, time.saturating_add(CONFIRMATION), time));
-    let faults = faults.unwrap_or_default();
+    let mut faults = faults.unwrap_or_default();
+    // The system kept serving under the faults that began long before.
+    faults.0.sort_by_key(|(attempt, _)| down_since.map(|time| attempt.time.abs_diff(time)));
     let after = faults.phrase(record).map(|phrase| format!(" {}", phrase.replacen("during ", "after ", 1)));
     let waited = results.recovery.seconds.map(|it| format!(" after a wait of {it:.1} s")).unwrap_or_default();
     let text = format!(

@@ -78,6 +78,17 @@ fn failed_recovery_names_the_fault_and_the_server() {
 }
 
 #[test]
+fn failed_recovery_names_the_fault_that_began_when_the_service_ended() {
+    let faults = r#"
+{"time":31000000,"process":"nemesis","type":"info","f":"pause","value":{"id":1,"action":"install","nodes":["n1"],"began":1000000},"outcome":"installed"}
+{"time":900000000,"process":"nemesis","type":"info","f":"kill","value":{"id":2,"action":"install","nodes":["n2"],"began":29000000},"outcome":"installed"}
+{"time":990000000,"process":"nemesis","type":"info","f":"phase","value":{"phase":"recovery"}}"#;
+    let history = history(&(writes(30, 0, 0) + faults));
+    let it = Explanation::of(&results(&history, CheckResult::valid("a"), false, &RunError::None), &history);
+    assert_eq!(it.title, "The system did not recover after a kill of n2, and 1 other fault");
+}
+
+#[test]
 fn allowed_anomalies_are_left_out_and_uncounted_ones_are_a_lower_bound() {
     let history = history(&writes(30, 0, 0));
     let finding = |name| Finding::new(&history, name, "process 0 was wrong at event 3".to_owned(), &[2]);

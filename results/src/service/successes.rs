@@ -33,7 +33,7 @@ pub(super) struct Load {
     pub(super) successes: Vec<Success>,
     /// The time of the last invocation or completion of the load, in ns.
     pub(super) end: u64,
-    positions: Range<usize>,
+    pub(super) positions: Range<usize>,
     rules: ProgressRules,
     attempts: usize,
 }

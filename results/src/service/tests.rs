@@ -88,11 +88,45 @@ fn successes_are_counted_by_class_and_not_during_healing() {
     assert_eq!(
         json!(service.check_result().details),
         json!({
+            "progress": 5,
             "load": {"ok": 6, "changes": 5},
             "under_faults": {"ok": 3, "changes": 2},
             "by_fault": {"kill": {"ok": 2, "changes": 1}, "pause": {"ok": 2, "changes": 1}},
         })
     );
+}
+
+#[test]
+fn a_fault_is_dated_from_its_start_but_tests_only_from_its_confirmation() {
+    let mut slow = kill(3, 5, &["n1"]);
+    slow[0]["value"]["began"] = json!(SECOND);
+    slow[0]["evidence"] = json!({"confirmed_after_ms": 2000});
+    assert_eq!(NemesisLog::of(&history(&slow[0].to_string())).attempts[0].time, SECOND);
+    assert_eq!(run("wwwwww", &[slow]).under_faults.ok, 2);
+}
+
+#[test]
+fn a_lock_service_works_while_it_grants_refuses_or_is_held() {
+    let seconds = |operations: &[(u64, u32, &str, &str, &str)]| {
+        let mut events = vec![nemesis(0, "phase", &json!({"phase": "load"}), "")];
+        for &(second, process, f, kind, error) in operations {
+            let event = |kind| json!({"time": second * SECOND, "process": process, "type": kind, "f": f, "value": {"lease_ms": 3000}});
+            let mut completion = event(kind);
+            completion["error"] = json!(error);
+            events.extend([event("invoke"), completion]);
+        }
+        let history = history(&events.iter().map(Json::to_string).collect::<Vec<_>>().join("\n"));
+        let service = Service::of(&history, &NemesisLog::of(&history), &Requirements::of_file(), &Json::Null);
+        service.unwrap().lock_seconds
+    };
+    let (grant, release) = ((0, 0, "acquire", "ok", ""), |second| (second, 0, "release", "ok", ""));
+    let (hang, refusal) = ((9, 1, "acquire", "info", "timeout"), (5, 1, "acquire", "fail", "held"));
+    assert_eq!(seconds(&[grant, release(0), (4, 1, "acquire", "fail", "no leader"), hang]), Some(1));
+    assert_eq!(seconds(&[grant, release(0), refusal, hang]), Some(2));
+    assert_eq!(seconds(&[grant, refusal, release(7), hang]), Some(8));
+    assert_eq!(seconds(&[grant, (1, 0, "crash", "info", ""), hang]), Some(5));
+    assert_eq!(seconds(&[grant, hang]), Some(10));
+    assert_eq!(seconds(&[(0, 0, "write", "ok", "")]), None);
 }
 
 #[test]

@@ -27,14 +27,18 @@ impl<'a> Window<'a> {
             let end = heal.map_or(limit, |heal| {
                 FaultEvent::read(&history.event(heal.position).to_event().value).began.unwrap_or(heal.time)
             });
+            let start = attempt.in_force_from(history);
             Window {
                 attempt,
                 is_installed: attempt.outcome == Outcome::Installed,
-                span: attempt.time..end.min(limit).max(attempt.time),
+                span: start..end.min(limit).max(start),
                 healed: heal.filter(|heal| heal.healed).map_or(u64::MAX, |heal| heal.time),
             }
         };
-        log.attempts.iter().filter(|attempt| attempt.outcome != Outcome::Skipped).map(window).collect()
+        let injected = log.attempts.iter().filter(|attempt| attempt.outcome != Outcome::Skipped);
+        let mut windows: Vec<Self> = injected.map(window).collect();
+        windows.sort_by_key(|window| window.span.start);
+        windows
     }
 
     pub(super) fn class(&self) -> &'a str {

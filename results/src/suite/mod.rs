@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 pub use expectation::Expectation;
 pub use known::KnownIssue;
 pub use merge::MergeError;
-pub use run::SuiteRun;
+pub use run::{SuiteRun, reported_anomalies};
 pub use trend::Trend;
 
 use crate::compose::exit_code;

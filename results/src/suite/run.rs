@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Expectation;
 use crate::compose::exit_code;
-use crate::headline::{NOT_LINEARIZABLE, SYMPTOMS, anomaly, quoted};
+use crate::headline::{IMPLIED, NOT_LINEARIZABLE, SYMPTOMS, anomaly, quoted};
 use crate::run_results::RunResults;
 
 /// The result of one run in a suite.
@@ -69,7 +69,7 @@ impl From<&RunResults> for SuiteRun {
             attempt: 1,
             exit_code: results.exit_code,
             reason: results.reason.clone(),
-            anomalies: anomalies(results),
+            anomalies: anomalies(results, &[SYMPTOMS, IMPLIED]),
             seconds: detection_time(results),
             ok_count: results.stats.operations.all.ok.count,
             count: results.stats.operations.all.count,
@@ -128,13 +128,20 @@ impl SuiteRun {
     }
 }
 
-/// Returns the distinct names of the anomalies in a run.
-fn anomalies(results: &RunResults) -> Vec<String> {
+/// Returns one name for each kind of violation in a run, without those that only expectations match.
+#[doc(hidden)]
+pub fn reported_anomalies(results: &RunResults) -> Vec<String> {
+    anomalies(results, &[SYMPTOMS])
+}
+
+/// Returns the distinct names of the anomalies in a run's evidence and in these `lists` of its details.
+fn anomalies(results: &RunResults, lists: &[&str]) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
     for (_, result) in results.checkers.0.iter().filter(|(_, result)| result.verdict == Verdict::Invalid) {
-        let symptoms = result.details.get(SYMPTOMS).and_then(|symptoms| symptoms.as_array());
-        let symptoms = symptoms.filter(|symptoms| !symptoms.is_empty());
-        names.extend(symptoms.into_iter().flatten().filter_map(|name| Some(name.as_str()?.to_owned())));
+        let list = |name: &str| result.details.get(name)?.as_array().filter(|list| !list.is_empty());
+        let symptoms = list(SYMPTOMS);
+        let listed = lists.iter().filter_map(|name| list(name)).flatten();
+        names.extend(listed.filter_map(|name| Some(name.as_str()?.to_owned())));
         let named = result.evidence.iter().map(|evidence| anomaly(evidence).to_owned());
         // Symptoms, if present, already name every register violation.
         names.extend(named.filter(|name| symptoms.is_none() || name != NOT_LINEARIZABLE));

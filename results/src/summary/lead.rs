@@ -36,9 +36,7 @@ impl FullSummary<'_> {
         match results.verdict {
             Verdict::Invalid => Mark { word: "invalid", icon: '✕', emoji: "❌", color: 31 },
             _ if StartFailure::of(results).is_some() => warning("not started"),
-            _ if results.recovery.recovered == Some(false)
-                && results.exit_code <= exit_code::NOT_RECOVERED =>
-            {
+            _ if results.stayed_down() && results.exit_code <= exit_code::NOT_RECOVERED => {
                 warning("not recovered")
             }
             Verdict::Unknown => Mark { word: "unknown", icon: '?', emoji: "❔", color: 33 },

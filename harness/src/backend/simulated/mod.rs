@@ -29,6 +29,7 @@ use crate::plan::Plan;
 use crate::recorder::Recorder;
 use links::SimulatedLinks;
 use node::SimulatedNode;
+pub(crate) use node::is_panic;
 
 /// The value of `--backend`.
 pub(crate) const NAME: &str = "simulated";

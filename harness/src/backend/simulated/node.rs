@@ -27,11 +27,19 @@ fn pid(server: usize, process: &Process) -> i32 {
     (server as i32 + 1) * 1_000_000 + process.number.cast_signed()
 }
 
+/// The exit code of a Rust program that panics, which the simulator uses too.
+const EXIT_PANIC: i32 = 101;
+
 fn status(exit: &Exit) -> String {
     match exit {
         Exit::Failed(code, reason) => format!("exit code {code}, {reason}"),
         _ => describe_signal(Signal::SIGKILL),
     }
+}
+
+/// Returns whether a simulated server panicked. The status of a real process has no reason after its code.
+pub(crate) fn is_panic(exit: &UnexpectedExit) -> bool {
+    exit.status.starts_with(&status(&Exit::Failed(EXIT_PANIC, String::new())))
 }
 
 pub(super) fn unexpected_exit(server: usize, process: &Process) -> UnexpectedExit {

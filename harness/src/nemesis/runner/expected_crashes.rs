@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde_json::Value as Json;
 use tokio::time::Instant;
 
+use crate::backend::simulated::is_panic;
 use crate::nodes::UnexpectedExit;
 
 #[doc(hidden)]
@@ -124,6 +125,10 @@ impl ExpectedCrashes {
     /// Returns the reason why this exit is expected, if it is. Without an `end`, returns why the server
     /// may fail to start.
     pub fn reason(&self, node: &str, end: Option<&UnexpectedExit>) -> Option<String> {
+        // A simulated server never sees a disk error or a limit, so no fault can make it panic.
+        if end.is_some_and(is_panic) {
+            return None;
+        }
         let mut all = self.lock();
         let now = Instant::now();
         all.retain(|expected| expected.until.is_none_or(|until| now < until));

@@ -3,8 +3,8 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use results::nemesis::NO_EFFECT;
 use results::nemesis::events::{Action, EventOutcome, FaultEvent};
+use results::nemesis::{CONFIRMED_AFTER, NO_EFFECT};
 use serde_json::{Value as Json, json};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -14,6 +14,7 @@ use super::outcome::{Healing, Injection};
 use super::{FaultRunner, drills, selection, triggers};
 use crate::backend::simulated;
 use crate::nemesis::any::AnyFault;
+use crate::nemesis::mechanism::Mechanism;
 use crate::nemesis::schedule::AnyStep;
 
 /// The pause before a skipped injection is retried.
@@ -65,10 +66,11 @@ impl FaultRunner {
             evidence.insert("waited_for_system_ms".to_owned(), json!(waited.as_millis() as u64));
         }
         if let (Some(began), Injection::Installed(Json::Object(evidence))) = (began, &mut injection) {
-            evidence.insert(
-                "seen_after_ms".to_owned(),
-                json!(self.recorder.now().saturating_sub(began) / 1_000_000),
-            );
+            // These three disturb the system from their start. The others are certain only once confirmed.
+            let acts_at_once =
+                matches!(fault, AnyFault::Command(_) | AnyFault::Drill(_) | AnyFault::Rolling(_));
+            let name = if acts_at_once { "seen_after_ms" } else { CONFIRMED_AFTER };
+            evidence.insert(name.to_owned(), json!(self.recorder.now().saturating_sub(began) / 1_000_000));
         }
         if step.after.is_none() {
             // A slow injection must not use up the time in which clients are exposed to the fault.
@@ -115,8 +117,8 @@ impl FaultRunner {
     }
 
     /// Injects the fault, retrying until `deadline` while it is skipped. The cause is often temporary,
-    /// such as an election or servers that another fault keeps down. For a fault that acts long before
-    /// its effect is confirmed, it also returns the time at which the fault began.
+    /// such as an election or servers that another fault keeps down. Also returns the time at which the
+    /// injection began.
     async fn inject_with_retries(
         &self,
         deadline: Instant,
@@ -156,21 +158,19 @@ impl FaultRunner {
                 return Injection::Skipped(format!("no node matches `{aim}`"));
             }
         }
+        // A fault for a client may wait for an operation to interrupt.
         let now = self.recorder.now();
+        *began = (!matches!(fault, AnyFault::PauseClient(_) | AnyFault::KillClient(_))).then_some(now);
         match fault {
             AnyFault::Basic(fault) => {
                 *fault = selection::resolve(&self.cluster, step.id, fault.clone()).await;
+                // An armed failpoint does nothing until the server reaches it.
+                *began = (!matches!(fault.mechanism(), Mechanism::Failpoint(_))).then(|| self.recorder.now());
                 self.inject(step, fault, deadline, stop).await
             }
             AnyFault::Command(fault) => self.begin_command(step.id, fault, began.insert(now), stop).await,
-            AnyFault::Drill(drill) => {
-                *began = Some(now);
-                drills::perform(&self.cluster, drill).await
-            }
-            AnyFault::Rolling(fault) => {
-                *began = Some(now);
-                self.restart_in_turn(step, fault, stop).await
-            }
+            AnyFault::Drill(drill) => drills::perform(&self.cluster, drill).await,
+            AnyFault::Rolling(fault) => self.restart_in_turn(step, fault, stop).await,
             AnyFault::Process(fault) => self.begin_process_fault(step, fault).await,
             AnyFault::PauseClient(fault) => self.clients.pause(step.id, fault).await,
             AnyFault::KillClient(fault) => self.clients.kill(fault).await,

@@ -1,4 +1,4 @@
-//! The files of a shrunk failure: a suite with one case, its schedule, and a run that shows it.
+//! The files of a shrunk failure: a suite with the small and the original case, their schedules, and a run.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -17,6 +17,8 @@ use crate::search::scenario::Scenario;
 pub(crate) const CASE: &str = "case.toml";
 const SCHEDULE: &str = "case-schedule.json";
 const ORIGINAL_SCHEDULE: &str = "case-schedule-before-shrinking.json";
+/// How the name of the case with the scenario before shrinking ends.
+pub(crate) const ORIGINAL: &str = "-before-shrinking";
 const HEADER: &str = "# Written by `stormglass shrink`.\n";
 const RUN: &str = "run";
 /// A real case has enough runs to miss its failure at most this often.
@@ -60,12 +62,14 @@ pub(super) fn write(out: &Path, anomaly: &str, best: &Best) -> Result<(), String
         if let Some((scenario, rate)) = &best.original {
             text += &table(
                 &out.join(ORIGINAL_SCHEDULE),
-                &format!("{anomaly}-before-shrinking"),
+                &format!("{anomaly}{ORIGINAL}"),
                 anomaly,
                 scenario,
                 *rate,
             )?;
-            text += &rate_line(*rate);
+            if best.is_measured {
+                text += &rate_line(*rate);
+            }
         }
         Ok(write_atomic(out, CASE, text.as_bytes())?)
     };

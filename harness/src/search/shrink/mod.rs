@@ -31,6 +31,8 @@ const REAL_RUNS: u32 = 10;
 const SIMULATED_RUNS: u32 = 200;
 /// A rare simulated failure gets more runs, until it has recurred this often.
 const ENOUGH_FAILURES: u32 = 5;
+/// The same for the scenario before shrinking, once the budget is spent.
+const FEW_FAILURES: u32 = 2;
 const MAX_SIMULATED_RUNS: u32 = 5000;
 /// A real cut is rejected when this is the probability that its clean runs were luck.
 const LUCK: f64 = 0.05;
@@ -60,7 +62,7 @@ pub(crate) struct Best {
     pub(crate) rate: Rate,
     /// Whether `rate` comes from runs of its own, and not from those that accepted the scenario.
     pub(crate) is_measured: bool,
-    /// The scenario before shrinking and its rate, if the result did not fail again.
+    /// The scenario before shrinking and its rate, once shrinking has ended.
     pub(crate) original: Option<(Scenario, Rate)>,
     /// The real time for one run.
     seconds: f64,
@@ -98,17 +100,19 @@ impl Shrinker<'_> {
         if measured.runs > 0 {
             (best.rate, best.is_measured) = (measured, true);
         }
-        if best.rate.failures == 0 {
-            let (others, is_enough) =
-                (original.with_seed(others.seed()), |rate: Rate| rate.failures >= ENOUGH_FAILURES);
-            // The real runs that reproduced the failure were not selected for failing.
-            let rate = if is_simulated {
-                self.try_until(&others, SIMULATED_RUNS, &is_enough).rate
-            } else {
-                first_rate
+        // Cuts leave no slack, so a mere change of timing can hide the small failure but not the original one.
+        let rate = if is_simulated {
+            let is_enough = |rate: Rate| {
+                rate.failures
+                    >= if self.began.elapsed() < self.budget { ENOUGH_FAILURES } else { FEW_FAILURES }
             };
-            best.original = (rate.failures > 0).then_some((original, rate));
-        }
+            self.try_until(&original.with_seed(others.seed()), SIMULATED_RUNS, &is_enough).rate
+        } else {
+            // The real runs that reproduced the failure were not selected for failing.
+            first_rate
+        };
+        // After an interruption, only the run that reproduced the failure is known, and it was selected.
+        best.original = Some((original, if rate.runs > 0 { rate } else { Rate { failures: 0, runs: 1 } }));
         case::write(self.out, self.anomaly, &best)?;
         Ok(best)
     }

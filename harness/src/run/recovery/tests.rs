@@ -1,0 +1,58 @@
+use checkers::{Extra, Process, Value};
+
+use super::*;
+
+/// An event as its time, the client, the type, the operation and the error.
+type Step = (u64, u32, EventType, &'static str, &'static str);
+
+fn event((time, client, kind, f, error): Step) -> (Thread, Event) {
+    let event = Event::new(time, Process::client(client.into()).unwrap(), kind, f, Value::Nil);
+    let extra = Extra { error: Some(error.into()), ..Extra::default() };
+    (Thread::Client(client), Event { extra: Some(Box::new(extra)), ..event })
+}
+
+/// Returns whether two nodes count as recovered after a wait from time 10 to time 20.
+fn has_recovered(load: &[Step], recovery: &[Step]) -> bool {
+    let mut holders = Holders::default();
+    load.iter().map(|step| event(*step)).for_each(|(thread, event)| holders.update(thread, &event));
+    let mut serving =
+        UntilServing::new(workloads::generator::nothing(), 0..2).taking_turns(2).with_holders(holders);
+    let steps = [(10, 1, EventType::Invoke, "acquire", "")].into_iter().chain(recovery.iter().copied());
+    steps.map(event).for_each(|(thread, event)| serving.update(thread, &event));
+    serving.accept_held_locks(20);
+    serving.served_at().is_some()
+}
+
+#[test]
+fn a_refusal_is_service_only_while_the_lock_is_in_use() {
+    use EventType::{Fail, Info, Invoke, Ok};
+    let (grant, renewal) = ((1, 0, Ok, "acquire", ""), (11, 0, Ok, "renew", ""));
+    let release = |time| (time, 0, Invoke, "release", "");
+    let held = |client| (19, client, Fail, "acquire", "held by another client");
+    assert!(has_recovered(&[grant], &[renewal, held(1)]));
+    assert!(has_recovered(&[grant], &[held(1)]), "a holder need not renew");
+    assert!(has_recovered(&[grant], &[renewal, release(18), held(1)]), "the lock is changing hands");
+    assert!(!has_recovered(&[grant, release(2)], &[held(0), held(1)]), "the lock never came back");
+    assert!(!has_recovered(&[grant], &[renewal, release(12), held(1)]));
+    assert!(!has_recovered(&[grant, (2, 0, Info, "crash", "")], &[held(0), held(1)]));
+    assert!(!has_recovered(&[grant], &[renewal, held(1), (20, 1, Info, "acquire", "timeout")]));
+    assert!(!has_recovered(&[grant], &[(11, 0, Fail, "renew", "no leader"), held(1)]));
+}
+
+#[test]
+fn a_crashed_holder_keeps_the_lock_for_its_lease() {
+    let (thread, grant) = event((0, 0, EventType::Ok, "acquire", ""));
+    let mut holders = Holders::default();
+    holders.update(thread, &Event { value: checkers::object!({"lease_ms": 1}), ..grant });
+    holders.update(thread, &event((5, 0, EventType::Info, "crash", "")).1);
+    assert!(holders.was_held_since("", 1_000_005) && !holders.was_held_since("", 1_000_006));
+}
+
+#[test]
+fn damaged_files_of_a_minority_do_not_excuse_other_servers() {
+    let names = |count| vec!["n".to_owned(); count];
+    for (lost, servers, expected) in [(0, 3, false), (1, 2, false), (1, 0, true), (2, 1, true)] {
+        let unhealed = Unhealed { lost: names(lost), servers: names(servers), ..Unhealed::default() };
+        assert_eq!(is_excused(&unhealed, 3), expected, "{lost} {servers}");
+    }
+}
