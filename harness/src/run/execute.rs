@@ -34,7 +34,7 @@ use super::progress::Progress;
 use super::proof::{self, Prover};
 use super::proxied;
 use super::rate::Rate;
-use super::recovery::UntilServing;
+use super::recovery::{UntilServing, WithHolders, is_excused};
 use super::resilience::Resilient;
 use super::servers::ServerLog;
 use super::settle::Settled;
@@ -329,6 +329,7 @@ impl Phases<'_> {
         if workload.takes_turns() {
             generator = self.rate().share(generator, self.plan.concurrency);
         }
+        let mut generator = WithHolders::new(generator);
         if self.plan.rate > 0.0 {
             let at_rate = (&mut generator).stagger(per_second(self.plan.rate));
             self.load_under_faults(&mut load, at_rate, fault_runtime).await?;
@@ -498,8 +499,8 @@ impl Phases<'_> {
     async fn recover(
         &self,
         load: &mut Load,
-        generator: Box<dyn Generator>,
-        Unhealed { lost, servers, .. }: &Unhealed,
+        WithHolders { load: generator, holders }: WithHolders,
+        unhealed @ Unhealed { lost, servers, .. }: &Unhealed,
     ) -> Result<bool, ExecuteError> {
         let names = self.cluster.names();
         let home_node = |thread: &u32| names.get(*thread as usize % names.len().max(1));
@@ -508,7 +509,7 @@ impl Phases<'_> {
         let required = (0..asked).filter(|thread| home_node(thread).is_none_or(|home| !lost.contains(home)));
         let mut until_serving = UntilServing::new(generator, required);
         if self.plan.workload.takes_turns() {
-            until_serving = until_serving.taking_turns(names.len() as u32);
+            until_serving = until_serving.taking_turns(names.len() as u32).with_holders(holders);
         }
         let clients = until_serving.waiting();
         let began = self.recorder.now();
@@ -519,13 +520,14 @@ impl Phases<'_> {
         if self.interrupt.is_raised() && until_serving.served_at().is_none() {
             return Ok(false);
         }
+        until_serving.accept_held_locks(self.recorder.now());
         let now = self.recorder.now();
         let down = self.describe_damaged(lost).await;
         let served_at = until_serving.served_at().map(|_| began + until_serving.unavailable_for());
         let (recovered, at, reason) = match served_at {
             Some(at) if lost.is_empty() => (Some(true), at, "every client was served".to_owned()),
             Some(at) => (Some(true), at, format!("{down}; the clients of the other nodes were served again")),
-            None if !lost.is_empty() => (None, now, down),
+            None if is_excused(unhealed, names.len()) => (None, now, down),
             None => match (until_serving.refused(), until_serving.never_asked()) {
                 (0, unasked) => {
                     (None, now, format!("{unasked} of {clients} clients had no operation to try"))
