@@ -14,6 +14,7 @@ use crate::hash::FastHash;
 use crate::history::{
     EventHead, History, HistoryBuilder, HistoryError, HistoryProblem, Lines, NameId, Rules,
 };
+use crate::text::shortened;
 
 /// The default function of an operation whose value is a list. Elle's examples omit it.
 const TXN: &str = "txn";
@@ -149,11 +150,11 @@ impl Events {
     }
 
     /// Finishes the history. `lines` holds the line on which each event starts.
-    pub(crate) fn finish(self, lines: Lines) -> Result<History, FormatError> {
-        if let Some(Overlap { line, error, .. }) =
-            self.overlapping.into_values().min_by_key(|overlap| overlap.line)
+    pub(crate) fn finish(mut self, lines: Lines) -> Result<History, FormatError> {
+        if let Some((process, Overlap { line, error, .. })) =
+            std::mem::take(&mut self.overlapping).into_iter().min_by_key(|(_, overlap)| overlap.line)
         {
-            return Err(FormatError::History { line, error });
+            return Err(self.with_name(process, error.into()).in_line(line, 1));
         }
         let mut history = self.builder.finish();
         history.file.lines = lines;
@@ -221,7 +222,7 @@ impl Events {
         self.last_time = time;
         let mut head = EventHead { time, process, event_type, f, node, extra };
         match self.builder.push_head(&mut head) {
-            Err(error) => self.overlap(head, error, line()),
+            Err(error) => self.overlap(head, error, line()).map_err(|error| self.with_name(process, error)),
             Ok(()) => Ok(()),
         }
     }
@@ -272,6 +273,17 @@ impl Events {
             self.overlapping.remove(&process);
         }
         client(number)
+    }
+
+    /// Adds the file's name for `process` to an error that has only its number.
+    fn with_name(&self, process: Process, error: EventError) -> EventError {
+        match (error, self.clients.name_of(process)) {
+            (EventError::Rule(error), Some(name)) => EventError::Reason(format!(
+                "{error} (process {process} is `{}`)",
+                shortened(name).escape_debug()
+            )),
+            (error, _) => error,
+        }
     }
 
     fn txn(&mut self) -> Result<NameId, HistoryError> {

@@ -86,6 +86,10 @@ impl Clients {
         Ok(process)
     }
 
+    pub(super) fn name_of(&self, process: Process) -> Option<&str> {
+        self.names.iter().find(|(_, known)| **known == process).map(|(name, _)| &**name)
+    }
+
     /// Lists the numbers that results show for the first names.
     pub(super) fn warning(&self) -> Option<String> {
         let mut first: Vec<_> = self.names.iter().map(|(name, process)| (process, name)).collect();

@@ -1,10 +1,12 @@
 //! Parses the cells that hold keys and values.
 
-use crate::encoding::ValueWriter;
+use crate::encoding::{ValueRef, ValueWriter, View};
 use crate::formats::edn::text::Cursor;
 use crate::formats::operation::Syntax;
 use crate::formats::words::is_null;
 use crate::syntax::json::{self, Dialect};
+use crate::text::shortened;
+use crate::value::MAX_EXACT;
 
 /// Parses a cell as JSON or EDN. Anything else is a string, as are bare names.
 pub(super) fn parse(text: &str) -> Result<Vec<u8>, String> {
@@ -23,6 +25,15 @@ pub(super) fn parse(text: &str) -> Result<Vec<u8>, String> {
     if is_null(text) || cursor.value(&mut ValueWriter::new(&mut bytes), 1).is_err() || !is_all(cursor.at()) {
         bytes.clear();
         ValueWriter::new(&mut bytes).str(text).map_err(|error| error.to_string())?;
+    }
+    // A spreadsheet saves a long id as `1.84467E+19`, which makes distinct ids equal.
+    if matches!(ValueRef::new(&bytes).view(), View::Float(x) if x.abs() > MAX_EXACT)
+        && text.contains(['e', 'E'])
+    {
+        return Err(format!(
+            "the number `{}` may have been rounded; save it with all its digits",
+            shortened(text)
+        ));
     }
     Ok(bytes)
 }

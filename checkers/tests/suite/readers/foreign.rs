@@ -69,6 +69,7 @@ fn long_decimals_and_wide_times_are_not_rounded() {
         events(&format!("{{:type :invoke :f :w :value [{numbers}]}}")),
         [r#"0 invoke w ["1234567890.1234567",1.5,"17000000000000000001.0000000001","1e400",0]"#]
     );
+    assert_refused("type,f,value\nok,generate,1.84467E+19", "may have been rounded");
     let [a, b, c, d] = [3, 2, 1, 0].map(|less| u64::MAX - less);
     assert_eq!(
         events(&format!("process,op,value,start,end\n1,read,1,{c},{d}\n0,write,1,{a},{b}"))[1],
@@ -209,6 +210,7 @@ fn clients_may_have_names_and_words_may_have_capitals() {
         events("0\t:INVOKE\t:CAS\t1\n1\t:invoke\t:Reserve\t1"),
         ["0 invoke cas 1", "1 invoke Reserve 1"]
     );
+    assert_refused("process,type,f\nann,invoke,w\nAnn,ok,w", "(process 1 is `Ann`)");
     for (first, second) in [("0", "ann"), ("ann", "0")] {
         assert_refused(
             &format!("process,type,f\n{first},invoke,w\n{second},invoke,w"),
