@@ -38,12 +38,11 @@ default_nodes = 2
 [options]
 mode = "right"
 [node]
-command = "sleep"
-args = ["600"]
-ready.command = ["true"]
+command = "python3"
+args = ["-c", "import socket\nserver = socket.create_server(('', 7000))\nwhile True: server.accept()"]
 [client]
 protocol = "json-lines"
-address = "{{ node.client_ip }}:1"
+address = "{{ node.client_ip }}:7000"
 command = ["python3", "client.py"]
 "#;
 

@@ -96,7 +96,7 @@ fn persistent_second_primary_makes_the_run_unknown() {
         node = { command = 'redis-server', args = ['--protected-mode', 'no'] }
         client = { protocol = 'redis', address = '{{ node.client_ip }}:6379' }
         primary.command = ['sh', '-c', 'test {{ node.name }} = n1 || grep -q invoke runs/latest/history.jsonl']"#;
-    let options = "-n 2 -c 1 -w set -t 1s --faults none --recovery-limit 1s";
+    let options = "-n 2 -c 1 -w register -t 1s --faults none --recovery-limit 1s";
     run(&dir, &dir.file("two.toml", text), options).with_code(2);
     let reason = dir.json("results.json")["checkers"]["run"]["reason"].to_string();
     assert!(reason.contains("did not settle"), "{reason}");

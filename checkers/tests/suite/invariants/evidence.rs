@@ -82,8 +82,10 @@ pub fn assert_sound(checker: &dyn Checker, history: &History, result: &CheckResu
             checker.check(&part, &Budget::default())
         };
         let found = super::problems(&again);
+        // Without the operations that follow it, a stale read is the final one of its process.
+        let is_found = found.contains(&problem.as_str()) || problem == "stale" && found.contains(&"lost");
         assert!(
-            again.verdict == Verdict::Invalid && found.contains(&problem.as_str()),
+            again.verdict == Verdict::Invalid && is_found,
             "{}",
             wrong(&format!("the quoted operations alone are {}: {} {found:?}", again.verdict, again.reason))
         );
@@ -160,7 +162,8 @@ fn summarizes(claim: &Value, value: &Value) -> bool {
     if let (Some((key, claim)), Some((same, inner))) = (claim.as_pair(), value.as_pair()) {
         return key == same && summarizes(claim, inner);
     }
-    let (Some(claim), Some(list)) = (claim.as_str(), value.as_list()) else {
+    let list = if value.is_nil() { Some(&[][..]) } else { value.as_list() };
+    let (Some(claim), Some(list)) = (claim.as_str(), list) else {
         let entries =
             |value: &Value| if let Value::Map(entries) = value { Some(entries.len()) } else { None };
         return entries(value).is_some_and(|n| claim.as_str() == Some(&format!("{n} entries")));
