@@ -8,6 +8,8 @@ use workloads::{Capability, Generator};
 use crate::plan::Plan;
 use crate::recorder::Recorder;
 
+/// Each late element renews the wait, up to this many times `--recovery-limit` in all.
+const MAX_WAITS: u32 = 8;
 /// The time for taking the elements that a broker releases at the last moment.
 const DRAIN_LIMIT: Duration = Duration::from_secs(30);
 
@@ -19,5 +21,5 @@ pub(super) fn dequeues(plan: &Plan, recorder: &Recorder) -> Option<(Box<dyn Gene
     let history = recorder.history()?;
     let prepared = plan.initial.prepare(checker.as_ref(), &history).ok()?;
     let dequeues = await_redeliveries(prepared.history(), &plan.workload_options(), plan.recovery_limit)?;
-    Some((dequeues, plan.recovery_limit.saturating_add(DRAIN_LIMIT)))
+    Some((dequeues, plan.recovery_limit.saturating_mul(MAX_WAITS).saturating_add(DRAIN_LIMIT)))
 }

@@ -3,7 +3,7 @@
 //! A broker holds a delivered message until it notices that the consumer's connection is dead, and reports
 //! an empty queue meanwhile. One empty answer therefore proves no loss.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use checkers::{Event, EventType, History, OpStatus, Value};
@@ -15,15 +15,16 @@ use crate::workload::WorkloadOptions;
 /// The pause of a client after a dequeue that returned no element.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Returns dequeues at each node, until the elements that `history` lacks have arrived or `limit` has passed.
-/// Returns `None` if it lacks none.
+/// Returns dequeues at each node, until the elements that `history` lacks have arrived, or `None` if it lacks
+/// none. They give up once, for `limit`, no such element has arrived and no client has begun to fail.
 pub fn await_redeliveries(
     history: &History,
     options: &WorkloadOptions,
     limit: Duration,
 ) -> Option<Box<dyn Generator>> {
     let missing = missing(history);
-    let wait = Redeliveries { missing, limit, end: None, paused_until: BTreeMap::new() };
+    let wait =
+        Redeliveries { missing, limit, end: None, paused_until: BTreeMap::new(), failing: BTreeSet::new() };
     (!wait.missing.is_empty()).then(|| wait.on_threads(options.one_thread_per_node()).boxed())
 }
 
@@ -50,6 +51,8 @@ struct Redeliveries {
     end: Option<u64>,
     /// The threads whose last dequeue returned no element.
     paused_until: BTreeMap<Thread, u64>,
+    /// The threads whose last dequeue was unsuccessful.
+    failing: BTreeSet<Thread>,
 }
 
 impl Generator for Redeliveries {
@@ -71,7 +74,17 @@ impl Generator for Redeliveries {
         if event.is_invoke() || event.f != *"dequeue" {
             return;
         }
-        if event.event_type != EventType::Ok || event.value.is_nil() {
+        let is_ok = event.event_type == EventType::Ok;
+        // A dequeue that breaks can make the broker hold an element once more.
+        let renews =
+            if is_ok { self.missing.contains_key(&event.value) } else { self.failing.insert(thread) };
+        if renews {
+            self.end = Some(event.time.saturating_add(nanoseconds(self.limit)));
+        }
+        if is_ok {
+            self.failing.remove(&thread);
+        }
+        if !is_ok || event.value.is_nil() {
             self.paused_until.insert(thread, event.time.saturating_add(nanoseconds(PAUSE)));
         } else if let Some(count) = self.missing.get_mut(&event.value) {
             *count -= 1;
@@ -91,7 +104,8 @@ mod tests {
     use crate::generator::simulate::{Response, Simulation};
 
     /// Returns the second in which the wait ends if the broker releases the element 2 in the second `release`.
-    fn last_second(dequeued: &[i64], release: u64) -> Option<u64> {
+    /// One client always fails, and the other once, in the second `breaks`.
+    fn last_second(dequeued: &[i64], release: u64, mut breaks: Option<u64>) -> Option<u64> {
         let recorder = Recorder::new();
         for element in [1, 2] {
             recorder.client().invoke("enqueue", element).ok(element);
@@ -104,19 +118,23 @@ mod tests {
         let mut held = Some(Value::Int(2));
         let trace = Simulation::with_clients(4).run(&mut wait, |call, _| match call.thread {
             Thread::Client(0) => Response::fail_after_ms(1),
+            _ if breaks.take_if(|at| call.time >= *at * 1_000_000_000).is_some() => {
+                Response::fail_after_ms(1)
+            }
             _ => {
                 let element = held.take_if(|_| call.time >= release * 1_000_000_000);
                 Response::new(Duration::from_millis(1), Outcome::Ok(element.unwrap_or_default()))
             }
         });
-        assert!(trace.invocations().count() <= 2 * 81);
+        assert!(trace.invocations().count() <= 2 * 150);
         Some((trace.time + 500_000_000) / 1_000_000_000)
     }
 
     #[test]
     fn the_drain_continues_only_while_elements_are_missing_and_within_the_limit() {
-        assert_eq!(last_second(&[2, 1, 1], 0), None);
-        assert_eq!(last_second(&[1, 1], 10), Some(10));
-        assert_eq!(last_second(&[1], 1000), Some(20));
+        assert_eq!(last_second(&[2, 1, 1], 0, None), None);
+        assert_eq!(last_second(&[1, 1], 10, None), Some(10));
+        assert_eq!(last_second(&[1], 30, Some(15)), Some(30));
+        assert_eq!(last_second(&[1], 1000, None), Some(20));
     }
 }
