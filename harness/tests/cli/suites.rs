@@ -52,7 +52,7 @@ fn suite_reports_expected_unexpected_and_skipped_cases() {
         "| ✓ | `sound` | 2 of 2 |",
         "| ✓ | `broken` | 1 of 1 |",
         "valid 1 of 1 |",
-        "| – | `absent` | skipped: cannot find `no-such-program`; install the package `a-package` |",
+        r"| – | `absent` | skipped: cannot find \`no-such-program\`; install the package \`a-package\` |",
     ] {
         assert!(table.contains(row), "{row} is missing in\n{table}");
     }
