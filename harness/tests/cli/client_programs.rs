@@ -45,13 +45,27 @@ fn the_lock_of_redis_py_is_valid_unless_its_release_skips_the_owner_check() {
     if !installed() {
         return;
     }
-    let args = "-r 300 --concurrency 4 --opt stall-one-in=3 --opt crash-one-in=0 --json";
-    let lock =
-        |mode: &str, time: &str| run(&TestDir::new(), "redis_py_lock.py", mode, &format!("-t {time} {args}"));
+    let args =
+        "-n 1 --faults none -t 10m -r 300 --concurrency 4 --opt stall-one-in=3 --opt crash-one-in=0 --json";
     std::thread::scope(|scope| {
-        scope.spawn(|| lock("checked", "5s").with_code(0));
+        scope.spawn(|| {
+            let dir = TestDir::new();
+            let mut running = start(&dir, "redis_py_lock.py", "checked", args);
+            for (f, outcome, count) in [("release", "fail", 3), ("acquire", "ok", 20)] {
+                running.await_some(f, |_| {
+                    dir.history().into_iter().filter(|it| it["f"] == f && it["type"] == outcome).nth(count)
+                });
+            }
+            running.signal(Signal::SIGINT);
+            let results = running.end_within(LIMIT).with_code(130).json();
+            for checker in ["lock-safety", "lock-progress"] {
+                assert_eq!(results["checkers"][checker]["verdict"], "valid", "{results}");
+            }
+        });
         // The run ends at the proof of the violation.
-        assert_eq!(lock("blind", "10m").with_code(1).json()["headline"]["anomaly"], "two-holders");
+        let results =
+            start(&TestDir::new(), "redis_py_lock.py", "blind", args).end_within(LIMIT).with_code(1).json();
+        assert_eq!(results["headline"]["anomaly"], "two-holders");
     });
 }
 
