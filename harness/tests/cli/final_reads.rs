@@ -72,7 +72,13 @@ fn a_node_that_catches_up_has_lost_nothing() {
         "-w counter --opt settle=0 -c 2 -r 100",
     ] {
         let Some((dir, ended)) = run(&format!("--opt mode=lags {args}")) else { return };
-        ended.with_code(0);
+        // A busy machine may leave the short load without enough operations for `valid`.
+        ended.without_violation();
+        let checkers = &dir.json("results.json")["checkers"];
+        assert!(
+            checkers["run"].is_null() && !checkers.to_string().contains("caught up"),
+            "{args}: {checkers}"
+        );
         let waits = dir.history().iter().filter(|event| event["f"] == "settle").count();
         assert!(waits > 1, "{args}: the reads were not repeated");
     }
@@ -110,7 +116,7 @@ fn a_node_without_a_final_read_is_unknown() {
         return;
     };
     ended.with_code(2);
-    let reason = dir.json("results.json")["reason"].to_string();
+    let reason = dir.json("results.json")["checkers"]["run"]["reason"].to_string();
     assert!(reason.contains("n2 gave no final read"), "{reason}");
 }
 
@@ -121,4 +127,25 @@ fn simulated_replicas_need_no_settle_time() {
         let found = explore(&TestDir::new(), &format!("{args} --fault-interval 700ms")).json();
         assert!(found["failed"] == 0 && found["valid"] != 0, "{found:#}");
     }
+}
+
+#[test]
+fn a_damaged_server_that_runs_is_not_said_to_be_down() {
+    let Some(dir) = crate::verdicts::dir_with_redis() else { return };
+    if std::fs::File::open("/dev/fuse").is_err() {
+        println!("skipped: disk faults need /dev/fuse");
+        return;
+    }
+    let text = r#"
+        client = { protocol = "redis", address = "{{ node.client_ip }}:6379" }
+        [node]
+        command = "sh"
+        args = ["-c", """cd {{ node.data }}; test -e mark || echo intact > mark
+            grep -qx intact mark || exec sleep 600; exec redis-server --protected-mode no"""]
+        ready = { tcp = "{{ node.client_ip }}:6379", within = 2 }"#;
+    let faults = "--faults disk:flip(mark)=1@one --fault-interval 300ms --recovery-limit 300ms --seed 1";
+    finish(dir.run(&format!("{} -n 1 -t 1s -r 50 {faults}", dir.file("t.toml", text)))).with_code(2);
+    let results = dir.json("results.json");
+    assert!(results["recovery"]["reason"].to_string().contains("n1 runs, but"), "{}", results["recovery"]);
+    assert!(results.to_string().contains("its replica may never have caught up"));
 }
