@@ -299,7 +299,8 @@ fn reports_when_nothing_was_observed() {
         result.reason
     );
     // One unobserved object does not make the verdict unknown.
-    let keyed = "0 :invoke :write [1 5]\n0 :ok :write [1 5]\n0 :invoke :read [2 nil]\n0 :ok :read [2 nil]";
+    let keyed = "0 :invoke :write [1 5]\n0 :ok :write [1 5]\n0 :invoke :write [2 6]\n0 :ok :write [2 6]
+                 0 :invoke :read [2 nil]\n0 :ok :read [2 6]";
     let result = Linearizability::new(PerKey::new(Register)).check(&history(keyed), &Budget::default());
     assert_eq!(result.verdict, Verdict::Valid, "{}", result.reason);
 }

@@ -9,6 +9,7 @@ use checkers::{Budget, CheckResult, Checker, History, Value, Verdict};
 
 use crate::answers::serial;
 use crate::invariants::script;
+use crate::untested::by_definition;
 
 fn initial(json: &str) -> Initial {
     Initial::of(serde_json::from_str::<Value>(json).unwrap())
@@ -23,7 +24,7 @@ fn check_from(checker: &dyn Checker, history: &History, json: &str) -> CheckResu
 fn assert_depends(checker: &dyn Checker, history: &History, right: &str, wrong: &str) {
     let case = format!("{} of {:?}", checker.name(), checker.state());
     let valid = check_from(checker, history, right);
-    assert_eq!(valid.verdict, Verdict::Valid, "{case} from {right}: {}", valid.reason);
+    assert_eq!(by_definition(&valid), Verdict::Valid, "{case} from {right}: {}", valid.reason);
     let invalid = check_from(checker, history, wrong);
     assert_eq!(invalid.verdict, Verdict::Invalid, "{case} from {wrong}: {}", invalid.reason);
     let text = serde_json::to_string(&invalid).unwrap();

@@ -11,6 +11,7 @@ use crate::isolation_text::{Op, Shape, Txn, history, parse_sessions, random};
 use crate::models::cases;
 use crate::simulate::Random;
 use crate::text::lines;
+use crate::untested::by_definition;
 
 fn check(txns: &[Txn], holds: Holds, level: Level) -> CheckResult {
     Isolation::new(level, holds).check(&history(txns, holds), &Budget::default())
@@ -31,7 +32,7 @@ fn against_brute_force(holds: Holds, levels: &[Level], shapes: &[Shape]) {
         for (at, level) in levels.iter().enumerate() {
             let expected = isolation_oracle::holds(&txns, holds, *level);
             let result = check(&txns, holds, *level);
-            let found = match result.verdict {
+            let found = match by_definition(&result) {
                 Verdict::Valid => true,
                 Verdict::Invalid => false,
                 Verdict::Unknown => panic!("seed {seed}, {level:?}: {}", result.reason),

@@ -163,7 +163,7 @@ fn duplicate_values_are_unknown_but_hide_no_violation() {
     assert_eq!(ambiguous.verdict, Verdict::Unknown);
     assert!(ambiguous.reason.contains("120 = 1"), "{}", ambiguous.reason);
     // A duplicate is harmless if it is never read or only one writer committed.
-    assert_eq!(check("w x 1\nw x 1\n | r y -", Level::Serializable).verdict, Verdict::Valid);
+    assert_eq!(check("w x 1\nw x 1, w y 1\n | r y 1", Level::Serializable).verdict, Verdict::Valid);
     assert_eq!(check("!w x 1\nw x 1\n | r x 1", Level::Serializable).verdict, Verdict::Valid);
     // An unrelated violation is still found.
     let wrong = check("w x 1, w y 1\nw x 1\n | r x 1 | r y 1, r z 9", Level::ReadCommitted);

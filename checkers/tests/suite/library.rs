@@ -55,12 +55,16 @@ fn spec_agrees_with_brute_force() {
     let mut tally = [0; 3];
     for seed in 0..2_000 {
         let history = small(&mut Random(seed), &UNIQUE_REGISTER, 7);
-        let has_read =
-            history.operations().any(|op| op.invocation.f == "read" && op.status() == OpStatus::Ok);
-        let has_write = history.operations().any(|op| op.invocation.f == "write");
+        let succeeded = |f: &'static str| {
+            history.operations().filter(move |op| op.invocation.f == f && op.status() == OpStatus::Ok)
+        };
+        let is_tested = succeeded("read").any(|read| {
+            read.completion.is_some_and(|(_, answer)| !answer.value.is_nil())
+                || succeeded("write").any(|write| Some(write.call) < read.ret())
+        });
         let expected = match linearizable(&UNIQUE_REGISTER, &history) {
             false => Verdict::Invalid,
-            true if has_read && has_write => Verdict::Valid,
+            true if is_tested => Verdict::Valid,
             true => Verdict::Unknown,
         };
         let result = spec_checker().check(&history, &Budget::default());
@@ -73,7 +77,7 @@ fn spec_agrees_with_brute_force() {
 #[test]
 fn spec_ignores_failures_and_rejects_unparsable_events() {
     let failed = LOST_WRITE.replace(":ok :write", ":fail :write");
-    check_spec(&format!("{failed}\n0 :invoke :write 2")).assert_valid();
+    check_spec(&format!("{failed}\n0 :invoke :write 2\n1 :invoke :read nil\n1 :ok :read 2")).assert_valid();
     assert!(check_spec("0 :invoke :pop nil").reason.starts_with("event 0: the model's `parse_input`"));
     let result = check_spec("0 :invoke :read nil\n0 :ok :read true");
     assert!(result.reason.starts_with("event 1: the model's `parse_output`"), "{result}");

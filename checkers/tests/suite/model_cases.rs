@@ -5,6 +5,7 @@ use checkers::registry::linearizable_by_name;
 use checkers::{Budget, CheckResult, Checker, Evidence, Linearizability, Verdict};
 
 use crate::text::history;
+use crate::untested::by_definition;
 
 fn check(model: &str, text: &str) -> CheckResult {
     linearizable_by_name(model).unwrap().check(&history(text), &Budget::default())
@@ -18,7 +19,7 @@ fn verdicts(model: &str, cases: &[(&str, Verdict, &[[&str; 3]])]) {
             .map(|[f, asked, answered]| format!("0 :invoke :{f} {asked}\n0 :ok :{f} {answered}\n"))
             .collect();
         let result = check(model, &text);
-        assert_eq!(result.verdict, *expected, "{model}: {name}: {}", result.reason);
+        assert_eq!(by_definition(&result), *expected, "{model}: {name}: {}", result.reason);
         assert_eq!(result.evidence.is_empty(), *expected != Verdict::Invalid, "{model}: {name}");
     }
 }
@@ -80,7 +81,7 @@ fn failed_cas_is_an_observation_if_configured() {
     let observing = CasRegister { failed_cas: FailedCas::SawOtherValue };
     for (text, verdict) in [
         ("0 :invoke :cas [nil 1]\n0 :fail :cas [nil 1]", Verdict::Invalid),
-        ("0 :invoke :cas [2 1]\n0 :fail :cas [2 1]", Verdict::Valid),
+        ("0 :invoke :cas [2 1]\n0 :fail :cas [2 1]", Verdict::Unknown),
         (
             "0 :invoke :write 2\n0 :info :write 2\n1 :invoke :cas [nil 1]\n1 :fail :cas [nil 1]",
             Verdict::Valid,

@@ -9,6 +9,7 @@ use crate::plain::*;
 use crate::plain_stores::*;
 use crate::simulate::Random;
 use crate::text::lines;
+use crate::untested::by_definition;
 
 /// Returns the number of random cases to run, which is higher in nightly runs.
 pub fn cases(ordinary: u64) -> u64 {
@@ -244,7 +245,12 @@ fn agrees(plain: &Plain) {
             (Verdict::Unknown, _) => {
                 let nothing = ["nothing was observed", "no client operation completed"];
                 let nothing = nothing.iter().any(|reason| result.reason.starts_with(reason));
-                assert!(nothing && truth, "{}\n{}", result.reason, lines(&history));
+                assert!(
+                    (nothing || by_definition(&result) == Verdict::Valid) && truth,
+                    "{}\n{}",
+                    result.reason,
+                    lines(&history)
+                );
                 Verdict::Unknown
             }
             (_, true) => Verdict::Valid,

@@ -9,6 +9,7 @@ use crate::models::{cases, linearizable, small};
 use crate::plain_stores::VERSIONED_KV;
 use crate::simulate::Random;
 use crate::text::{history, lines};
+use crate::untested::by_definition;
 
 const REPLAY: &str = "order of revisions";
 
@@ -27,7 +28,7 @@ fn replay_agrees_with_brute_force() {
         let history = small(&mut Random(seed), &VERSIONED_KV, 7);
         let result = Linearizability::new(VersionedKv).check(&padded(&history), &Budget::default());
         let expected = if linearizable(&VERSIONED_KV, &history) { Verdict::Valid } else { Verdict::Invalid };
-        assert_eq!(result.verdict, expected, "{seed}: {}\n{}", result.reason, lines(&history));
+        assert_eq!(by_definition(&result), expected, "{seed}: {}\n{}", result.reason, lines(&history));
         replayed[expected as usize] += usize::from(result.algorithm == REPLAY);
     }
     assert!(replayed[0] > 1_000 && replayed[2] > 50, "{replayed:?}");
@@ -53,7 +54,7 @@ fn replay_agrees_with_search_on_indeterminate_operations() {
         let result = Linearizability::new(VersionedKv).check(&history, &Budget::default());
         let expected = Linearizability::new(VersionedKv).general_only().check(&history, &Budget::default());
         assert_eq!(result.verdict, expected.verdict, "{seed}: {}\n{}", result.reason, lines(&history));
-        replayed[result.verdict as usize] += usize::from(result.algorithm == REPLAY);
+        replayed[by_definition(&result) as usize] += usize::from(result.algorithm == REPLAY);
     }
     assert!(replayed[0] > 300 && replayed[2] > 50, "{replayed:?}");
 }

@@ -11,6 +11,7 @@ use crate::plain_stores;
 use crate::simulate::{Plan, Random, simulate};
 use crate::skew::{reverse_reads, skewed};
 use crate::text::{history, lines};
+use crate::untested::by_definition;
 
 fn agrees(plain: &Plain, ordinary: u64) {
     let whole = sequential_by_name(plain.model, Scope::Whole).unwrap();
@@ -41,7 +42,12 @@ fn verdict_is(result: &CheckResult, truth: bool, history: &History) {
         (Verdict::Unknown, _) => {
             let nothing = ["nothing was observed", "no client operation completed"];
             let nothing = nothing.iter().any(|reason| result.reason.starts_with(reason));
-            assert!(nothing && truth, "{}\n{}", result.reason, lines(history));
+            assert!(
+                (nothing || by_definition(result) == Verdict::Valid) && truth,
+                "{}\n{}",
+                result.reason,
+                lines(history)
+            );
             Verdict::Unknown
         }
         (_, true) => Verdict::Valid,

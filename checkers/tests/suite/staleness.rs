@@ -7,6 +7,7 @@ use crate::models::{Op, cases, ops, small};
 use crate::plain::UNIQUE_REGISTER;
 use crate::simulate::{Plan, Random, make_stale, simulate};
 use crate::text::{history, lines};
+use crate::untested::by_definition;
 
 /// Returns whether `left` has an order that respects real time and in which each read returns one of the
 /// last `k` writes. `writes` has the values so far, including the initial value.
@@ -46,7 +47,7 @@ fn smallest_k_agrees_with_brute_force() {
         let mut random = Random(seed.wrapping_mul(0x5851_f42d_4c95_7f2d) + 5);
         let history = small(&mut random, &UNIQUE_REGISTER, 9);
         let result = Staleness::default().check(&history, &Budget::default());
-        if result.verdict == Verdict::Unknown {
+        if by_definition(&result) == Verdict::Unknown {
             assert!(result.reason.contains("nothing to measure"), "{}\n{}", result.reason, lines(&history));
             continue;
         }
@@ -57,7 +58,7 @@ fn smallest_k_agrees_with_brute_force() {
             tally[0] += 1;
             continue;
         };
-        assert_eq!(result.verdict, Verdict::Valid, "{}", lines(&history));
+        assert_eq!(by_definition(&result), Verdict::Valid, "{}", lines(&history));
         let bounds = (&result.details["k_at_least"], &result.details["k_at_most"]);
         assert_eq!(
             bounds,
@@ -69,7 +70,7 @@ fn smallest_k_agrees_with_brute_force() {
         for limit in 1..4 {
             let limited = Staleness { max_k: Some(limit), ..Staleness::default() };
             let expected = if truth > limit { Verdict::Invalid } else { Verdict::Valid };
-            assert_eq!(limited.check(&history, &Budget::default()).verdict, expected);
+            assert_eq!(by_definition(&limited.check(&history, &Budget::default())), expected);
         }
     }
     println!("histories by k (index 0 counts invalid ones): {tally:?}");

@@ -1,11 +1,17 @@
 //! No checker or model passes a history in which no change succeeded, or no read could have seen one.
 
+use checkers::exercise::is_untested;
 use checkers::registry::{self, CHECKERS, MODELS, TRANSACTION_CONSISTENCY};
 use checkers::sequential::Scope;
 use checkers::transactions::history::Holds;
-use checkers::{Budget, Checker, History, Verdict};
+use checkers::{Budget, CheckResult, Checker, History, Verdict};
 
 use crate::invariants::script;
+
+/// Returns the verdict without the rule of this module, for comparing it with the definition of a guarantee.
+pub fn by_definition(result: &CheckResult) -> Verdict {
+    if is_untested(result) { Verdict::Valid } else { result.verdict }
+}
 
 /// The names, then `f request answer` of changes, of reads before them and of reads after them. `;` separates
 /// operations.
@@ -48,7 +54,7 @@ const OF_MODELS: &[Row] = &[
     ["set multiset", "add 1 1", "read null []", "read null [1]"],
     ["fifo-queue unordered-queue priority-queue", "enqueue 1 1", "dequeue null null", "dequeue null 1"],
     ["stack", "push 1 1", "pop null null", "pop null 1"],
-    ["log", "append 7 7", "read null []", "read null [7]"],
+    ["log", "append 7 7", "poll 0 []", "poll 0 [[0,7]]"],
     ["counter", "add 1 1", "read null 0", "read null 1"],
 ];
 

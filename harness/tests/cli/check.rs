@@ -209,7 +209,6 @@ fn unknown_names_are_rejected_with_alternatives() {
         (&["--workload", "list-apend"], "unknown workload"),
         (&["--workload", "list-append", "-c", "serialisable"], "did you mean `serializable`?"),
         (&["--workload", "list-append", "--anomalies", "G3"], "unknown anomaly `G3`"),
-        (&["--checker", "bank", "-c", "serializable"], "--consistency does not apply"),
         (&["--workload", "list-append", "-c", "linearizable"], "no known transaction anomaly"),
         (&["--model", "register", "--format", "eden"], "unknown format `eden`"),
     ] {

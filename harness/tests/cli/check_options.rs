@@ -61,7 +61,10 @@ fn rejects_inapplicable_options() {
 #[test]
 fn options_reach_workloads_and_checkers_per_key() {
     let dir = TestDir::new();
-    dir.file("bank", &serial(r#"read [1,null] [1,{"a":4,"b":6}]"#));
+    dir.file(
+        "bank",
+        &serial(r#"transfer [1,{"from":"a","to":"b","amount":1}] null; read [1,null] [1,{"a":4,"b":6}]"#),
+    );
     check(&dir, "bank --checker per-key-bank --total-amount 10").with_code(0);
     check(&dir, "bank --checker per-key-bank --total-amount 11").with_code(1);
     dir.file("set", &serial("add 1 1; read null []; read null [1]"));
@@ -78,7 +81,10 @@ fn a_register_may_start_with_a_value() {
         check(&dir, &format!("h --model {model} --initial 0 -c linearizable,sequential,staleness"))
             .with_code(0);
     }
-    dir.file("keys", &serial(r#"read ["a",null] ["a",-1]; read [2,null] [2,5]"#));
+    dir.file(
+        "keys",
+        &serial(r#"read ["a",null] ["a",-1]; read [2,null] [2,5]; write [3,1] null; read [3,null] [3,1]"#),
+    );
     assert_output(check(&dir, "keys -w register --initial -1 --initial 2=5 --initial b=1"), 0, "key `b`");
 
     dir.file("stale", &serial("write 1 1; read null 0"));
@@ -138,7 +144,7 @@ fn answers_consistent_with_their_requests_are_accepted() {
     let messages = r#"send [["send",1,5]] [["send",1,[0,5]]]; poll [["poll"]] [["poll",{"1":[[0,5]]}]]"#;
     for (checker, operations, code) in [
         ("set", "read null null; add 1 1; read null [1]", 0),
-        ("set", "add 1 1; read null null", 2),
+        ("set", "add 1 1; read null null", 1),
         ("set-full", r#"add 1 "OK"; read null [1]"#, 0),
         ("set-full", r#"add 1 "OK"; read null [1]; read null []"#, 1),
         ("kafka", &format!("assign [2,1] [1,2]; {messages}"), 0),
@@ -280,7 +286,7 @@ fn a_run_and_its_exported_history_get_the_checks_of_its_workload() {
     let dir = TestDir::new();
     for (run, workload, options, code) in [
         (
-            "commit -f kill,partition --fault-interval 500ms -t 5s -r 200 --opt settle=0",
+            "commit --bug commit.forgets-decision -f kill@majority --fault-interval 500ms -t 3s -r 500",
             "atomic-commit",
             "",
             1,
@@ -345,7 +351,7 @@ fn unusual_shapes_are_understood_or_refused() {
     let last = r#"poll {"key":7,"from":0,"pass":"last"}"#;
     let transfer = r#"transfer {"from":0,"to":1,"amount":3} null"#;
     for (words, operations, code, text) in [
-        ("--model register", "set 1 1; set 2 2; get null 1", 1, "stale"),
+        ("--model register", "set 1 1; set 2 2; get null 1", 1, "Stale read"),
         ("-w rw-register", r#"txn [["W",1,1]] [["W",1,1]]; txn [["R",1,null]] [["R",1,1]]"#, 0, "VALID"),
         (
             "-w kafka",
@@ -353,7 +359,12 @@ fn unusual_shapes_are_understood_or_refused() {
             1,
             "final poll",
         ),
-        ("-w kafka", &format!(r#"{send}; poll {{"key":7,"from":0}} [[1,2]]"#), 1, "message 1"),
+        (
+            "-w kafka",
+            &format!(r#"{send}; poll {{"key":7,"from":0}} [[1,2]]; {last} [[0,1],[1,2]]"#),
+            1,
+            "skipped message 1",
+        ),
         ("-w kafka", &format!(r#"{send}; poll {{"key":7,"from":"0"}} []"#), 254, "offset"),
         ("-w lock", "acquire null false", 254, "record a refusal as `fail`"),
         ("--model mutex", "acquire null false", 254, "as `fail`"),
@@ -370,4 +381,46 @@ fn unusual_shapes_are_understood_or_refused() {
         dir.file("h", &serial(operations));
         assert_output(check(&dir, &format!("h {words}")), code, text);
     }
+}
+
+#[test]
+fn transactions_on_separate_stores_are_not_merged() {
+    let dir = TestDir::new();
+    let on =
+        |key: &str, operation| serial(operation).replace(r#""value""#, &format!(r#""key":"{key}","value""#));
+    let (append, read) =
+        (r#"txn [["append","x",1]] [["append","x",1]]"#, r#"txn [["r","x",null]] [["r","x",[1]]]"#);
+    dir.file("h", &(on("a", append) + &on("b", read)));
+    assert_output(check(&dir, "h -w list-append"), 254, "--checker per-key-list-append");
+    check(&dir, "h --checker per-key-list-append").with_code(1);
+    for key in ["a", "x"] {
+        dir.file("h", &(on(key, append) + &on(key, read)));
+        check(&dir, "h -w list-append").with_code(0);
+    }
+}
+
+#[test]
+fn overlapping_operations_are_judged_only_where_their_order_is_defined() {
+    let dir = TestDir::new();
+    let overlapping = |first, second| {
+        let (first, second) = (serial(first), serial(second).replace(r#""process":0"#, r#""process":1"#));
+        first.replacen('\n', &format!("\n{second}"), 1)
+    };
+    dir.file("h", &overlapping("write 1 1", "read null 1"));
+    assert_output(check(&dir, "h --checker causal"), 2, "overlap");
+    let reader = r#"acquire {"mode":"READ"} null"#;
+    dir.file("h", &overlapping(reader, reader));
+    check(&dir, "h --checker lock-safety").with_code(0);
+}
+
+#[test]
+fn a_workload_file_adds_a_keyed_read_under_read_your_writes() {
+    let dir = TestDir::new();
+    let steps = r#"{ inherit = true }, { f = "write", value = ["k", "$unique"] }, { f = "read", value = ["k", "$null"] }"#;
+    dir.file("w.toml", &format!("extends = {{ workload = \"register\", cas = false }}\nload = [{steps}]\n"));
+    let mut run = stormglass(
+        "run cache --backend simulated --seed 1 -w w.toml -f none -t 1s -r 100 --out o".split(' '),
+    );
+    run.current_dir(dir.path());
+    finish(run).with_code(0);
 }

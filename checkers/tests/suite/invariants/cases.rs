@@ -265,7 +265,7 @@ fn bank() {
         "bank",
         &[
             ("no read", Unknown, "no read", moved),
-            ("unchanged", Valid, "", &then("{\"0\":10,\"1\":0}")),
+            ("unchanged", Unknown, "no change", &then("{\"0\":10,\"1\":0}")),
             ("moved", Valid, "", &then("{\"0\":6,\"1\":4}")),
             ("half moved", Invalid, "wrong-total", &then("{\"0\":6,\"1\":0}")),
             ("a new account", Invalid, "unexpected-key", &then("{\"0\":6,\"1\":0,\"2\":4}")),

@@ -335,8 +335,8 @@ fn atomic_commit() {
             ),
             (
                 "all aborted",
-                Valid,
-                "",
+                Unknown,
+                "no change",
                 &(commit("fail") + &outcome("a", "aborted") + &outcome("b", "pending")),
             ),
             (
@@ -522,7 +522,8 @@ fn composition_reports_the_worst_verdict() {
 
 #[test]
 fn bank_uses_configured_accounts_and_total() {
-    let read = |text: &str| script(&format!("0 invoke read\n0 ok read {text}"));
+    let transfer = "0 invoke transfer {\"from\":0,\"to\":1,\"amount\":1}\n0 ok transfer";
+    let read = |text: &str| script(&format!("{transfer}\n0 invoke read\n0 ok read {text}"));
     let bank =
         Bank { accounts: Some(vec![Value::Int(0), "1".into()]), total: Some(10), negative_balances: true };
     let run_checker = |text: &str| {

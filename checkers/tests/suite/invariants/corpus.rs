@@ -49,6 +49,8 @@ fn the_corpus_has_the_expected_verdicts() {
     let known: &[(&str, Verdict, &str)] = &[
         // elle-cli has no verdict; 430 is read without 425, which was acknowledged before it began.
         ("jepsen-cli/custom/comments.edn", Invalid, "causal-reverse"),
+        // One read and no transfer.
+        ("jepsen-cli/jepsen/bank-neg.edn", Unknown, ""),
         // 287 adds and no read. Jepsen finds no wrong read and reports valid.
         ("jepsen-cli/jepsen/counter.edn", Unknown, ""),
         ("jepsen-cli/jepsen/counter.json", Unknown, ""),

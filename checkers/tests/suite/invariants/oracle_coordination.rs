@@ -310,9 +310,14 @@ fn banks() {
         let mut reads: Vec<&Op> = ops.iter().filter(|op| op.ok("read")).collect();
         reads.sort_by_key(|op| op.ret);
         let sums: Vec<i64> = reads.iter().map(|op| read(op).iter().sum()).collect();
-        // The most frequent sum, or the earliest on a tie.
-        let frequency = |sum: i64| sums.iter().filter(|other| **other == sum).count();
-        let Some(total) = sums.iter().copied().rev().max_by_key(|sum| frequency(*sum)) else { return found };
+        // The most frequent sum before the first transfer or else of all, and the earliest on a tie.
+        let first_transfer = ops.iter().filter(|op| op.may("transfer")).map(|op| op.call).min();
+        let early = reads.iter().filter(|op| Some(op.ret) < first_transfer).count();
+        let voting = if early > 0 { &sums[..early] } else { &sums[..] };
+        let frequency = |sum: i64| voting.iter().filter(|other| **other == sum).count();
+        let Some(total) = voting.iter().copied().rev().max_by_key(|sum| frequency(*sum)) else {
+            return found;
+        };
         let transfers: Vec<(usize, i64, i64)> = ops
             .iter()
             .filter(|op| op.may("transfer"))
