@@ -221,8 +221,10 @@ fn in_child(
     command.args(anomalies.iter().map(|name| format!("--stop-at={name}")));
     command.args(["--seed", &scenario.seed().to_string(), "--json", "--quiet", "--out"]).arg(root.path());
     let args = &scenario.args;
-    let printed =
-        printed_json(&mut command, args.time_limit * 2 + args.recovery_limit + args.check_limit + OVERHEAD)?;
+    let printed = printed_json(
+        &mut command,
+        args.time_limit * 2 + args.recovery_limit * 3 + args.check_limit + OVERHEAD,
+    )?;
     let path = root.path().join(root.path().join(results::store::file::LATEST).read_link()?);
     let (history, _) = RunDir::open(&path)?.read_history()?.unwrap_or_default();
     Ok(Sample { files: Some((path, root)), ..Sample::of(&serde_json::from_value(printed)?, &history) })
