@@ -7,11 +7,10 @@ use crate::simulation::explore;
 
 /// A store in one file, whose node n2 misbehaves in reads. Lag is counted in reads, so no timing matters.
 const CLIENT: &str = r#"
-import collections, fcntl, json, sys
+import fcntl, json, sys
 hello = json.loads(input())["value"]
 mode = hello["options"]["mode"] if hello["home"] == "n2" or hello["options"]["mode"] == "forgets" else "right"
 print('{"id":0,"type":"ok"}', flush=True)
-asked = collections.Counter()
 for request in map(json.loads, sys.stdin):
     f, value, answer = request["f"], request["value"], {"id": request["id"], "type": "ok"}
     with open("log", "a+") as file:
@@ -22,8 +21,10 @@ for request in map(json.loads, sys.stdin):
             answer["value"] = len(log) + 1 if value is None else value
             print(json.dumps(answer["value"]), file=file)
     if "read" in f:
-        asked[str(value), len(log)] += 1
-        if mode in ("empty", "forgets") or mode == "lags" and asked[str(value), len(log)] <= 2:
+        with open(f"reads {hello['home']} {value} {len(log)}", "ab", buffering=0) as file:
+            file.write(b".")
+            asked = file.tell()
+        if mode in ("empty", "forgets") or mode == "lags" and asked <= 2:
             log = []
         if isinstance(value, list):
             own = [number for key, number in log if key == value[0]]
