@@ -1,6 +1,6 @@
 //! Translates sends and polls into Jepsen's micro-operations, and checks where polls begin and end.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use checkers::evidence::Finding;
 use checkers::invariants::Kafka;
@@ -51,7 +51,12 @@ impl Adapter for Logs {
     }
 
     fn revise(&self, history: &History, result: CheckResult) -> CheckResult {
-        let is_open = result.verdict != Verdict::Invalid && has_requests(history);
+        // The inner checker does not see a consumer go back for a message that it had skipped.
+        let is_misnamed = || {
+            result.evidence.iter().all(|it| matches!(it, Evidence::Finding(it) if it.problem == "lost-write"))
+                && is_all_polled(history)
+        };
+        let is_open = has_requests(history) && (result.verdict != Verdict::Invalid || is_misnamed());
         match is_open.then(|| missing_message(history)).flatten() {
             Some(finding) => CheckResult::invalid(result.algorithm, vec![Evidence::Finding(finding)]),
             None => {
@@ -157,6 +162,18 @@ fn step<'h>(operation: &Operation<'h>) -> Result<Option<Step<'h>>, DecodeError> 
         }
     };
     Ok(kind.map(|kind| Step { key, call, ret, kind }))
+}
+
+/// Returns whether some poll returned each acknowledged message.
+fn is_all_polled(history: &History) -> bool {
+    let (mut sent, mut polled) = (Vec::new(), HashSet::new());
+    for Step { key, kind, .. } in steps(history).flatten() {
+        match kind {
+            Kind::Send { message, .. } => sent.push((key, message)),
+            Kind::Poll { found, .. } => polled.extend(found.into_values().map(|message| (key, message))),
+        }
+    }
+    sent.iter().all(|message| polled.contains(message))
 }
 
 /// Finds an acknowledged message that a final poll lacks, or else one that a poll skips after the offset
