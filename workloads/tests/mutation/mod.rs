@@ -222,6 +222,8 @@ fn a_changed_initial_state_is_never_valid() {
                 assert!(empty.rejection_reason(&empty.steps, &Initial::of(-7)).is_some(), "{}", empty.name);
                 continue;
             }
+            // Only final values count, and the load overwrites the initial ones.
+            [Capability::Registers, Capability::ReplicaReads] => continue,
             [Capability::Ids] => {
                 assert!(empty.rejection_reason(&empty.steps, &Initial::of([1])).is_some());
                 continue;
