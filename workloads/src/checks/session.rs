@@ -41,8 +41,9 @@ pub(crate) struct ReadYourWrites;
 /// What one client knows of one key.
 #[derive(Default)]
 struct Session<'h> {
-    /// Its last acknowledged write.
+    /// Its last acknowledged write, and the value of that write.
     last_write: Option<usize>,
+    written: Option<ValueRef<'h>>,
     met: HashMap<ValueRef<'h>, Met>,
 }
 
@@ -63,7 +64,8 @@ impl<'h> Session<'h> {
             return true;
         }
         let met = self.met.get(&value).copied();
-        let is_current = met.is_some_and(|met| Some(met.call) >= self.last_write);
+        let is_current =
+            self.written == Some(value) || met.is_some_and(|met| Some(met.call) > self.last_write);
         let needed = met.map_or(0, |met| met.writes) + usize::from(!is_current);
         if needed <= writes {
             self.met.insert(value, Met { writes: needed, call });
@@ -74,7 +76,7 @@ impl<'h> Session<'h> {
     fn write(&mut self, value: ValueRef<'h>, call: usize) {
         let writes = self.met.get(&value).map_or(0, |met| met.writes) + 1;
         self.met.insert(value, Met { writes, call });
-        self.last_write = Some(call);
+        (self.last_write, self.written) = (Some(call), Some(value));
     }
 }
 
