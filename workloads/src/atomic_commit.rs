@@ -136,9 +136,18 @@ impl Checker for Termination {
             committed
                 .extend(reports.iter().filter(|it| it.committed == Some(true)).map(|it| (it.txn, *call)));
         }
+        let begun: HashSet<ValueRef<'_>> = commits().map(|it| requested(it.invocation.value)).collect();
         let mut evidence = Vec::new();
         for (node, (read, reports)) in &finals {
             let node = node.unwrap_or("a node");
+            // The system of another tool may have had transactions before the history began.
+            let is_invented =
+                |txn, committed| self.is_run && committed == Some(true) && !begun.contains(&txn);
+            if let Some(report) = reports.iter().find(|it| is_invented(it.txn, it.committed)) {
+                let sentence =
+                    format!("{node} has committed transaction {}, which no client began", report.txn);
+                evidence.push(Finding::new(history, "unwritten-value", sentence, &[*read]));
+            }
             if let Some(report) = reports.iter().find(|it| it.committed.is_none()) {
                 let (txn, outcome) = (report.txn, report.outcome);
                 let sentence = format!("transaction {txn} is still {outcome} at {node} after the recovery");

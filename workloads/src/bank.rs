@@ -3,9 +3,14 @@
 //! Based on Jepsen's `tests/bank`. `open` creates the accounts, `transfer` moves money between two of
 //! them, and `read` returns all balances.
 
+mod final_balances;
+
 use std::collections::BTreeMap;
 
-use checkers::{Budget, CheckResult, Checker, Event, EventType, History, StatsChecker, Value, invariants};
+use checkers::{
+    Budget, CheckResult, Checker, Event, EventType, Evidence, History, StatsChecker, Value, Verdict,
+    invariants,
+};
 use rand::Rng;
 
 use crate::action::map;
@@ -61,7 +66,7 @@ impl Workload for Bank {
     }
 
     fn summary(&self) -> &'static str {
-        "transfers money between accounts; checks that every read has the same total"
+        "transfers money between accounts; checks the total of every read, and the final balances"
     }
 
     fn requires(&self) -> &'static [Capability] {
@@ -206,7 +211,7 @@ impl Adapter for BankChecker {
         invariants::Bank { total, ..self.inner.clone() }.check(edited, budget)
     }
 
-    fn revise(&self, _history: &History, result: CheckResult) -> CheckResult {
+    fn revise(&self, history: &History, result: CheckResult) -> CheckResult {
         let mut allowed = Vec::new();
         if !self.keeps_total() {
             allowed.extend(["wrong-total", "negative-value"]);
@@ -214,6 +219,13 @@ impl Adapter for BankChecker {
         if !self.isolation.forbids("G1a") {
             allowed.push("unexplained-balance");
         }
-        self.isolation.allow(&allowed, result)
+        let result = self.isolation.allow(&allowed, result);
+        // Only a run is known to have waited for its replicas, and a lost update can explain any balance.
+        let applies =
+            self.default_total.is_some() && self.keeps_total() && result.verdict != Verdict::Invalid;
+        match applies.then(|| final_balances::mismatch(history)).flatten() {
+            Some(finding) => CheckResult::invalid(result.algorithm, vec![Evidence::Finding(finding)]),
+            None => result,
+        }
     }
 }

@@ -27,7 +27,7 @@ pub(crate) struct Kafka {
 
 impl Default for Kafka {
     fn default() -> Self {
-        Kafka { keys: 4, messages_per_key: 64, settle: Duration::from_secs(5), logs: SharedLogs::default() }
+        Kafka { keys: 4, messages_per_key: 64, settle: Duration::from_secs(20), logs: SharedLogs::default() }
     }
 }
 
@@ -53,7 +53,7 @@ impl Workload for Kafka {
             },
             Setting {
                 name: "settle",
-                summary: "seconds that the final polls wait for missing messages, at most 20 (default: 5)",
+                summary: "seconds that the final polls wait for missing messages, at most 20 (default: 20)",
             },
         ]
     }

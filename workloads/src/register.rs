@@ -146,7 +146,8 @@ impl Workload for Register {
         let active = self.options.active_keys.unwrap_or((options.concurrency / 5).max(2) as usize).max(1);
         *lock(&self.last_keys) = LastKeys::default();
         let mut proportions = self.options.clone();
-        if !options.compare_and_set {
+        // Staleness is defined only for reads and writes.
+        if !options.compare_and_set || (self.is_weak && self.max_staleness.is_some()) {
             proportions.cas = 0;
         }
         Box::new(RegisterGenerator::new(proportions, active, Arc::clone(&self.last_keys)))

@@ -12,7 +12,7 @@ use checkers::stats::StatsChecker;
 use checkers::{Checker, Event, EventType, Name, Value};
 
 use crate::client::Op;
-use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, phases, repeat};
+use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, earlier, phases, repeat};
 use crate::workload::{Capability, Workload, WorkloadOptions};
 
 #[doc(hidden)]
@@ -22,6 +22,8 @@ pub use crate::compat::watch::*;
 const WATCHER_ONE_IN: u32 = 3;
 /// In the final phase, a watcher gives up after this many consecutive watches without events.
 const LAST_WATCHES: u32 = 100;
+/// Each such watch lengthens the pause before the next by this many nanoseconds. A replica thus has 20 s to catch up.
+const PAUSE_STEP: u64 = 4_000_000;
 /// The maximum number of attempts at the final write.
 const LAST_WRITES: u64 = 20;
 /// The value of the final write.
@@ -85,6 +87,8 @@ struct Watcher {
     last_revision: i64,
     /// The number of consecutive watches without events in the final phase.
     empty_polls: u32,
+    /// When the last of them began.
+    polled_at: u64,
 }
 
 #[derive(Debug, Default)]
@@ -178,7 +182,7 @@ struct LastWatches(Arc<Mutex<Watchers>>);
 impl Generator for LastWatches {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         let mut watchers = lock(&self.0);
-        let mut waits = false;
+        let (mut waits, mut soonest) = (false, None);
         for &thread in ctx.threads {
             let Thread::Client(number) = thread else { continue };
             let last = watchers.last;
@@ -186,13 +190,16 @@ impl Generator for LastWatches {
             if watcher.last_revision >= last || watcher.empty_polls >= LAST_WATCHES {
                 continue;
             }
-            if ctx.free.contains(&thread) {
-                watcher.empty_polls += 1;
+            let due = watcher.polled_at + PAUSE_STEP * u64::from(watcher.empty_polls);
+            if due > ctx.time {
+                soonest = earlier(soonest, Some(due));
+            } else if ctx.free.contains(&thread) {
+                (watcher.empty_polls, watcher.polled_at) = (watcher.empty_polls + 1, ctx.time);
                 return Next::Invoke(thread, watcher.watch_op());
             }
             waits = true;
         }
-        if waits { Next::Pending(None) } else { Next::Done }
+        if waits { Next::Pending(soonest) } else { Next::Done }
     }
 
     fn update(&mut self, thread: Thread, event: &Event) {

@@ -13,17 +13,19 @@
 //!
 //! The answer `{"events": […], "compacted": r}` means that the server then cancelled the watch, because it
 //! had discarded the revisions before `r`. The watcher resumes at `r`. It was notified, so this is no gap.
+//! The events may also be those from `r` on.
 //!
 //! | anomaly | meaning |
 //! |---|---|
 //! | `out-of-order` | a revision follows a larger one in the same answer |
-//! | `duplicated` | a revision appears twice in one answer |
+//! | `duplicated` | a revision appears twice in one answer; with `to_the_end`, a value has more revisions than writes |
 //! | `replayed` | a revision was seen before the watcher resumed, or is below `from` |
 //! | `gap` | a revision is missing between two events of one answer, or up to `to` |
 //! | `gap-after-resume` | a revision is missing between two answers, or between `from` and the first event |
 //! | `disagreement` | two operations give one revision different values |
 //! | `future-read` | the write of a received revision began after the watch ended |
 //! | `aborted-event` | every write of a received value failed |
+//! | `unwritten-value` | with `to_the_end`, no client wrote a received value |
 //!
 //! A revision exists if a write returned it or any watcher saw it.
 
@@ -49,7 +51,8 @@ const ALGORITHM: &str = "watch";
 #[derive(Clone, Copy, Debug, Default)]
 pub struct WatchDelivery {
     /// Whether watchers that are active after the last write must wait until they receive it. If one
-    /// does not, it may also have missed earlier events, and the verdict is `unknown`.
+    /// does not, it may also have missed earlier events, and the verdict is `unknown`. The history must then
+    /// also have every write of the key.
     pub to_the_end: bool,
 }
 
@@ -140,6 +143,28 @@ impl<'h> Known<'h> {
         source
     }
 
+    /// Finds the revisions for which no write is left. A failed write counts, because it has its own anomaly.
+    fn match_writes(&self, history: &History, findings: &mut Findings<'_>) {
+        let mut writes: HashMap<&[u8], usize, FastHash> = HashMap::default();
+        for write in history.operations().filter(|operation| operation.invocation.f == "write") {
+            *writes.entry(write.invocation.value.as_bytes()).or_default() += 1;
+        }
+        for revision in &self.revisions {
+            let (value, source) = self.by_revision[revision];
+            let (problem, how) = match writes.get_mut(value.as_bytes()) {
+                None => ("unwritten-value", "which no client wrote"),
+                Some(0) => ("duplicated", "whose write has already created an earlier revision"),
+                Some(left) => {
+                    *left -= 1;
+                    continue;
+                }
+            };
+            findings.add(problem, &[source], || {
+                format!("revision {revision} has the value {}, {how}", shorten(&value))
+            });
+        }
+    }
+
     /// Returns the first revision in `from..to`, and the operation that reported it.
     fn first_in(&self, from: i64, to: i64) -> Option<(i64, usize)> {
         let at = self.revisions.partition_point(|revision| *revision < from);
@@ -202,6 +227,9 @@ impl WatchDelivery {
         }
         known.revisions = known.by_revision.keys().copied().collect();
         known.revisions.sort_unstable();
+        if self.to_the_end {
+            known.match_writes(history, &mut findings);
+        }
         // The revision after which each watcher resumes, and the operation that received it.
         let mut seen: HashMap<Process, (i64, usize), FastHash> = HashMap::default();
         answers.sort_by_key(|(at, _)| *at);
@@ -209,6 +237,9 @@ impl WatchDelivery {
             meter.scanned(answer.events.len() + 1)?;
             let before = seen.get(&answer.process).copied();
             let start = answer.from.or(before.map(|(last, _)| last.saturating_add(1)));
+            let skipped =
+                answer.discarded.filter(|last| answer.events.first().is_some_and(|event| event.0 > *last));
+            let start = start.max(skipped.map(|last| last.saturating_add(1)));
             self.check_answer(history, answer, start, before, &known, &failed, &mut findings);
             let last = answer.events.iter().map(|(revision, _)| *revision).chain(answer.to).max();
             let last = last.max(answer.discarded);

@@ -49,6 +49,7 @@ pub const ANOMALIES: &[Listed] = &[
     listed("wrong-total", "money appeared or vanished"),
     listed("negative-value", "an account was overdrawn"),
     listed("nil-balance", "an account had no balance"),
+    listed("wrong-final-balance", "a node ends with a balance that the transfers cannot have left"),
     listed("unexplained-balance", "no combination of transfers explains a balance"),
     // Locks and leaders.
     listed("two-holders", "two clients held one lock"),

@@ -9,8 +9,8 @@ use results::nemesis::events::{HarnessFailureEvent, NodeLostEvent};
 use results::run_results::{CheckerResult, CheckerResults};
 
 /// Checkers that allow an element to be missing for a while. Only final reads can prove it `lost`.
-const NEED_FINAL_READS: [&str; 6] =
-    ["convergence", "durability", "monotonic", "set", "set-full", "total-queue"];
+const NEED_FINAL_READS: [&str; 7] =
+    ["bank", "convergence", "durability", "monotonic", "set", "set-full", "total-queue"];
 
 /// Returns the harness failure recorded in the history, if any.
 pub(super) fn recorded_failure(log: &NemesisLog) -> Option<String> {
@@ -35,7 +35,8 @@ pub(super) fn retract_unproven(checker_results: &mut CheckerResults) {
         {
             continue;
         }
-        let is_proven = |anomaly: &str| !matches!(anomaly, "lost" | "stale" | "diverged");
+        let is_proven =
+            |anomaly: &str| !matches!(anomaly, "lost" | "stale" | "diverged" | "wrong-final-balance");
         result.evidence.retain(|evidence| is_proven(anomaly(evidence)));
         if let Some(serde_json::Value::Object(totals)) = result.details.get_mut(checkers::violations::DETAIL)
         {

@@ -1,7 +1,7 @@
 //! Simulates a run on a reference store, and checks its history in each way that a user can.
 
 use std::fmt;
-use std::path::Path;
+use std::sync::Arc;
 
 use checkers::{Event, History, jsonl};
 use results::run_results::RunResults;
@@ -12,7 +12,6 @@ use workloads::reference::Behavior;
 use super::table::{DIR, Section};
 use crate::commands::check::results_of;
 use crate::interrupt::Interrupt;
-use crate::plan::Plan;
 use crate::search::sample;
 use crate::search::scenario::Scenario;
 
@@ -49,34 +48,40 @@ pub(super) struct Judged {
     pub(super) reason: String,
     /// Names a way of checking that gives another result.
     pub(super) disagreement: Option<String>,
-    /// The events of the clients.
-    pub(super) operations: Vec<Event>,
+    history: Arc<History>,
+}
+
+/// A way to check a run again.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Way {
+    /// `check RUN`
+    Run,
+    /// `check RUN -w WORKLOAD`
+    RunWithWorkload,
+    /// `check FILE -w WORKLOAD --opt …` with a copy of the history
+    File,
 }
 
 impl Judged {
-    pub(super) fn of(section: &Section, promise: Option<&str>, behavior: Behavior, setup: Setup) -> Self {
-        Self::with_timing_of(section, promise, behavior, behavior, setup)
-    }
-
-    /// Runs for as long as `timed` needs to give about 200 operations.
-    pub(super) fn with_timing_of(
-        section: &Section,
-        promise: Option<&str>,
+    /// Simulates a run of about 150 operations. It is longer if the store or the workload `waits`.
+    pub(super) fn of(
+        (section, promise): (&Section, Option<&str>),
         behavior: Behavior,
-        timed: Behavior,
+        waits: bool,
         Setup { nodes, rate, odd_node }: Setup,
+        way: Way,
     ) -> Self {
         let mut workload: Vec<String> = section.heading.split(' ').map(str::to_owned).collect();
         if workload[0].ends_with(".toml") {
             workload[0] = format!("{DIR}/{}", workload[0]);
         }
         workload.extend(promise.map(|promise| format!("--opt=promise={promise}")));
-        let waits = section.heading.contains("lock")
-            || matches!(timed, Behavior::NoIsolation | Behavior::LateRequests);
-        let time_limit = if waits || rate == Some(100) { "2s" } else { "200ms" };
+        let time_limit = if waits || rate == Some(100) { "1500ms" } else { "150ms" };
+        // Only an awkward store has something to wait for.
+        let recovery_limit = if behavior.is_broken() || behavior == Behavior::Correct { "1s" } else { "15s" };
         let flags = format!(
             "reference --backend simulated --faults none --opt behavior={} --opt odd-node=n{odd_node} -n {nodes} -c 6 \
-             -t {time_limit} --op-timeout 400ms --recovery-limit 15s --seed {}{} -w",
+             -t {time_limit} --op-timeout 400ms --recovery-limit {recovery_limit} --seed {}{} -w",
             behavior.name(),
             nodes + odd_node + rate.unwrap_or(7),
             rate.map(|rate| format!(" --rate {rate}")).unwrap_or_default(),
@@ -87,48 +92,46 @@ impl Judged {
         let plan =
             Scenario::parse(&words).unwrap().plan().unwrap_or_else(|error| panic!("{command}: {error}"));
         let (history, _, trouble) = sample::record(&plan, &Interrupt::default()).unwrap();
-        let history = std::sync::Arc::new(history);
+        let history = Arc::new(history);
         let results = sample::judge(&plan, &history, trouble);
         let result = Verdict::of(&results);
-        Judged {
-            command,
-            disagreement: disagreement(&plan, &history, &workload, &result),
-            result,
-            reason: results.reason,
-            operations: history
-                .events()
-                .filter(|it| !it.process.is_nemesis())
-                .map(|it| it.to_event())
-                .collect(),
-        }
+        let disagreement = match check_again(way, &history, &results, &workload) {
+            Ok(again) if Verdict::of(&again) == result => None,
+            Ok(again) => Some(format!("{way:?} gives {}: {}", Verdict::of(&again), again.reason)),
+            Err(error) => Some(format!("{way:?} is refused: {error}")),
+        };
+        Judged { command, disagreement, result, reason: results.reason, history }
+    }
+
+    pub(super) fn operations(&self) -> impl Iterator<Item = Event> {
+        self.history.events().filter(|event| !event.process.is_nemesis()).map(|event| event.to_event())
     }
 }
 
-/// Stores the run and checks it again. `workload` is its name, followed by its options.
-fn disagreement(plan: &Plan, history: &History, workload: &[String], result: &Verdict) -> Option<String> {
-    let dir = tempfile::tempdir().unwrap();
-    let (run, exported) = (dir.path().join("run"), dir.path().join("exported.jsonl"));
-    let mut lines = Vec::new();
+/// Stores a run, and checks it. `workload` is its name, followed by its options.
+fn check_again(
+    way: Way,
+    history: &History,
+    results: &RunResults,
+    workload: &[String],
+) -> Result<RunResults, Box<dyn std::error::Error>> {
+    let (dir, mut lines) = (tempfile::tempdir()?, Vec::new());
     for (index, event) in history.events().enumerate() {
-        jsonl::write_event(&mut lines, index as u64, &event.to_event()).unwrap();
+        jsonl::write_event(&mut lines, index as u64, &event.to_event())?;
     }
-    std::fs::create_dir(&run).unwrap();
-    std::fs::write(run.join(file::PLAN), plan.settings_record().to_string()).unwrap();
-    std::fs::write(run.join(file::HISTORY), &lines).unwrap();
-    std::fs::write(&exported, &lines).unwrap();
-
-    let ways: [(&str, &Path, &[String]); 3] = [
-        ("check RUN", &run, &[]),
-        ("check RUN -w", &run, &workload[..1]),
-        ("check FILE -w", &exported, workload),
-    ];
-    ways.into_iter().find_map(|(way, path, workload)| {
-        let mut words = vec![path.display().to_string()];
-        words.extend(workload.first().map(|_| "-w".to_owned()).into_iter().chain(workload.iter().cloned()));
-        match results_of(&words) {
-            Ok(again) if Verdict::of(&again) == *result => None,
-            Ok(again) => Some(format!("`{way}` gives {}: {}", Verdict::of(&again), again.reason)),
-            Err(error) => Some(format!("`{way}` is refused: {error}")),
-        }
-    })
+    let path = dir.path().join(if matches!(way, Way::File) { "copy.jsonl" } else { file::HISTORY });
+    std::fs::write(&path, lines)?;
+    let (path, workload) = match way {
+        Way::Run => (dir.path(), &[][..]),
+        Way::RunWithWorkload => (dir.path(), &workload[..1]),
+        Way::File => (path.as_path(), workload),
+    };
+    if path.is_dir() {
+        std::fs::write(path.join(file::PLAN), results.plan.to_string())?;
+        std::fs::write(path.join(file::RESULTS), serde_json::to_string(results)?)?;
+    }
+    let flag = workload.first().map(|_| "-w".to_owned());
+    let words: Vec<_> =
+        [path.display().to_string()].into_iter().chain(flag).chain(workload.iter().cloned()).collect();
+    results_of(&words)
 }

@@ -16,7 +16,7 @@ use std::sync::Mutex;
 
 use workloads::reference::Behavior;
 
-use judge::{Judged, Setup};
+use judge::{Judged, Setup, Way};
 use table::{Expected, Section};
 
 /// Each rate on one and on three nodes. Each of three nodes is the odd one once, so that its final read is once the
@@ -30,54 +30,61 @@ const SETUPS: [Setup; 6] = [
     Setup { nodes: 1, rate: Some(0), odd_node: 1 },
 ];
 
+const WAYS: [Way; 3] = [Way::Run, Way::RunWithWorkload, Way::File];
+
 struct Cell<'a> {
     section: &'a Section,
     promise: Option<&'a str>,
+    /// The position of the promise in its section. The default has 0.
+    rank: usize,
     behavior: Behavior,
     expected: Expected<'a>,
-    setups: &'static [Setup],
 }
 
 fn cells(sections: &[Section]) -> Vec<Cell<'_>> {
-    let is_nightly = std::env::var_os("STORMGLASS_NIGHTLY").is_some();
     let mut cells = Vec::new();
     for section in sections {
         for (rank, promise) in section.promises().into_iter().enumerate() {
-            for &behavior in Behavior::ALL {
-                let expected = section.expected(behavior, promise);
-                let turn = (rank + behavior as usize) % 3;
-                let setups = match expected {
-                    Expected::Unaffected if rank > 0 => &[],
-                    Expected::Unaffected => &SETUPS[..1],
-                    // The weaker isolation levels share their generator with the default, and take turns.
-                    _ if section.has_levels() && rank > 0 && !is_nightly => &SETUPS[turn..=turn],
-                    _ => &SETUPS[..],
-                };
-                cells.push(Cell { section, promise, behavior, expected, setups });
-            }
+            let cell = |&behavior| Cell {
+                section,
+                promise,
+                rank,
+                behavior,
+                expected: section.expected(behavior, promise),
+            };
+            cells.extend(Behavior::ALL.iter().map(cell));
         }
     }
     cells
 }
 
 impl Cell<'_> {
+    /// Returns the runs that test this cell, each with the way in which it is checked again.
+    fn runs(&self) -> Vec<(Setup, Way)> {
+        let setups = SETUPS.into_iter().filter(|setup| setup.nodes > 1 || !self.behavior.needs_replicas());
+        let turn = self.rank + self.behavior as usize;
+        let way = |at: usize| WAYS[at % WAYS.len()];
+        match self.expected {
+            Expected::Unaffected if self.rank > 0 => Vec::new(),
+            Expected::Unaffected => vec![(SETUPS[0], way(turn))],
+            // The weaker isolation levels share their operations with the default, and take turns at the rates.
+            _ if self.section.has_levels() && self.rank > 0 => vec![(SETUPS[turn % 3], way(turn / 3))],
+            _ => setups.enumerate().map(|(at, setup)| (setup, way(turn + at + at / 3))).collect(),
+        }
+    }
+
     /// Returns how a run departs from the table.
-    fn mismatch(&self, setup: Setup) -> Option<String> {
-        let judged = Judged::of(self.section, self.promise, self.behavior, setup);
-        let is_correct = setup.nodes == 1 && self.behavior.needs_replicas();
-        let problem = match if is_correct { Expected::Valid } else { self.expected } {
+    fn mismatch(&self, setup: Setup, way: Way) -> Option<String> {
+        let waits = self.section.heading.contains("lock")
+            || matches!(self.behavior, Behavior::NoIsolation | Behavior::LateRequests);
+        let run = |behavior| Judged::of((self.section, self.promise), behavior, waits, setup, way);
+        let judged = run(self.behavior);
+        let problem = match self.section.expected_on(setup.nodes, self.behavior, self.promise) {
             _ if judged.disagreement.is_some() => judged.disagreement.clone(),
             Expected::Missing => Some("the table has no such cell".to_owned()),
             Expected::Unaffected => {
-                let correct = Judged::with_timing_of(
-                    self.section,
-                    self.promise,
-                    Behavior::Correct,
-                    self.behavior,
-                    setup,
-                );
-                (correct.operations != judged.operations)
-                    .then(|| "the behavior affects the workload".to_owned())
+                let is_same = run(Behavior::Correct).operations().eq(judged.operations());
+                (!is_same).then(|| "the behavior affects the workload".to_owned())
             }
             expected => (!expected.matches(&judged.result)).then(|| format!("expected {expected:?}")),
         }?;
@@ -99,15 +106,16 @@ fn every_workload_judges_every_reference_store_as_the_table_says() {
     sections.retain(|section| section.heading.starts_with(&only));
     let cells = cells(&sections);
     let runs: Vec<_> =
-        cells.iter().flat_map(|cell| cell.setups.iter().map(move |setup| (cell, *setup))).collect();
+        cells.iter().flat_map(|cell| cell.runs().into_iter().map(move |run| (cell, run))).collect();
     println!("{} sections, {} cells, {} runs", sections.len(), cells.len(), runs.len());
     let (left, mismatches) = (Mutex::new(runs.iter()), Mutex::new(Vec::new()));
     let next = || left.lock().unwrap().next();
     std::thread::scope(|scope| {
         for _ in 0..std::thread::available_parallelism().map_or(2, usize::from) {
             scope.spawn(|| {
-                let found: Vec<_> =
-                    std::iter::from_fn(next).filter_map(|(cell, setup)| cell.mismatch(*setup)).collect();
+                let found: Vec<_> = std::iter::from_fn(next)
+                    .filter_map(|(cell, (setup, way))| cell.mismatch(*setup, *way))
+                    .collect();
                 mismatches.lock().unwrap().extend(found);
             });
         }

@@ -15,7 +15,7 @@ fn behaviors() -> String {
 
 /// Lists the results of the built-in workloads under their default promise.
 fn detections() -> String {
-    let mut text = "| Workload | Detects | Passes |\n|---|---|---|\n".to_owned();
+    let mut text = "| Workload | Detects | Can miss |\n|---|---|---|\n".to_owned();
     let sections = table::read();
     for section in sections.iter().filter(|section| workloads::by_name(&section.heading).is_some()) {
         let list = |is_listed: fn(Expected<'_>) -> bool| {
@@ -23,8 +23,10 @@ fn detections() -> String {
             let listed = broken.filter(|it| is_listed(section.expected(**it, section.promises()[0])));
             listed.map(|it| it.name()).collect::<Vec<_>>().join(", ")
         };
-        let (detects, passes) =
-            (list(|it| matches!(it, Expected::Invalid(_))), list(|it| it == Expected::Valid));
+        let (detects, passes) = (
+            list(|it| matches!(it, Expected::Invalid(_))),
+            list(|it| matches!(it, Expected::Valid | Expected::ByChance(_))),
+        );
         text += &format!("| `{}` | {detects} | {passes} |\n", section.heading);
     }
     text

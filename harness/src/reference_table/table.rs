@@ -1,7 +1,6 @@
 //! Reads `table.txt`, whose first lines describe its syntax.
 
 use checkers::registry::TRANSACTION_CONSISTENCY;
-use checkers::transactions::consistency::{Anomaly, ConsistencyModel};
 use results::compose::exit_code;
 use workloads::reference::Behavior;
 
@@ -41,6 +40,8 @@ pub(super) enum Expected<'a> {
     NotRecovered,
     /// One of these anomalies, which are separated by ` or `.
     Invalid(&'a str),
+    /// Such an anomaly if the operations happen to reveal it, and otherwise `valid`.
+    ByChance(&'a str),
 }
 
 impl<'a> Expected<'a> {
@@ -50,7 +51,9 @@ impl<'a> Expected<'a> {
             "valid" => Expected::Valid,
             "unknown" => Expected::Unknown,
             "not-recovered" => Expected::NotRecovered,
-            anomalies => Expected::Invalid(anomalies),
+            anomalies => {
+                anomalies.strip_suffix(" or valid").map_or(Expected::Invalid(anomalies), Expected::ByChance)
+            }
         }
     }
 
@@ -60,7 +63,8 @@ impl<'a> Expected<'a> {
             Expected::Valid => *exit_code == exit_code::VALID,
             Expected::Unknown => *exit_code == exit_code::UNKNOWN,
             Expected::NotRecovered => *exit_code == exit_code::NOT_RECOVERED,
-            Expected::Invalid(names) => {
+            Expected::ByChance(_) if *exit_code == exit_code::VALID => true,
+            Expected::Invalid(names) | Expected::ByChance(names) => {
                 *exit_code == exit_code::INVALID
                     && names.split(" or ").any(|name| anomalies.iter().any(|it| it == name))
             }
@@ -80,7 +84,8 @@ impl Rule {
         let is_surprising = |behavior: &Behavior| match Expected::of(result) {
             Expected::Valid => behavior.is_broken(),
             Expected::Invalid(_) | Expected::NotRecovered => !behavior.is_broken(),
-            other => other == Expected::Unknown,
+            Expected::Unknown | Expected::ByChance(_) => true,
+            Expected::Missing | Expected::Unaffected => false,
         };
         assert!(
             !reason.is_empty() || !behaviors.iter().any(is_surprising),
@@ -89,15 +94,9 @@ impl Rule {
         Rule { behaviors, promises: (*promises).to_owned(), result: (*result).to_owned() }
     }
 
-    fn covers(&self, promise: Option<&str>) -> bool {
-        let level = promise.and_then(ConsistencyModel::by_name);
-        self.promises.split_whitespace().any(|word| match word.strip_prefix("no-") {
-            Some(anomaly) => {
-                let anomaly = Anomaly::by_name(anomaly).unwrap_or_else(|| panic!("no anomaly `{anomaly}`"));
-                level.is_some_and(|level| level.proscribes().contains(anomaly))
-            }
-            None => word == "*" || Some(word) == promise,
-        })
+    fn covers(&self, promise: Option<&str>, nodes: u32) -> bool {
+        let fits = |word: &str| word == "*" || Some(word) == promise || (word == "one-node" && nodes == 1);
+        self.promises.split_whitespace().any(fits)
     }
 }
 
@@ -115,8 +114,14 @@ impl Section {
         }
     }
 
+    /// Returns the result on three nodes.
     pub(super) fn expected(&self, behavior: Behavior, promise: Option<&str>) -> Expected<'_> {
-        let rule = self.rules.iter().find(|rule| rule.behaviors.contains(&behavior) && rule.covers(promise));
+        self.expected_on(3, behavior, promise)
+    }
+
+    pub(super) fn expected_on(&self, nodes: u32, behavior: Behavior, promise: Option<&str>) -> Expected<'_> {
+        let rule =
+            self.rules.iter().find(|rule| rule.behaviors.contains(&behavior) && rule.covers(promise, nodes));
         rule.map_or(Expected::Missing, |rule| Expected::of(&rule.result))
     }
 }

@@ -380,8 +380,7 @@ impl Phases<'_> {
                 && !self.interrupt.is_raised()
                 && let Some((dequeues, limit)) = super::redeliveries::dequeues(self.plan, self.recorder)
             {
-                self.progress
-                    .println("elements are missing; waiting for redeliveries (--recovery-limit)");
+                self.progress.println("elements are missing; waiting for redeliveries (--recovery-limit)");
                 let mut dequeues = self.rate().apply(dequeues, self.recorder.now(), limit);
                 load.run(&mut dequeues, None, self.interrupt).await?;
             }

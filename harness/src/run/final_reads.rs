@@ -33,12 +33,13 @@ const AGREEMENT_DIVISOR: u32 = 4;
 /// Shorter waits are not reported.
 const ANNOUNCE_AFTER: Duration = Duration::from_secs(1);
 /// The anomalies that a node shows while it catches up.
-const SIGNS_OF_LAG: [&str; 7] = [
+const SIGNS_OF_LAG: [&str; 8] = [
     "lost",
     "diverged",
     "stuck-transaction",
     "below-lower-bound",
     "wrong-total",
+    "wrong-final-balance",
     "nil-balance",
     "negative-value",
 ];
@@ -54,10 +55,10 @@ enum Stake {
 /// Returns `None` for a checker that does not judge the last read of each node.
 fn stake(checker: &dyn Checker) -> Option<Stake> {
     match checker.name().trim_start_matches("per-key-") {
-        "set" | "set-full" | "monotonic" | "durability" | "convergence" | "commit-termination" => {
+        "set" | "set-full" | "monotonic" | "durability" | "convergence" | "commit-termination" | "bank" => {
             Some(Stake::Verdict)
         }
-        "counter" | "bank" if checker.needs_the_end() => Some(Stake::Verdict),
+        "counter" if checker.needs_the_end() => Some(Stake::Verdict),
         "set-full-per-element" | "set-full-linearizable" => Some(Stake::Name),
         _ => None,
     }

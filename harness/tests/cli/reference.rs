@@ -59,20 +59,37 @@ fn is_long_enough(ended: &Ended, behavior: &str) -> bool {
     served >= needed || ended.status.code() == Some(1)
 }
 
+fn run_long_enough(behavior: &str, workload: &str) -> Ended {
+    let mut runs = [2, 6, 18].into_iter().map(|seconds| run_for(seconds, behavior, workload));
+    runs.find(|ended| is_long_enough(ended, behavior)).expect(behavior)
+}
+
 #[test]
 fn real_processes_behind_a_client_program_get_the_same_verdicts() {
     std::thread::scope(|scope| {
         for cases in CASES.chunks(5) {
             scope.spawn(move || {
                 for (behavior, workload, expected) in cases {
-                    let mut runs = [2, 6, 18].into_iter().map(|seconds| run_for(seconds, behavior, workload));
-                    let ended = runs.find(|ended| is_long_enough(ended, behavior)).expect(behavior);
-                    let ended = ended.with_code(expected.unwrap_or(1));
+                    let ended = run_long_enough(behavior, workload).with_code(expected.unwrap_or(1));
                     assert_eq!(anomaly(&ended), expected.err().unwrap_or_default(), "{behavior}");
                 }
             });
         }
     });
+}
+
+/// Only a client program can send the deletes of a workload file.
+#[test]
+fn repeated_values_and_deletes_keep_read_your_writes() {
+    let dir = TestDir::new();
+    let file = dir.file(
+        "deletes.toml",
+        "extends = { workload = 'register', cas = false, promise = 'read-your-writes' }\n\
+         load = [{ inherit = true }, { f = 'write', value = ['k', '$value'], weight = 2 },\n\
+         { f = 'write', value = ['k', '$null'] }, { f = 'read', value = ['k', '$null'], weight = 3 }]\n\
+         [values]\nvalue = { range = [1, 3] }\n",
+    );
+    run_long_enough("correct", &file).with_code(0);
 }
 
 #[test]

@@ -54,6 +54,7 @@ const TITLES: &[(&str, &str)] = &[
     ("wrong-total", "Account balances do not add up"),
     ("negative-value", "Overdrawn account"),
     ("nil-balance", "Missing account balance"),
+    ("wrong-final-balance", "Final balance does not match the transfers"),
     ("unexplained-balance", "Balance does not match the transfers"),
     // Locks and leaders.
     ("two-holders", "Two clients held the same lock"),
