@@ -15,7 +15,7 @@ use crate::interrupt::Interrupt;
 use crate::search::sample;
 use crate::search::scenario::Scenario;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) struct Setup {
     pub(super) nodes: u32,
     /// `None` is the default.
@@ -30,7 +30,7 @@ pub(super) struct Verdict {
 }
 
 impl Verdict {
-    fn of(results: &RunResults) -> Self {
+    pub(super) fn of(results: &RunResults) -> Self {
         Verdict { exit_code: results.exit_code, anomalies: SuiteRun::from(results).anomalies }
     }
 }
@@ -41,14 +41,14 @@ impl fmt::Display for Verdict {
     }
 }
 
+/// A finished run.
 pub(super) struct Judged {
     /// Repeats the run.
     pub(super) command: String,
-    pub(super) result: Verdict,
-    pub(super) reason: String,
-    /// Names a way of checking that gives another result.
-    pub(super) disagreement: Option<String>,
+    pub(super) results: RunResults,
     history: Arc<History>,
+    /// The name of the workload, followed by its options.
+    workload: Vec<String>,
 }
 
 /// A way to check a run again.
@@ -63,22 +63,23 @@ pub(super) enum Way {
 }
 
 impl Judged {
-    /// Simulates a run of about 150 operations. It is longer if the store or the workload `waits`.
+    /// Simulates a run of about 150 operations, with the time limits that the behavior `timed` needs.
     pub(super) fn of(
         (section, promise): (&Section, Option<&str>),
         behavior: Behavior,
-        waits: bool,
+        timed: Behavior,
         Setup { nodes, rate, odd_node }: Setup,
-        way: Way,
     ) -> Self {
         let mut workload: Vec<String> = section.heading.split(' ').map(str::to_owned).collect();
         if workload[0].ends_with(".toml") {
             workload[0] = format!("{DIR}/{}", workload[0]);
         }
         workload.extend(promise.map(|promise| format!("--opt=promise={promise}")));
+        let waits = section.heading.contains("lock")
+            || matches!(timed, Behavior::NoIsolation | Behavior::LateRequests);
         let time_limit = if waits || rate == Some(100) { "1500ms" } else { "150ms" };
         // Only an awkward store has something to wait for.
-        let recovery_limit = if behavior.is_broken() || behavior == Behavior::Correct { "1s" } else { "15s" };
+        let recovery_limit = if timed.is_broken() || timed == Behavior::Correct { "1s" } else { "15s" };
         let flags = format!(
             "reference --backend simulated --faults none --opt behavior={} --opt odd-node=n{odd_node} -n {nodes} -c 6 \
              -t {time_limit} --op-timeout 400ms --recovery-limit {recovery_limit} --seed {}{} -w",
@@ -93,45 +94,37 @@ impl Judged {
             Scenario::parse(&words).unwrap().plan().unwrap_or_else(|error| panic!("{command}: {error}"));
         let (history, _, trouble) = sample::record(&plan, &Interrupt::default()).unwrap();
         let history = Arc::new(history);
-        let results = sample::judge(&plan, &history, trouble);
-        let result = Verdict::of(&results);
-        let disagreement = match check_again(way, &history, &results, &workload) {
-            Ok(again) if Verdict::of(&again) == result => None,
-            Ok(again) => Some(format!("{way:?} gives {}: {}", Verdict::of(&again), again.reason)),
-            Err(error) => Some(format!("{way:?} is refused: {error}")),
-        };
-        Judged { command, disagreement, result, reason: results.reason, history }
+        Judged { command, results: sample::judge(&plan, &history, trouble), history, workload }
     }
 
     pub(super) fn operations(&self) -> impl Iterator<Item = Event> {
         self.history.events().filter(|event| !event.process.is_nemesis()).map(|event| event.to_event())
     }
-}
 
-/// Stores a run, and checks it. `workload` is its name, followed by its options.
-fn check_again(
-    way: Way,
-    history: &History,
-    results: &RunResults,
-    workload: &[String],
-) -> Result<RunResults, Box<dyn std::error::Error>> {
-    let (dir, mut lines) = (tempfile::tempdir()?, Vec::new());
-    for (index, event) in history.events().enumerate() {
-        jsonl::write_event(&mut lines, index as u64, &event.to_event())?;
+    /// Stores the run and checks it, under another `promise` if one is given.
+    pub(super) fn check(
+        &self,
+        way: Way,
+        promise: Option<&str>,
+    ) -> Result<RunResults, Box<dyn std::error::Error>> {
+        let (dir, mut lines) = (tempfile::tempdir()?, Vec::new());
+        for (index, event) in self.history.events().enumerate() {
+            jsonl::write_event(&mut lines, index as u64, &event.to_event())?;
+        }
+        let path = dir.path().join(if matches!(way, Way::File) { "copy.jsonl" } else { file::HISTORY });
+        std::fs::write(&path, lines)?;
+        let (path, workload) = match way {
+            Way::Run => (dir.path(), &[][..]),
+            Way::RunWithWorkload => (dir.path(), &self.workload[..1]),
+            Way::File => (path.as_path(), &self.workload[..]),
+        };
+        if path.is_dir() {
+            std::fs::write(path.join(file::PLAN), self.results.plan.to_string())?;
+            std::fs::write(path.join(file::RESULTS), serde_json::to_string(&self.results)?)?;
+        }
+        let mut words = vec![path.display().to_string()];
+        words.extend(workload.first().map(|_| "-w".to_owned()).into_iter().chain(workload.iter().cloned()));
+        words.extend(promise.map(|promise| format!("--opt=promise={promise}")));
+        results_of(&words)
     }
-    let path = dir.path().join(if matches!(way, Way::File) { "copy.jsonl" } else { file::HISTORY });
-    std::fs::write(&path, lines)?;
-    let (path, workload) = match way {
-        Way::Run => (dir.path(), &[][..]),
-        Way::RunWithWorkload => (dir.path(), &workload[..1]),
-        Way::File => (path.as_path(), workload),
-    };
-    if path.is_dir() {
-        std::fs::write(path.join(file::PLAN), results.plan.to_string())?;
-        std::fs::write(path.join(file::RESULTS), serde_json::to_string(results)?)?;
-    }
-    let flag = workload.first().map(|_| "-w".to_owned());
-    let words: Vec<_> =
-        [path.display().to_string()].into_iter().chain(flag).chain(workload.iter().cloned()).collect();
-    results_of(&words)
 }

@@ -16,7 +16,7 @@ use std::sync::Mutex;
 
 use workloads::reference::Behavior;
 
-use judge::{Judged, Setup, Way};
+use judge::{Judged, Setup, Verdict, Way};
 use table::{Expected, Section};
 
 /// Each rate on one and on three nodes. Each of three nodes is the odd one once, so that its final read is once the
@@ -59,44 +59,66 @@ fn cells(sections: &[Section]) -> Vec<Cell<'_>> {
 }
 
 impl Cell<'_> {
-    /// Returns the runs that test this cell, each with the way in which it is checked again.
-    fn runs(&self) -> Vec<(Setup, Way)> {
-        let setups = SETUPS.into_iter().filter(|setup| setup.nodes > 1 || !self.behavior.needs_replicas());
-        let turn = self.rank + self.behavior as usize;
-        let way = |at: usize| WAYS[at % WAYS.len()];
+    fn turn(&self) -> usize {
+        self.rank + self.behavior as usize
+    }
+
+    /// Returns whether the cell is tested on a run under the default promise. The weaker isolation levels have the
+    /// same operations as that, and differ only in how long they wait for a replica.
+    fn shares_run(&self) -> bool {
+        let has_own_run = matches!(self.behavior, Behavior::Correct | Behavior::LaggingReplica);
+        self.section.has_levels() && self.rank > 0 && !has_own_run
+    }
+
+    /// Returns the setups that test this cell. The weaker isolation levels take turns at the rates.
+    fn setups(&self) -> &'static [Setup] {
         match self.expected {
-            Expected::Unaffected if self.rank > 0 => Vec::new(),
-            Expected::Unaffected => vec![(SETUPS[0], way(turn))],
-            // The weaker isolation levels share their operations with the default, and take turns at the rates.
-            _ if self.section.has_levels() && self.rank > 0 => vec![(SETUPS[turn % 3], way(turn / 3))],
-            _ => setups.enumerate().map(|(at, setup)| (setup, way(turn + at + at / 3))).collect(),
+            Expected::Unaffected if self.rank > 0 => &[],
+            Expected::Unaffected => &SETUPS[..1],
+            _ if self.section.has_levels() && self.rank > 0 => std::slice::from_ref(&SETUPS[self.turn() % 3]),
+            _ if self.behavior.needs_replicas() => &SETUPS[..3],
+            _ => &SETUPS,
         }
     }
 
-    /// Returns how a run departs from the table.
-    fn mismatch(&self, setup: Setup, way: Way) -> Option<String> {
-        let waits = self.section.heading.contains("lock")
-            || matches!(self.behavior, Behavior::NoIsolation | Behavior::LateRequests);
-        let run = |behavior| Judged::of((self.section, self.promise), behavior, waits, setup, way);
-        let judged = run(self.behavior);
-        let problem = match self.section.expected_on(setup.nodes, self.behavior, self.promise) {
-            _ if judged.disagreement.is_some() => judged.disagreement.clone(),
-            Expected::Missing => Some("the table has no such cell".to_owned()),
-            Expected::Unaffected => {
-                let is_same = run(Behavior::Correct).operations().eq(judged.operations());
-                (!is_same).then(|| "the behavior affects the workload".to_owned())
+    /// Returns how the results of checking a run in some way depart from the table.
+    fn mismatch(&self, setup: Setup, run: &Judged, way: Way) -> Option<String> {
+        let checked = run.check(way, self.promise.filter(|_| self.shares_run()));
+        let results = checked.as_ref().ok().filter(|_| self.shares_run()).unwrap_or(&run.results);
+        let verdict = Verdict::of(results);
+        let problem = match (&checked, self.section.expected_on(setup.nodes, self.behavior, self.promise)) {
+            (Err(error), _) => format!("{way:?} is refused: {error}"),
+            (Ok(again), _) if Verdict::of(again) != verdict => format!("{way:?} gives {}", again.reason),
+            (_, Expected::Unaffected) => {
+                let correct =
+                    Judged::of((self.section, self.promise), Behavior::Correct, self.behavior, setup);
+                (!correct.operations().eq(run.operations()))
+                    .then(|| "the behavior affects the workload".to_owned())?
             }
-            expected => (!expected.matches(&judged.result)).then(|| format!("expected {expected:?}")),
-        }?;
-        let (heading, promise) = (&self.section.heading, self.promise.unwrap_or("*"));
+            (_, expected) => (!expected.matches(&verdict)).then(|| format!("expected {expected:?}"))?,
+        };
+        let (heading, behavior, promise) =
+            (&self.section.heading, self.behavior.name(), self.promise.unwrap_or("*"));
         Some(format!(
-            "{heading} | {} | {promise} | {} | {problem} | {} | {}",
-            self.behavior.name(),
-            judged.result,
-            judged.reason,
-            judged.command
+            "{heading} | {behavior} | {promise} | {verdict} | {problem} | {} | {}",
+            results.reason, run.command
         ))
     }
+}
+
+/// Performs a run of a cell, and tests the cells that share it too. Each way of checking has two of the six setups.
+fn mismatches(cell: &Cell<'_>, at: usize, all: &[Cell<'_>]) -> Vec<String> {
+    let setup = cell.setups()[at];
+    let run = Judged::of((cell.section, cell.promise), cell.behavior, cell.behavior, setup);
+    let is_sharing = |other: &&Cell<'_>| {
+        cell.rank == 0
+            && std::ptr::eq(other.section, cell.section)
+            && other.behavior == cell.behavior
+            && other.shares_run()
+            && other.setups() == [setup]
+    };
+    let tested = std::iter::once(cell).chain(all.iter().filter(is_sharing));
+    tested.filter_map(|cell| cell.mismatch(setup, &run, WAYS[(cell.turn() / 3 + at + at / 3) % 3])).collect()
 }
 
 #[test]
@@ -105,30 +127,24 @@ fn every_workload_judges_every_reference_store_as_the_table_says() {
     let only = std::env::var("STORMGLASS_TABLE").unwrap_or_default();
     sections.retain(|section| section.heading.starts_with(&only));
     let cells = cells(&sections);
-    let runs: Vec<_> =
-        cells.iter().flat_map(|cell| cell.runs().into_iter().map(move |run| (cell, run))).collect();
-    println!("{} sections, {} cells, {} runs", sections.len(), cells.len(), runs.len());
-    let (left, mismatches) = (Mutex::new(runs.iter()), Mutex::new(Vec::new()));
+    let own = cells.iter().filter(|cell| !cell.shares_run());
+    let runs: Vec<_> = own.flat_map(|cell| (0..cell.setups().len()).map(move |at| (cell, at))).collect();
+    let verdicts: usize = cells.iter().map(|cell| cell.setups().len()).sum();
+    println!("{} cells, {} runs, {verdicts} verdicts", cells.len(), runs.len());
+    let (left, found) = (Mutex::new(runs.iter()), Mutex::new(Vec::new()));
     let next = || left.lock().unwrap().next();
     std::thread::scope(|scope| {
         for _ in 0..std::thread::available_parallelism().map_or(2, usize::from) {
             scope.spawn(|| {
-                let found: Vec<_> = std::iter::from_fn(next)
-                    .filter_map(|(cell, (setup, way))| cell.mismatch(*setup, *way))
-                    .collect();
-                mismatches.lock().unwrap().extend(found);
+                let own = std::iter::from_fn(next).flat_map(|(cell, at)| mismatches(cell, *at, &cells));
+                let own: Vec<_> = own.collect();
+                found.lock().unwrap().extend(own);
             });
         }
     });
-    let mut mismatches = mismatches.into_inner().unwrap();
-    mismatches.sort();
-    assert!(
-        mismatches.is_empty(),
-        "{} of {} runs differ:\n{}",
-        mismatches.len(),
-        runs.len(),
-        mismatches.join("\n")
-    );
+    let mut found = found.into_inner().unwrap();
+    found.sort();
+    assert!(found.is_empty(), "{} of {verdicts} verdicts differ:\n{}", found.len(), found.join("\n"));
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn detections() -> String {
         };
         let (detects, passes) = (
             list(|it| matches!(it, Expected::Invalid(_))),
-            list(|it| matches!(it, Expected::Valid | Expected::ByChance(_))),
+            list(|it| matches!(it, Expected::Valid | Expected::ByChance(..))),
         );
         text += &format!("| `{}` | {detects} | {passes} |\n", section.heading);
     }

@@ -40,8 +40,8 @@ pub(super) enum Expected<'a> {
     NotRecovered,
     /// One of these anomalies, which are separated by ` or `.
     Invalid(&'a str),
-    /// Such an anomaly if the operations happen to reveal it, and otherwise `valid`.
-    ByChance(&'a str),
+    /// Such an anomaly if the operations happen to reveal it, and otherwise this exit code.
+    ByChance(&'a str, u8),
 }
 
 impl<'a> Expected<'a> {
@@ -51,9 +51,11 @@ impl<'a> Expected<'a> {
             "valid" => Expected::Valid,
             "unknown" => Expected::Unknown,
             "not-recovered" => Expected::NotRecovered,
-            anomalies => {
-                anomalies.strip_suffix(" or valid").map_or(Expected::Invalid(anomalies), Expected::ByChance)
-            }
+            _ => match result.rsplit_once(" or ") {
+                Some((anomalies, "valid")) => Expected::ByChance(anomalies, exit_code::VALID),
+                Some((anomalies, "unknown")) => Expected::ByChance(anomalies, exit_code::UNKNOWN),
+                _ => Expected::Invalid(result),
+            },
         }
     }
 
@@ -63,8 +65,8 @@ impl<'a> Expected<'a> {
             Expected::Valid => *exit_code == exit_code::VALID,
             Expected::Unknown => *exit_code == exit_code::UNKNOWN,
             Expected::NotRecovered => *exit_code == exit_code::NOT_RECOVERED,
-            Expected::ByChance(_) if *exit_code == exit_code::VALID => true,
-            Expected::Invalid(names) | Expected::ByChance(names) => {
+            Expected::ByChance(_, otherwise) if *exit_code == otherwise => true,
+            Expected::Invalid(names) | Expected::ByChance(names, _) => {
                 *exit_code == exit_code::INVALID
                     && names.split(" or ").any(|name| anomalies.iter().any(|it| it == name))
             }
@@ -84,7 +86,7 @@ impl Rule {
         let is_surprising = |behavior: &Behavior| match Expected::of(result) {
             Expected::Valid => behavior.is_broken(),
             Expected::Invalid(_) | Expected::NotRecovered => !behavior.is_broken(),
-            Expected::Unknown | Expected::ByChance(_) => true,
+            Expected::Unknown | Expected::ByChance(..) => true,
             Expected::Missing | Expected::Unaffected => false,
         };
         assert!(
