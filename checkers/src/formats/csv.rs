@@ -42,6 +42,7 @@ use std::io::BufRead;
 use super::FormatError;
 use super::charset::BYTE_ORDER_MARK;
 use super::events::{Events, Fields, ProcessField};
+use super::outcome::{MOVE_ANSWER, answers_with_data, is_status};
 use super::source::{MAX_EVENT_BYTES, Source};
 use super::timestamp::{Timestamp, Unit};
 use super::words::{self, is_null};
@@ -52,6 +53,7 @@ use crate::history::{History, Lines};
 use crate::text::shortened;
 
 mod cells;
+mod data;
 mod outcomes;
 mod processes;
 mod values;
@@ -79,14 +81,14 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
         let mut unfinished = None;
         match cells(line, table.separator) {
             row if table.is_comment(line, row.as_ref().map_or(0, Vec::len)) => {}
-            Ok(row) => table.row(&row, first_line)?,
+            Ok(row) => table.accept(&row, first_line)?,
             Err((_, reason)) if reason == OPEN_QUOTE => unfinished = Some(line.to_vec()),
             Err(error) => return Err(syntax(first_line, error)),
         }
         source.consume(length);
         if let Some(mut text) = unfinished {
             read_to_closing_quote(&mut source, &mut text, &mut line_number)?;
-            table.row(
+            table.accept(
                 &cells(&text, table.separator).map_err(|error| syntax(first_line, error))?,
                 first_line,
             )?;
@@ -204,6 +206,8 @@ struct Table {
     operations: bool,
     events: Events,
     rows: Vec<Row>,
+    /// Lines and their cells, kept until all written values are known if there is a result column.
+    waiting: Vec<(usize, Vec<Cell<'static>>)>,
     /// The unit of `start` and `end`: seconds if any value has a fraction.
     unit: Unit,
     /// The next process number to assign if there is no process column.
@@ -270,6 +274,7 @@ impl Table {
             operations,
             events,
             rows: Vec::new(),
+            waiting: Vec::new(),
             unit: Unit::Nanoseconds,
             next_synthetic: 0,
         })
@@ -286,6 +291,20 @@ impl Table {
             true => spaced && !free_text,
             false => spaced || (line.starts_with(b"#") && (cells == 1 || !free_text)),
         }
+    }
+
+    fn accept(&mut self, cells: &[Cell], line: usize) -> Result<(), FormatError> {
+        if !self.outcomes.has_result() {
+            return self.row(cells, line);
+        }
+        let text =
+            |of: Column| self.columns.iter().zip(cells).find(|it| *it.0 == of).map_or("", |it| &*it.1.1);
+        let f = words::function(text(Column::F).trim_start_matches(':'));
+        if (f == "txn" || !answers_with_data(f)) && !text(Column::Process).ends_with("nemesis") {
+            self.outcomes.written.note(text(Column::Value));
+        }
+        self.waiting.push((line, cells.iter().map(|(at, text)| (*at, text.to_string().into())).collect()));
+        Ok(())
     }
 
     fn row(&mut self, cells: &[Cell], line: usize) -> Result<(), FormatError> {
@@ -352,6 +371,12 @@ impl Table {
         let mut unused = answer;
         if let Some(position) = unused.take_if(|_| row.value.is_empty()) {
             row.answer = Some(values::parse(&cells[position].1)?);
+        }
+        // Here the `value` of a read may be its argument.
+        let differs = |text: &str| text != value && !is_status(text);
+        let is_ok = self.operations && row.event_type == Some(EventType::Ok);
+        if is_ok && answers_with_data(&row.f) && unused.is_some_and(|at| differs(&cells[at].1)) {
+            return Err(format!("this `{}` has a value and another result; {MOVE_ANSWER}", row.f));
         }
         // What was used is neither reported as ignored nor compared with the type.
         let is_used =
@@ -503,6 +528,9 @@ impl Table {
     }
 
     fn finish(mut self) -> Result<History, FormatError> {
+        for (line, cells) in std::mem::take(&mut self.waiting) {
+            self.row(&cells, line)?;
+        }
         let rows = std::mem::take(&mut self.rows);
         // Invocations sort first on a tie, so operations that touch are concurrent.
         let mut order: Vec<(Timestamp, bool, usize)> = Vec::with_capacity(rows.len() * 2);

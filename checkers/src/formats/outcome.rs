@@ -55,6 +55,12 @@ const ANSWERING: &[&str] = &[
     "size",
 ];
 
+/// Errors of a read which say that its key has no value.
+const ABSENT: &[&str] = &["notfound", "404notfound", "errnotfound", "notfounderror", "redisnil"];
+const KEY_ABSENT: &[&str] = &["keynotfound", "nosuchkey", "keydoesnotexist"];
+
+pub(super) const MOVE_ANSWER: &str = "the checkers take the answer from `value`, so put it there";
+
 /// What a field reports, judging by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
@@ -101,7 +107,7 @@ impl Role {
         let (word, code) = (word.as_str(), text.parse::<f64>().ok());
         match self {
             _ if matches!(word, "" | "nil" | "none" | "-") || is_null(text) => Report::Nothing,
-            _ if SUCCEEDED.contains(&word) => Report::Succeeded,
+            _ if SUCCEEDED.contains(&word) || word == "200 ok" => Report::Succeeded,
             Role::Error if matches!(word, "false" | "no" | "[]" | "{}") || code == Some(0.0) => {
                 Report::Nothing
             }
@@ -161,13 +167,14 @@ pub(super) fn verify(history: &mut History) -> Result<(), FormatError> {
                 Report::Nothing | Report::Succeeded => continue,
                 Report::Other if role != Role::Result || !answers_with_data(event.f) => continue,
                 _ if role == Role::Result && has_answer(event, &text) => continue,
-                // A list or a map beside a value that holds the answer is only a detail.
+                // Beside values that hold the answers, such a field is only a detail.
                 Report::Other
-                    if !is_scalar && *values_have_answers.get_or_insert_with(|| answers(history)) =>
+                    if (!is_scalar || is_status(&text) || adds_to_request(history, position))
+                        && *values_have_answers.get_or_insert_with(|| answers(history)) =>
                 {
                     continue;
                 }
-                Report::Other => "the checkers take the answer from `value`, so put it there",
+                Report::Other => MOVE_ANSWER,
                 // Clients also note harmless errors, such as a key that was not found.
                 Report::Unsure if role == Role::Error && text != "true" && !mentions(&text, NOT_SERVED) => {
                     first_error.get_or_insert(position);
@@ -197,12 +204,27 @@ pub(super) fn answers_with_data(f: &str) -> bool {
     ANSWERING.contains(&f)
 }
 
+/// Whether `text` says that the key of a read has no value.
+pub(super) fn says_absent(text: &str) -> bool {
+    ABSENT.contains(&&*letters(text)) || mentions(text, KEY_ABSENT)
+}
+
+/// Whether `text` says that something is absent. That may also be a host or a table.
+pub(super) fn may_say_absent(text: &str) -> bool {
+    says_absent(text) || mentions(text, &["notfound", "notexist"])
+}
+
+/// Whether `text` can be the status of a successful read.
+pub(super) fn is_status(text: &str) -> bool {
+    matches!(text, "true" | "false" | "200" | "204" | "404") || says_absent(text)
+}
+
 /// Returns the letters and digits of `text` in lower case, so that `timed-out` equals `TimedOut`.
 fn letters(text: &str) -> String {
     text.chars().filter(|c| c.is_alphanumeric()).map(|c| c.to_ascii_lowercase()).collect()
 }
 
-fn mentions(text: &str, parts: &[&str]) -> bool {
+pub(super) fn mentions(text: &str, parts: &[&str]) -> bool {
     let letters = letters(text);
     parts.iter().any(|part| letters.contains(part))
 }
@@ -211,6 +233,12 @@ fn mentions(text: &str, parts: &[&str]) -> bool {
 fn has_answer(event: EventRef<'_>, text: &str) -> bool {
     let mut values = std::iter::once(event.value).chain(event.value.as_pair().map(|(_, value)| value));
     values.any(|value| value.as_str() == Some(text) || value.to_string() == text)
+}
+
+/// Whether the completion at `position` has a value that its invocation lacks.
+fn adds_to_request(history: &History, position: usize) -> bool {
+    let value = history.event(position).value;
+    !value.is_nil() && history.partner(position).is_some_and(|call| history.brief(call).value != value)
 }
 
 /// Whether the value of any successful operation says more than its request.

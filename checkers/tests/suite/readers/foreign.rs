@@ -324,3 +324,61 @@ fn a_field_that_contradicts_an_ok_is_refused_in_every_format() {
         "rename it to `key`",
     );
 }
+
+/// Returns the last event of a table whose last column is `column`.
+fn last_event(column: &str, rows: &str) -> String {
+    events(&format!("process,op,value,start,end,{column}\n{rows}")).pop().unwrap()
+}
+
+#[test]
+fn a_result_that_was_written_is_an_answer() {
+    for word in ["closed", "conflict", "done", "pending", "none", "not found"] {
+        for rows in [
+            format!("0,write,{word},1,2,ok\n0,read,,3,4,{word}"),
+            format!("0,read,,3,4,{word}\n0,write,{word},1,2,ok"),
+            format!("0,cas,\"[1,\"\"{word}\"\"]\",1,2,ok\n0,read,,3,4,{word}"),
+            format!("0,read,{word},3,4,{word}"),
+            format!("0,write,{word},1,2,{word}"),
+        ] {
+            let last = last_event("result", &rows);
+            assert!(last.starts_with("0 ok ") && last.ends_with(&format!("\"{word}\"")), "{rows}: {last}");
+        }
+    }
+    assert_eq!(last_event("result", "0,write,open,1,2,ok\n0,read,,3,4,timeout"), "0 info read null");
+    for rows in [
+        "write,closed,1,2,ok\nwrite,open,3,4,closed",
+        "write,open,1,2,ok\nwrite,conflict,3,4,conflict",
+        "write,open,1,2,ok\nread,,3,4,closed",
+    ] {
+        assert_refused(&format!("op,value,start,end,result\n{rows}"), "add a column `type`");
+    }
+}
+
+#[test]
+fn a_read_that_finds_no_key_succeeds() {
+    for column in ["error", "status", "result"] {
+        for text in ["key not found", "Not Found", "NoSuchKey"] {
+            assert_eq!(last_event(column, &format!("0,read,,1,2,{text}")), "0 ok read null");
+        }
+        assert_refused(&format!("op,value,start,end,{column}\nread,,1,2,host not found"), "does not say");
+    }
+    assert_eq!(last_event("error", "0,write,1,1,2,key not found"), "0 info write 1");
+    assert_refused("op,value,start,end,error\nread,0,1,2,key not found", "does not say");
+    assert_refused("op,value,start,end,status,error\nread,,1,2,500,key not found", "does not say");
+}
+
+#[test]
+fn a_result_beside_the_answer_is_a_detail() {
+    let read = |request: &str, answer: &str, result: &str| {
+        format!(
+            "{{:process 0 :type :invoke :f :read :value {request}}}\n\
+             {{:process 0 :type :ok :f :read :value {answer} :result {result}}}\n"
+        )
+    };
+    for result in ["\"200 OK\"", "200", "true"] {
+        assert_eq!(events(&(read("nil", "1", result) + &read("nil", "nil", result))).len(), 4);
+    }
+    assert_eq!(events(&read("nil", "1", "\"cached\"")).len(), 2);
+    assert_refused(&read("1", "1", "200"), "take the answer from");
+    assert_refused(&(read("nil", "1", "1") + &read("nil", "nil", "5")), "take the answer from");
+}
