@@ -14,9 +14,10 @@
 //! then `unknown`. The verdict is also `unknown` if a node has no final read.
 //!
 //! Agreement alone proves little, because a store that forgets everything agrees. If every update is a
-//! `write`, a final value, or each of a list of concurrent values, must come from a write that did not fail:
-//! otherwise it is an **unwritten-value** or an **aborted-read**. Any of those writes may win. If all nodes are
-//! empty although an update was acknowledged and none can have removed anything, the updates are **lost**.
+//! `write`, `put`, `set` or `cas`, a final value, or each of a list of concurrent values, must come from one that
+//! did not fail: otherwise it is an **unwritten-value** or an **aborted-read**. Any of them may win. If all nodes
+//! are empty or have the initial value, although an update was acknowledged and none can have removed anything or
+//! restored that value, the updates are **lost**.
 //!
 //! Order is ignored in maps and EDN sets, and in lists if [`Convergence::unordered`] is set.
 
@@ -186,6 +187,11 @@ impl Convergence {
                 .then(|| "fewer than two nodes were read after the last update".to_owned())
                 .or(doubt)
                 .or_else(|| silent.map(|node| format!("{node} was not read after the last update")))
+                .or_else(|| {
+                    let agreed = content(answer(reads.first()?));
+                    let read = finals.unread.iter().find(|read| content(answer(read)) != agreed)?;
+                    Some(read.doubt(history, "differs from that of another replica"))
+                })
                 .or_else(|| finals.unanswered.clone())
                 .or_else(|| (!has_acknowledged_update(history)).then(|| NOT_UPDATED.to_owned()));
             valid_unless(ALGORITHM, reason)

@@ -148,6 +148,9 @@ impl Durability {
                 }),
             }
         }
+        if let Some(read) = finals.unread.iter().find(|read| barrier(read).is_some() && !acceptable(read)) {
+            doubt.get_or_insert_with(|| read.doubt(history, "returned an old value"));
+        }
         let result = findings.conclude(ALGORITHM, || {
             let is_untested = finals.reads.iter().all(|read| barrier(read).is_none());
             let reason = is_untested.then(|| "no write was acknowledged before the final read".to_owned());

@@ -10,6 +10,9 @@
 //! A replica's last read is *early* if the replica may have caught up unseen: a later attempt failed, or its
 //! node was not read in the last round or after the pause. What only an early read lacks makes the verdict
 //! `unknown`. If no read qualifies, the last one invoked and those that overlap it are taken as early.
+//!
+//! Outside runs, a replica is *unread* if it has only older reads, and it is a named node or its final read
+//! failed. If its last read was stale, the verdict is `unknown`. A run reports silent nodes itself.
 
 mod holdings;
 mod last_round;
@@ -95,6 +98,8 @@ impl FinalRead {
 pub(super) struct FinalReads {
     /// In the order of their invocations.
     pub(super) reads: Vec<FinalRead>,
+    /// The last successful read of each unread replica. It proves no anomaly.
+    pub(super) unread: Vec<FinalRead>,
     /// Which node gave no final read, if a run recorded that.
     pub(super) unanswered: Option<String>,
 }
@@ -131,8 +136,12 @@ impl FinalReads {
             }
         };
         let mut last: BTreeMap<_, FinalRead> = BTreeMap::new();
+        let mut failed = BTreeSet::new();
         for attempt in attempts().filter(|it| it.call >= floor && (!has_flags || is_flagged(it))) {
             let node = node_of(&attempt);
+            if attempt.status() != OpStatus::Ok && attempt.call >= start {
+                failed.extend(attempt.process().number());
+            }
             let replica = (node.clone(), (node.is_none() || marks.is_some()).then(|| attempt.process()));
             match FinalRead::of(&attempt, node, attempt.call < start) {
                 Some(read) => drop(last.insert(replica, read)),
@@ -145,7 +154,27 @@ impl FinalReads {
             reads.iter().filter(|read| read.call >= start).filter_map(|read| read.node.clone()).collect();
         // A process that stopped reading need not stand for a replica of its own.
         reads.retain(|read| read.call >= start || read.node.as_ref().is_some_and(|it| !in_time.contains(it)));
-        FinalReads { reads, unanswered: marks.and_then(|marks| marks.unanswered(history)) }
+        let is_run = history.nemesis().any(|(_, event)| event.f == "phase");
+        let unread = if is_run { Vec::new() } else { unread(history, &reads, &failed, node_of) };
+        FinalReads { reads, unread, unanswered: marks.and_then(|marks| marks.unanswered(history)) }
+    }
+
+    /// Returns the reason for `unknown` if an unread replica lacked an element. `known` has the position from
+    /// which each element existed and its number, and `numbers` lists the elements of a read.
+    pub(super) fn lagging(
+        &self,
+        history: &History,
+        known: impl Iterator<Item = (usize, usize)>,
+        mut numbers: impl FnMut(&FinalRead) -> BTreeSet<usize>,
+    ) -> Option<String> {
+        self.unread.first()?;
+        let mut known: Vec<(usize, usize)> = known.collect();
+        known.sort_unstable();
+        let read = self.unread.iter().find(|read| {
+            let held = numbers(read);
+            known.iter().take_while(|(at, _)| *at < read.call).any(|(_, number)| !held.contains(number))
+        })?;
+        Some(read.doubt(history, "lacks data that another replica has"))
     }
 
     /// Returns the end of a sentence about lost data. It says which replicas have the data, given the index of
@@ -174,6 +203,26 @@ impl FinalReads {
             ),
         }
     }
+}
+
+/// Returns the last successful read of each named node, and of each of the `failed` processes, that has none
+/// among the `finals`.
+fn unread(
+    history: &History,
+    finals: &[FinalRead],
+    failed: &BTreeSet<u32>,
+    node_of: impl Fn(&Operation<'_>) -> Option<String>,
+) -> Vec<FinalRead> {
+    let reads = history.operations().filter(|it| is_read(it.invocation.f.as_str()));
+    let reads = reads.filter_map(|it| FinalRead::of(&it, node_of(&it), true));
+    let mut last = BTreeMap::new();
+    for read in reads.filter(|read| read.node.is_some() || failed.contains(&read.process)) {
+        last.insert(read.replica(), read);
+    }
+    for read in finals {
+        last.remove(&read.replica());
+    }
+    last.into_values().collect()
 }
 
 fn listed(names: &BTreeSet<String>) -> String {

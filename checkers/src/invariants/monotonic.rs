@@ -346,6 +346,10 @@ impl Monotonic {
                 unproved += usize::from(!holdings.is_held(number));
             }
         }
+        let known = rows.iter().map(|row| row.answered as usize).zip(0..);
+        let lagging = finals.lagging(history, known, |read| {
+            rows_of(history, read).into_iter().flatten().filter_map(|row| numbering.find(row.value)).collect()
+        });
         let result = findings.conclude(ALGORITHM, || {
             let reason = if unproved > 0 {
                 Some(format!(
@@ -355,7 +359,7 @@ impl Monotonic {
             } else if length == 0 {
                 Some("the last read returned no rows, and no add succeeded".to_owned())
             } else {
-                losses.doubt.clone().or_else(|| finals.unanswered.clone())
+                losses.doubt.clone().or(lagging).or_else(|| finals.unanswered.clone())
             };
             valid_unless(ALGORITHM, reason)
         });

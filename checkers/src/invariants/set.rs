@@ -169,6 +169,11 @@ impl FinalSet {
                 )
             });
         }
+        let known = all.iter().map(|element| element.answered as usize).zip(0..);
+        let lagging = finals.lagging(history, known, |read| {
+            let elements = elements_read(history, read.ret).into_iter().flatten();
+            elements.filter_map(|value| numbering.find(value)).collect()
+        });
         let count =
             |belongs: &dyn Fn(&Element) -> bool| all.iter().filter(|element| belongs(element)).count();
         let ok = count(&|element| element.last_read != NONE && element.attempt != NONE);
@@ -193,7 +198,7 @@ impl FinalSet {
             } else if ok == 0 {
                 Some(format!("the final read contains none of {attempted} attempted elements"))
             } else {
-                losses.doubt.clone().or_else(|| finals.unanswered.clone())
+                losses.doubt.clone().or(lagging).or_else(|| finals.unanswered.clone())
             };
             valid_unless(ALGORITHM, reason)
         });

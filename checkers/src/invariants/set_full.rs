@@ -395,6 +395,12 @@ fn find_losses<'h, 'f>(
                 (read.call as u32, history.event(read.call).time);
         }
     }
+    let missed = elements.all.iter().filter(|element| element.missed());
+    let known: Vec<_> = missed.map(|element| (element.known as usize, element.number as usize)).collect();
+    let lagging = finals.lagging(history, known.into_iter(), |read| {
+        order::list(history, read.call as u32).map(|value| elements.index(value)).collect()
+    });
+    losses.doubt = losses.doubt.take().or(lagging);
     (holdings, losses)
 }
 

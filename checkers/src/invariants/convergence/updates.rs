@@ -3,10 +3,15 @@
 use crate::abbreviate::shorten;
 use crate::encoding::ValueRef;
 use crate::history::{History, OpStatus, Operation};
-use crate::initial::HINT;
+use crate::initial::{HINT, is_setup};
 use crate::invariants::final_reads::{FinalRead, FinalReads};
 use crate::invariants::findings::Findings;
 use crate::invariants::shape::Numbering;
+
+const WRITES: &[&str] = &["write", "w", "put", "set"];
+/// These add their argument to a number, or 1 if they have none.
+const COUNTS: &[&str] = &["add", "inc", "increment", "increment-and-get", "add-and-fetch", "fetch-and-add"];
+const INSERTS: &[&str] = &["append", "insert", "push", "enqueue"];
 
 /// What the updates of one object say about its final value.
 pub(super) struct Updates<'h> {
@@ -16,6 +21,12 @@ pub(super) struct Updates<'h> {
     pub(super) unanswered: usize,
     /// The invocation of the last acknowledged update.
     acknowledged: Option<usize>,
+    /// The invocation of the last acknowledged update that raised a number.
+    counted: Option<usize>,
+    /// Whether every update of a client adds an integer.
+    is_counter: bool,
+    /// The initial value, unless a client may have written it again.
+    initial: Option<ValueRef<'h>>,
     /// Whether an update may have left the object empty.
     may_remove: bool,
     /// Whether every update stores a single value as it is. A store may merge lists and maps.
@@ -42,6 +53,9 @@ impl<'h> Updates<'h> {
             count: 0,
             unanswered: 0,
             acknowledged: None,
+            counted: None,
+            is_counter: true,
+            initial: None,
             may_remove: false,
             is_register: true,
             first_write: None,
@@ -52,9 +66,16 @@ impl<'h> Updates<'h> {
 
     pub(super) fn add(&mut self, update: &Operation<'h>) {
         let (f, value, status) = (update.invocation.f.as_str(), update.invocation.value, update.status());
-        if f == "write" {
+        if matches!(f, "get" | "r") {
+            return;
+        }
+        let is_write = WRITES.contains(&f);
+        let stored = if f == "cas" { value.as_pair().map(|(_, new)| new) } else { is_write.then_some(value) };
+        if is_write {
             self.first_write.get_or_insert(update.call);
-            let number = self.written.number(value);
+        }
+        if let Some(stored) = stored {
+            let number = self.written.number(stored);
             self.failed.resize(self.written.len(), Some(update.call));
             self.failed[number] = self.failed[number].filter(|_| status == OpStatus::Fail);
         }
@@ -63,18 +84,50 @@ impl<'h> Updates<'h> {
         }
         self.count += 1;
         self.unanswered += usize::from(status == OpStatus::Info);
-        if status == OpStatus::Ok {
+        let amount = if value.is_nil() { Some(1) } else { value.as_int() }.filter(|_| COUNTS.contains(&f));
+        // Another answer to a cas may say that the comparison failed.
+        let is_applied = f != "cas" || update.completion.is_some_and(|(_, answer)| answer.value == value);
+        if status == OpStatus::Ok && is_applied {
             self.acknowledged = Some(update.call);
+            self.counted = amount.filter(|amount| *amount > 0).map(|_| update.call).or(self.counted);
         }
-        self.is_register &= f == "write" && is_single(value);
-        self.may_remove |= match f {
-            "write" => is_empty(value) || value.as_map().is_some(),
-            "add" | "increment" | "append" => value.as_int().is_some_and(|amount| amount < 0),
-            _ => true,
+        if is_setup(self.history, update.call) {
+            self.initial = stored;
+        } else {
+            self.initial = self.initial.filter(|initial| stored != Some(*initial));
+            self.is_counter &= amount.is_some();
+        }
+        self.is_register &= stored.is_some_and(is_single);
+        self.may_remove |= match stored {
+            // A map or a pair may delete a key.
+            Some(stored) => {
+                is_empty(stored)
+                    || stored.as_map().is_some()
+                    || stored.as_pair().is_some_and(|(_, value)| value.is_nil())
+            }
+            None if COUNTS.contains(&f) || INSERTS.contains(&f) => value.as_int().is_some_and(|it| it < 0),
+            None => true,
         };
     }
 
-    /// Reports the loss of all updates if `value`, on which the replicas agree, is that of a new object.
+    /// Returns the invocation of an acknowledged update after which the object cannot hold `value`.
+    fn lost_update(&self, value: ValueRef<'_>) -> Option<usize> {
+        let call = self.acknowledged.filter(|_| !self.may_remove)?;
+        let is_initial =
+            |value: ValueRef<'_>| self.initial.is_some_and(|it| it.as_bytes() == value.as_bytes());
+        if is_empty(value) {
+            Some(call)
+        } else if self.is_register {
+            let is_unchanged = value.as_list().map_or(is_initial(value), |mut values| values.all(is_initial));
+            (is_unchanged && !is_setup(self.history, call)).then_some(call)
+        } else {
+            let start = self.initial.map_or(Some(0), |initial| initial.as_int());
+            self.counted.filter(|_| self.is_counter && start.is_some() && value.as_int() == start)
+        }
+    }
+
+    /// Reports the loss of all updates if `value`, on which the replicas agree, is that of a new object
+    /// or the initial one.
     pub(super) fn report_loss(
         &self,
         read: &FinalRead,
@@ -82,11 +135,8 @@ impl<'h> Updates<'h> {
         finals: &FinalReads,
         findings: &mut Findings<'_>,
     ) {
-        let Some(call) = self.acknowledged.filter(|_| !self.may_remove) else { return };
-        let (history, update) = (self.history, self.history.event(call));
-        let has_counted =
-            self.first_write.is_none() && update.value.as_int().is_some_and(|amount| amount > 0);
-        if is_empty(value) || (has_counted && value.as_int() == Some(0)) {
+        if let Some(call) = self.lost_update(value) {
+            let (history, update) = (self.history, self.history.event(call));
             findings.add("lost", &[call, read.call], || {
                 format!(
                     "the {} of {} was acknowledged at event {} and nothing was deleted, but the final read at \

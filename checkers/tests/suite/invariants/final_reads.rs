@@ -1,7 +1,8 @@
 //! Which reads are final, and how the checkers judge them node by node.
 
 use checkers::Verdict::{self, Invalid, Unknown, Valid};
-use checkers::invariants::{CounterBounds, LastRound, whereabouts};
+use checkers::initial::Initial;
+use checkers::invariants::{Convergence, CounterBounds, LastRound, whereabouts};
 use checkers::{Budget, Checker, History, Value};
 
 use super::{assert_cases, problems, run_checker, script};
@@ -186,6 +187,12 @@ fn replicas_must_agree_on_a_value_that_the_updates_explain() {
             ("a delete that failed", Invalid, "lost", &both(&also("write", "null", "fail"), "null")),
             ("an empty set", Invalid, "lost", &both(&adds, "[]")),
             ("a counter at zero", Invalid, "lost", &both(&adds, "0")),
+            ("all puts lost", Invalid, "lost", &both(&changes("put"), "null")),
+            ("a cas may win", Valid, "", &both(&also("cas", "[2,3]", "ok"), "3")),
+            ("a cas may delete", Valid, "", &both(&also("cas", "[2,null]", "ok"), "null")),
+            ("writes and a cas lost", Invalid, "lost", &both(&also("cas", "[2,3]", "ok"), "null")),
+            ("a get removes nothing", Invalid, "lost", &both(&also("get", "null", "ok"), "null")),
+            ("no amount", Invalid, "lost", &both("0 invoke increment\n0 ok increment\n", "0")),
             ("never written", Invalid, "unwritten-value", &both(&writes, "7")),
             ("a sibling never written", Invalid, "unwritten-value", &both(&writes, "[1,7]")),
             ("a failed write", Invalid, "aborted-read", &both(&also("write", "3", "fail"), "3")),
@@ -207,4 +214,43 @@ fn every_node_must_be_read_for_every_key() {
     assert_eq!(check(key("7", "info", 3) + &key("8", "info", 3)).verdict, Unknown);
     let unread = check(key("7", "ok", 2) + &key("8", "ok", 3));
     assert_eq!((unread.verdict, &*unread.reason), (Unknown, "key 7: n3 was not read after the last update"));
+}
+
+#[test]
+fn the_initial_value_does_not_survive_an_acknowledged_update() {
+    for (updates, last, expected) in [
+        (changes("write"), "5", Invalid),
+        (changes("write"), "[5]", Invalid),
+        (changes("add"), "5", Invalid),
+        (changes("add"), "8", Valid),
+        (changes("write"), "[5,2]", Valid),
+        (changes("write") + "5 invoke write 5\n5 info write 5\n", "5", Valid),
+        ("0 invoke write 1\n0 info write 1\n".to_owned(), "5", Unknown),
+    ] {
+        let text = updates + &read(1, last, "@n1") + &read(2, last, "@n2");
+        let result = Initial::of(5).check(&Convergence::default(), &script(&text), &Budget::default());
+        assert_eq!(result.verdict, expected, "{}\n{text}", result.reason);
+    }
+}
+
+#[test]
+fn a_replica_that_was_stale_before_the_last_change_needs_a_final_read() {
+    for (checker, f, new, _) in KINDS {
+        let (first, empty) = if f == "add" { ("[1]", "[]") } else { ("1", "null") };
+        let check = |seen: &str, node: &str, phase: &str, end: &str| {
+            let change = |value: u32| format!("0 invoke {f} {value}\n0 ok {f} {value}\n");
+            let finals = read(1, new, "@n1") + &read(2, new, "@n2");
+            let text = change(1) + &read(3, seen, node) + &change(2) + phase + &finals + end;
+            run_checker(checker, &script(&text)).verdict
+        };
+        assert_eq!(check(empty, "@n3", "", ""), Unknown, "{checker}");
+        assert_eq!(check(empty, "@n3", "", "3 invoke read null @n3\n3 fail read"), Unknown, "{checker}");
+        assert_eq!(check(empty, "", "", "3 invoke read\n3 fail read"), Unknown, "{checker}");
+        assert_eq!(check(empty, "@n3", "", &read(3, new, "@n3")), Valid, "{checker}");
+        assert_eq!(check(empty, "", "", ""), Valid, "{checker}");
+        if checker != "convergence" {
+            assert_eq!(check(first, "@n3", "", ""), Valid, "{checker}");
+            assert_eq!(check(empty, "@n3", PHASE, ""), Valid, "{checker}");
+        }
+    }
 }
