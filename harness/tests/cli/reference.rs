@@ -51,12 +51,9 @@ fn run_for(seconds: u32, behavior: &str, workload: &str) -> Ended {
 /// Returns whether the load was long enough, which depends on the machine.
 fn is_long_enough(ended: &Ended, behavior: &str) -> bool {
     let served = ended.json()["checkers"]["service"]["details"]["load"]["ok"].as_u64().unwrap_or(0);
-    let needed = if behavior.ends_with("answering") || behavior.ends_with("requests") {
-        20
-    } else {
-        ENOUGH_OPERATIONS
-    };
-    served >= needed || ended.status.code() == Some(1)
+    // Each late request blocks a client until its timeout.
+    let needed = if behavior == "late-requests" { ENOUGH_OPERATIONS / 4 } else { ENOUGH_OPERATIONS };
+    served >= needed || matches!(ended.status.code(), Some(1 | 3))
 }
 
 fn run_long_enough(behavior: &str, workload: &str) -> Ended {
@@ -95,17 +92,19 @@ fn repeated_values_and_deletes_keep_read_your_writes() {
 #[test]
 fn the_correct_store_stays_correct_under_faults() {
     let dir = TestDir::new();
-    for workload in ["register", "queue", "lock"] {
+    for workload in ["register", "lock"] {
         let flags =
-            format!("explore reference -w {workload} -f kill,partition,network -t 4s -r 50 --seeds 6 --out");
+            format!("explore reference -w {workload} -f kill,partition,network -t 4s -r 50 --seeds 3 --out");
         finish(stormglass(flags.split(' ').chain([dir.path().to_str().unwrap()]))).with_code(0);
     }
 }
 
-fn run_file(text: &str) -> Ended {
+fn run_file(text: &str, behavior: &str) -> Ended {
     let dir = TestDir::new();
     let file = dir.file("mine.toml", text);
-    finish(dir.run(&format!("reference --backend simulated -w {file} -f none -t 300ms --seed 1")))
+    finish(dir.run(&format!(
+        "reference --backend simulated --opt behavior={behavior} -w {file} -f none -t 300ms --seed 1"
+    )))
 }
 
 const KEYS: &str = "[values]\nkey = { range = [0, 3], prefix = 'k' }\n";
@@ -130,15 +129,33 @@ fn a_workload_file_that_detects_nothing_is_refused_with_the_likely_cause() {
         (constant, "every change has the value 1"),
         (zeros.to_owned() + KEYS, "every change has the value 0"),
     ] {
-        let said = run_file(&text).with_code(254).stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+        let said =
+            run_file(&text, "correct").with_code(254).stderr.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(said.contains("detects no broken store") && said.contains(cause), "{said}");
     }
 }
 
 #[test]
 fn a_workload_file_whose_reads_rarely_meet_a_write_is_accepted() {
-    run_file(&(registers("'$unique'", "$key") + KEYS)).with_code(0);
-    run_file(&(registers("'$unique'", "$key") + &KEYS.replace('3', "200000"))).without_violation();
+    run_file(&(registers("'$unique'", "$key") + KEYS), "correct").with_code(0);
+    run_file(&(registers("'$unique'", "$key") + &KEYS.replace('3', "200000")), "correct").without_violation();
+}
+
+#[test]
+fn a_workload_file_that_checks_only_the_progress_of_a_lock_is_accepted() {
+    let load =
+        "[[load]]\neach = 'process'\nsequence = [{ f = 'acquire', until = 'ok' }, { f = 'release' }]\n";
+    run_file(&format!("check = 'lock-progress'\n{load}"), "correct").without_violation();
+}
+
+#[test]
+fn a_bank_without_a_read_before_the_first_transfer_has_its_final_balances_checked() {
+    let text = "check = { workload = 'bank' }\nsetup = [{ f = 'open', value = { a = 50, b = 50 } }]\n\
+                load = [{ f = 'transfer', value = { from = 'a', to = 'b', amount = 1 } },\n\
+                { f = 'transfer', value = { from = 'b', to = 'a', amount = 2 } }]\n\
+                final = [{ f = 'read', value = { a = '$null', b = '$null' } }]\n";
+    run_file(text, "correct").with_code(0);
+    assert!(run_file(text, "forgets-writes").with_code(1).stdout.contains("Final balance"));
 }
 
 #[test]

@@ -71,8 +71,8 @@ fn errors_name_the_line_and_the_remedy() {
         ),
         (
             "= 7000",
-            "= \"7000\"",
-            "my-store.toml:4: ports.client: `\"7000\"` is not a valid port; expected a number from 1 to \
+            "= \"http\"",
+            "my-store.toml:4: ports.client: `\"http\"` is not a valid port; expected a number from 1 to \
              65535",
         ),
         (
@@ -210,7 +210,7 @@ fn docs_have_valid_examples_and_cover_every_field() {
     // The other blocks are fragments.
     let http = "protocol = \"http\"\nwrite = { path = \"/\" }";
     let http = VALID.replace("protocol = \"redis\"", http);
-    assert_eq!(error_of(&format!("{http}{}{}", blocks[2], blocks[3])), "nothing");
+    assert_eq!(error_of(&format!("{http}{}", blocks[2..=4].concat())), "nothing");
     let with_option = format!(
         "options.isolation = 'serializable'\nnode.command = 'db'\nclient = {{ protocol = 'mysql', address = '{{{{ node.ip }}}}:1' }}\n{}",
         blocks[1]

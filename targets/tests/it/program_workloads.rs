@@ -92,7 +92,7 @@ fn every_workload_accepts_the_correct_store_and_names_the_anomaly_of_a_faulty_on
         ("long-fork", "forks", "long-fork"),
         ("monotonic", "backdates", "value-order"),
         ("queue", "redelivers", "duplicated"),
-        ("register", "forgets", "lost-write"),
+        ("register", "forgets", "stale-read"),
         ("rw-register", "commits-aborted", "G1a"),
         ("set", "forgets", "lost"),
         ("unique-ids", "snapshots", "duplicated"),

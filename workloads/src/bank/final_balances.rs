@@ -25,6 +25,7 @@ fn final_round(history: &History) -> Option<usize> {
     if has_phases { start } else { Some(0) }
 }
 
+/// Returns the balances in the answer to a `read` or an `open`.
 fn balances(read: &Operation<'_>) -> Option<Vec<(Value, i64)>> {
     let answer = read.completion.filter(|_| read.status() == OpStatus::Ok)?.1.value.to_value();
     answer.as_map()?.iter().map(|(account, balance)| Some((account.clone(), balance.as_int()?))).collect()
@@ -51,7 +52,9 @@ pub(super) fn mismatch(history: &History) -> Option<Finding> {
     let named = |f: &'static str| history.operations().filter(move |operation| operation.invocation.f == f);
     let transfers: Vec<_> = named("transfer").collect();
     let first = transfers.first()?.call;
-    let initial = named("read").filter(|read| read.ret() < Some(first)).find_map(|read| balances(&read))?;
+    // A read knows best, because `open` leaves an account that exists as it is.
+    let mut earlier = named("read").chain(named("open")).filter(|operation| operation.ret() < Some(first));
+    let initial = earlier.find_map(|operation| balances(&operation))?;
     let bounds = bounds(initial, &transfers)?;
 
     let ends = transfers.iter().map(|transfer| transfer.ret().unwrap_or(transfer.call));

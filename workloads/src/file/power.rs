@@ -71,7 +71,12 @@ impl Compiled {
                 None => {}
             }
         }
-        if self.checker_programs.is_empty() { self.verify_power(concurrency) } else { Ok(()) }
+        // These judge whether a lock becomes free again, or only measure, and no broken store concerns them.
+        let is_exempt = |check: &Check| ["lock-progress", "lock-waits", "staleness"].contains(&&*check.kind);
+        if !self.checker_programs.is_empty() || self.checks(Origin::Run)?.iter().any(is_exempt) {
+            return Ok(());
+        }
+        self.verify_power(concurrency)
     }
 
     fn verify_power(self: &Arc<Self>, concurrency: u32) -> Parsed<()> {

@@ -12,7 +12,7 @@ use crate::generator::simulate::{End, Response, Simulation};
 use crate::generator::{Generator, GeneratorExt, nothing, phases};
 use crate::{Workload, WorkloadOptions};
 
-/// The length of the load. Every built-in workload detects with it what it detects in a longer run.
+/// The length of the load. A broken store departs from a correct one some twenty times within it.
 pub(crate) const OPERATIONS: u64 = 300;
 /// The most operations that the set-up and the final phase may have together.
 const OTHER_OPERATIONS: u64 = 2_000;
@@ -51,6 +51,14 @@ pub(crate) fn options(concurrency: u32) -> WorkloadOptions {
 }
 
 impl Phases {
+    fn of(workload: &dyn Workload, options: &WorkloadOptions) -> Self {
+        Phases {
+            setup: workload.setup_generator(options),
+            load: Some(workload.generator(options)),
+            finals: workload.final_generator(options),
+        }
+    }
+
     /// Runs the phases, with that many `operations` in the load.
     pub(crate) fn run(self, behavior: Behavior, options: &WorkloadOptions, operations: u64) -> DryRun {
         let is_set_up = Arc::new(AtomicBool::new(false));
@@ -113,12 +121,27 @@ pub(crate) fn try_all(is_rejected: impl Fn(Behavior) -> bool) -> Option<Vec<Dete
 pub fn detections(workload: &dyn Workload, concurrency: u32) -> Option<Vec<Detection>> {
     let options = options(concurrency);
     try_all(|behavior| {
-        let phases = Phases {
-            setup: workload.setup_generator(&options),
-            load: Some(workload.generator(&options)),
-            finals: workload.final_generator(&options),
-        };
-        let run = phases.run(behavior, &options, OPERATIONS);
+        let run = Phases::of(workload, &options).run(behavior, &options, OPERATIONS);
         workload.checkers().iter().any(|checker| run.violation(checker.as_ref()).is_some())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_built_in_workload_accepts_the_correct_store_and_detects_a_broken_one() {
+        for entry in crate::all() {
+            let (workload, options) = ((entry.build)(), options(6));
+            let correct =
+                Phases::of(workload.as_ref(), &options).run(Behavior::Correct, &options, OPERATIONS);
+            let violation =
+                workload.checkers().iter().find_map(|checker| correct.violation(checker.as_ref()));
+            assert_eq!(violation.map(|result| result.reason), None, "{}", entry.name);
+            let detections = detections(workload.as_ref(), 6).unwrap();
+            let detects = |behavior| detections.iter().any(|it| it.behavior == behavior && it.is_detected);
+            assert!(detects(Behavior::ForgetsWrites) || detects(Behavior::GrantsTwice), "{}", entry.name);
+        }
+    }
 }
