@@ -27,6 +27,8 @@ use crate::suite::file::Case;
 const MAX_INCONCLUSIVE: u32 = 10;
 
 type AnyError = Box<dyn std::error::Error>;
+/// The first word of the answer for a case, and its text.
+type Answer = (&'static str, String);
 
 /// Runs each case that has a rate. Stops at the first that is not confirmed.
 pub fn confirm(args: &ConfirmArgs) -> Exit {
@@ -78,7 +80,7 @@ fn confirm_case(
     rate: Rate,
     has_rate: bool,
     interrupt: &Interrupt,
-) -> Result<ControlFlow<Exit, (&'static str, String)>, (Exit, String)> {
+) -> Result<ControlFlow<Exit, Answer>, (Exit, String)> {
     let bad = |error| (Exit::BadInput, error);
     let mut base = Scenario::parse(&case.run).map_err(bad)?;
     base.args.out.clone_from(&args.out);

@@ -209,7 +209,8 @@ fn a_workload_file_for_one_object_refuses_a_history_with_several_keys() {
         ["invoke", "ok"].map(|it| json!({"process": 0, "type": it, "f": "read", "key": key, "value": null}))
     };
     dir.file("h.json", &json!([read("a"), read("b")].concat()).to_string());
-    for (model, code) in [("register", 254), ("per-key-register", 0)] {
+    // With keys the history is accepted, although its reads alone prove nothing.
+    for (model, code) in [("register", 254), ("per-key-register", 2)] {
         dir.file("w.toml", &format!("check.model = '{model}'"));
         finish(command(&dir, "check h.json -w w.toml")).with_code(code);
     }
