@@ -41,7 +41,9 @@ impl Client for ReferenceClient {
                 Ok(connection) => connection,
                 Err(error) => {
                     sleep(PAUSE_AFTER_NO_CONNECTION).await;
-                    return Outcome::Fail(error.to_string().into());
+                    // The store's lock is reentrant. A holder that went on would acquire it again, with its old token.
+                    let outcome = if op.f == "release" { Outcome::Info } else { Outcome::Fail };
+                    return outcome(error.to_string().into());
                 }
             },
         };
