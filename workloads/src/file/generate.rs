@@ -319,6 +319,11 @@ pub(super) struct Awaited {
     is_done: bool,
 }
 
+/// Lets a generator see the completions of its last operations before the next one begins.
+pub(crate) fn awaited(generator: Box<dyn Generator>) -> Box<dyn Generator> {
+    Awaited::of(generator, None)
+}
+
 impl Awaited {
     pub(super) fn of(generator: Boxed, until: Option<Until>) -> Boxed {
         Box::new(Awaited { generator, until, in_flight: Vec::new(), is_done: false })

@@ -8,7 +8,7 @@ use checkers::{Checker, Value};
 use super::check::{Check, Origin};
 use super::compile::Compiled;
 use super::field::Parsed;
-use super::generate::{Awaited, Run};
+use super::generate::Run;
 use super::step::Phase;
 use crate::reference::dry_run::{self, DryRun, OPERATIONS, Phases};
 use crate::reference::{Behavior, Detection, is_read};
@@ -25,8 +25,7 @@ impl Compiled {
 
     fn on_store(self: &Arc<Self>, behavior: Behavior, concurrency: u32, operations: u64) -> DryRun {
         let (run, options) = (Run::dry(Arc::clone(self)), dry_run::options(concurrency));
-        let [setup, load, finals] =
-            Phase::ALL.map(|phase| Some(Awaited::of(run.generator(phase, &options)?, None)));
+        let [setup, load, finals] = Phase::ALL.map(|phase| run.generator(phase, &options));
         let ran = Phases { setup, load, finals }.run(behavior, &options, operations);
         DryRun { is_complete: ran.is_complete && !run.is_cut_short(), ..ran }
     }

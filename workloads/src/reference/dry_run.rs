@@ -8,6 +8,7 @@ use checkers::{Budget, CheckResult, Checker, History, Name, Verdict};
 
 use super::{Behavior, Request, Store};
 use crate::client::CRASH;
+use crate::file::awaited;
 use crate::generator::simulate::{End, Response, Simulation};
 use crate::generator::{Generator, GeneratorExt, nothing, phases};
 use crate::{Workload, WorkloadOptions};
@@ -65,7 +66,7 @@ impl Phases {
         let flag = Arc::clone(&is_set_up);
         let load = self.load.unwrap_or_else(|| nothing().boxed()).limit(operations).stagger(INTERVAL);
         let load = load.inspect(move |_, _, _| flag.store(true, Relaxed)).boxed();
-        let all = [self.setup, Some(load), self.finals].into_iter().flatten().collect();
+        let all = [self.setup, Some(load), self.finals].into_iter().flatten().map(awaited).collect();
 
         let node_of = |process: u32| (process % options.concurrency.max(1) % options.nodes) as usize;
         let mut store = Store::new(behavior, options.nodes as usize, 1);
