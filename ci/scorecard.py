@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints three tables of docs/measurements.md.
+"""Prints three tables of docs/about/measurements.md.
 
 Usage: ci/scorecard.py STORMGLASS systems|stampede|clients
 

@@ -88,7 +88,7 @@ def start_agent(name: str, *, pool: str = "default", driver: str = "docker", pri
 
 def token(*, without: str = "nothing") -> str:
     """Returns a token with the documented policy, less one capability."""
-    policy = re.findall(r"```hcl\n(namespace .*?)```", (REPOSITORY / "docs/nomad.md").read_text(), re.DOTALL)[0]
+    policy = re.findall(r"```hcl\n(namespace .*?)```", (REPOSITORY / "docs/ci/pipelines.md").read_text(), re.DOTALL)[0]
     policy = re.sub(f'"{without}",?', "", policy)
     run("nomad", "acl", "policy", "apply", f"without-{without}", "-", stdin=policy)
     return str(json.loads(run("nomad", "acl", "token", "create", "-json", f"-policy=without-{without}"))["SecretID"])

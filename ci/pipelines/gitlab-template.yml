@@ -1,4 +1,4 @@
-# Runs a Stormglass suite in shards and merges the results of every attempt. See docs/ci.md.
+# Runs a Stormglass suite in shards and merges the results of every attempt. See docs/ci/pipelines.md.
 # Set the image, tags and rules of all three jobs in the hidden job `.stormglass-NAME`.
 spec:
   inputs:

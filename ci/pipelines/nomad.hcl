@@ -2,7 +2,7 @@
 #
 #   ci/pipelines/nomad-suite /suites/nightly.toml --shards 20 --image registry.example.org/stormglass:0.1.0
 #
-# Add your cluster's constraints, node pool, registry login and secrets here. See docs/nomad.md.
+# Add your cluster's constraints, node pool, registry login and secrets here. See docs/ci/pipelines.md.
 
 variables {
   image    = "registry.example.org/stormglass:0.1.0"

@@ -1,4 +1,4 @@
-//! Names that earlier releases exported. See `docs/compatibility.md`.
+//! Names that earlier releases exported. See `docs/about/compatibility.md`.
 
 impl crate::Stormglass {
     #[doc(hidden)]

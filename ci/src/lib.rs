@@ -6,7 +6,7 @@
 //! | `ci/test` | runs format checks, lints, tests and canaries |
 //! | `ci/canary` | one seeded bug that must be caught, one correct run that must be valid |
 //! | `src/stormglass.rs` | runs the binary for measurements |
-//! | `src/bin/presets.rs` | measures the presets of quorum-kv for `docs/measurements.md` |
+//! | `src/bin/presets.rs` | measures the presets of quorum-kv for `docs/about/measurements.md` |
 //! | `src/bin/soak/` | repeats every fault many times and looks for leaks |
 //! | `tests/tidy.rs` | checks crate layers, licences and file sizes |
 

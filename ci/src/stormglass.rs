@@ -14,7 +14,7 @@ pub struct Stormglass {
 
 /// The result of one run.
 pub struct Run {
-    /// The exit code (see `docs/concepts.md`), or -1 if a signal ended the run.
+    /// The exit code (see `docs/start/concepts.md`), or -1 if a signal ended the run.
     pub exit_code: i32,
     /// The output of `--json`.
     pub results: Json,

@@ -13,7 +13,7 @@ pub const INSUFFICIENT_FUNDS: &str = "insufficient funds";
 /// The register that holds the last id.
 pub const LAST_ID: &str = "id";
 
-/// A parsed request. `docs/client-protocol.md` specifies each one.
+/// A parsed request. `docs/own/clients.md` specifies each one.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Action<'a> {

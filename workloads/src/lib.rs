@@ -73,9 +73,9 @@ pub mod watch;
 pub mod workload;
 mod write_skew;
 
-/// Compiles the example in `docs/workloads.md`.
+/// Compiles the example in `docs/reference/workloads.md`.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/workloads.md")]
+#[doc = include_str!("../../docs/reference/workloads.md")]
 struct HowToWriteAWorkload;
 
 pub use action::Action;

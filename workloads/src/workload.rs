@@ -35,7 +35,7 @@ pub struct Setting {
 
 /// A group of operations that a system supports and a workload requires.
 ///
-/// `docs/client-protocol.md` specifies the operations.
+/// `docs/own/clients.md` specifies the operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Capability {

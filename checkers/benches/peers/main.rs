@@ -2,7 +2,7 @@
 //!
 //! Run `ci/peers`, or `cargo bench -p checkers --bench peers [-- WORDS]` with the paths of the peer
 //! programs in `PORCUPINE` and `AWDIT`. A peer whose variable is unset is skipped.
-//! `docs/measurements.md` describes the method and the interface that each program must have.
+//! `docs/about/measurements.md` describes the method and the interface that each program must have.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Names that earlier releases exported from `harness::clock`. See `docs/compatibility.md`.
+//! Names that earlier releases exported from `harness::clock`. See `docs/about/compatibility.md`.
 #![allow(deprecated, missing_docs)]
 
 use crate::{ClockError, ClockFault};

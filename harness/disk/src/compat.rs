@@ -1,4 +1,4 @@
-//! Names that earlier releases exported from `harness::disk`. See `docs/compatibility.md`.
+//! Names that earlier releases exported from `harness::disk`. See `docs/about/compatibility.md`.
 #![allow(deprecated, missing_docs)]
 
 #[deprecated(note = "use `Attempts`")]

@@ -26,7 +26,7 @@ use crate::backend::ssh::SshHost;
 #[non_exhaustive]
 pub struct RunOptions {
     /// Run this program in place of the target's client, such as 'python3 lock.py' (see
-    /// docs/client-protocol.md)
+    /// docs/own/clients.md)
     #[arg(long, value_name = "COMMAND", help_heading = "Workload")]
     pub client: Option<String>,
     /// Read `endpoint` and options from a TOML file; `--endpoint` and `--opt` take precedence

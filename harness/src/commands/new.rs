@@ -103,7 +103,7 @@ fn next_steps(args: &NewArgs, place: &Path) -> String {
   stormglass run target.toml --faults kill --time-limit 10s
   stormglass suite suite.toml
 
-Then test your own system (see docs/own-system.md):
+Then test your own system (see docs/own/first-steps.md):
 
   1. In target.toml, start your server instead of store.py.
   2. In {}, call your driver, and check it with `stormglass try`.

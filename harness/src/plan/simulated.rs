@@ -19,7 +19,7 @@ pub(super) fn validate(
         let possible = all.iter().filter(|target| target.world(&TargetOptions::default()).is_some());
         let names: Vec<&str> = possible.map(|target| target.name()).collect();
         return bad(format!(
-            "{} cannot be simulated; choose one of {}, or see docs/simulation.md for your own server",
+            "{} cannot be simulated; choose one of {}, or see docs/results/simulation.md for your own server",
             target.name(),
             names.join(", ")
         ));

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `table` | reads `table.txt` |
 //! | `judge` | simulates a run, and checks its history in each way that a user can |
-//! | `page` | the excerpt in `docs/workloads.md` |
+//! | `page` | the excerpt in `docs/reference/workloads.md` |
 //!
 //! `STORMGLASS_TABLE=set` limits the test to the sections whose heading starts like that.
 

@@ -1,10 +1,10 @@
-//! Keeps the excerpt of the table in `docs/workloads.md` true. `UPDATE_DOCS=1` rewrites it.
+//! Keeps the excerpt of the table in `docs/reference/workloads.md` true. `UPDATE_DOCS=1` rewrites it.
 
 use workloads::reference::Behavior;
 
 use super::table::{self, Expected};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/workloads.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/workloads.md");
 
 fn behaviors() -> String {
     let kind = |it: Behavior| if it.is_broken() { "broken" } else { "correct" };
@@ -45,5 +45,8 @@ fn the_page_on_workloads_shows_the_table() {
     if std::env::var_os("UPDATE_DOCS").is_some() {
         return std::fs::write(PAGE, updated).unwrap();
     }
-    assert!(page == updated, "docs/workloads.md differs from table.txt; run this test with UPDATE_DOCS=1");
+    assert!(
+        page == updated,
+        "docs/reference/workloads.md differs from table.txt; run this test with UPDATE_DOCS=1"
+    );
 }

@@ -245,7 +245,7 @@ fn copy_survives_a_power_failure() {
 #[ignore = "slow: run by ci/nightly"]
 fn documented_example_runs() {
     let Some(dir) = test_dir() else { return };
-    let page = include_str!("../../../docs/clusters.md");
+    let page = include_str!("../../../docs/own/target-files.md");
     dir.file("replicas.toml", page.split("```").find_map(|block| block.strip_prefix("toml\n")).unwrap());
     let lines: Vec<&str> =
         page.lines().filter_map(|line| line.strip_prefix("stormglass ")?.split('#').next()).collect();

@@ -1,4 +1,4 @@
-//! Everything that a release accepted or stored still works. See `docs/compatibility.md`.
+//! Everything that a release accepted or stored still works. See `docs/about/compatibility.md`.
 //!
 //! With `STORMGLASS_REFERENCE` set to a released binary and `STORMGLASS_RELEASE` to its commit, these tests
 //! check their own expectations.

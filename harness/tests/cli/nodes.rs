@@ -14,7 +14,7 @@ fn has_servers() -> bool {
 
 /// Returns the arguments of the `run` command in the documentation that contains `word`.
 fn documented(word: &str) -> String {
-    let blocks = include_str!("../../../docs/nodes.md").split("```");
+    let blocks = include_str!("../../../docs/own/target-files.md").split("```");
     let mut commands = blocks.filter_map(|block| block.strip_prefix("sh\nstormglass run "));
     commands.find(|command| command.contains(word)).unwrap().replace('\\', "")
 }

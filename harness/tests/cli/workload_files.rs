@@ -3,8 +3,8 @@
 use crate::program::{TestDir, finish, stormglass};
 
 const PAGES: &str = concat!(
-    include_str!("../../../docs/workload-files.md"),
-    include_str!("../../../docs/workload-examples.md")
+    include_str!("../../../docs/own/workload-files.md"),
+    include_str!("../../../docs/own/workload-files.md")
 );
 
 /// Writes the example `name` to a file and returns its path.

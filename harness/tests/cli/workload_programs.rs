@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::program::{Ended, Running, TestDir, finish, stormglass};
 
-const PAGE: &str = include_str!("../../../docs/workload-programs.md");
+const PAGE: &str = include_str!("../../../docs/own/workload-programs.md");
 const SHORT: &str = "--nodes 1 --faults none --time-limit 500ms --rate 300";
 const DECREASING: &str = r#"{"time":1,"process":1,"type":"invoke","f":"read","value":["k0",null]}
 {"time":2,"process":1,"type":"ok","f":"read","value":["k0",2]}

@@ -55,9 +55,9 @@ pub fn assert_valid_under_faults(mut command: Command, out: &Path) {
     }
 }
 
-/// Writes the target file of `docs/nodes.md` to `dir`.
+/// Writes the target file of `docs/own/target-files.md` to `dir`.
 pub fn write_proxied_target(dir: &Path) {
-    let mut blocks = include_str!("../../../docs/nodes.md").split("```");
+    let mut blocks = include_str!("../../../docs/own/target-files.md").split("```");
     let target = blocks.find_map(|block| block.strip_prefix("toml\n")).expect("an example");
     fs::write(dir.join("proxied.toml"), target).expect("a file");
 }

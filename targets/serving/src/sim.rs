@@ -1,4 +1,4 @@
-//! The simulator that earlier releases exported, kept for their users. See `docs/compatibility.md`. Stormglass
+//! The simulator that earlier releases exported, kept for their users. See `docs/about/compatibility.md`. Stormglass
 //! itself uses [`simulator`](crate::simulator).
 //!
 //! The caller acts as the clients: it sends requests and receives the results from [`Cluster::next`].

@@ -1,4 +1,4 @@
-//! The `[cluster]` table. `docs/clusters.md` documents each field.
+//! The `[cluster]` table. `docs/own/target-files.md` documents each field.
 
 use std::collections::BTreeMap;
 use std::path::Path;

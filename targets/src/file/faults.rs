@@ -1,5 +1,5 @@
 //! The faults that a file offers: its `[fault.NAME]` tables and the drills of its protocol.
-//! `docs/drills.md` documents each field.
+//! `docs/reference/faults.md` documents each field.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -203,7 +203,7 @@ fn rejects_log_probe_without_a_readable_log() {
 
 #[test]
 fn docs_have_valid_examples_and_cover_every_field() {
-    let docs = fs::read_to_string(examples().join("../../docs/targets.md")).unwrap();
+    let docs = fs::read_to_string(examples().join("../../docs/own/target-files.md")).unwrap();
     let blocks: Vec<&str> =
         docs.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     assert_eq!(error_of(blocks[0]), "nothing");
@@ -316,7 +316,7 @@ fn the_example_systems_are_valid() {
 
 #[test]
 fn the_documented_file_for_a_database_without_a_package_is_valid() {
-    let page = include_str!("../../../docs/other-databases.md");
+    let page = include_str!("../../../docs/systems/databases.md");
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("cockroach.toml");
     fs::write(&path, page.split("```toml").nth(1).unwrap().split("```").next().unwrap()).unwrap();

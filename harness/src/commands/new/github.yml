@@ -1,5 +1,5 @@
 # Runs the suite. Set the repository variables STORMGLASS_URL and STORMGLASS_SHA256 to the URL and the checksum of
-# Stormglass's tarball. docs/ci.md of Stormglass describes shards and the other inputs.
+# Stormglass's tarball. docs/ci/pipelines.md of Stormglass describes shards and the other inputs.
 name: stormglass
 
 on:

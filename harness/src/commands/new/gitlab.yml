@@ -1,5 +1,5 @@
 # Runs the suite on a privileged runner. Set the CI/CD variables STORMGLASS_URL and STORMGLASS_SHA256 to the URL and
-# the checksum of Stormglass's tarball. docs/ci.md of Stormglass describes shards and the other inputs.
+# the checksum of Stormglass's tarball. docs/ci/pipelines.md of Stormglass describes shards and the other inputs.
 include:
   - local: .gitlab/stormglass.yml
     inputs:

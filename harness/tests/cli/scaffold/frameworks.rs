@@ -1,4 +1,4 @@
-//! The crate `stormglass-test`, and the tests in docs/test-suites.md.
+//! The crate `stormglass-test`, and the tests in docs/own/first-steps.md.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -45,7 +45,7 @@ fn the_crate_passes_only_a_valid_run() {
 fn check_example(line: &str) {
     let dir = TestDir::new();
     let project = project(&dir, "python");
-    for (_, text) in blocks(include_str!("../../../../docs/test-suites.md")) {
+    for (_, text) in blocks(include_str!("../../../../docs/own/first-steps.md")) {
         write_block(dir.path(), text);
     }
     let library = concat!(env!("CARGO_MANIFEST_DIR"), "/testing");

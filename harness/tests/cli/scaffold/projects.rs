@@ -1,4 +1,4 @@
-//! The projects of `stormglass new`, and docs/own-system.md.
+//! The projects of `stormglass new`, and docs/own/first-steps.md.
 
 use std::fs;
 
@@ -88,7 +88,7 @@ fn the_guide_leads_to_its_verdicts() {
     }
     let dir = TestDir::new();
     let mut current = dir.path().to_owned();
-    for (language, text) in blocks(include_str!("../../../../docs/own-system.md")) {
+    for (language, text) in blocks(include_str!("../../../../docs/own/first-steps.md")) {
         if language != "sh" {
             write_block(&current, text);
             continue;
