@@ -2,7 +2,18 @@
 //!
 //! Run `ci/peers`, or `cargo bench -p checkers --bench peers [-- WORDS]` with the paths of the peer
 //! programs in `PORCUPINE` and `AWDIT`. A peer whose variable is unset is skipped.
-//! `docs/about/measurements.md` describes the method and the interface that each program must have.
+//! `WORDS` selects the rows whose names contain all the words.
+//!
+//! | peer | called as | input | expected output | time limit |
+//! |---|---|---|---|---|
+//! | Porcupine | `PORCUPINE FILE` | `histgen` | `Ok` or `Illegal` | 10 s; 20 s for etcd logs |
+//! | AWDIT | `AWDIT check -i LEVEL FILE` | `plume` | `Consistent.` or `Inconsistent.` | 20 s; 60 s for a million transactions |
+//!
+//! Porcupine is a library, so `PORCUPINE` is the driver in `porcupine.go`, which defines its register model.
+//!
+//! Each check runs in its own process with 8 GiB of address space. The bench reports CPU time across all
+//! threads and peak resident memory, including parsing. It takes the best of three runs, but runs a peer only
+//! once if it needs a second or more.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
