@@ -73,11 +73,6 @@ pub mod watch;
 pub mod workload;
 mod write_skew;
 
-/// Compiles the example in `docs/reference/workloads.md`.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/reference/workloads.md")]
-struct HowToWriteAWorkload;
-
 pub use action::Action;
 pub use client::{Client, Op, Outcome};
 pub use generator::{Context, Generator, GeneratorExt, Next, Thread};

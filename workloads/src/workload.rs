@@ -74,6 +74,60 @@ pub enum Capability {
 }
 
 /// A generator of operations, together with the checkers for the guarantee under test.
+///
+/// # Writing a workload
+///
+/// ```
+/// use checkers::{Checker, Value, registry};
+/// use workloads::generator::{Generator, GeneratorExt, from_fn, mix, repeat};
+/// use workloads::{Capability, Op, Workload, WorkloadOptions};
+///
+/// /// Reads and writes a single register.
+/// #[derive(Debug, Default)]
+/// pub struct HotKey;
+///
+/// impl Workload for HotKey {
+///     fn name(&self) -> &'static str {
+///         "hot-key"
+///     }
+///
+///     fn summary(&self) -> &'static str {
+///         "reads and writes one register; checks linearizability"
+///     }
+///
+///     fn requires(&self) -> &'static [Capability] {
+///         &[Capability::Registers]
+///     }
+///
+///     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {
+///         let read = || repeat(Op::new("read", Value::pair("r0", Value::Nil)));
+///         let mut value = 0;
+///         let writes = from_fn(move |_| {
+///             value += 1;
+///             Op::new("write", Value::pair("r0", value))
+///         });
+///         // Read first, to observe the initial state.
+///         read().once().then(mix(vec![(3, read().boxed()), (1, writes.boxed())])).boxed()
+///     }
+///
+///     fn checkers(&self) -> Vec<Box<dyn Checker>> {
+///         registry::linearizable_by_name("per-key-cas-register").into_iter().collect()
+///     }
+/// }
+/// ```
+///
+/// A generator receives the time, the free threads and the random numbers as arguments, so the seed determines
+/// its choices. Build it from the combinators of [`generator`](crate::generator). To test it without a
+/// cluster, run it in virtual time against [`MemoryKv`](crate::memory_kv::MemoryKv), as the example of this
+/// crate does. `checkers/GUIDE.md` lists the values that each checker expects.
+///
+/// - Write unique values. A read then identifies the write that it saw, so registers can be checked in
+///   near-linear time and the report can name the anomaly.
+/// - Bound the size of reads. Reading a whole set after every add makes the history grow quadratically.
+///
+/// A workload that uses existing operations needs no change to any target, and a client program receives a
+/// new operation unchanged if its target file lists the workload. For a built-in client, a new operation
+/// needs a [`Capability`] that its protocol lists and performs. `ARCHITECTURE.md` names the files.
 pub trait Workload: Send + Sync {
     /// Returns the name for `--workload`, such as `register`.
     fn name(&self) -> &'static str;

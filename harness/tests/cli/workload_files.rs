@@ -2,21 +2,17 @@
 
 use crate::program::{TestDir, finish, stormglass};
 
-const PAGES: &str = concat!(
-    include_str!("../../../docs/own/workload-files.md"),
-    include_str!("../../../docs/own/workload-files.md")
-);
+const PAGE: &str = include_str!("../../../docs/own/workload-files.md");
 
-/// Writes the example `name` to a file and returns its path.
-fn example(dir: &TestDir, name: &str) -> String {
-    let start = PAGES.find(&format!("# {name}.toml\n")).expect("an example of this name");
-    dir.file(&format!("{name}.toml"), PAGES[start..].split("```").next().unwrap())
+/// Returns the path of a file in `examples/workloads`.
+fn example(name: &str) -> String {
+    format!("{}/../examples/workloads/{name}.toml", env!("CARGO_MANIFEST_DIR"))
 }
 
 #[test]
 fn a_file_passes_the_token_of_an_answer_to_the_next_operation() {
     let dir = TestDir::new();
-    let file = example(&dir, "fenced-writes");
+    let file = example("fenced-writes");
     finish(dir.raft(&["-w", &file, "-n", "1", "-t", "1s", "--faults", "none"])).without_violation();
     let history = dir.history();
     assert!(history.iter().any(|event| event["f"] == "acquire"));
@@ -28,9 +24,9 @@ fn a_file_passes_the_token_of_an_answer_to_the_next_operation() {
 #[test]
 fn the_documented_commands_run_and_store_no_url_password_of_an_option() {
     let dir = TestDir::new();
-    let text = std::fs::read_to_string(example(&dir, "hot-key")).unwrap();
-    dir.file("hot-key.toml", &(text + "[options]\ndb.default = 'db://user:hunter1@localhost'"));
-    for line in PAGES.lines().filter_map(|line| line.strip_prefix("stormglass ")) {
+    let text = PAGE.split("```").find_map(|block| block.strip_prefix("toml\n# hot-key.toml\n")).unwrap();
+    dir.file("hot-key.toml", &format!("{text}[options]\ndb.default = 'db://user:hunter1@localhost'"));
+    for line in PAGE.lines().filter_map(|line| line.strip_prefix("stormglass ")) {
         let short = "--faults none -n 1 -t 500ms --rate 200 --opt db=db://user:hunter2@localhost";
         let line = line.replace("--faults kill", short);
         let mut command = stormglass(line.split_whitespace());
@@ -55,8 +51,8 @@ fn a_final_phase_that_runs_out_of_time_is_an_error() {
 #[test]
 fn operations_that_the_built_in_client_lacks_are_refused_before_the_run() {
     let dir = TestDir::new();
-    let ended = finish(dir.raft(&["-w", &example(&dir, "queue")])).with_code(254);
-    let expected = "queue.toml:3: setup[0]: the target's built-in client cannot perform `enqueue`";
+    let ended = finish(dir.raft(&["-w", &example("built-in/queue")])).with_code(254);
+    let expected = "queue.toml:4: setup[0]: the target's built-in client cannot perform `enqueue`";
     assert!(ended.stderr.contains(expected), "{}", ended.stderr);
     assert!(!dir.latest().exists());
 }

@@ -9,6 +9,7 @@ use serde_json::json;
 use crate::program::{Ended, Running, TestDir, finish, stormglass};
 
 const PAGE: &str = include_str!("../../../docs/own/workload-programs.md");
+const EXAMPLE: &str = "examples/workloads/programs/";
 const SHORT: &str = "--nodes 1 --faults none --time-limit 500ms --rate 300";
 const DECREASING: &str = r#"{"time":1,"process":1,"type":"invoke","f":"read","value":["k0",null]}
 {"time":2,"process":1,"type":"ok","f":"read","value":["k0",2]}
@@ -16,14 +17,12 @@ const DECREASING: &str = r#"{"time":1,"process":1,"type":"invoke","f":"read","va
 {"time":4,"process":1,"type":"ok","f":"read","value":["k0",1]}
 "#;
 
-/// Returns a directory with the files of the documentation and the history `h.jsonl`.
+/// Returns a directory with the files of the documented example and the history `h.jsonl`.
 fn documented() -> TestDir {
     let dir = TestDir::new();
-    for block in PAGE.split("```").skip(1).step_by(2) {
-        let (_, text) = block.split_once('\n').unwrap();
-        if let Some(name) = text.lines().next().unwrap().strip_prefix("# ") {
-            dir.file(name, text);
-        }
+    for name in ["increasing.toml", "generate_numbers.py", "check_numbers.py"] {
+        let path = format!("{}/../{EXAMPLE}{name}", env!("CARGO_MANIFEST_DIR"));
+        dir.file(name, &fs::read_to_string(path).unwrap());
     }
     dir.file("h.jsonl", DECREASING);
     dir
@@ -46,9 +45,9 @@ fn the_documented_example_passes_a_correct_store_and_names_a_violation() {
     let dir = documented();
     for words in PAGE.lines().filter_map(|line| line.strip_prefix("stormglass ")) {
         let short = if words.starts_with("run") { SHORT } else { "" };
-        finish(command(&dir, &format!("{words} {short}"))).without_violation();
+        finish(command(&dir, &format!("{} {short}", words.replace(EXAMPLE, "")))).without_violation();
     }
-    assert_eq!(dir.json("results.json")["checkers"]["check.py"]["verdict"], "valid");
+    assert_eq!(dir.json("results.json")["checkers"]["check_numbers.py"]["verdict"], "valid");
     assert!(dir.json("plan.json")["rerun"].as_str().unwrap().contains("--workload increasing.toml"));
 
     let sentence = "Client 1 read 2 and then 1";

@@ -20,17 +20,33 @@ fn read(path: &str) -> String {
     std::fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
 
-/// Parses the TOML blocks of a page of the documentation.
-pub fn examples(page: &str) -> Vec<Definition> {
+/// Parses the workload files in a folder of `examples/`, in the order of their names.
+fn files_in(folder: &str) -> Vec<Definition> {
+    let entries = std::fs::read_dir(format!("{}/../examples/{folder}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    let files: BTreeSet<String> = entries.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
+    let parse = |name: &str| {
+        Definition::parse(name, name, &read(&format!("../examples/{folder}/{name}.toml"))).unwrap()
+    };
+    files.iter().filter_map(|file| file.strip_suffix(".toml")).map(parse).collect()
+}
+
+/// Parses the files that imitate the built-in workloads.
+pub fn copies_of_built_in() -> Vec<Definition> {
+    files_in("workloads/built-in")
+}
+
+/// Parses the TOML blocks of the manual's page, and the other files that it links to.
+fn examples() -> Vec<Definition> {
     let parse = |block: &str| {
         let (name, _) = block.trim_start_matches("# ").split_once(".toml").unwrap();
         Definition::parse(name, name, block.split_once("```").unwrap().0).unwrap()
     };
-    read(&format!("../docs/{page}")).split("```toml\n").skip(1).map(parse).collect()
+    let page = read("../docs/own/workload-files.md");
+    page.split("```toml\n").skip(1).map(parse).chain(files_in("workloads")).collect()
 }
 
 fn example(name: &str) -> FileWorkload {
-    examples("workload-files.md").iter().find(|it| it.name() == name).unwrap().build()
+    examples().iter().find(|it| it.name() == name).unwrap().build()
 }
 
 /// Parses a workload that may send anything.
@@ -115,7 +131,7 @@ fn workloads_of_other_tools_can_be_expressed() {
 
 #[test]
 fn the_manual_s_examples_pass_a_correct_store_and_catch_a_lossy_one() {
-    for definition in examples("workload-files.md") {
+    for definition in examples() {
         let name = definition.name();
         assert_eq!(definition.build().validate(OPTIONS.concurrency, false), Ok(()));
         // The store has no locks. The tests of the command line run this file on a server.
@@ -202,7 +218,7 @@ fn a_check_of_progress_needs_the_end_of_the_run_also_for_each_key() {
 
 #[test]
 fn a_stored_definition_generates_the_same_operations() {
-    for definition in examples("workload-examples.md") {
+    for definition in copies_of_built_in() {
         let stored = Definition::from_json("w", "plan.json", &definition.to_json()).unwrap();
         let calls = |it: &Definition| run(&it.build(), 50, Some(MemoryKv::new())).calls();
         assert_eq!(calls(&stored), calls(&definition));
@@ -271,7 +287,7 @@ fn mutate(json: &mut Json, rng: &mut ChaCha8Rng) {
 
 #[test]
 fn a_changed_example_runs_or_is_refused() {
-    let all = [examples("workload-files.md"), examples("workload-examples.md")].concat();
+    let all = [examples(), copies_of_built_in()].concat();
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     for _ in 0..300 {
         let mut json = all.choose(&mut rng).unwrap().to_json();

@@ -1,4 +1,4 @@
-//! The workload files in the documentation behave like the built-in workloads.
+//! The workload files in `examples/workloads/built-in` behave like the built-in workloads.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use workloads::{Capability, Outcome, Workload};
 
 use super::system::record;
 use super::{Case, changed};
-use crate::files::examples;
+use crate::files::copies_of_built_in;
 
 fn case(workload: &dyn Workload) -> Case {
     let (name, requires, checkers) = (workload.name(), workload.requires(), workload.checkers());
@@ -62,7 +62,7 @@ fn assert_like_built_in(definition: &Definition) {
 
 #[test]
 fn each_built_in_workload_has_a_file_that_detects_the_same_mutations() {
-    let files = examples("workload-examples.md");
+    let files = copies_of_built_in();
     // `atomic-commit` has no file, because a file cannot send its operations to a built-in client.
     let expressible = workloads::all().iter().filter(|entry| entry.name != "atomic-commit");
     assert_eq!(files.len(), expressible.count());
