@@ -7,8 +7,8 @@ use super::FullSummary;
 use super::markdown::markdown;
 use crate::overview::{ErrorCount, Outage};
 
-const MAX_OUTAGES: usize = 3;
-const MAX_ERRORS: usize = 3;
+pub(super) const MAX_OUTAGES: usize = 3;
+pub(super) const MAX_ERRORS: usize = 3;
 const MAX_TABLE_ROWS: usize = 30;
 
 impl FullSummary<'_> {
@@ -44,8 +44,8 @@ impl FullSummary<'_> {
         (outages, (others > 0).then(|| format!("… and {others} shorter in the report")))
     }
 
-    pub(super) fn outage_lines(&self) -> Vec<String> {
-        let (outages, others) = self.longest_outages(MAX_OUTAGES);
+    pub(super) fn outage_lines(&self, limit: usize) -> Vec<String> {
+        let (outages, others) = self.longest_outages(limit);
         if outages.is_empty() && self.overview.is_run && self.results.coverage.operations.ok > 0 {
             return vec!["none".to_owned()];
         }

@@ -5,7 +5,9 @@ use std::fmt::Write as _;
 use checkers::Verdict;
 
 use super::lead::paragraph;
+use super::overview::{MAX_ERRORS, MAX_OUTAGES};
 use super::{Color, FullSummary, MAX_LISTED, WIDTH};
+use crate::compose::exit_code;
 use crate::coverage::{CoverageVerdict, FaultCoverage};
 use crate::explanation::Explanation;
 use crate::run_results::HARNESS;
@@ -13,6 +15,8 @@ use crate::service::Served;
 use crate::start_failure::StartFailure;
 use crate::text::{columns, visible, visible_command, wrap, wrap_command};
 
+/// The lines of a standard terminal, less one for the prompt.
+const SCREEN_LINES: usize = 23;
 const MIN_WIDTH: usize = 24;
 /// Longer lines of prose are hard to read. Commands use the whole window.
 const MAX_PROSE_WIDTH: usize = 160;
@@ -25,13 +29,37 @@ const QUOTED_LINES: usize = 8;
 /// From this share of the processors on, the harness may have limited the load.
 const NOTABLE_CPU_SHARE: f64 = 0.5;
 
+/// How much a summary shows of what the report has in full. Warnings and notes are always shown.
+#[derive(Clone, Copy)]
+struct Detail {
+    /// The number of outages to describe. With 0, they are only counted.
+    outages: usize,
+    /// The number of kinds of errors.
+    errors: usize,
+    /// Whether a fault class has its own line even if all its faults were injected and healed.
+    has_all_faults: bool,
+}
+
+const FULL: Detail = Detail { outages: MAX_OUTAGES, errors: MAX_ERRORS, has_all_faults: true };
+/// The forms that the summary of a valid run takes, in this order, until it fits the screen.
+const SHORTER: [Detail; 3] = [
+    Detail { outages: 1, errors: 1, has_all_faults: true },
+    Detail { outages: 0, errors: 1, has_all_faults: true },
+    Detail { outages: 0, errors: 0, has_all_faults: false },
+];
+
 struct Screen {
     out: String,
     width: usize,
     color: Color,
+    detail: Detail,
 }
 
 impl Screen {
+    fn fits(&self) -> bool {
+        self.out.lines().count() <= SCREEN_LINES
+    }
+
     fn styled(&self, style: &str, text: &str) -> String {
         if self.color == Color::On { format!("\x1b[{style}m{text}\x1b[0m") } else { text.to_owned() }
     }
@@ -76,11 +104,32 @@ impl Screen {
 
 impl FullSummary<'_> {
     /// Renders newline-terminated lines for a terminal with this many columns.
+    ///
+    /// The summary of a valid run leaves details to the report until it fits a screen of 24 lines. If its
+    /// warnings make it longer, it ends with the verdict again.
     pub fn terminal(&self, color: Color, width: usize) -> String {
-        let mut screen = Screen { out: String::new(), width: width.max(MIN_WIDTH), color };
-        let explanation = self.explanation();
-        self.write_head(&mut screen, &explanation);
-        screen.row("when", self.when(&explanation), 2);
+        let (explanation, width) = (self.explanation(), width.max(MIN_WIDTH));
+        let render = |detail| self.render(Screen { out: String::new(), width, color, detail }, &explanation);
+        let mut screen = render(FULL);
+        if self.results.exit_code != exit_code::VALID {
+            return screen.out;
+        }
+        for detail in SHORTER {
+            if !screen.fits() {
+                screen = render(detail);
+            }
+        }
+        if !screen.fits() {
+            screen.out.push('\n');
+            self.write_verdict(&mut screen);
+        }
+        screen.out
+    }
+
+    fn render(&self, mut screen: Screen, explanation: &Explanation) -> Screen {
+        self.write_verdict(&mut screen);
+        write_explanation(&mut screen, explanation);
+        screen.row("when", self.when(explanation), 2);
         screen.row("fault", explanation.fault_sentence.clone(), 20);
         screen.row("warning", limited(self.overview.warnings.clone()), 6);
         screen.row("servers", limited(self.server_lines()), 3);
@@ -91,7 +140,7 @@ impl FullSummary<'_> {
             4,
         );
         if !self.never_began() {
-            self.write_checks(&mut screen, &explanation);
+            self.write_checks(&mut screen, explanation);
             self.write_service(&mut screen);
         }
         screen.row("next", explanation.next_step.clone(), 4);
@@ -105,36 +154,22 @@ impl FullSummary<'_> {
             );
         }
         screen.row("how often", self.frequency(), 2);
-        screen.out
+        screen
     }
 
-    fn write_head(&self, screen: &mut Screen, explanation: &Explanation) {
+    fn write_verdict(&self, screen: &mut Screen) {
         let mark = self.mark();
         let verdict = format!("{} {}", mark.icon, mark.word.to_uppercase());
         let (title, code) = (self.results.title(), format!("(exit code {})", self.results.exit_code));
         let rest = format!("  {}  {code}", visible(&title));
-        screen.out = screen.styled(&format!("1;{}", mark.color), &verdict);
+        let styled = screen.styled(&format!("1;{}", mark.color), &verdict);
+        screen.out.push_str(&styled);
         if columns(&verdict) + columns(&rest) <= screen.width {
             let _ = writeln!(screen.out, "{rest}");
         } else {
             let _ = writeln!(screen.out, "  {code}");
             screen.paragraph("  ", &title, 1);
         }
-        for line in screen.wrapped(&explanation.title, 2, 2) {
-            let line = screen.styled("1", &line);
-            let _ = writeln!(screen.out, "  {line}");
-        }
-        screen.paragraph("  ", &paragraph(explanation), 8);
-        for note in &explanation.notes {
-            screen.paragraph("  ", note, 4);
-        }
-        if !explanation.log_tail.is_empty() {
-            screen.paragraph("  ", &format!("The end of the {}:", explanation.log_name()), 1);
-        }
-        for line in &explanation.log_tail[explanation.log_tail.len().saturating_sub(QUOTED_LINES)..] {
-            screen.paragraph("  | ", line, 3);
-        }
-        screen.out.push('\n');
     }
 
     fn write_checks(&self, screen: &mut Screen, explanation: &Explanation) {
@@ -155,7 +190,8 @@ impl FullSummary<'_> {
             CoverageVerdict::Thin => format!("insufficient: {}", coverage.reason),
         };
         screen.row("coverage", [verdict], 2);
-        let faults = coverage.faults.iter().map(|fault| {
+        let has_all = screen.detail.has_all_faults;
+        let faults = coverage.faults.iter().filter(|fault| has_all || is_irregular(fault)).map(|fault| {
             fault_line(&self.fault_name(&fault.class), fault, Served::under(&fault.class, results))
         });
         screen.row("", limited(faults.collect()), if self.overview.is_run { 3 } else { 1 });
@@ -191,9 +227,9 @@ impl FullSummary<'_> {
         );
         // These would push a violation off the screen, and an injected fault explains them.
         let is_brief = self.results.verdict == Verdict::Invalid && !self.overview.faults.is_empty();
-        if !is_brief {
-            screen.row("outages", self.outage_lines(), 3);
-            screen.row("errors", self.error_lines(), 3);
+        let Detail { outages, errors, .. } = screen.detail;
+        if !is_brief && outages > 0 {
+            screen.row("outages", self.outage_lines(outages), 3);
         } else if let count @ 1.. = self.overview.outage_count() {
             screen.row(
                 "outages",
@@ -201,17 +237,44 @@ impl FullSummary<'_> {
                 1,
             );
         }
+        if is_brief {
+            return;
+        }
+        screen.row("errors", self.error_lines().into_iter().take(errors), 3);
         // The explanation reports a failed recovery.
-        if !is_brief && self.results.recovery.recovered == Some(true) {
+        if self.results.recovery.recovered == Some(true) {
             screen.row("recovery", self.recovery_line(), 2);
         }
     }
+}
+
+fn write_explanation(screen: &mut Screen, explanation: &Explanation) {
+    for line in screen.wrapped(&explanation.title, 2, 2) {
+        let line = screen.styled("1", &line);
+        let _ = writeln!(screen.out, "  {line}");
+    }
+    screen.paragraph("  ", &paragraph(explanation), 8);
+    for note in &explanation.notes {
+        screen.paragraph("  ", note, 4);
+    }
+    if !explanation.log_tail.is_empty() {
+        screen.paragraph("  ", &format!("The end of the {}:", explanation.log_name()), 1);
+    }
+    for line in &explanation.log_tail[explanation.log_tail.len().saturating_sub(QUOTED_LINES)..] {
+        screen.paragraph("  | ", line, 3);
+    }
+    screen.out.push('\n');
 }
 
 fn limited(mut lines: Vec<String>) -> Vec<String> {
     let others = lines.split_off(lines.len().min(MAX_LISTED)).len();
     lines.extend((others > 0).then(|| format!("… and {others} more in the report")));
     lines
+}
+
+/// Returns whether a fault of this class was not injected or not healed as planned.
+fn is_irregular(fault: &FaultCoverage) -> bool {
+    fault.skipped + fault.indeterminate > 0 || fault.healed < fault.installed || !fault.reasons.is_empty()
 }
 
 fn fault_line(name: &str, fault: &FaultCoverage, served: Option<Served>) -> String {

@@ -113,3 +113,21 @@ fn only_a_system_that_served_and_recovered_is_green() {
         assert_eq!(summary.markdown().contains('✅'), head == "✓ VALID");
     }
 }
+
+#[test]
+fn a_valid_run_keeps_its_warnings_and_has_its_verdict_on_the_last_screen() {
+    let history = history(&writes(30, 0, 0));
+    let valid = CheckerResult::new(CheckResult::valid("a"), Duration::ZERO);
+    let checkers = CheckerResults(vec![("c".to_owned(), valid)]);
+    let coverage = Coverage::of(&history, &Requirements::of_run([""; 0]));
+    let recovery = Recovery { recovered: Some(true), ..Recovery::default() };
+    let results = RunResults::new(checkers, coverage, recovery, &RunError::None);
+    for (count, verdicts) in [(1, 1), (5, 2)] {
+        let warnings = (0..count).map(|n| format!("{}end-{n}", "word ".repeat(60))).collect();
+        let overview = Overview { warnings, ..Overview::default() };
+        let text = Summary { results: &results, report: None }.with(&overview).terminal(Color::Off, 80);
+        assert!((0..count).all(|n| text.contains(&format!("end-{n}"))), "{text}");
+        assert!(text.lines().rev().take(23).any(|line| line.contains(" VALID ")), "{text}");
+        assert_eq!(text.matches(" VALID ").count(), verdicts, "{text}");
+    }
+}
