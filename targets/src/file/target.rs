@@ -145,12 +145,16 @@ impl Target for FileTarget {
                 return None;
             }
             let program = alternatives.split(" | ").next()?;
-            // An explicit path suggests that the user does not want the packaged program.
             let advice = match package.split_once("::") {
                 Some((channel, package)) => format!("; install the package `{package}` from {channel}"),
                 None => format!("; install the package `{package}`"),
             };
-            let advice = if program.contains('/') && !program.contains("/*/") { "" } else { advice.as_str() };
+            // A path from an option suggests that the user does not want the packaged program.
+            let defaults = TargetOptions { options: Vec::new(), ..options.clone() };
+            let default = self.placeholder_scope(&defaults).ok();
+            let default = default.and_then(|scope| self.templates.render(text, &scope).ok());
+            let is_chosen = program.contains('/') && default.as_ref() != Some(&alternatives);
+            let advice = if is_chosen { "" } else { advice.as_str() };
             Some(format!("cannot find `{program}`{advice}"))
         });
         missing.or_else(|| {
