@@ -89,10 +89,14 @@ fn main() -> ExitCode {
     run_tests(&arguments)
 }
 
-/// A minimal test runner. It supports `--list` and name filters, and ignores other flags.
+/// A minimal test runner. It supports `--list`, `--skip=PART` and name filters, and ignores other flags.
 fn run_tests(arguments: &[String]) -> ExitCode {
     let filters: Vec<_> = arguments.iter().filter(|argument| !argument.starts_with('-')).collect();
-    let wanted = |name: &str| filters.is_empty() || filters.iter().any(|part| name.contains(*part));
+    let skipped: Vec<_> = arguments.iter().filter_map(|argument| argument.strip_prefix("--skip=")).collect();
+    let wanted = |name: &str| {
+        (filters.is_empty() || filters.iter().any(|part| name.contains(*part)))
+            && !skipped.iter().any(|part| name.contains(*part))
+    };
     let mut failed = 0;
     for (name, test) in TESTS.iter().filter(|(name, _)| wanted(name)) {
         if arguments.iter().any(|argument| argument == "--list") {

@@ -1,0 +1,57 @@
+# GitHub Actions for this repository. Copy it to .github/workflows/nightly.yml.
+#
+# Every night, each stage of ci/nightly runs in a job of its own, which builds only what that stage needs.
+name: nightly
+
+on:
+  schedule:
+    - cron: "47 1 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  list:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      stages: ${{ steps.list.outputs.stages }}
+    steps:
+      - uses: actions/checkout@v7
+      - id: list
+        shell: bash
+        run: |
+          stages=$(ci/nightly --list | cut -d ' ' -f 1 | jq --raw-input --null-input --compact-output '[inputs]')
+          echo "stages=$stages" >>"$GITHUB_OUTPUT"
+
+  stage:
+    needs: list
+    runs-on: ubuntu-24.04
+    # The tests use Debian's packages, and their namespaces need a privileged container.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init
+    # Above the time limit of ci/nightly, so that it prints its table.
+    timeout-minutes: 130
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: ${{ fromJSON(needs.list.outputs.stages) }}
+    env:
+      CARGO_INCREMENTAL: 0
+      STAGE: ${{ matrix.stage }}
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          # ci/compatibility builds the commits of the releases.
+          fetch-depth: 0
+      # The checkout belongs to another user than the container's.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # ci/servers installs most server versions and the engines with it.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      # A test builds a project offline.
+      - run: cargo fetch --locked
+      - run: ci/nightly "$STAGE"

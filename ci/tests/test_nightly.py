@@ -1,0 +1,134 @@
+"""Tests ci/nightly with stand-in stages, and that the real stages leave out no test."""
+
+import os
+import re
+import shlex
+import signal
+import subprocess
+import tempfile
+import tomllib
+import unittest
+from pathlib import Path
+
+CI = Path(__file__).resolve().parents[1]
+LIMIT_SECONDS = 120
+STAGES = """
+[needs]
+works = "echo prepared"
+broken = "false"
+
+[stages]
+good = { about = "passes", needs = ["works"], run = ["test -x ci/nightly", 'test -z "${GITHUB_STEP_SUMMARY:-}"'] }
+bad = { about = "fails", run = ["false | true", "echo continued"] }
+unprepared = { about = "cannot begin", needs = ["broken"], run = ["echo began"] }
+leaky = { about = "leaves a process", run = ["sleep 600 & echo $!"] }
+endless = { about = "hangs", run = ["timeout 600 sh -c 'echo $$; exec sleep 600' | cat", "echo continued"] }
+"""
+
+
+def results(output):
+    table = output.rpartition("\n\n")[2].splitlines()
+    assert table[0].split() == ["stage", "result", "duration"], output
+    rows = [re.fullmatch(r"(\S+) +(not run|.*?(?= +\d+ min \d+ s$)).*", row) for row in table[1:]]
+    return [(row[1], row[2]) for row in rows]
+
+
+def is_running(pid):
+    try:
+        return ") Z " not in Path(f"/proc/{pid}/stat").read_text()
+    except OSError:
+        return False
+
+
+class Runner(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.file = self.folder / "stages.toml"
+        self.file.write_text(STAGES)
+
+    def start(self, *arguments):
+        # A shell ignores SIGINT in its background jobs, and these tests may run in one.
+        command = ["env", "--default-signal", CI / "nightly", "--file", self.file, *arguments]
+        environment = os.environ | {"GITHUB_STEP_SUMMARY": "summary.md"}
+        process = subprocess.Popen(
+            command, cwd=self.folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        )
+        self.enterContext(process)
+        self.addCleanup(process.terminate)
+        return process
+
+    def finish(self, code, *arguments):
+        process = self.start(*arguments)
+        output = process.communicate(timeout=LIMIT_SECONDS)[0]
+        self.assertEqual(process.returncode, code, output)
+        return output
+
+    def test_only_the_named_stages_run(self):
+        output = self.finish(0, "good", "good")
+        self.assertEqual(results(output), [("good", "passed")])
+        self.assertIn("prepared", output.splitlines())
+
+    def test_all_stages_run_by_default_and_continue_after_failures(self):
+        self.file.write_text(STAGES.partition("endless")[0])
+        output = self.finish(1)
+        expected = [("good", "passed"), ("bad", "failed"), ("unprepared", "setup failed"), ("leaky", "passed")]
+        self.assertEqual(results(output), expected)
+        self.assertIn("continued", output.splitlines())
+        self.assertNotIn("began", output)
+
+    def test_the_list_runs_nothing(self):
+        lines = self.finish(0, "--list").splitlines()
+        self.assertEqual([line.split()[0] for line in lines], ["good", "bad", "unprepared", "leaky", "endless"])
+
+    def test_bad_input_is_refused_before_any_stage(self):
+        output = self.finish(2, "good", "god")
+        self.assertIn("unknown stage god; expected one of: good, bad", output)
+        self.assertNotIn("prepared", output.splitlines())
+        self.assertIn("must be positive", self.finish(2, "--time-limit", "0"))
+        for wrong in (STAGES.replace('["works"]', '["work"]'), STAGES.replace("needs =", "need ="), "["):
+            self.file.write_text(wrong)
+            self.assertIn("cannot read the stages", self.finish(2))
+
+    def test_no_process_outlives_its_command(self):
+        pid = re.search(r"^\d+$", self.finish(0, "leaky"), re.MULTILINE)[0]
+        self.assertFalse(is_running(pid))
+
+    def test_a_stage_ends_at_the_time_limit_and_the_next_begins(self):
+        self.file.write_text(STAGES + 'next = { about = "hangs too", run = ["sleep 600"] }')
+        output = self.finish(1, "endless", "next", "--time-limit", "0.002")
+        self.assertEqual(results(output), [("endless", "timed out"), ("next", "timed out")])
+        self.assertNotIn("continued", output)
+
+    def test_a_signal_ends_the_stage_and_still_gives_the_table(self):
+        for ending in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            process = self.start("bad", "endless", "good", "--time-limit", str(LIMIT_SECONDS / 60))
+            pid = next(line.strip() for line in process.stdout if line.strip().isdigit())
+            process.send_signal(ending)
+            output = process.communicate(timeout=LIMIT_SECONDS)[0]
+            self.assertEqual(process.returncode, 128 + ending, output)
+            self.assertEqual(results(output), [("bad", "failed"), ("endless", "interrupted"), ("good", "not run")])
+            self.assertFalse(is_running(pid))
+
+
+class RealStages(unittest.TestCase):
+    stages = tomllib.loads((CI / "stages.toml").read_text())["stages"]
+
+    def test_they_are_listed(self):
+        listed = subprocess.check_output([CI / "nightly", "--list"], text=True, timeout=LIMIT_SECONDS)
+        self.assertEqual([line.split()[0] for line in listed.splitlines()], list(self.stages))
+
+    def test_the_stages_of_a_test_binary_together_run_all_its_tests(self):
+        selections = {}
+        for command in (command for stage in self.stages.values() for command in stage["run"]):
+            binary, _, arguments = command.partition(" -- ")
+            if words := set(shlex.split(arguments)) - {"--ignored"}:
+                skipped = {word.removeprefix("--skip=") for word in words if word.startswith("--skip=")}
+                selected = {word for word in words if not word.startswith("--skip=")}
+                selections.setdefault((binary, "--ignored" in arguments), []).append((selected, skipped))
+        self.assertTrue(selections)
+        for binary, parts in selections.items():
+            # A stage is complete if it skips only what complete stages select.
+            covered = set()
+            for _ in parts:
+                covered = covered.union(*(selected for selected, skipped in parts if skipped <= covered))
+            self.assertEqual([skipped for selected, skipped in parts if not selected], [covered], binary)
