@@ -10,8 +10,8 @@ const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// Runs in `dir`, which is also the only place where kubectl is looked up.
 fn suite(dir: &Path, args: &str) -> Ended {
-    let mut command =
-        stormglass(["suite", "--on=kubernetes", "--image=registry.example.org/stormglass:0.1.0"]);
+    let image = concat!("--image=registry.example.org/stormglass:", env!("CARGO_PKG_VERSION"));
+    let mut command = stormglass(["suite", "--on=kubernetes", image]);
     command.args(shlex::split(args).unwrap()).current_dir(dir).env_clear().env("PATH", dir);
     finish(command)
 }
