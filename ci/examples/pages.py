@@ -1,6 +1,7 @@
 """Runs the commands of each page in order, in a directory with the files that the page shows.
 
-Runs and suites are shortened, so any verdict passes. Bad input and a failure of the harness do not.
+A command must exit with the code of its trailing comment, such as `# exits with 1`, or with 0 if it has none. Commands
+run as written, because a shorter run can miss a violation or test too little.
 """
 
 import os
@@ -16,11 +17,17 @@ import hosts
 
 ROOT = Path(__file__).resolve().parents[2]
 BIN = hosts.HOME / "bin"
-VERDICTS = (0, 1, 2, 3)
+VALID, INVALID, UNKNOWN = 0, 1, 2
+# A run on real nodes can miss a violation or test too little by chance.
+MAX_TRIES = 3
 SAMPLE = "stormglass run raft-kv --nodes 3 --faults none --rate 100 --time-limit 1s"
+STALE_READ = (
+    "stormglass run raft-kv --backend simulated --seed 1 --time-limit 10s --rate 100"
+    " --faults partition:primaries --bug raft.leader-reads-locally"
+)
 # The user's own files that the examples assume, by the text that refers to them.
 ASSUMED = {
-    "counterexample.jsonl": f"{SAMPLE} && cp runs/latest/history.jsonl runs/latest/counterexample.jsonl",
+    "counterexample.jsonl": f"{STALE_READ}; test -e runs/latest/counterexample.jsonl",
     "runs/latest": f"test -e runs/latest || {SAMPLE}",
     "stormglass serve": SAMPLE,
     "/mnt/archive/run": "mount -t tmpfs tmpfs /mnt && mkdir /mnt/archive && cp -rL runs/latest /mnt/archive/run",
@@ -29,7 +36,7 @@ ASSUMED = {
     "history.edn --model per-key": "cp keyed.edn history.edn",
     "queue.jsonl": f"{SAMPLE.replace('raft-kv', 'redis')} -w queue && cp runs/latest/history.jsonl queue.jsonl",
     "runs/suite-night": "stormglass suite night.toml",
-    "last-night": "stormglass suite night.toml --out shards && stormglass merge shards --out last-night",
+    "last-night": "stormglass suite night.toml --out earlier && stormglass merge earlier --out last-night",
 }
 
 
@@ -37,37 +44,48 @@ def blocks(page: Path) -> list[tuple[str, str]]:
     return re.findall(r"^```(\w*)\n(.*?)^```", page.read_text(), re.DOTALL | re.MULTILINE)
 
 
-def commands(script: str) -> Iterator[str]:
+def commands(script: str) -> Iterator[tuple[str, int]]:
+    """Yields each command with the exit code that the page shows."""
     for line in script.replace("\\\n", " ").splitlines():
+        shown = re.search(r"\s#.*\bexits with (\d+)", line)
         line = re.sub(r"\s+#.*", "", line).removeprefix("cargo build --release && target/release/")
         # ci/engines/run submits suites to Kubernetes.
         needs_cluster = "--on kubernetes" in line and "--print" not in line
         if line.startswith(("stormglass ", "source <(stormglass ", "cd ")) and not needs_cluster:
-            yield line
+            yield line, int(shown[1]) if shown else VALID
 
 
-def shortened(line: str) -> str:
+def adapted(line: str) -> str:
+    """Supplies the servers and the engine that a command assumes, and ends `serve` once it answers."""
     line = re.sub(r"/opt/(\w+-[\d.]+)/", r"$STORMGLASS_SERVERS/\1/bin/", line)
-    if line.startswith("stormglass run "):
-        # Leave room for faults with a given interval or duration.
-        seconds = 15 if re.search(r"(-interval |=)\d+s", line) else 2
-        line = re.sub(r" (--time-limit|-t) \S+", "", line) + f" --time-limit {seconds}s"
-    elif line.startswith("stormglass suite ci/"):
-        line += " --budget 40s"
-    elif line.startswith("stormglass serve"):
+    if line.startswith("stormglass serve"):
         line += " & curl -sf --retry 30 --retry-delay 1 --retry-connrefused localhost:7878 || exit 9; kill $!"
     if "--backend docker" in line or line.startswith("stormglass clean") and "--endpoint" not in line:
         line = f"ci/docker {line}"
     return line
 
 
-def succeeds(line: str, folder: Path, codes: tuple[int, ...]) -> bool:
+def exit_code(line: str, folder: Path, expected: int) -> int:
     done = subprocess.run(
         ["timeout", "600", "bash", "-c", line], cwd=folder, capture_output=True, text=True, check=False
     )
-    if done.returncode not in codes:
-        print(f"{line}\nexit code {done.returncode}\n{done.stdout[-1500:]}{done.stderr[-1500:]}")
-    return done.returncode in codes
+    if done.returncode != expected:
+        print(f"{line}\nexit code {done.returncode}, not {expected}\n{done.stdout[-1500:]}{done.stderr[-1500:]}")
+    return done.returncode
+
+
+def succeeds(line: str, folder: Path, expected: int) -> bool:
+    """Repeats a real run that found nothing, but never one with an unexpected violation or a failure."""
+    is_real_run = line.startswith("stormglass run ") and "--backend simulated" not in line
+    by_chance = {VALID: (UNKNOWN,), INVALID: (VALID, UNKNOWN)}.get(expected, ())
+    for _ in range(MAX_TRIES if is_real_run else 1):
+        with hosts.serving(line):
+            if any(exit_code(make, folder, 0) for name, make in ASSUMED.items() if name in line):
+                return False
+            code = exit_code(adapted(line), folder, expected)
+        if code not in by_chance:
+            return code == expected
+    return False
 
 
 def run_page(page: Path, folder: Path) -> Iterator[bool]:
@@ -81,14 +99,11 @@ def run_page(page: Path, folder: Path) -> Iterator[bool]:
         if named := re.match(r"(?:#|//) ([\w/-]+\.\w+)\n", text):
             (folder / named[1]).parent.mkdir(parents=True, exist_ok=True)
             (folder / named[1]).write_text(text)
-        for line in commands(text) if language == "sh" else ():
+        for line, expected in commands(text) if language == "sh" else ():
             if line.startswith("cd "):
                 folder /= line.removeprefix("cd ")
                 continue
-            has_verdict = re.match(r"stormglass (run|check|suite|merge|explain|explore|confirm) ", line)
-            with hosts.serving(line):
-                passed = all(succeeds(make, folder, (0,)) for name, make in ASSUMED.items() if name in line)
-                passed = passed and succeeds(shortened(line), folder, VERDICTS if has_verdict else (0,))
+            passed = succeeds(line, folder, expected)
             print("ok    " if passed else "FAILED", f"{page.name}: {line}", flush=True)
             yield passed
 
