@@ -1,23 +1,55 @@
-//! Every command that the documentation and the pipelines show is accepted by the parser.
+//! Keeps the documentation true. Every command that it and the pipelines show is accepted by the parser.
+//!
+//! | module | subject |
+//! |---|---|
+//! | `manual` | links, the index and the length |
+//! | `samples` | the output that the pages show |
+
+mod manual;
+mod samples;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use harness::cli::Invocation;
 
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the crate is in the workspace")
+}
+
+/// Returns the source files below `folder`, without hidden and generated ones.
+fn files_in(folder: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder).expect("a folder of the sources").flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if name.starts_with('.') || ["target", "runs", "node_modules"].contains(&name.as_str()) {
+            continue;
+        }
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            files.extend(files_in(&entry.path()));
+        } else {
+            files.push(entry.path());
+        }
+    }
+    files.sort();
+    files
+}
+
+/// Returns the path and the text of each Markdown file below `folder`.
+fn pages_in(folder: &Path) -> Vec<(PathBuf, String)> {
+    let mut files = files_in(folder);
+    files.retain(|file| file.extension().is_some_and(|extension| extension == "md"));
+    let read = |file: PathBuf| {
+        let text = fs::read_to_string(&file).expect("a page is text");
+        (file, text)
+    };
+    files.into_iter().map(read).collect()
+}
+
 fn files() -> Vec<PathBuf> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let mut files = vec![root.join("README.md")];
-    for folder in [
-        "docs",
-        "docs/systems",
-        "ci/pipelines",
-        "ci/suites",
-        "examples/tiny-store",
-        "examples/tiny-store/stormglass",
-    ] {
-        let entries = fs::read_dir(root.join(folder)).expect("a folder of the sources").flatten();
-        files.extend(entries.map(|entry| entry.path()).filter(|path| path.is_file()));
+    let mut files = vec![root().join("README.md")];
+    for folder in ["docs", "ci/pipelines", "ci/suites", "examples/tiny-store"] {
+        files.extend(files_in(&root().join(folder)));
     }
     files
 }
