@@ -246,9 +246,10 @@ fn copy_survives_a_power_failure() {
 fn documented_example_runs() {
     let Some(dir) = test_dir() else { return };
     let page = include_str!("../../../docs/own/target-files.md");
-    dir.file("replicas.toml", page.split("```").find_map(|block| block.strip_prefix("toml\n")).unwrap());
+    dir.file("replicas.toml", include_str!("../../../examples/targets/replicas.toml"));
+    let section = page.split_once("### Kept clusters").unwrap().1.replace("examples/targets/", "./");
     let lines: Vec<&str> =
-        page.lines().filter_map(|line| line.strip_prefix("stormglass ")?.split('#').next()).collect();
+        section.lines().filter_map(|line| line.strip_prefix("stormglass ")?.split('#').next()).collect();
     for (at, said) in [(0, "and kept it"), (0, "from the kept cluster"), (1, "VALID"), (2, "removed")] {
         let ended = finish(command(&dir, lines[at])).with_code(0);
         assert_has(&(ended.stdout + &ended.stderr), &[said]);

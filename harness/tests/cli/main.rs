@@ -39,6 +39,7 @@
 //! | `kubernetes` | manifests and errors of `suite --on kubernetes` |
 //! | `serve` | the web interface |
 //! | `documentation` | the commands in the docs parse |
+//! | `manual_tables` | the manual's tables of targets, workloads, options, faults and anomalies |
 //! | `environment` | a full disk, an unprivileged user, a closed pipe |
 
 mod answers;
@@ -61,6 +62,7 @@ mod hostile;
 mod http_targets;
 mod kubernetes;
 mod listings;
+mod manual_tables;
 mod nodes;
 mod pacing;
 mod program;

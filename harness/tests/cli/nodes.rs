@@ -6,7 +6,7 @@ use std::fs;
 
 use crate::fixtures::{SYSTEM, binary};
 use crate::program::{Ended, LIMIT, Running, TestDir, finish, is_installed, skip_missing, stormglass};
-use crate::suite::{assert_faults_reach_processes, write_proxied_target};
+use crate::suite::assert_faults_reach_processes;
 
 fn has_servers() -> bool {
     binary(SYSTEM, "redis-server").and(binary(SYSTEM, "socat")).is_some()
@@ -16,7 +16,8 @@ fn has_servers() -> bool {
 fn documented(word: &str) -> String {
     let blocks = include_str!("../../../docs/own/target-files.md").split("```");
     let mut commands = blocks.filter_map(|block| block.strip_prefix("sh\nstormglass run "));
-    commands.find(|command| command.contains(word)).unwrap().replace('\\', "")
+    let command = commands.find(|command| command.contains(word)).unwrap();
+    command.split('#').next().unwrap().replace('\\', "")
 }
 
 /// Runs a target whose idle server has these further fields.
@@ -43,9 +44,8 @@ fn documented_command_aims_at_both_processes() {
         return;
     }
     let dir = TestDir::new();
-    write_proxied_target(dir.path());
     let mut command = dir.run(&(documented("proxied") + "--time-limit 1s --rate 200 --seed 1"));
-    command.current_dir(dir.path());
+    command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
     finish(command).without_violation();
     for (class, process) in [("kill", "proxy"), ("pause", "server")] {
         assert!(dir.history().iter().any(|it| is_installed(it, class) && it["value"]["process"] == process));

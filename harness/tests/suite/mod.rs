@@ -55,10 +55,9 @@ pub fn assert_valid_under_faults(mut command: Command, out: &Path) {
     }
 }
 
-/// Writes the target file of `docs/own/target-files.md` to `dir`.
-pub fn write_proxied_target(dir: &Path) {
-    let mut blocks = include_str!("../../../docs/own/target-files.md").split("```");
-    let target = blocks.find_map(|block| block.strip_prefix("toml\n")).expect("an example");
+/// Writes the example of a node with two processes to `dir`.
+fn write_proxied_target(dir: &Path) {
+    let target = include_str!("../../../examples/targets/proxied.toml");
     fs::write(dir.join("proxied.toml"), target).expect("a file");
 }
 

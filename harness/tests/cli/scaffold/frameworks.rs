@@ -45,7 +45,9 @@ fn the_crate_passes_only_a_valid_run() {
 fn check_example(line: &str) {
     let dir = TestDir::new();
     let project = project(&dir, "python");
-    for (_, text) in blocks(include_str!("../../../../docs/own/first-steps.md")) {
+    let (_, tests) =
+        include_str!("../../../../docs/own/first-steps.md").split_once("## From pytest").unwrap();
+    for (_, text) in blocks(tests) {
         write_block(dir.path(), text);
     }
     let library = concat!(env!("CARGO_MANIFEST_DIR"), "/testing");

@@ -88,7 +88,9 @@ fn the_guide_leads_to_its_verdicts() {
     }
     let dir = TestDir::new();
     let mut current = dir.path().to_owned();
-    for (language, text) in blocks(include_str!("../../../../docs/own/first-steps.md")) {
+    let (guide, _) =
+        include_str!("../../../../docs/own/first-steps.md").split_once("## From pytest").unwrap();
+    for (language, text) in blocks(guide) {
         if language != "sh" {
             write_block(&current, text);
             continue;
@@ -96,7 +98,7 @@ fn the_guide_leads_to_its_verdicts() {
         for line in text.lines() {
             match line.strip_prefix("cd ") {
                 Some(name) => current.push(name),
-                None => drop(execute(&current, line).with_code(i32::from(line.ends_with("# invalid")))),
+                None => drop(execute(&current, line).with_code(i32::from(line.ends_with("# exits with 1")))),
             }
         }
     }
