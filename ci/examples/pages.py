@@ -30,11 +30,7 @@ ASSUMED = {
     "counterexample.jsonl": f"{STALE_READ}; test -e runs/latest/counterexample.jsonl",
     "runs/latest": f"test -e runs/latest || {SAMPLE}",
     "stormglass serve": SAMPLE,
-    "/mnt/archive/run": "mount -t tmpfs tmpfs /mnt && mkdir /mnt/archive && cp -rL runs/latest /mnt/archive/run",
     "/var/lib/prometheus": "mount -t tmpfs tmpfs /var/lib/prometheus && mkdir /var/lib/prometheus/node-exporter",
-    "store/test/latest": "mkdir -p store/test/latest && cp examples/histories/read-skew.edn $_/history.edn",
-    "history.edn --model per-key": "cp keyed.edn history.edn",
-    "queue.jsonl": f"{SAMPLE.replace('raft-kv', 'redis')} -w queue && cp runs/latest/history.jsonl queue.jsonl",
     "runs/suite-night": "stormglass suite night.toml",
     "last-night": "stormglass suite night.toml --out earlier && stormglass merge earlier --out last-night",
 }

@@ -39,7 +39,7 @@
 //! | `kubernetes` | manifests and errors of `suite --on kubernetes` |
 //! | `serve` | the web interface |
 //! | `documentation` | the commands in the docs parse |
-//! | `manual_tables` | the manual's tables of targets, workloads, options, faults and anomalies |
+//! | `manual_tables` | the manual's tables of targets, workloads, options, faults, bugs and anomalies |
 //! | `environment` | a full disk, an unprivileged user, a closed pipe |
 
 mod answers;

@@ -10,6 +10,7 @@ const DATABASES: &str = include_str!("../../../docs/systems/databases.md");
 const ETCD: &str = include_str!("../../../docs/systems/etcd.md");
 const FAULTS: &str = include_str!("../../../docs/reference/faults.md");
 const LOCKS: &str = include_str!("../../../docs/systems/locks.md");
+const MEASUREMENTS: &str = include_str!("../../../docs/about/measurements.md");
 const REDIS: &str = include_str!("../../../docs/systems/redis.md");
 const RUNNING_SERVERS: &str = include_str!("../../../docs/systems/running-servers.md");
 const WORKLOADS: &str = include_str!("../../../docs/reference/workloads.md");
@@ -130,6 +131,15 @@ fn every_fault_is_documented() {
                 assert!(is_documented, "{name}");
             }
         }
+    }
+}
+
+#[test]
+fn the_measured_bugs_exist() {
+    let bugs = Listing::of("bugs");
+    let known = bugs.names();
+    for name in column(MEASUREMENTS, "| bug |", 0) {
+        assert!(known.contains(name), "{name} is not a seeded bug");
     }
 }
 
