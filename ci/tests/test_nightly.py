@@ -132,3 +132,12 @@ class RealStages(unittest.TestCase):
             for _ in parts:
                 covered = covered.union(*(selected for selected, skipped in parts if skipped <= covered))
             self.assertEqual([skipped for selected, skipped in parts if not selected], [covered], binary)
+
+    def test_every_filter_still_names_tests(self):
+        for command in (command for stage in self.stages.values() for command in stage["run"]):
+            if found := re.search(r"-p (\w+) --test (\w+) -- (.*)", command):
+                files = CI.parent.glob(f"{found[1]}/tests/{found[2]}/**/*.rs")
+                sources = "".join(file.read_text() for file in files)
+                for word in set(found[3].replace("--skip=", "").split()) - {"--ignored"}:
+                    name = f"mod {word.removesuffix('::')};" if word.endswith("::") else word
+                    self.assertTrue(name in sources, f"no test matches {word} in `{command}`")
