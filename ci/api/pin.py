@@ -11,7 +11,7 @@ from pathlib import Path
 
 import stored
 from compiler import Compiler
-from probes import Crate
+from probes import offered_probes
 from syntax import Json
 
 # Later releases do not offer their hidden items.
@@ -38,9 +38,7 @@ def build(commit: str, tree: Path) -> tuple[list[Json], Compiler]:
 
 def usable_probes(docs: list[Json], compiler: Compiler) -> list[str]:
     """Leaves out what no user could write, such as a signature with a type that is not exported."""
-    public: dict[str, str] = {}
-    crates = [Crate(doc, public) for doc in docs]
-    probes = list(dict.fromkeys(" ".join(probe.split()) for crate in crates for probe in crate.probes()))
+    probes = offered_probes(docs)
     for _ in range(MAX_ROUNDS):
         errors = compiler.errors(probes)
         if not errors:

@@ -3,22 +3,38 @@
 import re
 from collections.abc import Iterator
 
+from stored import INTERNAL_CRATES
 from syntax import Json, Printer, angled, tagged
 
 # Rustdoc gives the defining module of a foreign item, which is often private. These are public.
 PUBLIC_MODULES = {"atomic", "de", "errno", "fd", "mpsc", "oneshot", "signal", "sys", "unistd", "watch"}
 
 
-class Crate:
-    """One crate's rustdoc JSON. `public` maps defining paths to exported ones, for all crates."""
+def offered_probes(docs: list[Json]) -> list[str]:
+    """Returns the probes of all crates. An internal crate is probed only through the paths of the others."""
+    public: dict[str, str] = {}
+    internal = [doc for doc in docs if doc["index"][str(doc["root"])]["name"] in INTERNAL_CRATES]
+    crates = [Crate(doc, public) for doc in docs if doc not in internal]
+    entrances = [entrance for crate in crates for entrance in crate.foreign]
+    crates += [Crate(doc, public, entrances) for doc in internal]
+    return list(dict.fromkeys(" ".join(probe.split()) for crate in crates for probe in crate.probes()))
 
-    def __init__(self, doc: Json, public: dict[str, str]) -> None:
+
+class Crate:
+    """One crate's rustdoc JSON. `public` maps defining paths to exported ones, for all crates.
+
+    `foreign` has the exported and the defining path of each item that this crate re-exports from another.
+    `entrances` has such pairs too, and replaces this crate's own paths.
+    """
+
+    def __init__(self, doc: Json, public: dict[str, str], entrances: list[tuple[str, list[str]]] | None = None) -> None:
         self.doc = doc
         self.public = public
         self.print = Printer(self.locate)
         root = self.item(doc["root"])
         public[root["name"]] = root["name"]
-        self.exports = list(self.walk(root, root["name"]))
+        self.foreign: list[tuple[str, list[str]]] = []
+        self.exports = list(self.walk(root, root["name"]) if entrances is None else self.enter(entrances))
         for path, item in self.exports:
             if item and (defined := doc["paths"].get(str(item["id"]))):
                 public.setdefault("::".join(defined["path"]), path)
@@ -32,9 +48,22 @@ class Crate:
             if use := item["inner"].get("use"):
                 item = self.item(use["id"])
                 path = prefix if use["is_glob"] else f"{prefix}::{use['name']}"
-            yield path, item
-            if item and "module" in item["inner"]:
-                yield from self.walk(item, path)
+            if "internal" in path.split("::"):
+                continue
+            if use and not item and (defined := self.doc["paths"].get(str(use["id"]))):
+                self.foreign.append((path, defined["path"]))
+            yield from self.visit(path, item)
+
+    def visit(self, path: str, item: Json) -> Iterator[tuple[str, Json]]:
+        yield path, item
+        if item and "module" in item["inner"]:
+            yield from self.walk(item, path)
+
+    def enter(self, entrances: list[tuple[str, list[str]]]) -> Iterator[tuple[str, Json]]:
+        for path, defined in entrances:
+            for number, summary in self.doc["paths"].items():
+                if summary["path"] == defined and (item := self.item(number)):
+                    yield from self.visit(path, item)
 
     def locate(self, number: int) -> str:
         """Returns the path by which a user names an item, or `_` if there is none."""

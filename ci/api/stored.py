@@ -4,6 +4,8 @@ import lzma
 from pathlib import Path
 
 DIRECTORY = Path(__file__).parent / "released"
+# No release offers the paths of these crates. Their items are offered only where another crate exports them.
+INTERNAL_CRATES = {"machines"}
 
 
 def probes() -> dict[str, str]:
