@@ -3,11 +3,11 @@
 //! `cargo bench -p checkers --bench linearizability [-- WORDS]` runs the rows whose names contain all
 //! the words. The generated histories are deterministic. The etcd logs come from the test corpus.
 
+use checkers::fast_linearizability::fifo_queue::{self, QueueAction, QueueOp};
+use checkers::fast_linearizability::{Span, SpecialResult};
 use checkers::linearizability::{Answer, Linearizability, check_operations};
 use checkers::model::{Call, Calls, Model};
 use checkers::models::{CasRegister, PerKey, QueueInput, QueueOutput, Register, Stack};
-use checkers::special::fifo_queue::{self, QueueAction, QueueOp};
-use checkers::special::{Span, SpecialResult};
 use checkers::{Budget, Checker, History, Value};
 
 #[path = "../tests/suite/corpus_path.rs"]

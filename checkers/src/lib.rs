@@ -22,7 +22,7 @@
 //! | [`verdict`], [`evidence`], [`violations`] | check results |
 //! | [`html`] | a picture of a history and its evidence |
 //! | [`model`], [`models`] | sequential specifications: the traits and the built-in models |
-//! | [`linearizability`], [`special`] | linearizability: the general search and near-linear special cases |
+//! | [`linearizability`], [`fast_linearizability`] | linearizability: the general search, and near-linear algorithms for special cases |
 //! | [`sequential`] | sequential consistency |
 //! | [`staleness`] | how far reads lag, in versions and in time |
 //! | [`transactions`] | isolation levels and their anomalies |
@@ -61,6 +61,7 @@ pub mod event;
 pub mod evidence;
 #[doc(hidden)]
 pub mod exercise;
+pub mod fast_linearizability;
 #[cfg(feature = "formats")]
 pub mod formats;
 #[cfg(any(feature = "transactions", feature = "invariants"))]
@@ -87,7 +88,6 @@ pub mod registry;
 mod scc;
 #[cfg(feature = "sequential")]
 pub mod sequential;
-pub mod special;
 #[cfg(feature = "sequential")]
 pub mod staleness;
 pub mod stats;

@@ -17,8 +17,8 @@ use std::sync::Arc;
 use crate::budget::Budget;
 use crate::encoding::ValueRef;
 use crate::event::Process;
+use crate::fast_linearizability::SpecialResult;
 use crate::history::{History, OpStatus, Operation};
-use crate::special::SpecialResult;
 use crate::value::Value;
 
 pub use footprint::{Footprint, Item};
@@ -151,7 +151,7 @@ pub trait Model: Send + Sync {
     }
 
     /// Declares that the model is equivalent to a built-in register, which enables fast decoding and the
-    /// [zones test](crate::special::register).
+    /// [zones test](crate::fast_linearizability::register).
     fn register_family(&self) -> Option<RegisterFamily> {
         None
     }
@@ -170,7 +170,7 @@ pub trait Model: Send + Sync {
         calls.iter().any(has_requirement) || observation::depends_on_state(self, calls)
     }
 
-    /// Runs a [specialized checker](crate::special) on one object's calls. Returns its name and result,
+    /// Runs a [specialized checker](crate::fast_linearizability) on one object's calls. Returns its name and result,
     /// or `None` if none applies.
     ///
     /// This is called before [`settle`](Self::settle). Use `history` to look up the process of a call.

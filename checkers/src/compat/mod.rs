@@ -18,6 +18,8 @@ pub(crate) mod root {
     pub use crate::OpStatus as Fate;
     #[deprecated(note = "use `encoding`")]
     pub use crate::encoding as tape;
+    #[deprecated(note = "use `fast_linearizability`")]
+    pub use crate::fast_linearizability as special;
     #[cfg(feature = "invariants")]
     #[deprecated(note = "use `invariants`")]
     pub use crate::invariants as promises;

@@ -36,28 +36,28 @@ pub(crate) mod linearizability {
     pub type Smallest = crate::linearizability::Counterexample;
     #[deprecated(note = "use `Transition`")]
     pub type WayOn<S> = crate::linearizability::Transition<S>;
+    #[deprecated(note = "use `checkers::fast_linearizability`")]
+    pub use crate::fast_linearizability as special;
     #[deprecated(note = "use `shrink`")]
     pub use crate::linearizability::shrink as smallest;
-    #[deprecated(note = "use `checkers::special`")]
-    pub use crate::special;
 }
 
 pub(crate) mod special {
     #[deprecated(note = "use `SpecialResult`")]
-    pub use crate::special::SpecialResult as Special;
+    pub use crate::fast_linearizability::SpecialResult as Special;
 }
 
 pub(crate) mod fifo_queue {
     #[deprecated(note = "use `QueueAction`")]
-    pub use crate::special::fifo_queue::QueueAction as QueueAct;
+    pub use crate::fast_linearizability::fifo_queue::QueueAction as QueueAct;
 }
 
 pub(crate) mod register {
     #[deprecated(note = "use `Action`")]
-    pub use crate::special::register::Action as Act;
+    pub use crate::fast_linearizability::register::Action as Act;
 }
 
 pub(crate) mod set {
     #[deprecated(note = "use `SetAction`")]
-    pub use crate::special::set::SetAction as SetAct;
+    pub use crate::fast_linearizability::set::SetAction as SetAct;
 }

@@ -14,11 +14,11 @@ use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::exercise::Exercise;
+use crate::fast_linearizability::{SpecialResult, register};
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus, Operation};
 use crate::initial::{State, is_setup};
 use crate::model::{Call, Calls, DecodeError, Decoded, Footprint, Model, Recorded, footprint, observation};
-use crate::special::{SpecialResult, register};
 use crate::value::Value;
 use crate::verdict::CheckResult;
 
@@ -34,7 +34,7 @@ const PARALLEL_THRESHOLD: usize = 20_000;
 
 /// Checks whether a history is linearizable with respect to a model.
 ///
-/// Each object goes to a [near-linear checker](crate::special) if one applies, and to the general search
+/// Each object goes to a [near-linear checker](crate::fast_linearizability) if one applies, and to the general search
 /// otherwise. [`CheckResult::algorithm`] names the algorithms that were used.
 ///
 /// ```

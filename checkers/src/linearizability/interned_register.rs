@@ -2,11 +2,11 @@
 //! `registers.rs`.
 
 use super::registers::Registers;
+use crate::fast_linearizability::register::{Action, INITIAL, RegisterOp};
 use crate::model::{Call, DecodeError, Decoded, Effect, Footprint, Model, Recorded, StateDependence};
 use crate::models::footprints;
 use crate::models::register::{self, RegisterInput, RegisterOutput};
 use crate::models::register_hints;
-use crate::special::register::{Action, INITIAL, RegisterOp};
 use crate::value::Value;
 
 /// An ID that no value has.

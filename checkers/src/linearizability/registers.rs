@@ -1,4 +1,4 @@
-//! Decodes register histories directly into the input of the [zones test](crate::special::register),
+//! Decodes register histories directly into the input of the [zones test](crate::fast_linearizability::register),
 //! without building typed calls.
 //!
 //! This fast path covers the usual forms of `register`, `cas-register` and their `per-key` variants.
@@ -11,11 +11,11 @@ use std::sync::{Mutex, PoisonError};
 use super::parallel::map;
 use crate::encoding::ValueRef;
 use crate::event::EventType;
+use crate::fast_linearizability::register::{Action, INITIAL, RegisterOp};
+use crate::fast_linearizability::{NEVER, Span};
 use crate::hash::FastHash;
 use crate::history::{Brief, History};
 use crate::model::{FailedCas, RegisterFamily};
-use crate::special::register::{Action, INITIAL, RegisterOp};
-use crate::special::{NEVER, Span};
 use crate::value::Value;
 
 /// With fewer events per thread, starting threads costs more than it saves.

@@ -2,9 +2,9 @@
 
 use super::explain::Refutation;
 use crate::evidence::{Finding, LinearizabilityEvidence, QuotedOperation};
+use crate::fast_linearizability::Contradiction;
 use crate::history::{History, OpStatus};
 use crate::model::{Call, Model};
-use crate::special::Contradiction;
 use crate::value::Value;
 
 /// Only the last this many operations of a window are quoted.

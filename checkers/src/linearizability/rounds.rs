@@ -16,9 +16,9 @@ use super::problem::Problem;
 use super::search::{Limits, Stop};
 use super::solve::{Solved, not_started};
 use crate::budget::Budget;
+use crate::fast_linearizability::{Contradiction, SpecialResult};
 use crate::model::{Calls, Model};
 use crate::models::specialized;
-use crate::special::{Contradiction, SpecialResult};
 
 /// With fewer calls, starting threads costs more than it saves.
 const PARALLEL_THRESHOLD: usize = 2_000;

@@ -10,12 +10,12 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::budget::Budget;
+use crate::fast_linearizability::SpecialResult;
 use crate::history::History;
 use crate::model::{
     Call, Calls, DeadStates, DecodeError, Decoded, Effect, Footprint, Model, Recorded, RegisterFamily,
     SearchHints,
 };
-use crate::special::SpecialResult;
 
 /// A type-erased [`Model`].
 #[derive(Clone)]

@@ -1,11 +1,11 @@
 //! The counter model.
 
+use crate::fast_linearizability::SpecialResult;
 use crate::history::{History, OpStatus};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::register::repeats_argument;
 use crate::models::shape::{self, decoded};
 use crate::models::specialized;
-use crate::special::SpecialResult;
 
 /// A counter that starts at 0.
 ///

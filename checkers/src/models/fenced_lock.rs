@@ -1,10 +1,10 @@
 //! The model of a lock with fencing tokens.
 
+use crate::fast_linearizability::SpecialResult;
 use crate::history::{History, OpStatus};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::shape::{self, decoded};
 use crate::models::specialized;
-use crate::special::SpecialResult;
 
 /// A lock whose `acquire` returns strictly increasing integer tokens. `release` may pass its token as
 /// its value.

@@ -2,6 +2,7 @@
 
 use std::hash::{BuildHasher, Hash, Hasher};
 
+use crate::fast_linearizability::SpecialResult;
 use crate::hash::FastHash;
 use crate::history::History;
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
@@ -10,7 +11,6 @@ use crate::models::persistent_map::PersistentMap;
 use crate::models::queue::{self, QueueInput, QueueOutput};
 use crate::models::shape;
 use crate::models::specialized;
-use crate::special::SpecialResult;
 use crate::value::Value;
 
 /// An initially empty queue with `enqueue v` and `dequeue`. A dequeue returns the oldest element, or

@@ -4,6 +4,7 @@ mod order;
 mod pieces;
 
 use crate::encoding::ValueRef;
+use crate::fast_linearizability::SpecialResult;
 use crate::history::{History, OpStatus};
 use crate::model::{Call, DecodeError, Decoded, Effect, Footprint, Model, Recorded, SearchHints, footprint};
 use crate::models::PerKey;
@@ -12,7 +13,6 @@ use crate::models::register::repeats_argument;
 use crate::models::shape::{self, decoded};
 use crate::models::specialized;
 use crate::models::text::Text;
-use crate::special::SpecialResult;
 use crate::value::Value;
 
 /// A key-value store whose operations have values `[key, value]`. Each key is checked independently; see

@@ -1,10 +1,10 @@
 //! A mutex: `acquire` and `release`.
 
+use crate::fast_linearizability::SpecialResult;
 use crate::history::{History, OpStatus};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::shape;
 use crate::models::specialized;
-use crate::special::SpecialResult;
 
 /// A mutual-exclusion lock, initially free.
 ///

@@ -2,11 +2,11 @@
 
 use crate::budget::Budget;
 use crate::encoding::ValueRef;
+use crate::fast_linearizability::SpecialResult;
 use crate::history::History;
 use crate::model::{
     Call, DecodeError, Decoded, Effect, Footprint, Model, Recorded, RegisterFamily, SearchHints,
 };
-use crate::special::SpecialResult;
 use crate::value::Value;
 
 /// A map from keys to objects of the model `M`; every value is `[key, value]`, as in Jepsen's

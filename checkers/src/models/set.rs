@@ -1,12 +1,12 @@
 //! The set model.
 
+use crate::fast_linearizability::SpecialResult;
 use crate::history::{History, OpStatus};
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
 use crate::models::persistent_map::PersistentMap;
 use crate::models::shape::{self, decoded};
 use crate::models::specialized;
-use crate::special::SpecialResult;
 use crate::value::Value;
 
 /// An initially empty set.

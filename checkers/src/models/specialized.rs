@@ -1,26 +1,26 @@
-//! Converts the models' typed calls to the input of the [specialized checkers](crate::special).
+//! Converts the models' typed calls to the input of the [specialized checkers](crate::fast_linearizability).
 //!
 //! Each function returns `None` if the calls need the general search.
 
 use std::collections::HashMap;
 
+use crate::fast_linearizability::counter::Counter;
+use crate::fast_linearizability::fenced_lock::FencedLockOp;
+use crate::fast_linearizability::fetch_and_add::FetchAndAdd;
+use crate::fast_linearizability::fifo_queue::{QueueAction, QueueOp};
+use crate::fast_linearizability::grow_only_set::GrowOnlySet;
+use crate::fast_linearizability::mutex::MutexOp;
+use crate::fast_linearizability::set::{SetAction, SetOp};
+use crate::fast_linearizability::{
+    Contradiction, NEVER, Sentence, Span, SpecialResult, check_bag, counter, fenced_lock, fetch_and_add,
+    fifo_queue, grow_only_set, mutex, set,
+};
 use crate::hash::FastHash;
 use crate::history::History;
 use crate::model::Call;
 use crate::models::{
     CounterInput, CounterOutput, FencedLockInput, FencedLockOutput, MutexDone, MutexInput, QueueInput,
     QueueOutput, SetInput, SetOutput,
-};
-use crate::special::counter::Counter;
-use crate::special::fenced_lock::FencedLockOp;
-use crate::special::fetch_and_add::FetchAndAdd;
-use crate::special::fifo_queue::{QueueAction, QueueOp};
-use crate::special::grow_only_set::GrowOnlySet;
-use crate::special::mutex::MutexOp;
-use crate::special::set::{SetAction, SetOp};
-use crate::special::{
-    Contradiction, NEVER, Sentence, Span, SpecialResult, check_bag, counter, fenced_lock, fetch_and_add,
-    fifo_queue, grow_only_set, mutex, set,
 };
 use crate::value::Value;
 

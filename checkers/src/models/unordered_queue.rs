@@ -1,5 +1,6 @@
 //! The unordered queue model.
 
+use crate::fast_linearizability::SpecialResult;
 use crate::history::History;
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
@@ -7,7 +8,6 @@ use crate::models::multiset::{add_one, listed, remove_one};
 use crate::models::persistent_map::PersistentMap;
 use crate::models::queue::{self, QueueInput, QueueOutput};
 use crate::models::specialized;
-use crate::special::SpecialResult;
 use crate::value::Value;
 
 /// An initially empty queue with `enqueue v` and `dequeue`, like Knossos's `unordered-queue`. A dequeue

@@ -7,11 +7,11 @@ mod replay;
 mod revision;
 
 use crate::budget::Budget;
+use crate::fast_linearizability::SpecialResult;
 use crate::history::History;
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::persistent_map::PersistentMap;
 use crate::models::shape;
-use crate::special::SpecialResult;
 use crate::value::Value;
 use revision::Base;
 

@@ -12,13 +12,13 @@ use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::evidence::{Evidence, Finding};
+use crate::fast_linearizability::{SpecialResult, register};
 use crate::history::{History, OpStatus};
 use crate::initial::State;
 use crate::linearizability::{Answer, check_operations};
 use crate::meter::{BudgetMeter, StopReason};
 use crate::model::{Calls, DecodeError, Model, observation};
 use crate::models::{AnyModel, AnyValue, RegisterInput, RegisterOutput};
-use crate::special::{SpecialResult, register};
 use crate::verdict::{CheckResult, Verdict};
 use crate::violations::Tallies;
 

@@ -4,10 +4,10 @@ use std::collections::HashMap;
 
 use super::entries::Entries;
 use crate::event::Process;
+use crate::fast_linearizability::register::{Action, INITIAL, RegisterOp};
+use crate::fast_linearizability::{NEVER, Span};
 use crate::hash::FastHash;
 use crate::models::{RegisterInput, RegisterOutput};
-use crate::special::register::{Action, INITIAL, RegisterOp};
-use crate::special::{NEVER, Span};
 use crate::value::Value;
 
 /// The operation does not read.

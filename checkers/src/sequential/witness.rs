@@ -374,7 +374,7 @@ fn process_predecessors(rows: &Rows) -> Vec<u32> {
 mod tests {
     use super::*;
     use crate::checker::Budget;
-    use crate::special::Span;
+    use crate::fast_linearizability::Span;
 
     fn row(process: u32, reads_from: u32, is_write: bool, at: u32) -> Row {
         let span = Span { call: 2 * at, ret: 2 * at + 1 };

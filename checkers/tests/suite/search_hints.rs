@@ -1,10 +1,10 @@
 //! Missing or wrong search hints must not turn a violation into `unknown`.
 
+use checkers::fast_linearizability::SpecialResult;
 use checkers::linearizability::{Answer, check_operations};
 use checkers::model::{Call, DeadStates, DecodeError, Decoded, Model, Recorded, SearchHints};
 use checkers::models::{Register, RegisterInput, RegisterOutput};
 use checkers::sequential::Scope;
-use checkers::special::SpecialResult;
 use checkers::{Budget, Checker, History, Linearizability, Sequential, Value, Verdict};
 
 use crate::models::{linearizable, sequential, small};

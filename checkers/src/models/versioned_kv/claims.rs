@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::{Action, ActionResult, Relation, StoreCall, Target};
+use crate::fast_linearizability::{Contradiction, Sentence};
 use crate::hash::FastHash;
-use crate::special::{Contradiction, Sentence};
 use crate::value::Value;
 
 /// The call that made a revision and the call whose result proves it, as indices.

@@ -17,11 +17,11 @@ use super::claims::{Claims, newest_shown};
 use super::observed::Observed;
 use super::{Action, ActionResult, Response, StoreCall, StoreState, Transaction, VersionedKv};
 use crate::budget::Budget;
+use crate::fast_linearizability::{Contradiction, SpecialResult};
 use crate::hash::FastHash;
 use crate::model::Model;
 use crate::models::persistent_map::PersistentMap;
 use crate::models::specialized;
-use crate::special::{Contradiction, SpecialResult};
 
 const ALGORITHM: &str = "order of revisions";
 /// The general search is fast on fewer calls, and its evidence lists the possible states.

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::fmt::Debug;
 use std::hash::Hash;
 
-use checkers::special::{Contradiction, NEVER, Span, SpecialResult};
+use checkers::fast_linearizability::{Contradiction, NEVER, Span, SpecialResult};
 
 use crate::simulate::Random;
 

@@ -1,7 +1,7 @@
 //! Tests for registers, including CAS, failed CAS and indeterminate operations.
 
-use checkers::special::register::{Action, INITIAL, RegisterOp, check, explain};
-use checkers::special::{Span, SpecialResult};
+use checkers::fast_linearizability::register::{Action, INITIAL, RegisterOp, check, explain};
+use checkers::fast_linearizability::{Span, SpecialResult};
 
 use super::{Object, Op, Tally, cases, possible, simulate, tighten};
 use crate::simulate::Random;
@@ -166,7 +166,7 @@ fn stale_read_evidence_explains_the_overlap() {
         op(6, 7, Action::Read, 5),
     ];
     let SpecialResult::Invalid(found) = check(&stale) else { panic!() };
-    let render = |sentence: &checkers::special::Sentence| sentence.write(|at| format!("#{at}"));
+    let render = |sentence: &checkers::fast_linearizability::Sentence| sentence.write(|at| format!("#{at}"));
     let steps: Vec<String> = found.steps.iter().map(render).collect();
     assert_eq!(
         render(&found.finding),

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use checkers::special::grow_only_set::{self, GrowOnlySet};
-use checkers::special::set::{self, SetAction, SetOp};
+use checkers::fast_linearizability::grow_only_set::{self, GrowOnlySet};
+use checkers::fast_linearizability::set::{self, SetAction, SetOp};
 
 use super::{Object, Op, Tally, cases, possible, simulate, tighten};
 use crate::simulate::Random;

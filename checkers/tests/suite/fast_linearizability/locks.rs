@@ -1,7 +1,7 @@
 //! Tests for mutexes and fenced locks.
 
-use checkers::special::fenced_lock::{self, FencedLockOp};
-use checkers::special::mutex::{self, MutexOp};
+use checkers::fast_linearizability::fenced_lock::{self, FencedLockOp};
+use checkers::fast_linearizability::mutex::{self, MutexOp};
 
 use super::{Object, Op, Tally, cases, possible, simulate, tighten};
 use crate::simulate::Random;

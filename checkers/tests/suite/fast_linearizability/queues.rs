@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use checkers::special::fifo_queue::{QueueAction, QueueOp};
-use checkers::special::{SpecialResult, check_bag, fifo_queue};
+use checkers::fast_linearizability::fifo_queue::{QueueAction, QueueOp};
+use checkers::fast_linearizability::{SpecialResult, check_bag, fifo_queue};
 
 use super::{Object, Op, Tally, cases, possible, simulate, tighten};
 use crate::simulate::Random;
@@ -147,8 +147,11 @@ fn unordered_queues_agree_with_brute_force() {
 
 #[test]
 fn evidence_names_the_skipped_element() {
-    let op =
-        |call, act, element| QueueOp { span: checkers::special::Span { call, ret: call + 1 }, act, element };
+    let op = |call, act, element| QueueOp {
+        span: checkers::fast_linearizability::Span { call, ret: call + 1 },
+        act,
+        element,
+    };
     let ops =
         [op(0, QueueAction::Enqueue, 7), op(2, QueueAction::Enqueue, 8), op(4, QueueAction::Dequeue, 8)];
     let SpecialResult::Invalid(found) = fifo_queue::check(&ops) else { panic!() };

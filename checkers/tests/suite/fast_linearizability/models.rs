@@ -1,9 +1,9 @@
 //! Tests that the specialized checkers and the general search reach the same verdict.
 
+use checkers::fast_linearizability::fifo_queue::QueueAction;
+use checkers::fast_linearizability::set::SetAction;
 use checkers::model::Model;
 use checkers::models::{Counter, FencedLock, FifoQueue, Mutex, Set, UnorderedQueue};
-use checkers::special::fifo_queue::QueueAction;
-use checkers::special::set::SetAction;
 use checkers::{Budget, Checker, Event, EventType, History, Linearizability, Process, Value, Verdict};
 
 use super::sets::Grow;

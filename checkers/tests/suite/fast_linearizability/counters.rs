@@ -1,7 +1,7 @@
 //! Tests for plain counters and fetch-and-add counters.
 
-use checkers::special::counter::{self, Counter};
-use checkers::special::fetch_and_add::{self, FetchAndAdd};
+use checkers::fast_linearizability::counter::{self, Counter};
+use checkers::fast_linearizability::fetch_and_add::{self, FetchAndAdd};
 
 use super::{Object, Op, Tally, cases, possible, simulate, tighten};
 use crate::simulate::Random;

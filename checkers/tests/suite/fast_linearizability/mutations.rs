@@ -2,13 +2,13 @@
 
 use std::collections::VecDeque;
 
-use checkers::special::SpecialResult;
-use checkers::special::counter::{self, Counter};
-use checkers::special::fenced_lock::{self, FencedLockOp};
-use checkers::special::fifo_queue::{self, QueueAction, QueueOp};
-use checkers::special::grow_only_set::{self, GrowOnlySet};
-use checkers::special::mutex::MutexOp;
-use checkers::special::set::{self, SetAction, SetOp};
+use checkers::fast_linearizability::SpecialResult;
+use checkers::fast_linearizability::counter::{self, Counter};
+use checkers::fast_linearizability::fenced_lock::{self, FencedLockOp};
+use checkers::fast_linearizability::fifo_queue::{self, QueueAction, QueueOp};
+use checkers::fast_linearizability::grow_only_set::{self, GrowOnlySet};
+use checkers::fast_linearizability::mutex::MutexOp;
+use checkers::fast_linearizability::set::{self, SetAction, SetOp};
 
 use super::counters::Counting;
 use super::locks::Lock;
