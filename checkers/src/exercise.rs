@@ -9,7 +9,6 @@ use std::hash::Hash;
 
 use crate::hash::FastHash;
 use crate::history::History;
-use crate::initial::is_setup;
 use crate::verdict::{CheckResult, Verdict};
 
 const UNCHANGED: &str = "no change is known to have succeeded, so there is nothing to check";
@@ -75,7 +74,7 @@ impl<'h, K: Eq + Hash> Accesses<'h, K> {
 
     /// Adds an acknowledged change that was invoked at `call`.
     pub fn change(&mut self, key: K, call: usize) {
-        if self.is_tested() || is_setup(self.history, call) {
+        if self.is_tested() || self.history.is_setup(call) {
             return;
         }
         let object = self.objects.entry(key).or_default();
@@ -86,7 +85,7 @@ impl<'h, K: Eq + Hash> Accesses<'h, K> {
 
     /// Adds a successful read. It does not test a change by the same operation.
     pub fn read(&mut self, key: K, call: usize, ret: usize) {
-        if self.is_tested() || is_setup(self.history, call) {
+        if self.is_tested() || self.history.is_setup(call) {
             return;
         }
         let object = self.objects.entry(key).or_default();

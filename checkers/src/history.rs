@@ -172,6 +172,14 @@ impl History {
         self.origins.get(position).map_or(position, |origin| *origin as usize)
     }
 
+    /// Returns whether the event belongs to a setup operation, which stands for an [initial state](crate::initial).
+    pub(crate) fn is_setup(&self, position: usize) -> bool {
+        self.origin(position) == Self::SETUP as usize
+    }
+
+    /// The [origin](Self::origin) of the events of setup operations. No history is this long.
+    pub(crate) const SETUP: u32 = u32::MAX;
+
     /// Marks this as a sub-history whose events come from the positions `origins`.
     pub(crate) fn part_from(self, origins: Vec<u32>) -> Self {
         History { origins, ..self }

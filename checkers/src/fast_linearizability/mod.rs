@@ -8,6 +8,7 @@
 //! | file | object | accepted | cost |
 //! |---|---|---|---|
 //! | `register.rs` | register with read, write, cas | each value written once | n log n |
+//! | `register_clusters.rs` | register: operations, clusters and blocks | | n |
 //! | `register_order.rs` | register: placement of failed cas | | n log n |
 //! | `register_proof.rs` | register: evidence | | n |
 //! | `fifo_queue.rs`, `bag.rs` | FIFO and unordered queues | unique elements | n |
@@ -26,6 +27,7 @@ pub mod grow_only_set;
 mod id_table;
 pub mod mutex;
 pub mod register;
+mod register_clusters;
 mod register_order;
 mod register_proof;
 pub mod set;

@@ -4,7 +4,7 @@
 //! value. Placing each one as early as possible, in invocation order, succeeds whenever any placement
 //! does, because a later position never helps later operations.
 
-use super::register::{Action, Block, Clusters, NONE, RegisterOp};
+use super::register_clusters::{Action, Block, Clusters, NONE, RegisterOp};
 use super::register_proof as proof;
 use super::{NEVER, SpecialResult};
 

@@ -2,7 +2,7 @@
 //!
 //! No search is needed: one pass finds the operations that bound the two blocks or the chain.
 
-use super::register::{Block, Clusters, NONE, RegisterOp};
+use super::register_clusters::{Block, Clusters, NONE, RegisterOp};
 use super::{Contradiction, NEVER, Sentence};
 
 /// The maximum number of operations listed in an explanation.

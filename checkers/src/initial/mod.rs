@@ -48,14 +48,6 @@ pub(crate) mod state;
 pub use prepared::Prepared;
 pub use state::State;
 
-/// The [origin](History::origin) of the events of setup operations. No history is this long.
-const SETUP: u32 = u32::MAX;
-
-/// Whether the event belongs to a setup operation.
-pub(crate) fn is_setup(history: &History, position: usize) -> bool {
-    history.origin(position) == SETUP as usize
-}
-
 /// A hint to append to messages about a value that no operation wrote.
 pub(crate) const HINT: &str = "; if it was there at the start, say so with --initial";
 

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 
 use super::reads::Reads;
 use super::setup::{self, Setup};
-use super::{Initial, InitialError, SETUP, State};
+use super::{Initial, InitialError, State};
 use crate::checker::{Budget, Checker, check_guarded};
 use crate::encoding::{ValueRef, View};
 use crate::event::{Event, EventRef, EventType, Process};
@@ -57,7 +57,7 @@ impl<'a> Prepared<'a> {
         let process = unused_process(recorded);
         let mut builder = HistoryBuilder::new(Rules::LENIENT);
         push_setup(&mut builder, setup, process, recorded).map_err(unrecordable)?;
-        let mut origins = vec![SETUP; builder.len()];
+        let mut origins = vec![History::SETUP; builder.len()];
         let mut reads = Reads { history: recorded, lost: Vec::new() };
         let of_transactions =
             matches!(state.innermost(), State::TransactionLists | State::TransactionRegisters);
@@ -193,8 +193,8 @@ impl<'a> Prepared<'a> {
     fn restore_text(&self, text: &str) -> String {
         let text = text
             .replace("say so with --initial", "correct the value of --initial")
-            .replace(&format!("events {SETUP}-{SETUP}"), "at the start")
-            .replace(&format!("event {SETUP}"), "the start");
+            .replace(&format!("events {0}-{0}", History::SETUP), "at the start")
+            .replace(&format!("event {}", History::SETUP), "the start");
         let process = format!("process {}", self.process);
         let mut parts = text.split(&process);
         let first = parts.next().unwrap_or_default().to_owned();

@@ -33,7 +33,7 @@ use crate::encoding::{ValueRef, ValueWriter};
 use crate::exercise::Accesses;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
-use crate::initial::{State, is_setup};
+use crate::initial::State;
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::value::Value;
@@ -180,7 +180,7 @@ impl Bank {
         // Sort by completion, which determines the transfers that each read may see.
         reads.sort_unstable();
         let first = reads.first().map(|(ret, call, _)| take_read(history, *call, *ret)).transpose()?;
-        let setup = first.as_ref().filter(|read| is_setup(history, read.call));
+        let setup = first.as_ref().filter(|read| history.is_setup(read.call));
         let given_total = self.total.map(i128::from).or(setup.map(|read| read.total));
         if setup.is_some_and(|read| Some(read.total) != given_total) {
             return Ok(CheckResult::unknown(

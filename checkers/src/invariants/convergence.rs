@@ -33,7 +33,7 @@ use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::history::{History, OpStatus, Operation};
-use crate::initial::{State, is_setup};
+use crate::initial::State;
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
@@ -45,7 +45,7 @@ pub(super) const NOT_UPDATED: &str = "no update was acknowledged";
 
 pub(super) fn has_acknowledged_update(history: &History) -> bool {
     let mut updates = history.operations().filter(|it| !is_read(it.invocation.f.as_str()));
-    updates.any(|it| it.status() == OpStatus::Ok && !is_setup(history, it.call))
+    updates.any(|it| it.status() == OpStatus::Ok && !history.is_setup(it.call))
 }
 
 /// Splits an answer into the node that it names, if any, and the value.

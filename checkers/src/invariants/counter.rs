@@ -22,7 +22,7 @@ use crate::event::EventType;
 use crate::exercise::{Accesses, Exercise};
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
-use crate::initial::{State, is_setup};
+use crate::initial::State;
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
@@ -94,7 +94,7 @@ impl CounterBounds {
                     accesses.saw_change();
                 }
             } else if let Ok(amount @ (..=-1 | 1..)) = amount(history, call) {
-                start += if is_setup(history, call) { i128::from(amount) } else { 0 };
+                start += if history.is_setup(call) { i128::from(amount) } else { 0 };
                 accesses.change((), call);
             }
             if accesses.is_tested() {

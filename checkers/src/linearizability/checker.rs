@@ -17,7 +17,7 @@ use crate::exercise::Exercise;
 use crate::fast_linearizability::{SpecialResult, register};
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus, Operation};
-use crate::initial::{State, is_setup};
+use crate::initial::State;
 use crate::model::{Call, Calls, DecodeError, Decoded, Footprint, Model, Recorded, footprint, observation};
 use crate::value::Value;
 use crate::verdict::CheckResult;
@@ -164,7 +164,7 @@ impl<M: Model> Checker for Linearizability<M> {
                 let result =
                     check_registers(self.model.name(), self.general_only, history, &registers, budget);
                 // Nearly every history has a read of a written value, which saves decoding it again.
-                if !result.is_valid() || registers.saw_value && !is_setup(history, 0) {
+                if !result.is_valid() || registers.saw_value && !history.is_setup(0) {
                     return result;
                 }
                 self.exercise(history, &self.objects(history).unwrap_or_default()).qualify(result)

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, VecDeque};
 use super::{Call, Calls, Model};
 use crate::exercise::Exercise;
 use crate::history::History;
-use crate::initial::is_setup;
 
 /// The maximum number of states in which [`depends_on_state`] tries each result.
 const SAMPLE_STATES: usize = 16;
@@ -44,8 +43,8 @@ pub(crate) fn exercise<'c, M: Model<Input: 'c, Output: 'c>>(
 /// This needs no hints, and also holds for a model that has several keys or elements in one object.
 fn exercise_of_object<M: Model>(model: &M, history: &History, calls: &Calls<M>) -> Exercise {
     let completed = calls.iter().filter_map(|call| Some((call, call.ret?)));
-    let setup = completed.clone().take_while(|(call, _)| is_setup(history, call.call));
-    let own = completed.skip_while(|(call, _)| is_setup(history, call.call));
+    let setup = completed.clone().take_while(|(call, _)| history.is_setup(call.call));
+    let own = completed.skip_while(|(call, _)| history.is_setup(call.call));
     let start =
         setup.fold(model.initial(), |state, (call, _)| successor(model, &state, call).unwrap_or(state));
     let rejects = |state: &M::State, call: &Call<M::Input, M::Output>| {

@@ -6,7 +6,6 @@ use std::hash::Hash;
 use crate::event::Process;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
-use crate::initial::is_setup;
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::value::Value;
 
@@ -63,7 +62,7 @@ impl<I: Clone + Eq + Hash, O: Clone> Entries<I, O> {
                 all.keys.len() as u32 - 1
             });
             let op = Op { call: operation.call, ret: operation.ret(), object, input, output, read_only };
-            if is_setup(history, op.call) {
+            if history.is_setup(op.call) {
                 all.setup.push(op);
             } else {
                 all.entries.push(Entry { process: operation.process(), certain, op });

@@ -4,7 +4,6 @@ use std::collections::HashMap;
 
 use crate::hash::FastHash;
 use crate::history::History;
-use crate::initial::is_setup;
 use crate::model::Call;
 use crate::models::{RegisterInput, RegisterOutput};
 use crate::value::Value;
@@ -60,9 +59,7 @@ impl Register {
         calls: &[Call<RegisterInput, RegisterOutput>],
     ) -> Result<Self, Unmeasured> {
         let (first, calls) = match calls {
-            [Call { call, input: RegisterInput::Write(value), .. }, rest @ ..]
-                if is_setup(history, *call) =>
-            {
+            [Call { call, input: RegisterInput::Write(value), .. }, rest @ ..] if history.is_setup(*call) => {
                 (value, rest)
             }
             _ => (&Value::Nil, calls),

@@ -3,7 +3,7 @@
 use crate::abbreviate::shorten;
 use crate::encoding::ValueRef;
 use crate::history::{History, OpStatus, Operation};
-use crate::initial::{HINT, is_setup};
+use crate::initial::HINT;
 use crate::invariants::final_reads::{FinalRead, FinalReads};
 use crate::invariants::findings::Findings;
 use crate::invariants::shape::Numbering;
@@ -91,7 +91,7 @@ impl<'h> Updates<'h> {
             self.acknowledged = Some(update.call);
             self.counted = amount.filter(|amount| *amount > 0).map(|_| update.call).or(self.counted);
         }
-        if is_setup(self.history, update.call) {
+        if self.history.is_setup(update.call) {
             self.initial = stored;
         } else {
             self.initial = self.initial.filter(|initial| stored != Some(*initial));
@@ -119,7 +119,7 @@ impl<'h> Updates<'h> {
             Some(call)
         } else if self.is_register {
             let is_unchanged = value.as_list().map_or(is_initial(value), |mut values| values.all(is_initial));
-            (is_unchanged && !is_setup(self.history, call)).then_some(call)
+            (is_unchanged && !self.history.is_setup(call)).then_some(call)
         } else {
             let start = self.initial.map_or(Some(0), |initial| initial.as_int());
             self.counted.filter(|_| self.is_counter && start.is_some() && value.as_int() == start)
