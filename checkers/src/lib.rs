@@ -24,6 +24,7 @@
 //! | [`model`], [`models`] | sequential specifications: the traits and the built-in models |
 //! | [`linearizability`], [`fast_linearizability`] | linearizability: the general search, and near-linear algorithms for special cases |
 //! | [`sequential`] | sequential consistency |
+//! | [`sessions`] | read your writes, and causal order |
 //! | [`staleness`] | how far reads lag, in versions and in time |
 //! | [`transactions`] | isolation levels and their anomalies |
 //! | [`invariants`] | checkers for sets, banks, queues, counters, logs, locks and elections |
@@ -71,6 +72,8 @@ pub mod history;
 #[cfg(feature = "html")]
 pub mod html;
 pub mod initial;
+#[doc(hidden)]
+pub mod internal;
 #[cfg(feature = "invariants")]
 pub mod invariants;
 #[cfg(feature = "jsonl")]
@@ -88,6 +91,8 @@ pub mod registry;
 mod scc;
 #[cfg(feature = "sequential")]
 pub mod sequential;
+#[cfg(all(feature = "sequential", feature = "invariants"))]
+pub mod sessions;
 #[cfg(feature = "sequential")]
 pub mod staleness;
 pub mod stats;

@@ -7,10 +7,11 @@ use crate::sequential::{Scope, Sequential};
 use crate::transactions::history::Holds;
 use crate::transactions::isolation::{Isolation, Level};
 
-mod anomalies;
+pub(crate) mod anomalies;
 mod checkers;
 mod consistency;
 mod entry;
+pub(crate) mod facts;
 mod formats;
 mod models;
 
@@ -18,13 +19,38 @@ pub use anomalies::{ANOMALIES, anomaly_aliases, anomaly_matches, anomaly_name, a
 pub use checkers::{CHECKERS, checker_by_name};
 pub use consistency::{OBJECT_CONSISTENCY, TRANSACTION_CONSISTENCY};
 pub use entry::Listed;
-use entry::is_keyed;
+use entry::{Entry, find};
+use facts::{Facts, Keys, UndoneBy};
 pub use formats::FORMATS;
 pub use models::{MODELS, model_by_name};
 
+impl Facts {
+    /// Returns the facts of a checker. A wrapper, or a checker outside the registry, may add that it needs the end.
+    pub fn of(checker: &dyn Checker) -> Facts {
+        let facts = Facts::by_name(checker.name());
+        if checker.needs_the_end() { Facts { undone_by: UndoneBy::Anything, ..facts } } else { facts }
+    }
+
+    /// Returns the facts of the named checker.
+    pub fn by_name(checker: &str) -> Facts {
+        look_up(checkers::TABLE, checker)
+    }
+
+    /// Returns the facts of a check against the named model.
+    pub fn of_model(model: &str) -> Facts {
+        look_up(models::TABLE, model)
+    }
+}
+
+fn look_up<T>(table: &[Entry<T>], name: &str) -> Facts {
+    let inner = name.trim_start_matches("per-key-");
+    let facts = find(table, inner).map_or(Facts::UNKNOWN, |entry| entry.facts);
+    if inner == name { facts } else { Facts { keys: Keys::Pairs, ..facts } }
+}
+
 /// Returns whether the named checker or model takes `[key, value]` operations on several keys.
 pub fn accepts_keys(name: &str) -> bool {
-    name.starts_with("per-key-") || is_keyed(checkers::TABLE, name) || is_keyed(models::TABLE, name)
+    Facts::by_name(name).keys != Keys::One || Facts::of_model(name).keys != Keys::One
 }
 
 /// Returns a sequential consistency checker for the named model, or `None` if the model is unknown.
@@ -65,6 +91,17 @@ mod tests {
     fn only_keyed_entries_accept_keys() {
         assert!(["kv", "lock-waits", "per-key-set"].into_iter().all(accepts_keys));
         assert!(!["register", "set", "semaphore-3", "no-such"].into_iter().any(accepts_keys));
+    }
+
+    #[test]
+    fn a_checker_and_its_wrappers_agree_with_its_entry() {
+        for name in CHECKERS.iter().flat_map(|it| [it.name.to_owned(), format!("per-key-{}", it.name)]) {
+            let Some(checker) = checker_by_name(&name) else { continue };
+            let facts = Facts::by_name(&name);
+            assert_eq!(Facts::of(checker.as_ref()), facts, "{name}");
+            let composed = crate::invariants::Composition::new("all").with_named("one", checker);
+            assert_eq!(composed.needs_the_end(), facts.undone_by == UndoneBy::Anything, "{name}");
+        }
     }
 
     #[test]

@@ -95,6 +95,10 @@ impl Checker for Adapted {
         self.state.clone()
     }
 
+    fn needs_the_end(&self) -> bool {
+        self.adapter.inner().needs_the_end()
+    }
+
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         match self.edited(history) {
             Ok(edited) => {

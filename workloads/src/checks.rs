@@ -1,7 +1,6 @@
 //! Builds checkers from names and options, for `stormglass check` and for workload files.
 
 mod decided;
-pub(crate) mod session;
 
 use std::time::Duration;
 

@@ -12,12 +12,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use checkers::registry;
+use checkers::sessions::ReadYourWrites;
 use checkers::stats::StatsChecker;
 use checkers::{Checker, Event, EventType, Name, Staleness, Value};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
-use crate::checks::session::ReadYourWrites;
 use crate::client::Op;
 use crate::common::{number, switch};
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, each_thread, from_fn_while};
@@ -174,10 +174,14 @@ impl Workload for Register {
                 ..Staleness::default()
             };
             let bounded = self.max_staleness.map(|time| Box::new(bound(time)) as Box<dyn Checker>);
-            return [Some(Box::new(ReadYourWrites) as _), bounded, Some(Box::new(StatsChecker) as _)]
-                .into_iter()
-                .flatten()
-                .collect();
+            return [
+                Some(Box::new(ReadYourWrites::default()) as _),
+                bounded,
+                Some(Box::new(StatsChecker) as _),
+            ]
+            .into_iter()
+            .flatten()
+            .collect();
         }
         let linearizable = registry::linearizable_by_name("per-key-cas-register");
         linearizable.into_iter().chain([Box::new(StatsChecker) as Box<dyn Checker>]).collect()

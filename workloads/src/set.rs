@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use checkers::invariants::FinalSet;
+use checkers::sessions::CausalOrder;
 use checkers::stats::StatsChecker;
 use checkers::{Checker, Name, SetFull, SetGuarantee, Value};
 use rand::Rng;
 
-use crate::checks::session::CausalOrder;
 use crate::client::Op;
 use crate::common::{SETTLE, after, settle_time};
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, repeat};
@@ -142,7 +142,9 @@ impl Workload for Set {
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         match self.promise {
             Some(promise) => vec![Box::new(SetFull { promise }), Box::new(StatsChecker)],
-            None if self.is_causal => vec![Box::new(CausalOrder), Box::new(FinalSet), Box::new(StatsChecker)],
+            None if self.is_causal => {
+                vec![Box::new(CausalOrder::default()), Box::new(FinalSet), Box::new(StatsChecker)]
+            }
             None => vec![Box::new(FinalSet), Box::new(StatsChecker)],
         }
     }

@@ -95,20 +95,17 @@ fn vote<'h>(history: &History, operation: &Operation<'h>) -> Result<(ValueRef<'h
 }
 
 /// What a participant knows of one transaction.
-#[doc(hidden)]
-#[non_exhaustive]
-pub struct Report<'h> {
-    pub txn: ValueRef<'h>,
-    pub outcome: ValueRef<'h>,
+pub(super) struct Report<'h> {
+    pub(super) txn: ValueRef<'h>,
+    pub(super) outcome: ValueRef<'h>,
     /// Whether the transaction committed, or `None` while it is undecided.
-    pub committed: Option<bool>,
+    pub(super) committed: Option<bool>,
     entry: ValueRef<'h>,
 }
 
 impl AtomicCommit {
     /// Returns the transaction that a `commit` requests.
-    #[doc(hidden)]
-    pub fn requested(request: ValueRef<'_>) -> ValueRef<'_> {
+    pub(super) fn requested(request: ValueRef<'_>) -> ValueRef<'_> {
         field(request, "txn").unwrap_or(request)
     }
 
@@ -116,8 +113,10 @@ impl AtomicCommit {
     ///
     /// # Errors
     /// Fails if an entry lacks its transaction, or its outcome is not a word.
-    #[doc(hidden)]
-    pub fn reports<'h>(history: &History, operation: &Operation<'h>) -> Result<Vec<Report<'h>>, DecodeError> {
+    pub(super) fn reports<'h>(
+        history: &History,
+        operation: &Operation<'h>,
+    ) -> Result<Vec<Report<'h>>, DecodeError> {
         let Some((at, answer)) = operation.completion else { return Ok(Vec::new()) };
         let report = |entry| {
             let txn = field(entry, "txn").or_else(|| field(operation.invocation.value, "txn"))?;

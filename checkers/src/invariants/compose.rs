@@ -89,6 +89,10 @@ impl Checker for Composition {
         self.parts.iter().try_for_each(|(_, checker)| checker.compare_answer(f, request, answer))
     }
 
+    fn needs_the_end(&self) -> bool {
+        self.parts.iter().any(|(_, checker)| checker.needs_the_end())
+    }
+
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         const ALGORITHM: &str = "composition";
         let all = self.results(history, budget);

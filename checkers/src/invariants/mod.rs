@@ -32,6 +32,7 @@
 //! | updates, final reads of every replica | [`Convergence`] `convergence` | Shapiro et al. 2011 |
 //! | writes, final reads | [`Durability`] `durability` | Jepsen's final reads, for registers |
 //! | commits, votes, outcomes | [`AtomicCommit`] `atomic-commit` | Bernstein, Hadzilacos, Goodman 1987, §7.3 |
+//! | the same, and at the end a list of outcomes from every node | [`CommitTermination`] `commit-termination` | the same |
 //! | writes and watches | [`WatchDelivery`] `watch` | etcd's watch guarantees; Jepsen's etcd `watch` |
 
 mod adya_g2;
@@ -40,6 +41,7 @@ mod atomic_commit;
 mod bank;
 mod causal;
 mod causal_reverse;
+pub(crate) mod commit_termination;
 mod compose;
 mod convergence;
 mod counter;
@@ -67,6 +69,7 @@ pub use atomic_commit::AtomicCommit;
 pub use bank::Bank;
 pub use causal::Causal;
 pub use causal_reverse::CausalReverse;
+pub use commit_termination::CommitTermination;
 pub use compose::Composition;
 pub use convergence::Convergence;
 pub use counter::CounterBounds;

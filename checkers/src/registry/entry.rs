@@ -1,5 +1,7 @@
 //! The rows of the registry's tables.
 
+use super::facts::Facts;
+
 /// The name and summary of a registry entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Listed {
@@ -9,31 +11,26 @@ pub struct Listed {
     pub summary: &'static str,
 }
 
-/// A named checker or model, with its constructor.
-pub(super) struct Entry<T> {
-    listed: Listed,
+/// A named checker, model or anomaly, with what is known about it.
+pub(super) struct Entry<T, F = Facts> {
+    pub(super) listed: Listed,
+    pub(super) facts: F,
     build: Option<fn() -> T>,
-    keyed: bool,
 }
 
-impl<T> Entry<T> {
-    pub(super) const fn new(name: &'static str, summary: &'static str, build: fn() -> T) -> Self {
-        Entry { build: Some(build), ..Self::name_only(name, summary) }
+impl<T, F> Entry<T, F> {
+    pub(super) const fn new(name: &'static str, summary: &'static str, facts: F, build: fn() -> T) -> Self {
+        Entry { listed: Listed { name, summary }, facts, build: Some(build) }
     }
 
-    /// Creates an entry without a constructor, for something that needs a parameter.
-    pub(super) const fn name_only(name: &'static str, summary: &'static str) -> Self {
-        Entry { listed: Listed { name, summary }, build: None, keyed: false }
-    }
-
-    /// Creates an entry that takes `[key, value]` operations without the `per-key-` prefix.
-    pub(super) const fn keyed(name: &'static str, summary: &'static str, build: fn() -> T) -> Self {
-        Entry { keyed: true, ..Self::new(name, summary, build) }
+    /// Creates an entry without a constructor, such as one that needs a parameter.
+    pub(super) const fn name_only(name: &'static str, summary: &'static str, facts: F) -> Self {
+        Entry { listed: Listed { name, summary }, facts, build: None }
     }
 }
 
 /// Returns the names and summaries of a table with `N` entries.
-pub(super) const fn listing<T, const N: usize>(table: &[Entry<T>]) -> [Listed; N] {
+pub(super) const fn listing<T, F, const N: usize>(table: &[Entry<T, F>]) -> [Listed; N] {
     let mut all = [Listed { name: "", summary: "" }; N];
     let mut index = 0;
     while index < N {
@@ -43,10 +40,10 @@ pub(super) const fn listing<T, const N: usize>(table: &[Entry<T>]) -> [Listed; N
     all
 }
 
-pub(super) fn build<T>(table: &[Entry<T>], name: &str) -> Option<T> {
-    table.iter().find(|entry| entry.listed.name == name)?.build.map(|build| build())
+pub(super) fn find<'t, T, F>(table: &'t [Entry<T, F>], name: &str) -> Option<&'t Entry<T, F>> {
+    table.iter().find(|entry| entry.listed.name == name)
 }
 
-pub(super) fn is_keyed<T>(table: &[Entry<T>], name: &str) -> bool {
-    table.iter().any(|entry| entry.keyed && entry.listed.name == name)
+pub(super) fn build<T>(table: &[Entry<T>], name: &str) -> Option<T> {
+    find(table, name)?.build.map(|build| build())
 }

@@ -60,7 +60,13 @@ const OF_MODELS: &[Row] = &[
 
 const OF_CHECKERS: &[Row] = &[
     row("staleness durability convergence", REGISTER),
-    ["set set-full set-full-per-element set-full-linearizable", "add 1 1", "read null []", "read null [1]"],
+    ["read-your-writes", "write [1,1] [1,1]", "read [1,null] [1,null]", "read [1,null] [1,1]"],
+    [
+        "set set-full set-full-per-element set-full-linearizable causal-order",
+        "add 1 1",
+        "read null []",
+        "read null [1]",
+    ],
     ["queue total-queue", "enqueue 1 1", "dequeue null null", "dequeue null 1"],
     ["counter", "add 1 1", "read null 0", "read null 1"],
     ["unique-ids", "generate null 1", "", "generate null 2"],
@@ -91,7 +97,7 @@ const OF_CHECKERS: &[Row] = &[
     ],
     ["lock-safety", "acquire null null", "", "release null null; acquire null null; release null null"],
     [
-        "atomic-commit",
+        "atomic-commit commit-termination",
         "commit 1 1",
         r#"outcome null [{"txn":0,"outcome":"aborted"}]"#,
         r#"outcome null [{"txn":1,"outcome":"committed"}]"#,

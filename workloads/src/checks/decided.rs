@@ -44,6 +44,10 @@ impl Checker for Decided {
         self.inference.state()
     }
 
+    fn needs_the_end(&self) -> bool {
+        self.inference.needs_the_end()
+    }
+
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         let mut result = self.inference.check(history, budget);
         if result.verdict != Verdict::Valid || self.levels.is_empty() {

@@ -16,9 +16,11 @@ const MAX_KEY_BYTES: usize = 64;
 fn checkers_of(capability: Capability) -> &'static str {
     match capability {
         Capability::Registers | Capability::ReplicaReads => {
-            "model:register model:cas-register model:kv staleness convergence durability causal"
+            "model:register model:cas-register model:kv staleness convergence durability causal read-your-writes"
         }
-        Capability::Set => "set set-full set-full-per-element set-full-linearizable model:set convergence",
+        Capability::Set => {
+            "set set-full set-full-per-element set-full-linearizable model:set convergence causal-order"
+        }
         Capability::Counters => "counter model:counter model:kv convergence",
         Capability::Queue => "queue total-queue model:fifo-queue model:unordered-queue",
         Capability::Transactions => "list-append",

@@ -3,7 +3,9 @@
 use std::num::NonZeroU16;
 use std::time::Duration;
 
+use checkers::internal::{Facts, Subject};
 use checkers::invariants::{self, PerKeyChecker, Subscription};
+use checkers::transactions::Level;
 use checkers::{Checker, registry};
 
 use super::field::{Data, Field, Location, Parsed, plain};
@@ -78,8 +80,7 @@ pub(super) struct Check {
     pub(super) checker: Box<dyn Checker>,
     /// The checker's name, or `model:` and the model's name, without `per-key-`.
     pub(super) kind: String,
-    /// Whether values are `[key, value]`.
-    pub(super) is_keyed: bool,
+    pub(super) facts: Facts,
     /// Whether it comes from a built-in workload, which may translate operations for it.
     pub(super) is_built_in: bool,
     pub(super) ignored: Vec<String>,
@@ -88,18 +89,24 @@ pub(super) struct Check {
 impl Check {
     fn new(at: &Location, checker: Box<dyn Checker>, name: &str, is_model: bool) -> Self {
         let kind = format!("{}{}", if is_model { "model:" } else { "" }, name.trim_start_matches(PER_KEY));
-        let is_keyed = name.starts_with(PER_KEY) || matches!(name, "kv" | "lock-waits" | "adya-g2");
-        Check { at: at.clone(), checker, kind, is_keyed, is_built_in: false, ignored: Vec::new() }
+        let facts = if is_model { Facts::of_model(name) } else { Facts::by_name(name) };
+        Check { at: at.clone(), checker, kind, facts, is_built_in: false, ignored: Vec::new() }
     }
 
     pub(super) fn of_workload(at: &Location, workload: &dyn Workload, origin: Origin) -> Vec<Self> {
         let checkers =
             if origin == Origin::Run { workload.checkers() } else { workload.checkers_of_others() };
         let check = |checker: Box<dyn Checker>| match checker.name().to_owned().as_str() {
-            "stats" => None,
+            name if Facts::by_name(name).subject == Subject::Coverage => None,
             "linearizable" | "read-your-writes" if workload.name() == "register" => {
                 Some(Check::new(at, checker, "per-key-cas-register", true))
             }
+            // An isolation level may have the name of a checker for other operations.
+            name if Level::by_name(name).is_some() => Some(Check {
+                is_built_in: true,
+                facts: Facts::UNKNOWN,
+                ..Check::new(at, checker, name, false)
+            }),
             name => Some(Check { is_built_in: true, ..Check::new(at, checker, name, false) }),
         };
         checkers.into_iter().filter_map(check).collect()
@@ -124,7 +131,7 @@ impl Check {
             }
             checkers.into_iter().map(|checker| Check::new(&field.at, checker, name, is_model)).collect()
         };
-        checks.retain(|check| check.kind != "stats");
+        checks.retain(|check| check.facts.subject != Subject::Coverage);
         for check in &mut checks {
             check.ignored = field.texts_of("ignore")?;
         }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use checkers::internal::{Facts, Subject};
 use checkers::{Name, Value};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -160,8 +161,9 @@ impl Compiled {
             } else if is_enabled {
                 let is_bounded = entry.get("max_k").or(entry.get("max_stale")).is_some();
                 let checks = Check::read(entry, Origin::Run, false)?;
-                can_fail |=
-                    checks.iter().any(|check| is_bounded || !check.checker.name().ends_with("staleness"));
+                can_fail |= checks
+                    .iter()
+                    .any(|check| is_bounded || Facts::of(check.checker.as_ref()).subject != Subject::Lag);
                 self.named_checks.push(entry.clone());
             }
         }

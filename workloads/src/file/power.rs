@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use checkers::internal::Subject;
 use checkers::{Checker, Value};
 
 use super::check::{Check, Origin};
@@ -54,8 +55,11 @@ impl Compiled {
         for check in self.checks(Origin::Run)? {
             // The user's own system may start with accounts or counters, and its leases differ from the store's.
             let has_state = has_programs && correct.history.f_number("open").is_none();
-            let may_differ =
-                check.kind.starts_with("lock-") || has_state && ["bank", "counter"].contains(&&*check.kind);
+            let may_differ = match check.facts.subject {
+                Subject::Holders | Subject::Progress => true,
+                Subject::Totals => has_state,
+                _ => false,
+            };
             let (at, checker) = (check.at.clone(), check.into_checker());
             match correct.violation(checker.as_ref()) {
                 Some(result) if !may_differ && (correct.is_complete || !checker.needs_the_end()) => {
@@ -71,7 +75,7 @@ impl Compiled {
             }
         }
         // These judge whether a lock becomes free again, or only measure, and no broken store concerns them.
-        let is_exempt = |check: &Check| ["lock-progress", "lock-waits", "staleness"].contains(&&*check.kind);
+        let is_exempt = |check: &Check| matches!(check.facts.subject, Subject::Progress | Subject::Lag);
         if !self.checker_programs.is_empty() || self.checks(Origin::Run)?.iter().any(is_exempt) {
             return Ok(());
         }

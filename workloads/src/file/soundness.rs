@@ -6,6 +6,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use checkers::internal::{Facts, FinalReads, Keys, ReadArgument, Subject, Unique};
 use checkers::{Event, EventType, History, Process, Value};
 
 use super::check::{Check, Origin};
@@ -18,54 +19,6 @@ use crate::generator::simulate::{End, Response, Simulation};
 use crate::{Op, WorkloadOptions};
 
 const DRY_RUN_OPERATIONS: u64 = 2_000;
-
-/// What a checker needs. Each field lists names of operations or of a transaction's steps.
-#[derive(Default)]
-struct Needs {
-    /// The load must have one of these.
-    changes: &'static str,
-    /// The load or the final phase must have one of these.
-    reads: &'static str,
-    /// Whether the final phase must read every key.
-    final_read: bool,
-    /// Whether the changes must have distinct values.
-    unique: bool,
-}
-
-fn needs(kind: &str) -> Needs {
-    let plain = |changes, reads| Needs { changes, reads, ..Needs::default() };
-    let unique = |needs| Needs { unique: true, ..needs };
-    let at_end = |needs| Needs { final_read: true, ..needs };
-    match kind {
-        "set" | "set-full" | "set-full-per-element" | "set-full-linearizable" => {
-            at_end(unique(plain("add", "read")))
-        }
-        "queue" => unique(plain("enqueue", "dequeue drain")),
-        "total-queue" => at_end(unique(plain("enqueue", "dequeue drain"))),
-        "counter" => plain("add increment decrement", "read"),
-        "bank" => plain("transfer", "read"),
-        "long-fork" | "rw-register" => unique(plain("w write", "r read")),
-        "list-append" => unique(plain("append", "r read")),
-        "causal-reverse" | "comments" => unique(plain("write", "read")),
-        "staleness" => unique(plain("write put", "read get")),
-        "causal" | "sequential-writes" => plain("write", "read"),
-        "monotonic" => at_end(plain("add", "read")),
-        "kafka" => unique(plain("send", "poll")),
-        "watch" => unique(plain("write", "watch")),
-        "convergence" => at_end(plain("", "read final-read")),
-        "durability" => at_end(plain("write", "read final-read")),
-        "lock-safety" | "lock-progress" | "lock-waits" => plain("acquire", ""),
-        "atomic-commit" => plain("commit vote", "outcome"),
-        "model:register" | "model:cas-register" => plain("write cas put", "read cas get"),
-        "model:multi-register" => plain("w write", "r read"),
-        "model:kv" => plain("", "get read cas increment"),
-        "model:set" | "model:multiset" => plain("add", "read contains count remove"),
-        "model:counter" => plain("", "read fetch-and-add"),
-        "model:fifo-queue" | "model:unordered-queue" => plain("enqueue", "dequeue drain"),
-        "model:stack" => plain("push", "pop"),
-        _ => Needs::default(),
-    }
-}
 
 fn is_among(name: &str, names: &str) -> bool {
     names.split(' ').any(|known| known == name)
@@ -80,20 +33,22 @@ fn quote(op: &Op) -> String {
 }
 
 impl Check {
+    fn is_keyed(&self) -> bool {
+        self.facts.keys == Keys::Pairs
+    }
+
     /// Splits a request into its key, which is nil if there is only one object, and the rest.
     fn split<'v>(&self, value: &'v Value) -> (&'v Value, &'v Value) {
-        value.as_pair().filter(|_| self.is_keyed).unwrap_or((&Value::Nil, value))
+        value.as_pair().filter(|_| self.is_keyed()).unwrap_or((&Value::Nil, value))
     }
 
     /// Returns the steps of a transaction, or else the operation itself: the name, and what must be unique.
     fn effects<'o>(&self, op: &'o Op) -> Vec<(&'o str, Value)> {
         let (key, value) = self.split(&op.value);
-        let has_steps = is_among(&self.kind, "list-append rw-register long-fork kafka model:multi-register");
-        let Some(steps) = value.as_list().filter(|_| has_steps) else {
+        let Some(steps) = value.as_list().filter(|_| self.facts.requests.has_steps) else {
             return vec![(op.f.as_str(), op.value.clone())];
         };
-        // A long fork needs each key to be written once, whatever the value.
-        let parts = if self.kind == "long-fork" { 1 } else { 2 };
+        let parts = if self.facts.requests.unique == Unique::Keys { 1 } else { 2 };
         let effect = |step: &'o Value| {
             let (f, rest) = step.as_list()?.split_first()?;
             Some((f.as_str()?, Value::list(rest.iter().take(parts).chain([key]).cloned())))
@@ -123,23 +78,19 @@ impl Check {
         let (kind, f, (_, value)) = (self.kind.as_str(), op.f.as_str(), self.split(&op.value));
         let has_key = value.as_pair().is_some_and(|(_, value)| value.is_nil());
         let is_read = is_among(f, "read final-read dequeue drain pop acquire");
-        let finds_keys = is_among(kind, "staleness sequential-writes model:versioned-kv model:log");
+        let needs = self.facts.requests;
         Some(match kind {
-            _ if self.is_keyed && op.value.as_pair().is_none() => {
+            _ if self.is_keyed() && op.value.as_pair().is_none() => {
                 "it needs a key; write [key, value], or [key, \"$null\"] for a read"
             }
-            _ if is_read && has_key && !finds_keys => {
+            _ if is_read && has_key && needs.read_argument != ReadArgument::MayBePair => {
                 "it checks a single object; put `per-key-` before its name"
             }
             _ if *value == "null" && is_read => "this is a string; write \"$null\"",
             _ if is_read
                 && !value.is_nil()
                 && value.as_map().is_none()
-                && (kind.starts_with("set")
-                    || is_among(
-                        kind,
-                        "counter queue total-queue convergence durability model:register model:cas-register model:set model:counter",
-                    )) =>
+                && needs.read_argument == ReadArgument::Ignored =>
             {
                 "it ignores the argument of a read; omit it, or write [key, \"$null\"] with a `per-key-` checker"
             }
@@ -155,7 +106,7 @@ impl Check {
             "kafka" if !self.is_built_in && is_among(f, "send poll txn") && value.as_list().is_none() => {
                 "it needs a list of steps; for the operations of the built-in workload, write { workload = \"kafka\" }"
             }
-            _ if value.is_nil() && is_among(f, "add enqueue write") && needs(kind).unique => {
+            _ if value.is_nil() && is_among(f, "add enqueue write") && needs.unique != Unique::Nothing => {
                 "the value is missing; add `value = \"$unique\"`"
             }
             _ => return None,
@@ -246,7 +197,8 @@ impl Compiled {
     }
 
     fn verify_phases(&self, check: &Check, dry: &DryRun) -> Parsed<()> {
-        let (name, needs) = (check.checker.name(), needs(&check.kind));
+        let (name, needs) = (check.checker.name(), check.facts.requests);
+        let needs_final_reads = check.facts.needs_final_reads();
         let has = |phase, names| {
             let mut all = self
                 .samples
@@ -266,18 +218,18 @@ impl Compiled {
         if !has(Phase::Load, needs.changes) {
             return lacks("load", needs.changes);
         }
-        if !has(Phase::Final, needs.reads) && (needs.final_read || !has(Phase::Load, needs.reads)) {
-            return lacks(if needs.final_read { "final" } else { "load" }, needs.reads);
+        if !has(Phase::Final, needs.reads) && (needs_final_reads || !has(Phase::Load, needs.reads)) {
+            return lacks(if needs_final_reads { "final" } else { "load" }, needs.reads);
         }
         let finals = self.steps(Phase::Final);
         let drains =
             finals.iter().any(|step| matches!(step.until, Some(Until::Empty)) || step.inherits() > 0);
-        if check.kind == "total-queue" && !drains && !has(Phase::Final, "drain") {
+        if check.facts.final_reads == FinalReads::Drain && !drains && !has(Phase::Final, "drain") {
             return Err(self
                 .location("final")
                 .error(format!("`{name}` needs an empty queue at the end; add `until = \"empty\"`")));
         }
-        if !(needs.final_read && check.is_keyed) {
+        if !(needs_final_reads && check.is_keyed()) {
             return Ok(());
         }
         let final_reads =
@@ -297,15 +249,19 @@ impl Compiled {
 
     fn verify_uniqueness(&self, check: &Check, dry: &DryRun) -> Parsed<()> {
         let name = check.checker.name();
-        let needs = needs(if name == "staleness" { name } else { &check.kind });
+        // Measuring the lag of a model's reads needs more than the model itself.
+        let own = Facts::by_name(name);
+        let needs = if own.subject == Subject::Lag { own.requests } else { check.facts.requests };
         let mut seen = HashSet::new();
-        for (phase, op) in dry.ops.iter().filter(|(_, op)| needs.unique && check.sees(&op.f)) {
+        for (phase, op) in
+            dry.ops.iter().filter(|(_, op)| needs.unique != Unique::Nothing && check.sees(&op.f))
+        {
             if check
                 .effects(op)
                 .into_iter()
                 .any(|(f, value)| is_among(f, needs.changes) && !seen.insert(value))
             {
-                let what = if check.kind == "long-fork" { "key" } else { "value" };
+                let what = if needs.unique == Unique::Keys { "key" } else { "value" };
                 return Err(self.sender(*phase, op).error(format!(
                     "`{name}` needs each {what} to be written once, but {} repeats one; take them all from one \
                      `unique`, which gives one number for each operation or item of a `list`",

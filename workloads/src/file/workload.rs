@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use checkers::Checker;
+use checkers::internal::Keys;
 use serde_json::Value as Json;
 
 use super::check::{Check, Origin, Program};
@@ -166,7 +167,7 @@ impl FileWorkload {
         self.run
             .file
             .checks(Origin::Unknown)
-            .is_ok_and(|checks| checks.iter().any(|check| !check.is_keyed && check.kind != "staleness"))
+            .is_ok_and(|checks| checks.iter().any(|check| check.facts.keys == Keys::One))
     }
 
     /// Returns why the generators ended early, if a value could not be drawn.

@@ -90,6 +90,11 @@ impl Checker for Kafka {
         super::answers::kafka(f, request, answer)
     }
 
+    fn needs_the_end(&self) -> bool {
+        // A message counts as lost or unseen only until a poll returns it.
+        true
+    }
+
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         or_unknown(ALGORITHM, self.try_check(history, budget))
     }

@@ -1,0 +1,10 @@
+//! Items for the other crates of Stormglass. They can change in any release.
+
+#[cfg(feature = "invariants")]
+pub use crate::invariants::commit_termination::{TERMINATION_IF_LISTED, TERMINATION_OF_RUN};
+#[cfg(feature = "registry")]
+pub use crate::registry::anomalies::Standing;
+#[cfg(feature = "registry")]
+pub use crate::registry::facts::{
+    Clients, Facts, FinalReads, Keys, ReadArgument, Requests, Stake, Subject, UndoneBy, Unique,
+};
