@@ -1,5 +1,10 @@
 //! Items for the other crates of Stormglass. They can change in any release.
 
+/// Sorting and collecting with little machine code, for code that runs rarely.
+pub mod cold {
+    pub use crate::cold::{map, set, sort, sort_by, sort_by_key};
+}
+
 #[cfg(feature = "invariants")]
 pub use crate::invariants::commit_termination::{TERMINATION_IF_LISTED, TERMINATION_OF_RUN};
 #[cfg(feature = "registry")]

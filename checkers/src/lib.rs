@@ -56,6 +56,7 @@ pub mod answers;
 pub mod availability;
 mod budget;
 pub mod checker;
+mod cold;
 mod compat;
 pub mod encoding;
 pub mod event;

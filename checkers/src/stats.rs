@@ -7,6 +7,7 @@ use std::collections::btree_map::Entry;
 use serde::{Deserialize, Serialize};
 
 use crate::checker::{Budget, Checker};
+use crate::cold;
 use crate::event::EventRef;
 use crate::history::{History, OpStatus, Operation};
 use crate::value::Value;
@@ -194,7 +195,7 @@ impl<'h> Errors<'h> {
     /// Returns the largest groups and the number of operations in the rest.
     fn most_frequent(self) -> (Vec<ErrorGroup>, usize) {
         let mut groups: Vec<ErrorGroup> = self.groups.into_values().collect();
-        groups.sort_by(|a, b| b.count.cmp(&a.count).then(a.first.cmp(&b.first)));
+        cold::sort_by(&mut groups, |a, b| b.count.cmp(&a.count).then(a.first.cmp(&b.first)));
         let rest = groups.split_off(groups.len().min(MAX_ERRORS));
         (groups, self.omitted + rest.iter().map(|group| group.count).sum::<usize>())
     }
@@ -230,7 +231,7 @@ impl Stats {
         Stats {
             duration_ms: duration as f64 / 1e6,
             all: all.outcomes(),
-            by_f: by_f.into_iter().map(|(f, tally)| (f.to_owned(), tally.outcomes())).collect(),
+            by_f: cold::map(by_f.into_iter().map(|(f, tally)| (f.to_owned(), tally.outcomes()))),
             errors,
             errors_omitted,
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::cold;
 use crate::evidence::Evidence;
 use crate::history::History;
 use crate::value::Value;
@@ -122,7 +123,7 @@ impl Tallies {
         }
         let own = self.0.iter().map(|(name, tally)| (name.clone(), crate::to_value(tally)));
         let known = recorded(&result).map(|(name, tally)| (name.to_owned(), tally.clone()));
-        let all: BTreeMap<String, Value> = known.chain(own).collect();
+        let all: BTreeMap<String, Value> = cold::map(known.chain(own));
         result.with(DETAIL, all)
     }
 }

@@ -6,6 +6,7 @@ mod timeline;
 use std::collections::{BTreeSet, BinaryHeap};
 use std::fmt::{self, Write};
 
+use crate::cold;
 use crate::evidence::{Evidence, QuotedOperation};
 use crate::history::{History, Operation};
 use crate::verdict::CheckResult;
@@ -86,7 +87,7 @@ fn write_evidence(page: &mut String, history: &History, title: &str, evidence: &
     let all = evidence.operations();
     // A window ends at the violation.
     let skipped = all.len().saturating_sub(MAX_QUOTED);
-    let mut marked: BTreeSet<usize> = all[skipped..].iter().map(|operation| operation.call).collect();
+    let mut marked: BTreeSet<usize> = cold::set(all[skipped..].iter().map(|operation| operation.call));
     let mut total = all.len();
     if let Evidence::Linearizability(evidence) = evidence {
         marked.insert(evidence.blocked);
@@ -125,7 +126,7 @@ fn neighbours(history: &History, evidence: &Evidence, marked: &BTreeSet<usize>) 
         // These produced the state that the evidence starts from.
         Evidence::Linearizability(evidence) => {
             let before = evidence.prefix.iter().rev().filter(|call| !marked.contains(call));
-            return before.take(NEIGHBOURS).copied().collect();
+            return cold::set(before.take(NEIGHBOURS).copied());
         }
         Evidence::Finding(finding) => finding.key.as_ref(),
         Evidence::SetElement(_) | Evidence::TransactionCycle(_) => None,
@@ -153,5 +154,5 @@ fn nearest(
             best.pop();
         }
     }
-    best.into_iter().map(|(_, call)| call).collect()
+    cold::set(best.into_iter().map(|(_, call)| call))
 }

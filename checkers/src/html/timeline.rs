@@ -8,6 +8,7 @@ use std::fmt::{self, Write};
 
 use super::text::Text;
 use crate::abbreviate::shorten;
+use crate::cold;
 use crate::history::{History, OpStatus, Operation, TYPED_FUNCTION};
 use crate::text::{shortened, truncated};
 
@@ -26,11 +27,11 @@ pub(super) fn write(
     if operations.is_empty() {
         return writeln!(page, r#"<p class="note">No operations to draw.</p>"#);
     }
-    operations.sort_by_key(Operation::process);
+    cold::sort_by_key(&mut operations, Operation::process);
     // An indeterminate operation can take effect at any later time.
     let end = |operation: &Operation<'_>| operation.ret().unwrap_or(usize::MAX);
     let events: BTreeSet<usize> =
-        operations.iter().flat_map(|operation| [operation.call, end(operation)]).collect();
+        cold::set(operations.iter().flat_map(|operation| [operation.call, end(operation)]));
     // Columns count from 1, and the first has the process.
     let column = |position: usize| events.range(..position).count() + 2;
 

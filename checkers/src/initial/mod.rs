@@ -35,6 +35,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::checker::{Budget, Checker};
+use crate::cold;
 use crate::encoding::ValueRef;
 use crate::history::History;
 use crate::value::Value;
@@ -136,7 +137,7 @@ impl Initial {
         let Value::Map(entries) = &self.value else { return self.clone() };
         let text = |key: &Value| key.as_str().map_or_else(|| key.to_string(), str::to_owned);
         let named = entries.iter().map(|(key, value)| (text(key), value.clone()));
-        Initial { value: Value::Nil, keys: named.chain(self.keys.clone()).collect() }
+        Initial { value: Value::Nil, keys: cold::map(named.chain(self.keys.clone())) }
     }
 
     fn of_key(&self, key: ValueRef<'_>) -> &Value {

@@ -110,14 +110,12 @@ impl Checker for Composition {
                 CheckResult { reason, ..invalid }
             }
         };
-        let parts: BTreeMap<String, CheckResult> = all
-            .into_iter()
-            .map(|(name, mut part)| {
-                // The combined result already contains this evidence.
-                part.evidence.clear();
-                (name, part)
-            })
-            .collect();
+        let mut parts = BTreeMap::new();
+        for (name, mut part) in all {
+            // The combined result already contains this evidence.
+            part.evidence.clear();
+            parts.insert(name, part);
+        }
         result.details.insert("checkers".to_owned(), to_value(&parts));
         result
     }

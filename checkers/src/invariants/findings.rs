@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::shape::field;
 use crate::abbreviate::shorten;
+use crate::cold;
 use crate::encoding::{ValueRef, View};
 use crate::event::EventType;
 use crate::evidence::{Evidence, Finding, QuotedOperation};
@@ -45,6 +46,13 @@ impl<'h> Findings<'h> {
         about: &[ValueRef<'_>],
         sentence: impl FnOnce() -> String,
     ) {
+        if self.count_one(problem, calls) {
+            self.reported.push(self.evidence(problem, calls, about, sentence()));
+        }
+    }
+
+    /// Returns whether this occurrence gets evidence.
+    fn count_one(&mut self, problem: &'static str, calls: &[usize]) -> bool {
         let count = match self.counts.iter_mut().find(|(name, _)| *name == problem) {
             Some((_, count)) => count,
             None => {
@@ -54,9 +62,7 @@ impl<'h> Findings<'h> {
         };
         *count += 1;
         self.tallies.of(problem).add(revealed(self.history, calls.iter().copied()));
-        if *count <= MAX_REPORTED {
-            self.reported.push(self.evidence(problem, calls, about, sentence()));
-        }
+        *count <= MAX_REPORTED
     }
 
     /// Reports first the occurrence with the largest `gap`. It must have been added before.
@@ -97,18 +103,26 @@ impl<'h> Findings<'h> {
     /// Like [`conclude`](Self::conclude), but anomalies in `allowed` only appear in the details and do
     /// not affect the verdict.
     pub(super) fn conclude_allowing(
-        mut self,
+        self,
         algorithm: &'static str,
         allowed: &[&str],
         otherwise: impl FnOnce() -> CheckResult,
     ) -> CheckResult {
-        let is_allowed = |evidence: &Evidence| match evidence {
-            Evidence::Finding(finding) => allowed.contains(&finding.problem.as_str()),
-            _ => false,
-        };
-        let (tolerated, broken): (Vec<_>, Vec<_>) = self.reported.into_iter().partition(is_allowed);
-        let result = if broken.is_empty() { otherwise() } else { CheckResult::invalid(algorithm, broken) };
-        let errors: BTreeMap<&str, usize> = self.counts.iter().map(|(name, count)| (*name, *count)).collect();
+        let unbroken = self.reported.iter().all(|evidence| is_among(evidence, allowed)).then(otherwise);
+        self.finish(algorithm, allowed, unbroken)
+    }
+
+    /// The part of concluding that is not generic, and therefore compiled once for all checkers.
+    fn finish(
+        mut self,
+        algorithm: &'static str,
+        allowed: &[&str],
+        unbroken: Option<CheckResult>,
+    ) -> CheckResult {
+        let (tolerated, broken): (Vec<_>, Vec<_>) =
+            self.reported.into_iter().partition(|evidence| is_among(evidence, allowed));
+        let result = unbroken.unwrap_or_else(|| CheckResult::invalid(algorithm, broken));
+        let errors: BTreeMap<&str, usize> = cold::map(self.counts.iter().copied());
         let total: usize =
             self.counts.iter().filter(|(name, _)| !allowed.contains(name)).map(|(_, count)| count).sum();
         self.tallies.0.retain(|name, _| !allowed.contains(&name.as_str()));
@@ -130,6 +144,10 @@ impl<'h> Findings<'h> {
         debug_assert!(self.counts.is_empty() == self.reported.is_empty());
         self.conclude_allowing(algorithm, &[], otherwise)
     }
+}
+
+fn is_among(evidence: &Evidence, problems: &[&str]) -> bool {
+    matches!(evidence, Evidence::Finding(finding) if problems.contains(&finding.problem.as_str()))
 }
 
 /// Returns `unknown` if there is a reason, and `valid` if not.

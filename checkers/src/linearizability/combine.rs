@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use super::explain::Answer;
 use super::report::{report, report_contradiction};
+use crate::cold;
 use crate::evidence::{Evidence, LinearizabilityEvidence};
 use crate::fast_linearizability::Contradiction;
 use crate::history::History;
@@ -88,7 +89,7 @@ pub(super) fn combine(
         .collect();
     let result = if !refuted.is_empty() {
         // Report the earliest violation first.
-        refuted.sort_by_key(|(at, _)| *at);
+        cold::sort_by_key(&mut refuted, |(at, _)| *at);
         let reported = refuted.iter().take(MAX_REPORTED_OBJECTS);
         let evidence = reported.filter_map(|(_, outcome)| evidence(history, outcome)).collect();
         let mut tallies = Tallies::default();

@@ -12,6 +12,7 @@ mod window;
 
 use super::checker::{UNANSWERED, UNOBSERVED};
 use crate::checker::{Budget, Checker, check_guarded};
+use crate::cold;
 use crate::encoding::ValueRef;
 use crate::event::{EventType, Process};
 use crate::evidence::{Evidence, QuotedOperation};
@@ -63,7 +64,7 @@ impl Counterexample {
         });
         let mut all: Vec<QuotedOperation> = open.collect();
         all.extend(needed);
-        all.sort_by_key(|operation| operation.call);
+        cold::sort_by_key(&mut all, |operation| operation.call);
         all
     }
 }
@@ -230,7 +231,7 @@ impl Shrinker<'_, '_> {
         if !self.fails(&answered) {
             return None;
         }
-        answered.sort_by_key(|at| self.history.partner(*at));
+        cold::sort_by_key(&mut answered, |at| self.history.partner(*at));
         // Adding results never makes an invalid history valid, so bisection applies.
         let (mut holds, mut fails) = (0, answered.len());
         while fails - holds > 1 && !self.is_over() {
@@ -258,7 +259,9 @@ impl Shrinker<'_, '_> {
 
     /// Removes single results, reads first. Also returns whether the remainder is proved minimal.
     fn one_by_one(&mut self, mut answered: Vec<usize>) -> (Vec<usize>, bool) {
-        answered.sort_by_key(|at| (!self.checker.changes_nothing(&operation_at(self.history, *at)), *at));
+        cold::sort_by_key(&mut answered, |at| {
+            (!self.checker.changes_nothing(&operation_at(self.history, *at)), *at)
+        });
         let mut at = 0;
         let mut minimal = true;
         while at < answered.len() && answered.len() > 1 {

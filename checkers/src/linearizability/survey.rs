@@ -7,6 +7,7 @@ use super::answers::possible_answers_without;
 use super::symptom_text::{Anomaly, Occurrence};
 use super::symptoms::{Registers, Symptom, Witnesses, registers};
 use crate::checker::{Budget, Checker};
+use crate::cold;
 use crate::encoding::ValueRef;
 use crate::evidence::Finding;
 use crate::hash::FastHash;
@@ -114,7 +115,7 @@ impl<'h> RegisterSurvey<'h> {
     /// Adds the [totals](crate::violations) of the symptoms to an `invalid` result.
     pub fn add_totals(&self, result: CheckResult) -> CheckResult {
         let tallies = self.by_name.iter().map(|(name, found)| ((*name).to_owned(), self.tally(found)));
-        Tallies(tallies.collect()).attach(result)
+        Tallies(cold::map(tallies)).attach(result)
     }
 
     fn tally(&self, found: &[Located<'h>]) -> Tally {
@@ -149,7 +150,7 @@ impl<'h> RegisterSurvey<'h> {
             Some(self.symptom(found, *example))
         });
         let mut symptoms: Vec<Symptom> = symptoms.collect();
-        symptoms.sort_by_key(|symptom| {
+        cold::sort_by_key(&mut symptoms, |symptom| {
             let rank = ORDER.iter().position(|name| *name == symptom.name);
             (rank >= Some(2), rank >= Some(3), Reverse(symptom.count), rank)
         });

@@ -2,6 +2,7 @@
 
 use super::shrink::{is_of_key, operation_at};
 use crate::checker::Checker;
+use crate::cold;
 use crate::history::History;
 use crate::value::Value;
 
@@ -16,7 +17,7 @@ pub fn never_written(
     let operation = history.get(call).map(|_| operation_at(history, call))?;
     let found = checker.footprint(&operation)?.found;
     let mut found: std::collections::BTreeSet<_> =
-        found.into_iter().filter(|(_, value)| !value.is_nil()).collect();
+        cold::set(found.into_iter().filter(|(_, value)| !value.is_nil()));
     // The write is usually just before the read.
     for at in (0..call).rev().chain(call..history.len()) {
         found.first()?;

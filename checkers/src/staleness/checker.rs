@@ -8,6 +8,7 @@ use super::atomicity::{Atomicity, atomicity};
 use super::register::{Read, Register, Unmeasured, position, stale_for};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
+use crate::cold;
 use crate::encoding::ValueRef;
 use crate::event::EventType;
 use crate::evidence::{Evidence, Finding};
@@ -248,7 +249,7 @@ impl Staleness {
         }
         if let Some(limit) = self.max_k {
             let mut over: Vec<&Measured> = measured.iter().filter(|one| one.k.at_least > limit).collect();
-            over.sort_by_key(|one| std::cmp::Reverse(one.k.at_least));
+            cold::sort_by_key(&mut over, |one| std::cmp::Reverse(one.k.at_least));
             for one in over {
                 let worst = one.worst_by_writes.as_ref();
                 let key =
@@ -271,7 +272,7 @@ impl Staleness {
         if let Some(limit) = self.max_stale_ns {
             let late = measured.iter().filter_map(|one| Some((one, one.worst_by_time.as_ref()?)));
             let mut late: Vec<_> = late.filter(|(_, worst)| worst.ns > limit).collect();
-            late.sort_by_key(|(_, worst)| std::cmp::Reverse(worst.ns));
+            cold::sort_by_key(&mut late, |(_, worst)| std::cmp::Reverse(worst.ns));
             for (one, worst) in late {
                 evidence.push(finding(
                     "stale",

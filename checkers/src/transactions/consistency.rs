@@ -23,6 +23,7 @@ use std::fmt;
 use std::sync::OnceLock;
 
 use super::lattice::{ALIASES, ANOMALIES, FRIENDLY, MODELS};
+use crate::cold;
 
 #[doc(hidden)]
 pub use crate::compat::consistency::models::*;
@@ -165,7 +166,7 @@ impl ModelSet {
     /// Returns the common names of the models, sorted.
     pub fn names(self) -> Vec<&'static str> {
         let mut names: Vec<&str> = self.iter().map(ConsistencyModel::name).collect();
-        names.sort_unstable();
+        cold::sort(&mut names);
         names
     }
 }

@@ -10,6 +10,7 @@ use super::explain::{Explain, cycle_evidence};
 use super::history::{Txn, parts};
 use super::orders::Orders;
 use crate::checker::Budget;
+use crate::cold;
 use crate::encoding::ValueRef;
 use crate::evidence::Evidence;
 use crate::graph::GraphBuilder;
@@ -136,7 +137,7 @@ pub(super) fn check_guarantee(
         let is_prohibited = prohibited.contains(cycle.anomaly);
         evidence.push((!is_prohibited, cycle.steps.len(), Evidence::TransactionCycle(explained)));
     }
-    evidence.sort_by_key(|(other, weight, _)| (*other, *weight));
+    cold::sort_by_key(&mut evidence, |(other, weight, _)| (*other, *weight));
     let evidence: Vec<Evidence> = evidence.into_iter().map(|(_, _, evidence)| evidence).collect();
 
     let mut result = if !bad.is_empty() {
@@ -212,7 +213,7 @@ pub(super) fn has_ok_read(history: &History) -> bool {
 
 fn names(anomalies: AnomalySet) -> Vec<&'static str> {
     let mut names: Vec<&str> = anomalies.iter().map(Anomaly::name).collect();
-    names.sort_unstable();
+    cold::sort(&mut names);
     names
 }
 

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::cold;
 use crate::event::Process;
 use crate::verdict::CheckResult;
 
@@ -64,7 +65,7 @@ impl Starvation {
             self.contenders.iter().map(|(process, contender)| (contender.grants, *process)).collect();
         grants.sort_unstable();
         let listed = grants.iter().take(MAX_LISTED).map(|(count, process)| (process.to_string(), *count));
-        let result = result.with("grants_by_process", listed.collect::<BTreeMap<_, _>>());
+        let result = result.with("grants_by_process", cold::map(listed));
         let starved = self.contenders.iter().filter(|(_, contender)| {
             let limit = if contender.grants == 0 { WITHOUT_GRANT } else { IN_ONE_WAIT };
             contender.most_overtaken >= limit * self.most_alive.max(2)

@@ -12,6 +12,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use crate::checker::Checker;
+use crate::cold;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus, Operation};
 use crate::model::{Footprint, Item};
@@ -105,7 +106,7 @@ impl<'h> Window<'h> {
             let footprint = self.footprint(*call).filter(|footprint| !footprint.depends_on_all)?;
             wanted.extend(footprint.found.into_iter().chain(footprint.touched));
         }
-        let mut related: BTreeSet<usize> = self.untargeted.iter().copied().collect();
+        let mut related: BTreeSet<usize> = cold::set(self.untargeted.iter().copied());
         let mut done: HashSet<&Item, FastHash> = HashSet::default();
         while let Some(item) = wanted.pop() {
             let Some((_, calls)) = by_item.get_key_value(&item).filter(|(item, _)| done.insert(item)) else {

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use super::dag::Dag;
 use super::polygraph::{Chain, Polygraph};
 use super::solve::Forced;
+use crate::cold;
 
 /// The maximum nesting depth. A proof with more than eight cases is too hard to follow.
 const MAX_DEPTH: usize = 3;
@@ -190,7 +191,7 @@ fn simplify(steps: &[Step], case: Case) -> (Case, BTreeSet<u32>) {
     let Case { mut follows, end } = case;
     let (end, mut needed) = match end {
         End::Neither(one, other) => {
-            let uses = one.uses.iter().chain(&other.uses).copied().collect();
+            let uses: BTreeSet<u32> = cold::set(one.uses.iter().chain(&other.uses).copied());
             (End::Neither(one, other), uses)
         }
         End::Cases(both) => {

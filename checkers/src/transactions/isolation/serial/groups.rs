@@ -8,6 +8,7 @@ use super::super::super::history::NONE;
 use super::super::cycle::{Predecessors, components};
 use super::dag::Dag;
 use super::search::{Choice, SearchOutcome, search};
+use crate::cold;
 use crate::meter::BudgetMeter;
 
 /// The outcome of searching all groups.
@@ -85,7 +86,7 @@ fn groups(dag: &Dag, choices: &[Choice]) -> Vec<Vec<u32>> {
         }
     }
     groups.retain(|group| !group.is_empty());
-    groups.sort_by_key(Vec::len);
+    cold::sort_by_key(&mut groups, Vec::len);
     groups
 }
 
