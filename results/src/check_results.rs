@@ -10,6 +10,11 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::nemesis::events::Payload;
 
+/// The name of the check of [service](crate::service) among the checkers of a run.
+pub const SERVICE: &str = "service";
+/// The detail of that check that counts the operations of the load that made progress.
+pub(crate) const PROGRESS: &str = "progress";
+
 /// The stored form of a [`CheckResult`].
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct CheckerResult {

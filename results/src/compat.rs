@@ -9,7 +9,7 @@ pub(crate) mod compose {
 
     #[deprecated(note = "use `RunResults::harness_failure`")]
     pub fn trouble_told(reason: &str) -> &str {
-        crate::run_results::legacy_failure(reason)
+        crate::start_failure::legacy_failure(reason)
     }
 }
 

@@ -8,9 +8,8 @@
 
 use checkers::Verdict;
 
-use crate::check_results::{CheckerResults, Recovery};
+use crate::check_results::{CheckerResults, PROGRESS, Recovery, SERVICE};
 use crate::coverage::{Coverage, CoverageVerdict};
-use crate::service::{PROGRESS, SERVICE};
 use crate::start_failure::StartFailure;
 
 #[doc(hidden)]

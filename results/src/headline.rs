@@ -3,13 +3,14 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use checkers::evidence::QuotedOperation;
 use checkers::registry::anomaly_summary;
 use checkers::{Evidence, History, Value, Verdict};
 use serde::{Deserialize, Serialize};
 
 use crate::check_results::{CheckerResult, CheckerResults};
-use crate::explanation::roles;
+use crate::evidence::roles::roles;
+pub use crate::evidence::{NOT_LINEARIZABLE, anomaly, quoted};
+use crate::evidence::{end, key};
 use crate::nemesis::{NemesisLog, Outcome};
 
 /// The key in a check result's details that lists the register anomalies found.
@@ -18,8 +19,6 @@ pub const SYMPTOMS: &str = "symptoms";
 /// them, and reports leave them out.
 #[doc(hidden)]
 pub const IMPLIED: &str = "implied";
-/// The anomaly name for a linearizability violation that has no more specific name.
-pub const NOT_LINEARIZABLE: &str = "not-linearizable";
 /// The algorithm in the result of a checker program.
 pub const PROGRAM: &str = "program";
 /// How the error of a run begins if its generator program failed.
@@ -108,43 +107,10 @@ impl Headline {
     }
 }
 
-/// Returns the name of the anomaly that the evidence shows.
-pub fn anomaly(evidence: &Evidence) -> &str {
-    match evidence {
-        Evidence::SetElement(element) => &element.problem,
-        Evidence::Finding(finding) => &finding.problem,
-        Evidence::TransactionCycle(cycle) => &cycle.anomaly,
-        _ => NOT_LINEARIZABLE,
-    }
-}
-
 /// Returns whether a checker program may give an anomaly this name.
 pub fn is_anomaly_name(name: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
     (1..=60).contains(&name.len()) && name.chars().all(is_plain) || anomaly_summary(name).is_some()
-}
-
-/// Returns the operations that the evidence quotes.
-pub fn quoted(evidence: &Evidence) -> &[QuotedOperation] {
-    match evidence {
-        Evidence::Linearizability(found) => &found.window,
-        Evidence::SetElement(element) => &element.operations,
-        Evidence::Finding(finding) => &finding.operations,
-        Evidence::TransactionCycle(cycle) => &cycle.transactions,
-        _ => &[],
-    }
-}
-
-pub(crate) fn key(evidence: &Evidence) -> Option<&Value> {
-    match evidence {
-        Evidence::Linearizability(found) => found.key.as_ref(),
-        Evidence::Finding(finding) => finding.key.as_ref(),
-        Evidence::TransactionCycle(cycle) => {
-            let mut keys = cycle.steps.iter().filter_map(|step| step.key.as_ref());
-            keys.next().filter(|first| keys.all(|key| key == *first))
-        }
-        _ => None,
-    }
 }
 
 /// Describes how often the anomaly occurred, if the checker counted it.
@@ -154,10 +120,6 @@ fn extent(result: &CheckerResult, anomaly: &str) -> Option<String> {
     let keys = || count("objects_invalid").filter(|count| *count > 1);
     all.map(|count| format!("{count} in total"))
         .or_else(|| keys().map(|count| format!("{count} keys are affected")))
-}
-
-pub(crate) fn end(operation: &QuotedOperation) -> usize {
-    operation.ret.unwrap_or(operation.call)
 }
 
 /// Returns `false` for an anomaly that the guarantee allows, a limit of the check or a mistake of the

@@ -58,12 +58,14 @@
 //! # Ok::<(), checkers::jsonl::ReadError>(())
 //! ```
 
+mod addresses;
 pub mod catalog;
 mod check_results;
 mod compat;
 pub mod compose;
 pub mod context;
 pub mod coverage;
+mod evidence;
 pub mod explanation;
 pub mod headline;
 pub mod impact;

@@ -5,9 +5,8 @@
 use serde::Serialize;
 
 use crate::compose::exit_code;
-use crate::overview::is_contention;
 use crate::run_results::RunResults;
-use crate::service::{LOCK_SECONDS, SERVICE};
+use crate::service::{LOCK_SECONDS, SERVICE, is_contention};
 use crate::suite::SuiteRun;
 
 const TITLE: &str = "No violation found, but the system served almost nothing";

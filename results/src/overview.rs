@@ -3,7 +3,6 @@
 //!
 //! Everything here follows from the history and the check results, and nothing affects the verdict.
 
-mod addresses;
 mod answers;
 mod errors;
 mod outages;
@@ -12,15 +11,14 @@ mod servers;
 use checkers::History;
 use serde::Serialize;
 
+pub use crate::addresses::Addresses;
 use crate::compose::exit_code;
 use crate::explanation::Explanation;
 use crate::nemesis::events::{FromValue, TeardownFailureEvent, WallClockEvent, WarningEvent};
 use crate::nemesis::{NemesisLog, Outcome};
 use crate::run_results::RunResults;
 use crate::store::timestamp;
-pub use addresses::Addresses;
 use answers::Answers;
-pub(crate) use answers::is_contention;
 pub(crate) use errors::ErrorCount;
 pub(crate) use outages::Outage;
 pub(crate) use servers::Server;

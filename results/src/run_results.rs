@@ -8,6 +8,7 @@ pub use crate::check_results::{CheckerResult, CheckerResults, Counterexample, Re
 use crate::compose::{Overall, RunError, compose, exit_code, has_worked};
 use crate::coverage::Coverage;
 use crate::headline::Headline;
+use crate::start_failure::{StartFailure, legacy_failure};
 use crate::stats::Stats;
 
 #[doc(hidden)]
@@ -129,12 +130,11 @@ impl RunResults {
     }
 }
 
-/// Extracts the cause of a harness failure from the `reason` of version 0.1, which did not always store
-/// it separately. The phrases are part of that format and must not follow changes to [`compose`].
-pub(crate) fn legacy_failure(reason: &str) -> &str {
-    let reason = reason.rsplit_once(" The harness failed later: ").map_or(reason, |(_, cause)| cause);
-    let reason = reason.trim_start_matches("The harness failed: ");
-    reason.split_once(" Up to there a checker found a violation: ").map_or(reason, |(cause, _)| cause)
+impl StartFailure {
+    /// Returns the failure that ended the run during deployment, unless the harness caused it.
+    pub fn of(results: &RunResults) -> Option<Self> {
+        Self::in_deployment(results.harness_failure()?)
+    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! unavailable while a majority is down or an election is in progress. A fault therefore counts as a
 //! test if changes succeeded while it was active, or both before and after it.
 
+mod contention;
 mod locks;
 mod measure;
 mod successes;
@@ -16,9 +17,12 @@ use checkers::{CheckResult, History};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+use crate::check_results::PROGRESS;
+pub use crate::check_results::SERVICE;
 use crate::coverage::{Coverage, CoverageVerdict, Requirements, capitalized, installed};
 use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
+pub(crate) use contention::is_contention;
 pub use locks::lease;
 pub use measure::{ProgressMeasure, ProgressRules};
 use successes::{Load, Success};
@@ -27,11 +31,7 @@ use windows::Window;
 #[doc(hidden)]
 pub use crate::compat::service::*;
 
-/// The name of this check among the checkers of a run.
-pub const SERVICE: &str = "service";
 const BY_FAULT: &str = "by_fault";
-/// The detail that counts the operations of the load that made progress.
-pub(crate) const PROGRESS: &str = "progress";
 /// The detail that counts the seconds of the load in which a lock service worked.
 pub(crate) const LOCK_SECONDS: &str = "lock_seconds";
 

@@ -5,9 +5,7 @@
 use serde::Serialize;
 
 use crate::coverage::capitalized;
-use crate::run_results::{RunResults, legacy_failure};
 use crate::store::file::NODES;
-use crate::suite::SuiteRun;
 use crate::text::shorten;
 
 const NOT_STARTED: &str = "A server did not start";
@@ -34,11 +32,6 @@ pub struct StartFailure {
 }
 
 impl StartFailure {
-    /// Returns the failure that ended the run during deployment, unless the harness caused it.
-    pub fn of(results: &RunResults) -> Option<Self> {
-        Self::in_deployment(results.harness_failure()?)
-    }
-
     /// Returns whether the `reason` of a run reports such a failure.
     pub fn is_reason(reason: &str) -> bool {
         [NOT_STARTED, NOT_READY].iter().any(|start| reason.starts_with(start))
@@ -98,11 +91,12 @@ impl StartFailure {
     }
 }
 
-impl SuiteRun {
-    /// Returns whether the run has no verdict because the system did not start.
-    pub fn did_not_start(&self) -> bool {
-        StartFailure::is_reason(&self.reason)
-    }
+/// Extracts the cause of a harness failure from the `reason` of version 0.1, which did not always store
+/// it separately. The phrases are part of that format and must not follow changes to [`compose`](crate::compose).
+pub(crate) fn legacy_failure(reason: &str) -> &str {
+    let reason = reason.rsplit_once(" The harness failed later: ").map_or(reason, |(_, cause)| cause);
+    let reason = reason.trim_start_matches("The harness failed: ");
+    reason.split_once(" Up to there a checker found a violation: ").map_or(reason, |(cause, _)| cause)
 }
 
 #[cfg(test)]

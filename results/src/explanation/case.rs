@@ -4,10 +4,10 @@ use checkers::Evidence;
 
 use super::faults::Faults;
 use super::record::Record;
-use super::roles::{Roles, Shape, affected_key, roles};
 use super::titles::anomaly_title;
 use super::words::{clean, moment};
 use super::{Case, EvidenceRef, sentences};
+use crate::evidence::roles::{Roles, Shape, affected_key, roles};
 use crate::headline::{NOT_LINEARIZABLE, anomaly, quoted};
 
 /// A longer key is left out, because a shortened one would match nothing in the timeline.

@@ -9,12 +9,13 @@ use serde_json::Value as Json;
 use super::case::{kind_title, place};
 use super::faults::Faults;
 use super::record::Record;
-use super::roles::{Shape, roles};
 use super::titles::anomaly_title;
 use super::words::{capitalized, clean, counted, distinct, moment, number};
 use super::{FaultCount, Group};
 use crate::check_results::CheckerResult;
-use crate::headline::{NOT_LINEARIZABLE, SYMPTOMS, anomaly, is_violation, key, ranked};
+use crate::evidence::key;
+use crate::evidence::roles::{Shape, roles};
+use crate::headline::{NOT_LINEARIZABLE, SYMPTOMS, anomaly, is_violation, ranked};
 
 const MAX_CASES: usize = 20;
 const MAX_KINDS: usize = 40;

@@ -11,7 +11,6 @@ mod issue;
 mod leaders;
 mod outcomes;
 mod record;
-mod roles;
 mod sentences;
 mod titles;
 mod types;
@@ -24,7 +23,6 @@ use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
 pub use brief::{BriefFormat, brief_of_suite};
 use record::Record;
-pub(crate) use roles::roles;
 pub use titles::anomaly_title;
 pub use types::{
     Case, EvidenceRef, Explanation, FaultCount, Group, KeyOperation, Outcome, RelatedFault, Relation, Role,

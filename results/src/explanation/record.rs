@@ -6,9 +6,9 @@ use checkers::evidence::QuotedOperation;
 use checkers::{EventType, History, OpStatus, Operation};
 
 use super::words::{clean, moment};
+use crate::addresses::Addresses;
 use crate::headline::quoted;
 use crate::nemesis::NemesisLog;
-use crate::overview::Addresses;
 use crate::run_results::RunResults;
 
 /// Everything that a run recorded. The history is empty if it is not at hand.

@@ -4,8 +4,8 @@ use checkers::evidence::{QuotedOperation, TransactionCycle};
 use checkers::{Evidence, Value};
 
 use super::record::Record;
-use super::roles::{Roles, Shape, affected_key, found, written};
 use super::words::{clean, counted, distinct, duration, name, sentence, value};
+use crate::evidence::roles::{Roles, Shape, affected_key, found, written};
 use crate::headline::{anomaly, quoted};
 
 /// The longest cycle whose dependencies fit into a sentence.

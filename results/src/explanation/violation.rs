@@ -6,10 +6,10 @@ use checkers::{Evidence, Value};
 
 use super::case::{Placed, kind_title, place};
 use super::record::Record;
-use super::roles::{Roles, Shape, affected_key};
 use super::words::{clean, distinct, list, moment, name, sentence, value};
 use super::{Explanation, KeyOperation, Outcome, Role, groups, leaders, sentences};
 use crate::check_results::CheckerResult;
+use crate::evidence::roles::{Roles, Shape, affected_key};
 use crate::headline::{anomaly, quoted, strongest};
 
 const MAX_OPERATIONS: usize = 8;

@@ -8,28 +8,12 @@ use std::collections::{BTreeSet, HashSet};
 
 use checkers::{EventRef, EventType, History, Name};
 
-use super::errors::is_from_server;
 use crate::nemesis::NemesisLog;
 use crate::nemesis::events::phase;
-use crate::service::{ProgressMeasure, ProgressRules};
+use crate::service::{ProgressMeasure, ProgressRules, is_contention};
 
 /// An answer that takes this long counts as delayed, in ns.
 pub(super) const DELAYED: u64 = 1_000_000_000;
-
-/// Parts of the errors with which a working system answers clients that compete with each other.
-const CONTENTION: [&str; 11] = [
-    "insufficient funds",
-    "expected value",
-    "different value",
-    "different version",
-    "conflict",
-    "concurrent",
-    "deadlock",
-    "could not serialize",
-    "the lock was lost",
-    "newer fencing token",
-    "no client is the leader",
-];
 
 /// The errors of requests that never left a client program.
 const OF_CLIENT: [&str; 2] = ["the client is still starting", "a fault killed the client program"];
@@ -79,8 +63,13 @@ fn error<'h>(completion: &EventRef<'h>) -> Cow<'h, str> {
     }
 }
 
-pub(crate) fn is_contention(error: &str) -> bool {
-    error.starts_with("held") || CONTENTION.iter().any(|part| error.contains(part))
+/// Returns whether the error has the form of an error reply of Redis, etcd or PostgreSQL.
+pub(super) fn is_from_server(error: &str) -> bool {
+    let code = error.split(' ').next().unwrap_or_default();
+    let is_code = code.len() >= 3 && code.bytes().all(|byte| byte.is_ascii_uppercase());
+    is_code && !["CAS", "HTTP", "TLS"].contains(&code)
+        || error.contains("etcdserver: ")
+        || error.contains("SQLSTATE")
 }
 
 fn is_served(completion: &EventRef<'_>) -> bool {

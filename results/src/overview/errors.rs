@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::Addresses;
-use super::answers::Problem;
+use super::answers::{Problem, is_from_server};
 use crate::text::shorten;
 
 const MAX_GROUPS: usize = 1024;
@@ -74,13 +74,4 @@ fn stable_words(error: &str) -> Vec<&str> {
     };
     let mut words = error.split(' ');
     words.next().into_iter().chain(words.filter(|word| is_stable(word))).collect()
-}
-
-/// Returns whether the error has the form of an error reply of Redis, etcd or PostgreSQL.
-pub(super) fn is_from_server(error: &str) -> bool {
-    let code = error.split(' ').next().unwrap_or_default();
-    let is_code = code.len() >= 3 && code.bytes().all(|byte| byte.is_ascii_uppercase());
-    is_code && !["CAS", "HTTP", "TLS"].contains(&code)
-        || error.contains("etcdserver: ")
-        || error.contains("SQLSTATE")
 }

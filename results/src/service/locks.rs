@@ -7,8 +7,8 @@ use std::collections::HashMap;
 use checkers::{History, OpStatus, Value};
 
 use super::SECOND;
+use super::contention::is_contention;
 use super::successes::Load;
-use crate::overview::is_contention;
 
 /// Returns the number of seconds of the load in which the lock was granted, renewed, refused as held, or
 /// in use. Returns `None` if no client asked for a lock.

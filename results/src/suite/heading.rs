@@ -2,61 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Serialize;
-
 use super::campaign::CampaignResults;
-use super::view::{CaseView, counted, listed};
-use super::{RunOutcome, SuiteResults, SuiteRun, describe};
+use super::category::{Category, counted};
+use super::view::{CaseView, listed};
+use super::{SuiteResults, describe};
 use crate::compose::exit_code;
 use crate::context::Pipeline;
 use crate::store::timestamp;
 
 const COMMIT_CHARS: usize = 12;
-
-/// The one count that a run adds to, most important first. It refines [`RunOutcome`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(super) enum Category {
-    Violation,
-    Absent,
-    NotRecovered,
-    NotStarted,
-    Harness,
-    Unknown,
-    Known,
-    ServedLittle,
-    Expected,
-}
-
-impl Category {
-    pub(super) fn of(run: &SuiteRun, outcome: RunOutcome) -> Self {
-        match outcome {
-            RunOutcome::Violation => Category::Violation,
-            RunOutcome::Absent => Category::Absent,
-            RunOutcome::NotRecovered => Category::NotRecovered,
-            RunOutcome::Harness if run.did_not_start() => Category::NotStarted,
-            RunOutcome::Harness => Category::Harness,
-            RunOutcome::Unknown => Category::Unknown,
-            RunOutcome::Known => Category::Known,
-            RunOutcome::Expected if run.served_little() => Category::ServedLittle,
-            RunOutcome::Expected => Category::Expected,
-        }
-    }
-
-    pub(super) fn counted(self, count: usize) -> String {
-        let words = match self {
-            Category::Violation => "found a violation",
-            Category::Absent => "missed the expected failure",
-            Category::NotRecovered => "did not recover",
-            Category::NotStarted => "did not start",
-            Category::Harness => return counted(count, "harness failure"),
-            Category::Unknown => "unknown",
-            Category::Known => "found a known issue",
-            Category::ServedLittle => "served almost nothing",
-            Category::Expected => "as expected",
-        };
-        format!("{count} {words}")
-    }
-}
 
 pub(super) struct Heading {
     pub(super) verdict: &'static str,

@@ -15,7 +15,8 @@ use quick_junit::{
 };
 
 use super::campaign::CampaignResults;
-use super::view::{CaseView, RunView, counted};
+use super::category::counted;
+use super::view::{CaseView, RunView};
 use super::{RunOutcome, Skipped, SuiteResults, SuiteRun, control_outcome};
 use crate::compose::exit_code;
 use crate::text::{shorten, visible, visible_command};

@@ -3,7 +3,8 @@
 use std::fmt::Write as _;
 
 use super::campaign::CampaignResults;
-use super::view::{CaseView, RunView, address, counted, listed, notable_runs, ranked_cases, sign};
+use super::category::counted;
+use super::view::{CaseView, RunView, address, listed, notable_runs, ranked_cases, sign};
 use super::{Skipped, SuiteResults};
 use crate::compose::exit_code;
 use crate::text::{shorten, visible, visible_command};

@@ -5,6 +5,7 @@
 //! [`campaign`] adds the plan and the attempts that a merge of shards relies on.
 
 pub mod campaign;
+mod category;
 mod expectation;
 mod finding;
 mod heading;

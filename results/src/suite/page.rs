@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::campaign::CampaignResults;
-use super::heading::Category;
+use super::category::Category;
 use super::view::{CaseView, RunView, address, listed, ranked_cases, report_path};
 use super::{SuiteResults, SuiteRun};
 use crate::compose::exit_code;

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use super::campaign::CampaignResults;
-use super::view::{CaseView, RunView, counted, listed, notable_runs, ranked_cases};
+use super::category::counted;
+use super::view::{CaseView, RunView, listed, notable_runs, ranked_cases};
 use crate::text::{columns, visible, visible_command, wrap, wrap_command};
 
 const MAX_CASES: usize = 200;

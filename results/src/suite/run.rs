@@ -10,6 +10,7 @@ use super::Expectation;
 use crate::compose::exit_code;
 use crate::headline::{IMPLIED, NOT_LINEARIZABLE, SYMPTOMS, anomaly, quoted};
 use crate::run_results::RunResults;
+use crate::start_failure::StartFailure;
 
 /// The result of one run in a suite.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -83,6 +84,11 @@ impl From<&RunResults> for SuiteRun {
 }
 
 impl SuiteRun {
+    /// Returns whether the run has no verdict because the system did not start.
+    pub fn did_not_start(&self) -> bool {
+        StartFailure::is_reason(&self.reason)
+    }
+
     /// Creates the record of a run that produced no results.
     pub fn failed(seed: u64, reason: String) -> Self {
         SuiteRun {

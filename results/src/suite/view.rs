@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use super::campaign::{CampaignResults, CaseVerdict, MissingRun, RunDetails, RunRecord};
+use super::category::{Category, counted};
 use super::finding::Finding;
-use super::heading::Category;
 use super::{CaseResult, Expectation, KnownIssue, RunOutcome, Skipped, SuiteRun, control_outcome};
 use crate::compose::exit_code;
 use crate::store::file::REPORT;
@@ -352,10 +352,6 @@ impl RunView<'_> {
             _ => 4,
         }
     }
-}
-
-pub(super) fn counted(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Names the first items and counts the rest.

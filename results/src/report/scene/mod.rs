@@ -16,9 +16,10 @@ use serde_json::{Value as Json, json};
 
 use self::source::{Object, Source};
 use super::ReportInput;
-use crate::explanation::{roles, words};
+use crate::addresses::Addresses;
+use crate::evidence::roles::roles;
+use crate::explanation::words;
 use crate::headline::{PROGRAM, quoted};
-use crate::overview::Addresses;
 use crate::run_results::CheckerResult;
 
 const MAX_OPERATIONS: usize = 120;

@@ -7,9 +7,9 @@ use checkers::evidence::QuotedOperation;
 use checkers::{Evidence, History, Operation, Value, ValueRef};
 use serde_json::{Value as Json, json};
 
+use crate::addresses::Addresses;
 use crate::headline::quoted;
 use crate::nemesis::plain;
-use crate::overview::Addresses;
 use crate::report::operations::TimeScale;
 use crate::report::trim::trimmed_text;
 use crate::text::visible;

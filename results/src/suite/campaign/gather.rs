@@ -6,8 +6,9 @@ use std::{fs, io};
 
 use serde::de::IgnoredAny;
 
+use super::folders::subdirectories;
 use super::json::{Header, bytes, parse};
-use super::search::{is_shard, resolve, search, subdirectories};
+use super::search::{is_shard, resolve, search};
 use super::{Campaign, CampaignError, CampaignResults, file, journal, unplanned};
 use crate::run_results::FORMAT;
 use crate::suite::SuiteResults;

@@ -14,8 +14,8 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
+use super::folders::{run_results, subdirectories};
 use super::json::{Header, bytes, parse};
-use super::search::{run_results, subdirectories};
 use super::{Attempt, Campaign, CampaignError, Plan, RunKey, RunRecord, file};
 use crate::catalog::control::is_stop_requested;
 use crate::compose::exit_code;

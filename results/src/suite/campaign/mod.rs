@@ -9,9 +9,10 @@
 //! | `plan`, `record` | what is to run, and what happened |
 //! | `judge`, `verdict` | the rules and their result |
 //! | `journal`, `json` | the files of an attempt, and `results.json` |
-//! | `search`, `gather` | find and merge directories |
+//! | `folders`, `search`, `gather` | list, find and merge directories |
 //! | `unplanned` | reads the suites of 0.1.0, which have no plan |
 
+mod folders;
 mod gather;
 mod journal;
 mod json;

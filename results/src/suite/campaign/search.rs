@@ -2,49 +2,16 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Component, Path, PathBuf};
-use std::{fs, io};
 
+use super::folders::subdirectories;
 use super::journal::{has_begun, read_attempt};
 use super::unplanned::was_resumed;
 use super::{CampaignError, file};
-use crate::run_results::RunResults;
-use crate::store::{self, read_file};
+use crate::store;
 
 /// The number of levels below a given directory at which a suite directory is still found.
 const MAX_DEPTH: usize = 6;
 const MAX_DIRECTORIES: usize = 200_000;
-
-/// Returns the sorted subdirectories. An absent directory has none.
-pub(super) fn subdirectories(dir: &Path) -> io::Result<Vec<PathBuf>> {
-    let entries = match fs::read_dir(dir) {
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
-            return Ok(Vec::new());
-        }
-        entries => entries?,
-    };
-    let mut paths = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
-    paths.retain(|path| path.is_dir());
-    paths.sort();
-    Ok(paths)
-}
-
-/// Returns the results of the runs whose `--out` was `root`, with their paths relative to the suite.
-pub(super) fn run_results(
-    suite: &Path,
-    root: &str,
-) -> impl Iterator<Item = (String, Result<RunResults, String>)> {
-    let below = |dir: PathBuf| {
-        subdirectories(&dir).unwrap_or_default().into_iter().filter(|dir| !dir.ends_with(store::file::LATEST))
-    };
-    below(suite.join(root)).flat_map(below).filter_map(move |dir| {
-        let results = match read_file(&dir.join(store::file::RESULTS)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
-            text => text.and_then(|text| Ok(serde_json::from_slice(&text)?)),
-        };
-        let folder = dir.strip_prefix(suite).ok()?.to_string_lossy().into_owned();
-        Some((folder, results.map_err(|error| format!("cannot read the results ({error})"))))
-    })
-}
 
 /// Returns whether a suite was executed in this directory, as opposed to merged into it.
 pub(super) fn is_shard(dir: &Path) -> bool {

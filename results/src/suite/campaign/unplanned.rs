@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use checkers::Verdict;
 use serde::Deserialize;
 
-use super::search::run_results;
+use super::folders::run_results;
 use super::{CampaignError, CampaignResults, file};
 use crate::compose::exit_code;
 use crate::store::{read_file, stamp};

@@ -6,7 +6,7 @@
 use checkers::evidence::QuotedOperation;
 use checkers::{Evidence, Value};
 
-use crate::headline::{anomaly, end, key, quoted};
+use super::{anomaly, end, key, quoted};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Roles<'a> {
@@ -16,12 +16,12 @@ pub(crate) struct Roles<'a> {
     pub(crate) contradicts: Option<&'a QuotedOperation>,
     /// The time from the completion of `contradicts` to the invocation of `reveals`, in ns.
     pub(crate) gap: Option<u64>,
-    pub(super) shape: Shape<'a>,
+    pub(crate) shape: Shape<'a>,
 }
 
 /// The violations that have a sentence of their own.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) enum Shape<'a> {
+pub(crate) enum Shape<'a> {
     /// A register returned a value from before this write.
     OldValue(&'a QuotedOperation),
     /// A read of a set lacks this element.
@@ -60,7 +60,7 @@ pub(crate) fn roles(evidence: &Evidence) -> Roles<'_> {
 }
 
 /// Returns the one key that the evidence is about.
-pub(super) fn affected_key(evidence: &Evidence) -> Option<Value> {
+pub(crate) fn affected_key(evidence: &Evidence) -> Option<Value> {
     let Evidence::SetElement(found) = evidence else { return key(evidence).cloned() };
     // With several sets, only the sentence has the key.
     let rest = found.sentence.strip_prefix("key ")?;
@@ -82,7 +82,7 @@ fn with_gap<'a>(
 }
 
 /// Returns the value that an operation found in a register.
-pub(super) fn found(operation: &QuotedOperation) -> Option<&Value> {
+pub(crate) fn found(operation: &QuotedOperation) -> Option<&Value> {
     match operation.f.as_str() {
         "read" | "final-read" => operation.output.as_ref(),
         "cas" => Some(operation.input.as_pair()?.0),
@@ -91,7 +91,7 @@ pub(super) fn found(operation: &QuotedOperation) -> Option<&Value> {
 }
 
 /// Returns the value that an operation wrote to a register.
-pub(super) fn written(operation: &QuotedOperation) -> Option<&Value> {
+pub(crate) fn written(operation: &QuotedOperation) -> Option<&Value> {
     match operation.f.as_str() {
         "write" => Some(&operation.input),
         "cas" => Some(operation.input.as_pair()?.1),
