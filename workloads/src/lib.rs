@@ -7,10 +7,11 @@
 //! | Module | Contents |
 //! |---|---|
 //! | [`workload`], [`registry`] | the trait, and all workloads by name |
+//! | `capability`, `operation` | the operations that systems support and workloads require |
 //! | [`register`], [`set`], [`counter`], [`queue`], [`append`], [`watch`] | workloads for stores |
 //! | `rw_register`, `bank`, `long_fork`, `write_skew`, `monotonic` | workloads for transactions, by `isolation` level |
 //! | `unique_ids`, `kafka` | workloads for id generators and logs |
-//! | [`action`] | the requests of those two groups, and their effect |
+//! | [`action`] | the requests of those two groups, their effect and the shape of their answers |
 //! | [`convergence`], [`election`], [`lock`](mod@lock), [`locks`] | workloads for replicas, leaders and locks |
 //! | [`generator`] | combinators that schedule operations, and a simulator |
 //! | [`file`](mod@file), [`checks`], [`nearest`] | workload files, checkers by name, and suggestions for misspelled names |
@@ -42,6 +43,7 @@ mod adapted;
 pub mod append;
 mod atomic_commit;
 mod bank;
+mod capability;
 pub mod checks;
 pub mod client;
 mod common;
@@ -51,6 +53,8 @@ pub mod counter;
 pub mod election;
 pub mod file;
 pub mod generator;
+#[doc(hidden)]
+pub mod internal;
 mod isolation;
 mod kafka;
 pub mod lock;
@@ -82,23 +86,23 @@ pub use workload::{Capability, Setting, Workload, WorkloadOptions};
 
 /// Every workload. Add new ones at the end: among workloads with the same requirements, the first
 /// can be a target's default.
-const WORKLOADS: &[fn() -> Box<dyn Workload>] = &[
-    registry::build::<register::Register>,
-    registry::build::<set::Set>,
-    registry::build::<counter::ConfigurableCounter>,
-    registry::build::<queue::ConfigurableQueue>,
-    registry::build::<append::Append>,
-    registry::build::<watch::WatchWorkload>,
-    registry::build::<convergence::Convergence>,
-    registry::build::<lock::Lock>,
-    registry::build::<locks::Locks>,
-    registry::build::<election::Election>,
-    registry::build::<rw_register::RwRegister>,
-    registry::build::<long_fork::LongFork>,
-    registry::build::<write_skew::WriteSkew>,
-    registry::build::<bank::Bank>,
-    registry::build::<monotonic::Monotonic>,
-    registry::build::<unique_ids::UniqueIds>,
-    registry::build::<kafka::Kafka>,
-    registry::build::<atomic_commit::AtomicCommit>,
+const WORKLOADS: &[registry::Entry] = &[
+    registry::entry::<register::Register>("register"),
+    registry::entry::<set::Set>("set"),
+    registry::entry::<counter::ConfigurableCounter>("counter"),
+    registry::entry::<queue::ConfigurableQueue>("queue"),
+    registry::entry::<append::Append>("append"),
+    registry::entry::<watch::WatchWorkload>("watch"),
+    registry::entry::<convergence::Convergence>("convergence"),
+    registry::entry::<lock::Lock>("lock"),
+    registry::entry::<locks::Locks>("locks"),
+    registry::entry::<election::Election>("election"),
+    registry::entry::<rw_register::RwRegister>("rw-register"),
+    registry::entry::<long_fork::LongFork>("long-fork"),
+    registry::entry::<write_skew::WriteSkew>("write-skew"),
+    registry::entry::<bank::Bank>("bank"),
+    registry::entry::<monotonic::Monotonic>("monotonic"),
+    registry::entry::<unique_ids::UniqueIds>("unique-ids"),
+    registry::entry::<kafka::Kafka>("kafka"),
+    registry::entry::<atomic_commit::AtomicCommit>("atomic-commit"),
 ];

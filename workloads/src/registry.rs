@@ -15,12 +15,16 @@ pub struct Entry {
 }
 
 static ALL: LazyLock<Vec<Entry>> = LazyLock::new(|| {
-    let mut all: Vec<_> = WORKLOADS.iter().map(|&build| Entry { name: build().name(), build }).collect();
+    let mut all = WORKLOADS.to_vec();
     all.sort_by_key(|entry| entry.name);
     all
 });
 
-pub(crate) fn build<W: Workload + Default + 'static>() -> Box<dyn Workload> {
+pub(crate) const fn entry<W: Workload + Default + 'static>(name: &'static str) -> Entry {
+    Entry { name, build: build::<W> }
+}
+
+fn build<W: Workload + Default + 'static>() -> Box<dyn Workload> {
     Box::<W>::default()
 }
 
@@ -43,7 +47,7 @@ pub fn supported_by(capabilities: &[Capability]) -> Vec<&'static str> {
         let positions: Option<Vec<usize>> = workload.requires().iter().map(position).collect();
         Some((positions?.into_iter().max()?, workload.name()))
     };
-    let mut ranked: Vec<_> = WORKLOADS.iter().filter_map(|build| rank(build())).collect();
+    let mut ranked: Vec<_> = WORKLOADS.iter().filter_map(|entry| rank((entry.build)())).collect();
     ranked.sort_by_key(|(rank, _)| *rank);
     ranked.into_iter().map(|(_, name)| name).collect()
 }
@@ -56,6 +60,7 @@ mod tests {
     fn names_are_unique_and_sorted() {
         assert!(all().is_sorted_by(|a, b| a.name < b.name));
         assert!(all().iter().all(|entry| by_name(entry.name).is_some()));
+        assert!(all().iter().all(|entry| (entry.build)().name() == entry.name));
         assert!(by_name("regster").is_none());
     }
 

@@ -2,8 +2,10 @@
 
 use checkers::Checker;
 
+pub use crate::capability::Capability;
+use crate::capability::operations_of;
 use crate::generator::{Generator, Thread};
-use crate::operation::{self, Operation};
+use crate::operation::Operation;
 
 /// The properties of a run that a workload adapts to.
 #[derive(Clone, Debug)]
@@ -31,46 +33,6 @@ pub struct Setting {
     pub name: &'static str,
     /// The help text, including the allowed values and the default.
     pub summary: &'static str,
-}
-
-/// A group of operations that a system supports and a workload requires.
-///
-/// `docs/own/clients.md` specifies the operations.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Capability {
-    /// `read`, `write` and optionally `cas` on named registers.
-    Registers,
-    /// `add` and `read` on one set.
-    Set,
-    /// `increment` and `read` on named counters.
-    Counters,
-    /// `enqueue` and `dequeue` on one queue.
-    Queue,
-    /// `txn`, which atomically reads and appends to lists.
-    Transactions,
-    /// `write` and `watch` on one key with revisions.
-    Watch,
-    /// `final-read` of a register through each node, to compare replicas.
-    ReplicaReads,
-    /// `acquire`, `renew` and `release` on one lock, and `write` to the resource that it protects.
-    Lock,
-    /// `acquire`, `renew` and `release` on several named locks.
-    NamedLocks,
-    /// `leader`, which returns the current leader and term.
-    Election,
-    /// `txn`, which atomically reads and writes registers with integer keys.
-    RegisterTransactions,
-    /// `insert`, which adds a row to one of two tables if neither has its key.
-    ConditionalInserts,
-    /// `open`, `transfer` and `read` on bank accounts.
-    Accounts,
-    /// `add` and `read` on a table of increasing values.
-    Rows,
-    /// `generate`, which returns a new id.
-    Ids,
-    /// `send` and `poll` on named logs.
-    Logs,
 }
 
 /// A generator of operations, together with the checkers for the guarantee under test.
@@ -144,7 +106,7 @@ pub trait Workload: Send + Sync {
 
     /// Describes the operations that clients receive, each name once and those of the set-up first.
     fn operations(&self) -> Vec<Operation> {
-        operation::of_all(self.requires())
+        operations_of(self.requires())
     }
 
     /// Returns whether the operations store data. If not, a late failover cannot lose anything, and

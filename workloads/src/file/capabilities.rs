@@ -12,30 +12,6 @@ use crate::{Action, Capability, Op};
 
 const MAX_KEY_BYTES: usize = 64;
 
-/// Returns the kinds of checkers that read a capability's operations as built-in clients perform them.
-fn checkers_of(capability: Capability) -> &'static str {
-    match capability {
-        Capability::Registers | Capability::ReplicaReads => {
-            "model:register model:cas-register model:kv staleness convergence durability causal read-your-writes"
-        }
-        Capability::Set => {
-            "set set-full set-full-per-element set-full-linearizable model:set convergence causal-order"
-        }
-        Capability::Counters => "counter model:counter model:kv convergence",
-        Capability::Queue => "queue total-queue model:fifo-queue model:unordered-queue",
-        Capability::Transactions => "list-append",
-        Capability::RegisterTransactions => "rw-register long-fork model:multi-register",
-        Capability::Watch => "watch",
-        Capability::Lock | Capability::NamedLocks => "lock-safety lock-progress lock-waits",
-        Capability::Election => "leader-election",
-        Capability::ConditionalInserts => "adya-g2",
-        Capability::Accounts => "bank",
-        Capability::Rows => "monotonic",
-        Capability::Ids => "unique-ids",
-        Capability::Logs => "kafka",
-    }
-}
-
 /// Clients put keys into paths and commands.
 fn is_key(value: &Value) -> bool {
     value.as_str().is_some_and(|key| {
@@ -117,7 +93,7 @@ impl Compiled {
     fn capabilities_for(&self, check: &Check) -> Option<Vec<Capability>> {
         let ops = || self.samples.iter().map(|sample| &sample.op).filter(|op| check.sees(&op.f));
         let candidates =
-            Capability::ALL.iter().filter(|it| checkers_of(**it).split(' ').any(|kind| kind == check.kind));
+            Capability::ALL.iter().filter(|it| it.checkers().split(' ').any(|kind| kind == check.kind));
         candidates.flat_map(|it| [vec![*it], vec![*it, Capability::ReplicaReads]]).find(|capabilities| {
             let examples = examples(capabilities);
             ops().all(|op| fits(op, &examples))

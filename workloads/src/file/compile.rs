@@ -16,20 +16,6 @@ use super::template::{Source, Variable};
 use crate::client::CRASH;
 use crate::{Capability, Op, Operation, Workload};
 
-pub(super) const FIELDS: [&str; 12] = [
-    "summary",
-    "check",
-    "setup",
-    "load",
-    "final",
-    "values",
-    "options",
-    "read_only",
-    "idempotent",
-    "extends",
-    "generator",
-    "requires",
-];
 const MAX_CHECKS: usize = 32;
 const SAMPLES_PER_STEP: usize = 48;
 /// After drawing this many parts of values, each further step is sampled only once.
@@ -247,7 +233,7 @@ impl Compiled {
         if self.generator.is_some() {
             let names =
                 self.read_only.iter().map(Name::as_str).chain(self.idempotent.iter().map(String::as_str));
-            others.extend(crate::operation::of_all(&self.declared));
+            others.extend(crate::capability::operations_of(&self.declared));
             others.extend(names.map(|f| Operation::new(f, Value::Nil)));
         }
         let mut all: Vec<Operation> = Vec::new();

@@ -12,6 +12,22 @@ use toml::de::{DeTable, DeValue};
 
 use crate::nearest::did_you_mean;
 
+/// The fields at the top of a workload.
+pub(super) const FIELDS: [&str; 12] = [
+    "summary",
+    "check",
+    "setup",
+    "load",
+    "final",
+    "values",
+    "options",
+    "read_only",
+    "idempotent",
+    "extends",
+    "generator",
+    "requires",
+];
+
 /// The size limit of a workload file.
 pub const MAX_MIB: u64 = 1;
 pub(super) const MAX_DEPTH: usize = 32;
@@ -268,11 +284,9 @@ impl Field {
             Some((key, field)) if matches!(key.as_str(), "read_only" | "idempotent") => Err(field
                 .at
                 .error(format!("write `{key} = [\"NAME\"]` at the top of the workload, before any table"))),
-            Some((key, field)) if super::compile::FIELDS.contains(&key.as_str()) && key != "values" => {
-                Err(field
-                    .at
-                    .error(format!("`{key}` does not belong to this table; move it above the first table")))
-            }
+            Some((key, field)) if FIELDS.contains(&key.as_str()) && key != "values" => Err(field
+                .at
+                .error(format!("`{key}` does not belong to this table; move it above the first table"))),
             Some((key, field)) => Err(field.at.unknown("field", key, known)),
         }
     }

@@ -14,10 +14,12 @@
 //! # Ok::<(), workloads::file::FileError>(())
 //! ```
 
+mod assign;
 mod capabilities;
 mod check;
 mod clients;
 mod compile;
+mod dollar;
 mod draw;
 mod field;
 mod generate;

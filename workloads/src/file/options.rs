@@ -2,8 +2,8 @@
 
 use checkers::Value;
 
+use super::dollar::{PREDEFINED, Piece, pieces};
 use super::field::{Data, Field, Parsed, plain};
-use super::template::{PREDEFINED, Piece, pieces};
 
 const MAX_OPTIONS: usize = 100;
 const MAX_VALUE_BYTES: usize = 256;

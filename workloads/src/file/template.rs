@@ -4,11 +4,10 @@ use std::ops::RangeInclusive;
 
 use checkers::Value;
 
+use super::dollar::{PREDEFINED, Piece, pieces};
 use super::field::{Data, Field, FileError, Location, MAX_DEPTH, Parsed};
 use super::options::Options;
 
-/// The values that every file has, in the order of their indices.
-pub(super) const PREDEFINED: [&str; 5] = ["null", "unique", "client", "process", "node"];
 const MAX_VALUES: usize = 200;
 /// The limit for the length of a list, the active keys, and a range in `for_each`.
 const MAX_ITEMS: u32 = 10_000;
@@ -114,30 +113,6 @@ pub(super) struct Answer {
     pub(super) default: Template,
     pub(super) per: Option<Template>,
     pub(super) shared: bool,
-}
-
-/// A part of a string: plain text, `$$` or `${name}`.
-pub(super) enum Piece<'a> {
-    Text(&'a str),
-    Dollar,
-    Name(&'a str),
-}
-
-pub(super) fn pieces(mut text: &str) -> Vec<Piece<'_>> {
-    let mut pieces = Vec::new();
-    while let Some((before, after)) = text.split_once('$') {
-        let (piece, rest) =
-            match (after.strip_prefix('$'), after.strip_prefix('{').map(|it| it.split_once('}'))) {
-                (Some(rest), _) => (Piece::Dollar, rest),
-                (_, Some(Some((name, rest)))) => (Piece::Name(name), rest),
-                (_, Some(None)) => break,
-                (_, None) => (Piece::Text("$"), after),
-            };
-        pieces.extend([Piece::Text(before), piece]);
-        text = rest;
-    }
-    pieces.push(Piece::Text(text));
-    pieces
 }
 
 /// Parses each variable at its first use, so a variable refers only to smaller indices.

@@ -9,8 +9,8 @@ use checkers::internal::Keys;
 use serde_json::Value as Json;
 
 use super::check::{Check, Origin, Program};
-use super::compile::{Compiled, FIELDS};
-use super::field::{Field, FileError, Location};
+use super::compile::Compiled;
+use super::field::{FIELDS, Field, FileError, Location};
 use super::generate::Run;
 use super::options::Options;
 use super::step::{Body, Phase};
@@ -239,7 +239,7 @@ impl Workload for FileWorkload {
 
     fn operations(&self) -> Vec<Operation> {
         let mut all = self.run.file.operations();
-        let known = crate::operation::of_all(self.requires);
+        let known = crate::capability::operations_of(self.requires);
         for operation in &mut all {
             if let Some(known) = known.iter().find(|known| known.name() == operation.name()) {
                 operation.read_only |= known.read_only;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use checkers::Value;
 
-use super::state::Request;
+use super::request::Request;
 use crate::action::map;
 
 pub(super) const LEASE: Duration = Duration::from_millis(200);

@@ -6,6 +6,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `behavior` | the names |
+//! | `request` | what reaches the store |
 //! | `state` | what a correct replica answers |
 //! | `lock` | its locks |
 //! | `store` | the replicas, and how each behavior departs from a correct store |
@@ -14,10 +15,11 @@
 mod behavior;
 pub(crate) mod dry_run;
 mod lock;
+mod request;
 mod state;
 mod store;
 
 pub use behavior::Behavior;
 pub use dry_run::{Detection, detections};
-pub use state::{Request, is_read};
+pub use request::{Request, is_read};
 pub use store::{Answer, Store};

@@ -9,32 +9,11 @@ use std::time::Duration;
 use checkers::Value;
 
 use super::lock::Lock;
+use super::request::Request;
 use crate::action::{Action, map};
 use crate::client::Op;
 
 const UNSUPPORTED: &str = "this store does not support the operation";
-
-/// An operation that has reached the store.
-#[derive(Clone, Copy, Debug)]
-pub struct Request<'a> {
-    /// The time on the store's clock, which never decreases.
-    pub now: Duration,
-    /// The index of the node that received it.
-    pub node: usize,
-    /// The client process.
-    pub client: u32,
-    /// The operation.
-    pub op: &'a Op,
-}
-
-/// Returns whether an operation changes nothing, whatever its answer.
-pub fn is_read(op: &Op) -> bool {
-    let is_read_step = |step: &Value| step.as_triple().is_some_and(|(f, ..)| *f == "r");
-    match op.f.as_str() {
-        "txn" => op.value.as_list().is_some_and(|steps| steps.iter().all(is_read_step)),
-        f => matches!(f, "read" | "final-read" | "poll" | "watch" | "outcome" | "leader"),
-    }
-}
 
 #[derive(Clone, Debug)]
 pub(super) enum Change {

@@ -8,7 +8,8 @@ use checkers::Value;
 
 use super::behavior::Behavior;
 use super::lock::LEASE;
-use super::state::{Change, Decision, Request, State, is_read};
+use super::request::{Request, is_read};
+use super::state::{Change, Decision, State};
 use crate::action::map;
 use crate::client::{Op, Outcome};
 
