@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use checkers::Verdict;
+use checkers::internal::cold;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -166,13 +167,15 @@ impl Catalog {
             }
             self.known.insert(path, (changed, row, identity));
         }
-        rows.sort_by(|a, b| b.entry.began.cmp(&a.entry.began).then_with(|| a.entry.path.cmp(&b.entry.path)));
+        cold::sort_by(&mut rows, |a, b| {
+            b.entry.began.cmp(&a.entry.began).then_with(|| a.entry.path.cmp(&b.entry.path))
+        });
         let titled = |dir: &PathBuf| {
             let (title, shard) = self.suites.name(dir)?;
             Some((relative(&self.root, dir)?, title, shard))
         };
         let mut suites: Vec<_> = found.suites.iter().filter_map(titled).collect();
-        suites.sort();
+        cold::sort(&mut suites);
         Scan { rows, suites, cut }
     }
 }

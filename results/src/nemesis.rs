@@ -7,6 +7,7 @@
 
 pub mod events;
 
+use checkers::internal::cold;
 use checkers::{Event, History, Value};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -232,7 +233,7 @@ impl Attempt {
                 Some(process) => vec![format!("process {process}")],
                 None => Vec::read(&self.value["grudge"]["clients"]),
             };
-        affected.sort_by(|a, b| natural_key(a).cmp(&natural_key(b)));
+        cold::sort_by(&mut affected, |a, b| natural_key(a).cmp(&natural_key(b)));
         affected
     }
 }

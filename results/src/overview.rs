@@ -9,6 +9,7 @@ mod outages;
 mod servers;
 
 use checkers::History;
+use checkers::internal::cold;
 use serde::Serialize;
 
 pub use crate::addresses::Addresses;
@@ -64,9 +65,9 @@ impl Overview {
         let answers = Answers::of(history, &log);
         let mut outages = outages::find(&answers, &log, &addresses, clock);
         let outages_omitted = outages.len().saturating_sub(MAX_OUTAGES);
-        outages.sort_by_key(|outage| std::cmp::Reverse(outage.to - outage.from));
+        cold::sort_by_key(&mut outages, |outage| std::cmp::Reverse(outage.to - outage.from));
         outages.truncate(MAX_OUTAGES);
-        outages.sort_by_key(|outage| outage.from);
+        cold::sort_by_key(&mut outages, |outage| outage.from);
         let installed = log.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Installed);
         Overview {
             explanation,

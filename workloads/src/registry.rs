@@ -2,6 +2,8 @@
 
 use std::sync::LazyLock;
 
+use checkers::internal::cold;
+
 use crate::WORKLOADS;
 use crate::workload::{Capability, Workload};
 
@@ -16,7 +18,7 @@ pub struct Entry {
 
 static ALL: LazyLock<Vec<Entry>> = LazyLock::new(|| {
     let mut all = WORKLOADS.to_vec();
-    all.sort_by_key(|entry| entry.name);
+    cold::sort_by_key(&mut all, |entry| entry.name);
     all
 });
 
@@ -48,7 +50,7 @@ pub fn supported_by(capabilities: &[Capability]) -> Vec<&'static str> {
         Some((positions?.into_iter().max()?, workload.name()))
     };
     let mut ranked: Vec<_> = WORKLOADS.iter().filter_map(|entry| rank((entry.build)())).collect();
-    ranked.sort_by_key(|(rank, _)| *rank);
+    cold::sort_by_key(&mut ranked, |(rank, _)| *rank);
     ranked.into_iter().map(|(_, name)| name).collect()
 }
 

@@ -1,11 +1,12 @@
 //! Recognizes the attempts and runs that `merge` has copied, so that the catalog lists them once.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use checkers::internal::cold;
 use serde::Deserialize;
 
 use super::{is_merged, results_time};
@@ -47,12 +48,9 @@ impl Merges {
             });
             self.0.insert(dir.clone(), known);
         }
-        let merged: BTreeSet<&str> = self
-            .0
-            .values()
-            .flat_map(|(_, merged)| &merged.attempts)
-            .map(|attempt| attempt.id.as_str())
-            .collect();
+        let merged = cold::set(
+            self.0.values().flat_map(|(_, merged)| &merged.attempts).map(|attempt| attempt.id.as_str()),
+        );
         suites.retain(|dir| {
             let mut attempts = fs::read_dir(dir.join("attempts")).into_iter().flatten().flatten().peekable();
             self.0.contains_key(dir)

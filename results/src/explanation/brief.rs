@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use checkers::internal::cold;
 use serde_json::{Value as Json, json};
 
 use super::words::{clean, counted};
@@ -74,9 +75,9 @@ impl Explanation {
 
     fn main_operations(&self, room: Room) -> Vec<&KeyOperation> {
         let mut chosen: Vec<_> = self.operations.iter().enumerate().collect();
-        chosen.sort_by_key(|(_, it)| it.role == Role::Context);
+        cold::sort_by_key(&mut chosen, |(_, it)| it.role == Role::Context);
         chosen.truncate(room.items);
-        chosen.sort_by_key(|(at, _)| *at);
+        cold::sort_by_key(&mut chosen, |(at, _)| *at);
         chosen.into_iter().map(|(_, it)| it).collect()
     }
 
@@ -185,7 +186,7 @@ fn failures(results: &CampaignResults) -> Vec<(String, &SuiteRun)> {
         failures
             .extend(named.chain(controls.map(|run| (format!("{} (control)", case.name), run))).enumerate());
     }
-    failures.sort_by_key(|(nth, (_, run))| (run.exit_code != exit_code::INVALID, *nth));
+    cold::sort_by_key(&mut failures, |(nth, (_, run))| (run.exit_code != exit_code::INVALID, *nth));
     failures.into_iter().map(|(_, failure)| failure).collect()
 }
 

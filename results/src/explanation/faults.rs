@@ -1,5 +1,7 @@
 //! Finds and names the faults around a moment. The words state an order in time, never a cause.
 
+use checkers::internal::cold;
+
 use super::record::Record;
 use super::words::{counted, distinct, list, moment};
 use super::{RelatedFault, Relation};
@@ -36,7 +38,7 @@ impl<'a> Faults<'a> {
             Some((attempt, relation))
         });
         let (mut before, mut active): (Vec<_>, Vec<_>) = related.partition(|(_, it)| *it == Relation::Before);
-        active.sort_by_key(|(_, relation)| *relation != Relation::During);
+        cold::sort_by_key(&mut active, |(_, relation)| *relation != Relation::During);
         before.reverse();
         Faults(if active.is_empty() { before } else { active })
     }
@@ -127,7 +129,7 @@ fn kind(attempt: &Attempt) -> String {
 fn affected(record: &Record<'_>, attempt: &Attempt, most: usize) -> Option<String> {
     let mut nodes: Vec<String> =
         attempt.affected().iter().map(|it| it.replace("process ", "client ")).collect();
-    nodes.sort_by(|a, b| (a.len(), a).cmp(&(b.len(), b)));
+    cold::sort_by(&mut nodes, |a, b| (a.len(), a).cmp(&(b.len(), b)));
     match nodes.len() {
         0 => None,
         count if count > 1 && count == record.nodes() => Some("all nodes".to_owned()),

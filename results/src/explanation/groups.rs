@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use checkers::internal::cold;
 use checkers::registry::anomaly_name;
 use checkers::{Evidence, Verdict};
 use serde_json::Value as Json;
@@ -114,7 +115,7 @@ fn count_faults(record: &Record<'_>, samples: &[Faults<'_>]) -> Vec<FaultCount> 
             None => counts.push(FaultCount { class: record.shown(class), label, count: 1 }),
         }
     }
-    counts.sort_by_key(|fault| Reverse(fault.count));
+    cold::sort_by_key(&mut counts, |fault| Reverse(fault.count));
     counts
 }
 

@@ -1,5 +1,6 @@
 //! Explains the results that have no evidence of a violation.
 
+use checkers::internal::cold;
 use checkers::{EventType, Verdict};
 
 use super::faults::{Faults, healed_at, injected};
@@ -152,7 +153,7 @@ fn not_recovered(record: &Record<'_>) -> Explanation {
     let faults = time.map(|time| Faults::around(record, time, time.saturating_add(CONFIRMATION), time));
     let mut faults = faults.unwrap_or_default();
     // The system kept serving under the faults that began long before.
-    faults.0.sort_by_key(|(attempt, _)| down_since.map(|time| attempt.time.abs_diff(time)));
+    cold::sort_by_key(&mut faults.0, |(attempt, _)| down_since.map(|time| attempt.time.abs_diff(time)));
     let after = faults.phrase(record).map(|phrase| format!(" {}", phrase.replacen("during ", "after ", 1)));
     let waited = results.recovery.seconds.map(|it| format!(" after a wait of {it:.1} s")).unwrap_or_default();
     let text = format!(

@@ -1,6 +1,7 @@
 //! Explains a violation by its strongest case.
 
 use checkers::evidence::QuotedOperation;
+use checkers::internal::cold;
 use checkers::registry::anomaly_name;
 use checkers::{Evidence, Value};
 
@@ -94,7 +95,7 @@ fn on_keys(evidence: &Evidence) -> String {
         _ => affected_key(evidence).into_iter().collect(),
     };
     let mut names: Vec<String> = keys.iter().map(name).collect();
-    names.sort_by(|a, b| (a.len(), a).cmp(&(b.len(), b)));
+    cold::sort_by(&mut names, |a, b| (a.len(), a).cmp(&(b.len(), b)));
     match names.len() {
         0 => String::new(),
         1 => format!(" on key {}", names[0]),
@@ -116,9 +117,9 @@ fn operations(
     };
     let mut chosen: Vec<&QuotedOperation> = quoted(evidence).iter().chain(extra).collect();
     let moment = roles.reveals.map_or(0, |it| it.call);
-    chosen.sort_by_key(|it| (role(it) == Role::Context, it.call.abs_diff(moment)));
+    cold::sort_by_key(&mut chosen, |it| (role(it) == Role::Context, it.call.abs_diff(moment)));
     chosen.truncate(MAX_OPERATIONS);
-    chosen.sort_by_key(|it| it.ret.unwrap_or(it.call));
+    cold::sort_by_key(&mut chosen, |it| it.ret.unwrap_or(it.call));
     let described = chosen.into_iter().map(|it| KeyOperation {
         role: role(it),
         call: it.call,

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use checkers::internal::cold;
 use serde::Serialize;
 
 use super::Addresses;
@@ -53,7 +54,7 @@ pub(super) fn count<'a, 'h: 'a>(
         }
     }
     let mut groups: Vec<ErrorCount> = groups.into_values().collect();
-    groups.sort_by_key(|group| Reverse((is_from_server(&group.error), group.count)));
+    cold::sort_by_key(&mut groups, |group| Reverse((is_from_server(&group.error), group.count)));
     groups.truncate(MAX_LISTED);
     groups
 }

@@ -1,5 +1,6 @@
 //! The address, product, version and role of each server over time.
 
+use checkers::internal::cold;
 use serde::Serialize;
 
 use super::WallClock;
@@ -37,7 +38,7 @@ pub(super) fn all(log: &NemesisLog, clock: WallClock) -> Vec<Server> {
             servers.push(Server { node, address, states: state.into_iter().collect() });
         }
     }
-    servers.sort_by_key(|server| (server.node.len(), server.node.clone()));
+    cold::sort_by_key(&mut servers, |server| (server.node.len(), server.node.clone()));
     servers
 }
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::net::Ipv4Addr;
 
 use checkers::History;
+use checkers::internal::cold;
 use serde_json::{Value, json};
 
 use super::trim::{Limits, trimmed};
@@ -114,7 +115,7 @@ fn message(parts: &[Part], values: &[BTreeSet<String>]) -> String {
         }
         let mut seen: Vec<&str> = values.next().into_iter().flatten().map(String::as_str).collect();
         let number = |text: &str| text.parse::<f64>().unwrap_or_default();
-        seen.sort_by(|a, b| {
+        cold::sort_by(&mut seen, |a, b| {
             number(a).total_cmp(&number(b)).then_with(|| natural_key(a).cmp(&natural_key(b)))
         });
         match (part, seen.as_slice()) {
@@ -168,7 +169,7 @@ pub(super) fn json(history: &History, nodes: &Nodes<'_>) -> Value {
         }
     }
     let mut groups = Vec::from_iter(groups);
-    groups.sort_by_key(|(_, group)| (Reverse(group.count), group.span));
+    cold::sort_by_key(&mut groups, |(_, group)| (Reverse(group.count), group.span));
     groups.truncate(MAX_GROUPS);
     let event = |position: usize| json!({"position": position, "time": history.event(position).time});
     let shown = groups.iter().map(|((status, parts), group)| {

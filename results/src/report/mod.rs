@@ -15,6 +15,7 @@ use std::fs;
 use std::path::Path;
 
 use checkers::History;
+use checkers::internal::cold;
 
 use crate::overview::Overview;
 use crate::page::{Page, script_json};
@@ -147,7 +148,7 @@ fn node_files(run: &RunDir) -> Vec<String> {
             .flatten()
             .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
             .collect();
-        names.sort_by(|a, b| natural_key(a).cmp(&natural_key(b)));
+        cold::sort_by(&mut names, |a, b| natural_key(a).cmp(&natural_key(b)));
         names
     };
     let nodes = run.join(file::NODES);

@@ -1,9 +1,10 @@
 //! Computes when each fault was active and which nodes it affected.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use checkers::History;
+use checkers::internal::cold;
 
 use crate::nemesis::events::{FaultEvent, FromValue};
 use crate::nemesis::{Attempt, NemesisLog, Outcome};
@@ -37,7 +38,7 @@ impl<'a> Window<'a> {
         };
         let injected = log.attempts.iter().filter(|attempt| attempt.outcome != Outcome::Skipped);
         let mut windows: Vec<Self> = injected.map(window).collect();
-        windows.sort_by_key(|window| window.span.start);
+        cold::sort_by_key(&mut windows, |window| window.span.start);
         windows
     }
 
@@ -95,10 +96,10 @@ pub(super) fn union<'w, 'a: 'w>(windows: impl Iterator<Item = &'w Window<'a>>) -
 /// minority.
 pub(super) fn with_untouched_majority(windows: &[Window<'_>], nodes: &[&str]) -> Vec<u64> {
     let touched: Vec<Vec<&str>> = windows.iter().map(|window| window.touched(nodes)).collect();
-    let moments: BTreeSet<u64> = windows.iter().flat_map(|w| [w.span.start, w.span.end, w.healed]).collect();
+    let moments = cold::set(windows.iter().flat_map(|w| [w.span.start, w.span.end, w.healed]));
     let is_tolerable = |time: &u64| {
         let active = windows.iter().zip(&touched).filter(|(w, _)| (w.span.start..w.healed).contains(time));
-        let touched: BTreeSet<&&str> = active.flat_map(|(_, nodes)| nodes).collect();
+        let touched = cold::set(active.flat_map(|(_, nodes)| nodes));
         2 * touched.len() < nodes.len() && windows.iter().any(|w| w.is_installed && w.span.contains(time))
     };
     let intervals = moments.iter().zip(moments.iter().skip(1));

@@ -1,6 +1,8 @@
 //! What stands at the top of every output of a campaign: the counts, and when and where it ran.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+
+use checkers::internal::cold;
 
 use super::campaign::CampaignResults;
 use super::category::{Category, counted};
@@ -85,7 +87,7 @@ impl CampaignResults {
     /// Returns the date, duration and commit, as far as they were recorded, and then the campaign's facts.
     pub(super) fn circumstances(&self) -> Vec<(&'static str, String)> {
         let mut attempts: Vec<_> = self.attempts.iter().filter(|attempt| attempt.began > 0).collect();
-        attempts.sort_by_key(|attempt| attempt.began);
+        cold::sort_by_key(&mut attempts, |attempt| attempt.began);
         // Shards overlap, and the pause before a resumed attempt does not count.
         let (mut seconds, mut covered) = (0.0, 0.0_f64);
         for attempt in &attempts {
@@ -98,7 +100,7 @@ impl CampaignResults {
             let date = timestamp(first.began.saturating_mul(1000)).replace('T', " ").replace(".000Z", " UTC");
             facts.extend([("started", date), ("took", duration(seconds.ceil() as u64))]);
         }
-        let commits: BTreeSet<_> = attempts.iter().filter_map(|attempt| attempt.commit.as_ref()).collect();
+        let commits = cold::set(attempts.iter().filter_map(|attempt| attempt.commit.as_ref()));
         let commits = listed(&Vec::from_iter(commits), |commit| commit.chars().take(COMMIT_CHARS).collect());
         facts.extend((!commits.is_empty()).then_some(("commit", commits)));
         facts.extend(self.facts());

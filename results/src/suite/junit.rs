@@ -7,9 +7,10 @@
 //! - Readers follow a test from build to build by name, so no name depends on the base seed.
 //! - Jenkins rejects a report without tests, and some readers need a time on every test.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use checkers::internal::cold;
 use quick_junit::{
     NonSuccessKind, Property, Report, SerializeError, TestCase, TestCaseStatus, TestRerun, TestSuite,
 };
@@ -104,8 +105,8 @@ impl<'a> Writer<'a> {
 
     fn suites(&self, views: &[CaseView<'_>]) -> Vec<TestSuite> {
         let plan = self.results.plan.iter().filter(|plan| plan.seed.is_some());
-        let seeds: BTreeMap<_, _> =
-            plan.flat_map(|plan| &plan.cases).map(|case| (&case.name, case.seeds.as_slice())).collect();
+        let seeds =
+            cold::map(plan.flat_map(|plan| &plan.cases).map(|case| (&case.name, case.seeds.as_slice())));
         let (mut suites, mut names) = (Vec::new(), BTreeSet::new());
         let mut omitted: usize = views.iter().map(|view| view.runs.len()).sum();
         for (number, view) in views.iter().enumerate().filter(|(_, view)| view.rank < self.limit) {
@@ -158,14 +159,13 @@ impl<'a> Writer<'a> {
         let mut suite = TestSuite::new(name);
         suite.add_property(Property::new("command", sanitize(&case.command)));
         suite.add_property(Property::new("expected", sanitize(&case.expected.to_string())));
-        let numbers: BTreeMap<u64, usize> = seeds.iter().copied().zip(1..).collect();
+        let numbers = cold::map(seeds.iter().copied().zip(1..));
         for run in view.runs.iter().filter(|run| run.rank < self.limit) {
             add(&mut suite, self.run(run, numbers.get(&run.run.seed).copied()), run.run.took);
         }
         let fails = verdict.exit_code != exit_code::VALID;
         let vanished = verdict.absent_known.iter().filter(|known| known.always && fails);
-        for (anomaly, link) in vanished.map(|known| (&known.anomaly, &known.link)).collect::<BTreeMap<_, _>>()
-        {
+        for (anomaly, link) in cold::map(vanished.map(|known| (&known.anomaly, &known.link))) {
             let message = format!("the known issue {anomaly} no longer occurs ({link})");
             let status = self.status(status_of(exit_code::INVALID), "vanished", &message, case_details(view));
             add(&mut suite, TestCase::new(sanitize(&format!("known issue {anomaly}")), status), 0.0);

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 
+use checkers::internal::cold;
 use thiserror::Error;
 
 use super::{CaseResult, RunOutcome, Skipped, SuiteResults, SuiteRun, control_outcome};
@@ -54,7 +55,7 @@ impl SuiteResults {
     /// Fails if `parts` is empty or the results do not belong to the same suite.
     pub fn merge(parts: impl IntoIterator<Item = SuiteResults>) -> Result<Self, MergeError> {
         let mut parts: Vec<_> = parts.into_iter().collect();
-        parts.sort_by_key(|part| part.shard);
+        cold::sort_by_key(&mut parts, |part| part.shard);
         let mut parts = parts.into_iter();
         let mut merged = parts.next().ok_or(MergeError::Nothing)?;
         let mut present = merged.present();
@@ -141,7 +142,7 @@ impl CaseResult {
         let mut all = std::mem::take(if control { &mut self.controls } else { &mut self.runs });
         all.extend(others);
         all.iter_mut().for_each(SuiteRun::keep_violation);
-        all.sort_by_key(|run| (run.seed, run.attempt, Reverse(self.severity(control, run))));
+        cold::sort_by_key(&mut all, |run| (run.seed, run.attempt, Reverse(self.severity(control, run))));
         all.dedup_by(|other, kept| {
             let same = (other.seed, other.attempt) == (kept.seed, kept.attempt);
             let retried = same && other.exit_code > exit_code::NOT_RECOVERED && other.reason != kept.reason;

@@ -21,6 +21,7 @@ mod view;
 
 use std::collections::BTreeMap;
 
+use checkers::internal::cold;
 use checkers::registry::{anomaly_matches, anomaly_name};
 use serde::{Deserialize, Serialize};
 
@@ -202,7 +203,7 @@ impl CaseResult {
     pub fn median_seconds(&self) -> Option<f64> {
         let met = self.runs.iter().filter(|run| run.meets(&self.expected));
         let mut seconds: Vec<f64> = met.filter_map(|run| run.seconds).collect();
-        seconds.sort_by(f64::total_cmp);
+        cold::sort_by(&mut seconds, f64::total_cmp);
         seconds.get(seconds.len() / 2).copied()
     }
 

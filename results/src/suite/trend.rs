@@ -1,8 +1,9 @@
 //! The results of earlier campaigns, which each campaign takes over from the previous one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
+use checkers::internal::cold;
 use serde::{Deserialize, Serialize};
 
 use super::CaseResult;
@@ -83,7 +84,7 @@ impl Trend {
 
     fn truncate(&mut self, current: &[CaseResult]) {
         self.campaigns.drain(..self.campaigns.len().saturating_sub(MAX_CAMPAIGNS));
-        let current: BTreeSet<&String> = current.iter().map(|case| &case.name).collect();
+        let current = cold::set(current.iter().map(|case| &case.name));
         let mut absent = 0;
         self.cases.retain(|name, marks| {
             let excess = marks.chars().count().saturating_sub(self.campaigns.len());
@@ -117,7 +118,7 @@ impl CampaignResults {
                 .push(format!("the previous results are of the suite `{title}`, so a new trend begins"));
             return;
         }
-        let attempts: BTreeSet<_> = self.attempts.iter().map(|attempt| &attempt.id).collect();
+        let attempts = cold::set(self.attempts.iter().map(|attempt| &attempt.id));
         let is_same = match (self.campaign_id(), previous.campaign_id()) {
             (None, None) => previous.attempts.iter().any(|one| one.began > 0 && attempts.contains(&one.id)),
             (one, other) => one == other,

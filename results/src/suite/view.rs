@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use checkers::internal::cold;
+
 use super::campaign::{CampaignResults, CaseVerdict, MissingRun, RunDetails, RunRecord};
 use super::category::{Category, counted};
 use super::finding::Finding;
@@ -89,14 +91,14 @@ impl CampaignResults {
 /// Returns the cases that failed, then those with a notable run, then the others in suite order.
 pub(super) fn ranked_cases<'v, 'a>(views: &'v [CaseView<'a>]) -> Vec<&'v CaseView<'a>> {
     let mut cases: Vec<_> = views.iter().collect();
-    cases.sort_by_key(|view| view.rank);
+    cold::sort_by_key(&mut cases, |view| view.rank);
     cases
 }
 
 /// Returns the runs that deserve a note, failures first.
 pub(super) fn notable_runs<'v, 'a>(views: &'v [CaseView<'a>]) -> Vec<&'v RunView<'a>> {
     let mut runs: Vec<_> = views.iter().flat_map(|view| &view.runs).filter(|run| run.is_notable()).collect();
-    runs.sort_by_key(|run| run.rank);
+    cold::sort_by_key(&mut runs, |run| run.rank);
     runs
 }
 
@@ -109,7 +111,7 @@ pub(super) fn sign(code: u8) -> &'static str {
 }
 
 fn assign_ranks(mut items: Vec<((usize, usize), &mut usize)>) {
-    items.sort_by_key(|(key, _)| *key);
+    cold::sort_by_key(&mut items, |(key, _)| *key);
     for (position, (_, rank)) in items.into_iter().enumerate() {
         *rank = position;
     }
@@ -134,7 +136,7 @@ impl<'a> CaseView<'a> {
                 || !control && verdict.meets_minimum && case.tolerates(outcome);
             let fails = outcome.exit_code() != exit_code::VALID && !tolerated;
             let mut others = others.remove(&(control, run.seed, run.attempt)).unwrap_or_default();
-            others.sort_by_key(|other| other.run.exit_code != exit_code::INVALID);
+            cold::sort_by_key(&mut others, |other| other.run.exit_code != exit_code::INVALID);
             let category = Category::of(run, outcome);
             RunView { case, details, category, run, control, outcome, fails, others, rank: 0 }
         });

@@ -1,6 +1,6 @@
 //! Assigns clients to steps.
 
-use std::collections::BTreeSet;
+use checkers::internal::cold;
 
 use super::clients::Clients;
 use super::field::Parsed;
@@ -37,7 +37,7 @@ impl Step {
     fn busy_clients(&self, clients: &[u32], phase: Phase, is_restarted: bool) -> Parsed<Vec<u32>> {
         let needed = match &self.clients {
             Clients::Count(count) => *count as usize,
-            Clients::Numbered(numbers) => numbers.iter().collect::<BTreeSet<_>>().len(),
+            Clients::Numbered(numbers) => cold::set(numbers).len(),
             _ => 1,
         };
         if clients.len() < needed {
@@ -67,7 +67,7 @@ impl Step {
     /// Verifies that each step of a phase has clients, and that each client can show recovery.
     pub(super) fn verify_clients(&self, phase: Phase, concurrency: u32) -> Parsed<()> {
         let clients: Vec<u32> = (0..concurrency).collect();
-        let busy = BTreeSet::from_iter(self.busy_clients(&clients, phase, false)?);
+        let busy = cold::set(self.busy_clients(&clients, phase, false)?);
         match clients.iter().find(|client| phase == Phase::Load && !busy.contains(client)) {
             Some(idle) => Err(self.at.error(format!(
                 "client {idle} would run out of operations, so its recovery could not be tested; give it an \

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use checkers::internal::Subject;
+use checkers::internal::{Subject, cold};
 use checkers::{Checker, Value};
 
 use super::check::{Check, Origin};
@@ -122,7 +122,7 @@ fn keys(op: &Op) -> Vec<(&Value, bool)> {
 
 fn likely_cause(sent: &[Op]) -> String {
     let named = |reads: bool| -> BTreeSet<&Value> {
-        sent.iter().flat_map(keys).filter(|(_, is_read)| *is_read == reads).map(|(key, _)| key).collect()
+        cold::set(sent.iter().flat_map(keys).filter(|(_, is_read)| *is_read == reads).map(|(key, _)| key))
     };
     let (read, changed) = (named(true), named(false));
     if let Some((read, changed)) = read.first().zip(changed.first()).filter(|_| read.is_disjoint(&changed)) {
@@ -132,7 +132,7 @@ fn likely_cause(sent: &[Op]) -> String {
         );
     }
     let argument = |op: &Op| op.value.as_pair().map_or(&op.value, |(_, value)| value).clone();
-    let values: BTreeSet<Value> = sent.iter().filter(|op| !is_read(op)).map(argument).collect();
+    let values = cold::set(sent.iter().filter(|op| !is_read(op)).map(argument));
     match values.first().filter(|_| values.len() == 1) {
         Some(value) => format!(
             "every change has the value {value}, so a read cannot tell whether one took effect. Use \"$unique\", or \

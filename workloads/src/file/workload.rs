@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use checkers::Checker;
-use checkers::internal::Keys;
+use checkers::internal::{Keys, cold};
 use serde_json::Value as Json;
 
 use super::check::{Check, Origin, Program};
@@ -47,7 +47,7 @@ impl Definition {
     /// As for [`parse`](Self::parse).
     pub fn parse_tables(file: &str, text: &str) -> Result<Vec<Self>, FileError> {
         let mut tables = Field::from_toml(file, text, Some("workload"))?.entries()?.to_vec();
-        tables.sort_by_key(|(_, table)| table.line());
+        cold::sort_by_key(&mut tables, |(_, table)| table.line());
         if let Some((_, table)) = tables.get(MAX_WORKLOADS) {
             return Err(table
                 .at

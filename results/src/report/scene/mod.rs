@@ -12,6 +12,7 @@ mod states;
 
 use checkers::Evidence;
 use checkers::evidence::QuotedOperation;
+use checkers::internal::cold;
 use serde_json::{Value as Json, json};
 
 use self::source::{Object, Source};
@@ -80,9 +81,11 @@ impl Scenes<'_> {
             () if optional.contains(&call) => "optional",
             () => "context",
         };
-        operations.sort_by_key(|it| (role(it.call) != "contradicts", it.call.abs_diff(last.call)));
+        cold::sort_by_key(&mut operations, |it| {
+            (role(it.call) != "contradicts", it.call.abs_diff(last.call))
+        });
         operations.truncate(MAX_OPERATIONS);
-        operations.sort_by_key(|it| it.call);
+        cold::sort_by_key(&mut operations, |it| it.call);
         let mut drawn: Vec<Json> = operations.iter().map(|it| source.drawn(it, role(it.call))).collect();
         let mut scene = json!({"index": index, "gap": roles.gap.map(words::duration)});
         let problem = match evidence {

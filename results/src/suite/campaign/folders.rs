@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use checkers::internal::cold;
+
 use crate::run_results::RunResults;
 use crate::store::{self, read_file};
 
@@ -16,7 +18,7 @@ pub(super) fn subdirectories(dir: &Path) -> io::Result<Vec<PathBuf>> {
     };
     let mut paths = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
     paths.retain(|path| path.is_dir());
-    paths.sort();
+    cold::sort(&mut paths);
     Ok(paths)
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
+use checkers::internal::cold;
 use serde::de::IgnoredAny;
 
 use super::folders::subdirectories;
@@ -45,7 +46,7 @@ pub fn merge_directories(
     let mut gathered = Gathered { wanted: campaign, copies: Some(BTreeSet::new()), ..Gathered::default() };
     let target = resolve(out);
     let overlap = |input: &Path| CampaignError::Overlap { out: out.to_owned(), input: input.to_owned() };
-    let named: BTreeSet<PathBuf> = inputs.iter().map(|input| resolve(input)).collect();
+    let named = cold::set(inputs.iter().map(|input| resolve(input)));
     let mut visited: BTreeMap<PathBuf, bool> = BTreeMap::new();
     let (mut empty, mut arrived) = (BTreeSet::new(), BTreeSet::new());
     if let Some(input) = named.iter().find(|input| input.starts_with(&target)) {

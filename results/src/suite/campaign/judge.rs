@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use checkers::internal::cold;
+
 use super::verdict::NO_RUN;
 use super::{Absence, Attempt, Campaign, CampaignResults, CaseVerdict, MissingRun, PlannedCase, RunRecord};
 use crate::compose::exit_code;
@@ -25,7 +27,7 @@ impl Campaign {
         let is_result = |record: &RunRecord| record.run.exit_code != exit_code::INTERRUPTED;
         let done =
             plan.runs().filter(|(key, _)| records.get(key).is_some_and(|all| all.iter().any(is_result)));
-        let active: BTreeSet<usize> = done.map(|(_, owner)| owner).collect();
+        let active = cold::set(done.map(|(_, owner)| owner));
         let (mut results, mut cases) = (Vec::new(), Vec::new());
         for (number, planned) in plan.cases.iter().enumerate() {
             let mut tally = Tally::new(planned);
@@ -127,7 +129,7 @@ impl Tally {
     fn add(&mut self, control: bool, mut records: Vec<RunRecord>) -> bool {
         let Tally { result, verdict } = self;
         let is_done = records.iter().any(RunRecord::is_done);
-        records.sort_by_key(|record| {
+        cold::sort_by_key(&mut records, |record| {
             (result.severity(control, &record.run), record.is_done(), record.details.attempt_id.clone())
         });
         let counted = records.pop_if(|record| record.run.exit_code != exit_code::INTERRUPTED);
