@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use checkers::internal::{Facts, Subject};
 use checkers::{OpStatus, Operation, ValueRef};
 use serde_json::{Value as Json, json};
 
@@ -42,11 +43,11 @@ pub(super) fn of(object: &Object<'_>, checker: &str, last: usize) -> Option<Json
             _ => return None,
         }
     }
-    if !is_queue && !checker.contains("set") {
+    let subject = Facts::by_name(checker).subject;
+    let uses_all_reads = subject == Subject::Elements;
+    if !is_queue && !uses_all_reads && subject != Subject::FinalElements {
         return None;
     }
-    // The other checkers judge only the final reads.
-    let uses_all_reads = checker.contains("set-full");
     reads.sort_unstable();
     let (mut searched, mut scanned) = (Vec::new(), 0);
     for &(ret, call) in reads.iter().rev() {

@@ -12,7 +12,7 @@ mod states;
 
 use checkers::Evidence;
 use checkers::evidence::QuotedOperation;
-use checkers::internal::cold;
+use checkers::internal::{Facts, Subject, cold};
 use serde_json::{Value as Json, json};
 
 use self::source::{Object, Source};
@@ -96,7 +96,7 @@ impl Scenes<'_> {
         let model = result.details.get("model").and_then(Json::as_str);
         let first = operations.first()?.call;
         // Other guarantees do not tie the state to real time.
-        if checker == "linearizable" || checker.ends_with("durability") {
+        if Facts::by_name(checker).subject == Subject::State {
             let is_register = model.is_none_or(|it| it.ends_with("register") && !it.contains("multi"));
             let values = match model {
                 _ if is_register => register::values(&object, first, last),
