@@ -32,21 +32,24 @@ def released_paths(probes: list[str]) -> set[str]:
     return paths
 
 
-def new_exports(workspace: Workspace, released: set[str]) -> dict[str, Item]:
-    """Returns the new paths, and the new members of released items."""
+def new_exports(workspace: Workspace, released: set[str]) -> dict[str, Item | None]:
+    """Returns the new paths and the new members of released items. A new name of a released item has `None`."""
     offered = [crate for name, crate in workspace.crates.items() if name not in stored.INTERNAL_CRATES]
     exports = [export for crate in offered for export in workspace.exports(crate, crate.name)]
     released_as: dict[int, list[str]] = defaultdict(list)
     for path, item, _ in exports:
         released_as[id(item)] += [path] * (path in released)
-    new = {crate.name: crate for crate in offered if not any(it.startswith(f"{crate.name}::") for it in released)}
+    new: dict[str, Item | None] = {}
     seen = set()
     for path, item, is_hidden in exports:
         if is_hidden or path in workspace.crates:
             continue
-        if path not in released:
-            new[path] = item
-        if (old_paths := released_as[id(item)]) and item.kind != "mod" and id(item) not in seen:
+        old_paths = released_as[id(item)]
+        parent = path.rpartition("::")[0]
+        # The new name of a module stands for the released items in it.
+        if path not in released and (not old_paths or parent in released or parent in workspace.crates):
+            new[path] = None if old_paths else item
+        if old_paths and item.kind != "mod" and id(item) not in seen:
             seen.add(id(item))
             for member in (member for member in item.inside if member.is_public and not member.is_hidden):
                 if not any(f"{old}::{member.name}" in released for old in old_paths):
@@ -60,7 +63,7 @@ def problems(workspace: Workspace, released: set[str], listed: set[str]) -> list
     for path, item in new.items():
         if path not in listed:
             found.append(f"{path} is new; make it `pub(crate)`, move it to `internal`, or add it to {LIST.name}")
-        elif item.kind in ("struct", "enum") and "non_exhaustive" not in item.attributes:
+        elif item and item.kind in ("struct", "enum") and "non_exhaustive" not in item.attributes:
             found.append(f"{path} is new, so it must be #[non_exhaustive]")
     return sorted(found)
 

@@ -96,5 +96,9 @@ class Growth(unittest.TestCase):
         self.assertEqual(self.found("pub enum New { A }", ["store::New"]), expected)
         self.assertEqual(self.found("#[non_exhaustive] pub enum New { A }", ["store::New"]), [])
 
+    def test_a_new_name_of_a_released_item_is_listed_once(self):
+        source = "pub use private::Old as Renamed; pub mod moved { pub use crate::Old; }"
+        self.assertEqual(self.found(source, ["store::Renamed", "store::moved"]), [])
+
     def test_the_list_has_no_stale_entries(self):
         self.assertEqual(self.found("", ["store::Old"]), ["store::Old is no longer a new export"])
