@@ -4,6 +4,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+#[path = "../../checkers/tests/suite/outside.rs"]
+mod outside;
+
 const README: &str = include_str!("../../checkers/README.md");
 
 fn snippet(language: &str, index: usize) -> &'static str {
@@ -57,11 +60,9 @@ fn run_with_dependency(project: &str, dependency: &str, programs: &[(&str, Strin
 
 #[test]
 fn readme_example_and_released_program_run_with_a_git_dependency() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut programs = vec![("readme", snippet("rust", 0).to_owned())];
-    match fs::read_to_string(root.join("../shared/released/2a1217b/api-probe/src/main.rs")) {
-        Ok(source) => programs.push(("released", source)),
-        Err(error) => eprintln!("skipped the program in ../shared/released: {error}"),
+    if let Some(file) = outside::outside("released/2a1217b/api-probe/src/main.rs") {
+        programs.push(("released", fs::read_to_string(file).unwrap()));
     }
     run_with_dependency("library-user", snippet("toml", 0), &programs);
 }

@@ -12,10 +12,7 @@ const NOTHING_OBSERVED: [&str; 2] = ["mongodb-v0-ack-rollback-9.edn", "mongodb-v
 
 #[test]
 fn register_verdicts_match_the_corpus() {
-    let Some(corpus) = corpus() else {
-        println!("skipped: no corpus at ../shared/corpus beside the workspace, nor STORMGLASS_CORPUS");
-        return;
-    };
+    let Some(corpus) = corpus() else { return };
     let index = std::fs::read_to_string(corpus.join("INDEX.tsv")).unwrap();
     let mut checked = 0;
     let mut wrong = Vec::new();

@@ -12,10 +12,7 @@ use crate::kv_store::simulate_kv;
 
 #[test]
 fn store_and_mutex_verdicts_match_the_corpus() {
-    let Some(corpus) = corpus() else {
-        println!("skipped: no corpus at ../shared/corpus beside the workspace, nor STORMGLASS_CORPUS");
-        return;
-    };
+    let Some(corpus) = corpus() else { return };
     let index = std::fs::read_to_string(corpus.join("INDEX.tsv")).unwrap();
     let mut checked = 0;
     for row in index.lines() {

@@ -1,10 +1,13 @@
-//! Locates the corpus of recorded histories.
+//! Locates the corpus of recorded histories. The benchmarks include this file too.
 
-use std::path::PathBuf;
+use std::path::{PathBuf, absolute};
 
-/// Returns `STORMGLASS_CORPUS`, or else `shared/corpus` next to the workspace, if it has an index.
+#[path = "outside.rs"]
+mod outside;
+
+/// Returns `STORMGLASS_CORPUS`, or else `../shared/corpus`. Without it, says that the caller is skipped.
+#[track_caller]
 pub fn corpus() -> Option<PathBuf> {
-    let beside = || PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/corpus"));
-    let path = std::env::var_os("STORMGLASS_CORPUS").map_or_else(beside, PathBuf::from);
-    path.join("INDEX.tsv").exists().then_some(path)
+    let chosen = std::env::var_os("STORMGLASS_CORPUS").and_then(|path| absolute(path).ok());
+    outside::outside(chosen.unwrap_or_else(|| "corpus".into()))
 }

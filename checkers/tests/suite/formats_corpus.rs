@@ -11,10 +11,7 @@ use crate::corpus_path::corpus;
 
 #[test]
 fn every_file_of_the_corpus_is_read() {
-    let Some(corpus) = corpus() else {
-        println!("skipped: no corpus at ../shared/corpus beside the workspace, nor STORMGLASS_CORPUS");
-        return;
-    };
+    let Some(corpus) = corpus() else { return };
     let index = std::fs::read_to_string(corpus.join("INDEX.tsv")).unwrap();
     let mut wrong = Vec::new();
     let mut files = 0;
@@ -50,7 +47,7 @@ fn every_file_of_the_corpus_is_read() {
 }
 
 /// Counts events, or reads and writes in AWDIT's files.
-fn count(history: &History, format: Format) -> usize {
+pub fn count(history: &History, format: Format) -> usize {
     let accesses = |event: EventRef<'_>| event.value.as_list().map_or(0, |accesses| accesses.len());
     match format {
         Format::Awdit => history.events().map(accesses).sum(),
@@ -58,7 +55,7 @@ fn count(history: &History, format: Format) -> usize {
     }
 }
 
-/// Reads a corpus file and verifies that its format is detected.
+/// Reads a file and verifies that its format is detected.
 pub fn read(path: &Path, format: Format) -> Result<History, String> {
     let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
     let name = path.file_name().unwrap_or_default().to_string_lossy();

@@ -1,12 +1,14 @@
 //! Every reader terminates on arbitrary input, with a history or an error message.
 
 use std::io::{BufReader, Read};
+use std::path::Path;
 
 use checkers::formats::{self, Format, FormatError, MAX_EVENT_BYTES, edn};
 use checkers::{Event, History};
 use proptest::prelude::*;
 
 use crate::corpus_path::corpus;
+use crate::samples;
 
 /// Small histories that cover most of each format's syntax.
 const SEEDS: &[(Format, &str)] = &[
@@ -226,12 +228,21 @@ proptest! {
         let Some(corpus) = corpus() else { return Ok(()) };
         let index = std::fs::read_to_string(corpus.join("INDEX.tsv")).unwrap();
         let rows: Vec<&str> = index.lines().skip(1).collect();
-        let mut bytes = std::fs::read(corpus.join(rows[file % rows.len()].split('\t').next().unwrap())).unwrap();
-        bytes.truncate(20_000);
-        apply(&mut bytes, &edits);
-        if let Some(format) = formats::detect(&bytes, "") {
-            read(format, &bytes);
-        }
+        detect_and_read(&corpus.join(rows[file % rows.len()].split('\t').next().unwrap()), &edits);
+    }
+
+    #[test]
+    fn mutated_sample_is_read_or_rejected(file in prop::sample::select(samples::files()), edits in edits()) {
+        detect_and_read(&file, &edits);
+    }
+}
+
+fn detect_and_read(file: &Path, edits: &[Edit]) {
+    let mut bytes = std::fs::read(file).unwrap();
+    bytes.truncate(20_000);
+    apply(&mut bytes, edits);
+    if let Some(format) = formats::detect(&bytes, "") {
+        read(format, &bytes);
     }
 }
 

@@ -136,7 +136,7 @@ fn valid_level_implies_weaker_levels() {
 
 #[test]
 fn awdit_histories_have_expected_verdicts() {
-    let Some(corpus) = corpus() else { return eprintln!("skipped: no corpus") };
+    let Some(corpus) = corpus() else { return };
     for (dir, levels) in [("read-committed", 1), ("read-atomic", 2), ("causal", 3)] {
         let dir = corpus.join("transactions/awdit").join(dir);
         for place in [dir.clone(), dir.join("generated")] {

@@ -37,6 +37,7 @@ mod predicate_oracle;
 mod readers;
 mod recording;
 mod revisions;
+mod samples;
 mod search_hints;
 mod sequential;
 mod set_full;

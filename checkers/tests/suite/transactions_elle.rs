@@ -19,7 +19,7 @@ struct Answer {
     also_not: Option<Vec<String>>,
 }
 
-fn detail(result: &CheckResult, name: &str) -> Vec<String> {
+pub fn detail(result: &CheckResult, name: &str) -> Vec<String> {
     match result.details.get(name) {
         Some(Value::List(all)) => all.iter().filter_map(|word| word.as_str().map(str::to_owned)).collect(),
         _ => Vec::new(),
@@ -301,10 +301,7 @@ fn against(index: &Path, dir: &Path, kind_key: &str, types_key: &str) -> (usize,
 
 #[test]
 fn results_match_elle_except_for_known_differences() {
-    let Some(corpus) = corpus() else {
-        eprintln!("skipped: no corpus");
-        return;
-    };
+    let Some(corpus) = corpus() else { return };
     let dir = corpus.join("transactions");
     let (unit, one) =
         against(&dir.join("elle-unit/index.edn"), &dir.join("elle-unit"), "kind", "anomaly-types");

@@ -17,6 +17,9 @@ use tempfile::TempDir;
 
 use crate::program::{LIMIT, Running, finish};
 
+#[path = "../../../checkers/tests/suite/outside.rs"]
+mod outside;
+
 const FIRST: Release = Release { commit: "2a1217b", suite: "suite-suite", large_suite: "suite/suite-suite" };
 const SECOND: Release = Release { commit: "3f281a2", suite: "shards/*", large_suite: "shard?/suite-suite" };
 
@@ -48,11 +51,7 @@ impl Release {
     }
 
     fn large_samples(self) -> Option<PathBuf> {
-        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/released").join(self.commit);
-        if !dir.is_dir() {
-            eprintln!("skipped the large samples: {} does not exist", dir.display());
-        }
-        dir.is_dir().then_some(dir)
+        outside::outside(format!("released/{}", self.commit))
     }
 
     /// Returns the small samples and, where they exist, the large ones.

@@ -12,10 +12,7 @@ use crate::formats_corpus::read;
 
 #[test]
 fn the_corpus_has_the_expected_verdicts() {
-    let Some(corpus) = corpus() else {
-        println!("skipped: no corpus at ../shared/corpus beside the workspace, nor STORMGLASS_CORPUS");
-        return;
-    };
+    let Some(corpus) = corpus() else { return };
     let index = std::fs::read_to_string(corpus.join("INDEX.tsv")).unwrap();
     let mut differ = Vec::new();
     let mut seen = 0;
