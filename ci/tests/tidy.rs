@@ -21,6 +21,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("results", &["checkers"]),
     ("stormglass-test", &["checkers"]),
     ("targets", &["checkers", "workloads", "serving", "raft-kv", "quorum-kv", "primary-backup", "textbook"]),
+    ("machines", &["checkers", "workloads", "results", "targets", "network", "disk", "clock"]),
     (
         "harness",
         &[
@@ -35,6 +36,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "network",
             "disk",
             "clock",
+            "machines",
             "stormglass-test",
         ],
     ),

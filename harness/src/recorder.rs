@@ -4,6 +4,8 @@
 //! real-time order. A dedicated thread does the writing. A killed controller loses at most the last few
 //! milliseconds, and the remaining prefix is still a well-formed history.
 
+pub(crate) mod tally;
+
 use std::fs::{File, OpenOptions};
 use std::hash::{Hash, Hasher};
 use std::io::Write;
@@ -21,7 +23,7 @@ use thiserror::Error;
 // It is the virtual time in a simulation, and the system's time elsewhere.
 use tokio::time::Instant;
 
-use crate::metrics::{Snapshot, Tally};
+use tally::{Snapshot, Tally};
 
 /// How long an event may wait in memory before it is written.
 const LINGER: Duration = Duration::from_millis(5);

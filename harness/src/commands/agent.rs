@@ -1,11 +1,11 @@
 //! `stormglass agent`: manages one node for a controller on another machine.
 
-use crate::agent::{self, AgentOptions, HostClockPermit};
-use crate::cli::args::{AgentArgs, AgentCommand, AgentStartArgs};
-use crate::commands::print_error;
-use crate::exit::Exit;
-use crate::net::ExemptConnection;
-use crate::output;
+use machines::agent::{self, AgentOptions, HostClockPermit};
+use machines::exit::Exit;
+use machines::output::{self, print_error};
+use network::ExemptConnection;
+
+use crate::commands::cli::args::{AgentArgs, AgentCommand, AgentStartArgs};
 
 /// Runs the agent until the controller disconnects, or cleans up after an agent that was killed.
 ///

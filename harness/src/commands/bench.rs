@@ -9,6 +9,10 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use checkers::jsonl::{self, TruncatedTail};
 use checkers::{Process, Value};
+use machines::exit::Exit;
+use machines::interrupt::Interrupt;
+use machines::output::print_error;
+use machines::sandbox;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -17,13 +21,10 @@ use tokio::task::LocalSet;
 use workloads::noop::NoopClient;
 use workloads::{Client, Op, Outcome, Workload, WorkloadOptions};
 
-use crate::cli::args::{Bench, BenchArgs};
-use crate::commands::{bench_network, print_error};
-use crate::exit::Exit;
-use crate::interrupt::Interrupt;
+use crate::commands::bench_network;
+use crate::commands::cli::args::{Bench, BenchArgs};
+use crate::engine::run::load::{Load, LoadOptions, OpenClient};
 use crate::recorder::Recorder;
-use crate::run::load::{Load, LoadOptions, OpenClient};
-use crate::{disk, sandbox};
 
 type AnyError = Box<dyn std::error::Error>;
 

@@ -5,14 +5,11 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
 
+use machines::output::print_json;
+use machines::{output, sandbox};
+use network::bench::{DirectLinks, Load, OneWayLatency, RoundTrips, Route, one_way, requests, round_trips};
+use network::{Conditions, Delay, Distribution, Loss, Network, NetworkOptions, PortBackend};
 use serde::Serialize;
-
-use crate::commands::print_json;
-use crate::net::bench::{
-    DirectLinks, Load, OneWayLatency, RoundTrips, Route, one_way, requests, round_trips,
-};
-use crate::net::{Conditions, Delay, Distribution, Loss, Network, NetworkOptions, PortBackend};
-use crate::{output, sandbox};
 
 const NODES: usize = 5;
 const ROUNDS: usize = 20_000;

@@ -4,14 +4,14 @@ mod endpoints;
 mod hosts;
 mod kept;
 
-use crate::backend::docker::DockerError;
-use crate::backend::docker::leftovers::{self, RunResources};
-use crate::backend::docker::owner::ControllerState;
-use crate::cli::args::CleanArgs;
-use crate::cli::options::CleanOptions;
-use crate::commands::print_error;
-use crate::exit::Exit;
-use crate::output;
+use machines::backend::docker::DockerError;
+use machines::backend::docker::leftovers::{self, RunResources};
+use machines::backend::docker::owner::ControllerState;
+use machines::exit::Exit;
+use machines::output::{self, print_error};
+
+use crate::commands::cli::args::CleanArgs;
+use crate::commands::cli::options::CleanOptions;
 
 /// Removes leftover resources and prints the outcome for each run and image.
 pub fn clean(args: &CleanArgs) -> Exit {

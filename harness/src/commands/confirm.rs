@@ -4,24 +4,22 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::SystemTime;
 
+use machines::exit::Exit;
+use machines::interrupt::Interrupt;
+use machines::output::{self, display_path, print_error};
 use results::compose::exit_code;
 use results::store::file::REPORT;
 use results::suite::Expectation;
 use results::text::visible;
 
-use crate::cli::options::ConfirmArgs;
-use crate::commands::print_error;
-use crate::commands::run::{display_path, store_simulated};
-use crate::exit::Exit;
-use crate::interrupt::Interrupt;
-use crate::output;
-use crate::search::pool;
-use crate::search::rate::Rate;
-use crate::search::sample::{self, Sample};
-use crate::search::scenario::Scenario;
-use crate::search::shrink::case::{CASE, ORIGINAL};
-use crate::suite::Suite;
-use crate::suite::file::Case;
+use crate::commands::cli::options::ConfirmArgs;
+use crate::drivers::failure_search::pool;
+use crate::drivers::failure_search::sample::{self, Sample, store_simulated};
+use crate::drivers::failure_search::scenario::Scenario;
+use crate::drivers::failure_search::shrink::case::{CASE, ORIGINAL};
+use crate::drivers::suite::Suite;
+use crate::drivers::suite::file::Case;
+use crate::drivers::suite::rate::Rate;
 
 /// Runs that prove nothing end the command once they are this many more than the clean ones.
 const MAX_INCONCLUSIVE: u32 = 10;
@@ -91,13 +89,13 @@ fn confirm_case(
     let needed = if rate.failures == 0 { 0 } else { rate.clean_runs_for(1.0 - args.confidence / 100.0) };
     let name = visible(&case.name);
     // The listed seeds were chosen because they fail, so they come first and add to the others.
-    let listed = case.seeds.iter().copied().filter(|_| base.options.is_simulated);
+    let listed = case.seeds.iter().copied().filter(|_| base.repeats_exactly());
     let needed_with_listed = (needed + listed.clone().count() as u32).max(1);
     output::note(&format!(
         "stormglass: {name} failed in {} of {} runs; trying {needed_with_listed}",
         rate.failures, rate.runs
     ));
-    let seeds = listed.chain((1..).filter(|seed| !base.options.is_simulated || !case.seeds.contains(seed)));
+    let seeds = listed.chain((1..).filter(|seed| !base.repeats_exactly() || !case.seeds.contains(seed)));
     let anomalies = if let Expectation::Invalid(names) = &case.expected { &names[..] } else { &[] };
     let (mut clean, mut inconclusive, mut last) = (0, 0, None);
     let work = |scenario: &Scenario| sample::take(scenario, anomalies, &args.out, interrupt);
@@ -164,7 +162,7 @@ fn confirm_case(
 /// Stores a run under `out`, and returns the path of its report.
 fn keep(scenario: &Scenario, sample: &Sample, out: &Path) -> Result<String, AnyError> {
     let Some((files, _)) = &sample.files else {
-        return Ok(display_path(&store_simulated(scenario)?.0.join(REPORT)));
+        return Ok(display_path(&store_simulated(scenario)?.dir.join(REPORT)));
     };
     let kept = out.join(files.file_name().unwrap_or_default());
     std::fs::rename(files, &kept)?;

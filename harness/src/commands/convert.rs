@@ -6,12 +6,12 @@ use std::io::{self, BufWriter, Write};
 use checkers::formats::edn;
 use checkers::history::{HistoryBuilder, Rules};
 use checkers::{History, Value};
+use machines::exit::Exit;
+use machines::output::print_error;
 
-use crate::cli::args::{ConvertArgs, OutputFormat};
 use crate::commands::check::file::{self, Input};
-use crate::commands::print_error;
-use crate::commands::result_files::write_lines;
-use crate::exit::Exit;
+use crate::commands::cli::args::{ConvertArgs, OutputFormat};
+use crate::engine::result_files::write_lines;
 
 /// Converts the history and writes it to a file or to standard output.
 pub fn convert(args: &ConvertArgs) -> Exit {

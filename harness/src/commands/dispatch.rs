@@ -3,13 +3,14 @@
 use std::io::Write;
 use std::process::ExitCode;
 
+use machines::exit::Exit;
+
 use super::{
     agent, bench, check, clean, confirm, convert, doctor, explain, explore, list, manual, merge, new, node,
     report, run, serve, shrink, suite, trial,
 };
-use crate::cli::Invocation;
-use crate::cli::args::Command;
-use crate::exit::Exit;
+use crate::commands::cli::Invocation;
+use crate::commands::cli::args::Command;
 
 /// Runs the command of this process, and returns its exit code.
 pub fn main() -> ExitCode {
@@ -28,7 +29,7 @@ pub fn main() -> ExitCode {
             // Clap returns help and version as errors, but prints them to standard output.
             let exit = if error.use_stderr() { Exit::BadInput } else { Exit::Valid };
             let words: Vec<_> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
-            let masked = crate::plan::message_without_secrets(&error.to_string(), &words);
+            let masked = crate::engine::secrets::message_without_secrets(&error.to_string(), &words);
             let _ = match error.use_stderr() && masked != error.to_string() {
                 true => std::io::stderr().write_all(masked.as_bytes()),
                 false => error.print(),

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use machines::backend::ssh::{self, SshError, SshOptions};
+use machines::exit::Exit;
+use machines::nodes::cluster::futures_all;
+use machines::output::{self, print_error, print_json};
 use serde_json::{Value as Json, json};
 
-use crate::backend::ssh::{self, SshError, SshOptions};
-use crate::cli::args::DoctorArgs;
-use crate::commands::{print_error, print_json};
-use crate::doctor;
-use crate::exit::Exit;
+use crate::commands::cli::args::DoctorArgs;
+use crate::engine::doctor;
 use crate::nemesis::FaultClass;
-use crate::nodes::cluster::futures_all;
-use crate::output;
 
 /// Probes the capabilities and prints the findings.
 pub fn doctor(args: &DoctorArgs) -> Exit {

@@ -3,16 +3,15 @@
 use std::error::Error;
 use std::path::Path;
 
+use machines::exit::Exit;
+use machines::output::{self, print_error};
 use results::explanation::{BriefFormat, Explanation, brief_of_suite};
 use results::run_results::RunResults;
 use results::store::{RunDir, file, read_file};
 use results::suite::campaign::CampaignResults;
 
-use super::print_error;
 use super::report::{Loaded, load};
-use crate::cli::options::ExplainArgs;
-use crate::exit::Exit;
-use crate::output;
+use crate::commands::cli::options::ExplainArgs;
 
 /// Prints the explanation. Like `report`, it succeeds whatever the verdict was.
 pub fn explain(args: &ExplainArgs) -> Exit {

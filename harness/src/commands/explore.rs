@@ -5,23 +5,24 @@ use std::collections::btree_map::Entry;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use machines::exit::Exit;
+use machines::interrupt::Interrupt;
+use machines::output::{self, display_path, print_error, print_json};
 use results::compose::exit_code;
 use results::store::file::REPORT;
 use results::text::visible;
 use serde_json::json;
 
-use crate::backend::simulated;
-use crate::cli::args::RunArgs;
-use crate::cli::options::ExploreArgs;
-use crate::commands::run::{display_path, run_with, store_simulated};
-use crate::commands::{print_error, print_json};
-use crate::exit::Exit;
-use crate::interrupt::Interrupt;
-use crate::output;
-use crate::plan::shell_words;
-use crate::search::explore::{self, Exploration, RECENT_SEEDS, Settings};
-use crate::search::pool;
-use crate::search::scenario::Scenario;
+use crate::commands::cli::options::ExploreArgs;
+use crate::commands::run::run_with;
+use crate::drivers::failure_search::explore::{self, Exploration, RECENT_SEEDS, Settings};
+use crate::drivers::failure_search::pool;
+use crate::drivers::failure_search::sample::store_simulated;
+use crate::drivers::failure_search::scenario::Scenario;
+use crate::engine::backend::simulated;
+use crate::engine::flags::RunArgs;
+use crate::engine::flags::shell::shell_words;
+use crate::engine::perform::directory::Stored;
 
 const DEFAULT_SEEDS: u64 = 1000;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -54,8 +55,8 @@ pub fn explore(args: &ExploreArgs) -> ExitCode {
 pub fn explore_quietly(words: &[String]) -> (u8, String) {
     let line =
         ["stormglass", "explore", "--quiet"].map(str::to_owned).into_iter().chain(words.iter().cloned());
-    let found = match crate::cli::Invocation::try_parse_from(line) {
-        Ok(crate::cli::Invocation::Explore(mut args)) => {
+    let found = match crate::commands::cli::Invocation::try_parse_from(line) {
+        Ok(crate::commands::cli::Invocation::Explore(mut args)) => {
             if let Some(seed) = args.replay {
                 (args.run.seed, args.seeds) = (Some(seed), Some(1));
             }
@@ -117,7 +118,7 @@ fn store(found: &mut Exploration) -> Result<(), Box<dyn std::error::Error>> {
                 failure.scenario.spelled_out(&failure.scenario.args.out.join("schedules").join(name))?;
             // A seed whose plan is invalid has no run.
             let Ok(_) = scenario.plan() else { continue };
-            let (dir, results) = store_simulated(&scenario)?;
+            let Stored { dir, results, .. } = store_simulated(&scenario)?;
             if results.plan[simulated::FIELD]["trace"] != json!(failure.trace) {
                 output::note(&format!(
                     "warning: the stored run of seed {} differs from the first",
@@ -176,7 +177,8 @@ fn summary(found: &Exploration, is_brief: bool) -> String {
         let Some(run) = &failure.run else { continue };
         lines.push(format!("  report: {}/{REPORT}", visible(run)));
         if failure.exit_code == exit_code::INVALID {
-            let command = shell_words(&[crate::commands::run::program(), "shrink".to_owned(), run.clone()]);
+            let command =
+                shell_words(&[crate::engine::flags::rerun::program(), "shrink".to_owned(), run.clone()]);
             lines.push(output::wrapped_command("  shrink: ", 4, &visible(&command)));
         }
     }

@@ -5,22 +5,21 @@ use checkers::registry::{
     anomaly_aliases, anomaly_summary,
 };
 use checkers::transactions::consistency::{Anomaly, ConsistencyModel};
+use machines::exit::Exit;
+use machines::output::{self, print_error, print_json};
 use results::text::visible;
 use serde_json::{Map, Value as Json, json};
 use workloads::Workload;
 
-use crate::cli::args::{ListArgs, Listing};
-use crate::cli::options::ListOptions;
-use crate::commands::{print_error, print_json};
-use crate::doctor::kinds_on_endpoints;
-use crate::exit::Exit;
+use crate::commands::cli::args::{ListArgs, Listing};
+use crate::commands::cli::options::ListOptions;
+use crate::engine::doctor::kinds_on_endpoints;
+use crate::engine::workload_file::Custom;
 use crate::nemesis::any::{COMMAND, DRILL, ROLLING};
 use crate::nemesis::kinds::network::ONLY_ON_ENDPOINTS;
 use crate::nemesis::kinds::variety::former_name;
 use crate::nemesis::process_fault::ProcessClass;
 use crate::nemesis::{FaultClass, NodeSelector, PartitionKind, Pattern};
-use crate::output;
-use crate::workload::Custom;
 
 /// All topics, in the order in which they are printed.
 const ALL: [Listing; 9] = [

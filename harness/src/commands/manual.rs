@@ -3,12 +3,11 @@
 use std::path::Path;
 
 use clap::CommandFactory;
+use machines::exit::Exit;
+use machines::output::{self, print_error};
 
-use crate::cli::CommandLine;
-use crate::cli::args::{Manual, ManualArgs};
-use crate::commands::print_error;
-use crate::exit::Exit;
-use crate::output;
+use crate::commands::cli::CommandLine;
+use crate::commands::cli::args::{Manual, ManualArgs};
 
 /// Prints a completion script or writes the man pages.
 pub fn manual(args: &ManualArgs) -> Exit {

@@ -1,16 +1,10 @@
 //! `stormglass merge`.
 
-use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use results::suite::campaign::{CampaignError, CampaignResults, merge_directories, shard_directories};
-
-use crate::cli::args::MergeArgs;
-use crate::cli::options::MergeOptions;
-use crate::commands::junit::report_error;
-use crate::commands::print_error;
-use crate::exit::Exit;
-use crate::suite::{recover, reports};
+use crate::drivers::flags::{MergeArgs, MergeOptions};
+use crate::drivers::suite::merge::merge_into;
+use crate::drivers::suite::reports;
 
 /// Combines the results of a suite's shards.
 pub fn merge(args: &MergeArgs) -> ExitCode {
@@ -23,54 +17,4 @@ pub fn merge_with(args: &MergeArgs, options: &MergeOptions) -> ExitCode {
         Ok(results) => reports::print(&results, &args.out, args.json),
         Err(exit) => exit.into(),
     }
-}
-
-fn refuse(out: &Path, error: &CampaignError) -> Exit {
-    if matches!(error, CampaignError::Overlap { .. }) {
-        return print_error(Exit::BadInput, error);
-    }
-    // The reports of an earlier merge must not pass for those of this one.
-    if let Ok(earlier) = CampaignResults::read(out) {
-        let mut results = CampaignResults::default();
-        (results.suite.format, results.suite.title) = (earlier.suite.format, earlier.suite.title.clone());
-        results.problems.push(error.to_string());
-        results.follow(&earlier);
-        let _ = reports::write(out, &results);
-    }
-    report_error(out, Exit::BadInput, error)
-}
-
-/// Merges the results below `dirs`, applies `amend`, and writes the reports to `out`. Prints any error.
-pub(crate) fn merge_into(
-    dirs: &[PathBuf],
-    out: &Path,
-    options: &MergeOptions,
-    amend: &dyn Fn(&mut CampaignResults),
-) -> Result<CampaignResults, Exit> {
-    let shards = shard_directories(dirs, options.campaign.as_deref());
-    let unstored: Vec<String> = shards.iter().flat_map(|dir| recover::check_unfinished(dir, &[])).collect();
-    let (merged, previous) = reports::in_parallel(
-        || merge_directories(dirs, options.campaign.as_deref(), out),
-        || options.previous.as_ref().map(|path| (path, CampaignResults::read(path))),
-    );
-    let mut results = merged.map_err(|error| refuse(out, &error))?;
-    results.problems.extend(unstored);
-    amend(&mut results);
-    if let Some((previous, read)) = previous {
-        reports::follow(&mut results, previous, read);
-        reports::inherit_trend(previous, out);
-    }
-    let written = reports::write(out, &results);
-    // A campaign whose shards all failed to start is inconclusive. Without one, the paths are wrong.
-    if results.is_empty() && options.campaign.is_none() {
-        return Err(print_error(Exit::BadInput, &results.problems.join("\n")));
-    }
-    written.map_err(|error| {
-        report_error(
-            out,
-            Exit::HarnessFailure,
-            &format_args!("{error}\nthe result is: {}", results.summary_line()),
-        )
-    })?;
-    Ok(results)
 }

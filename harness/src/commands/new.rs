@@ -7,12 +7,11 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use machines::exit::Exit;
+use machines::output::{self, print_error};
 use results::text::visible_lines;
 use targets::target::is_installed;
 
-use crate::commands::print_error;
-use crate::exit::Exit;
-use crate::output;
 use project::{Language, Pipeline};
 
 /// The name becomes part of the names of directories and containers.

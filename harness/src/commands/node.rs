@@ -1,8 +1,9 @@
 //! `stormglass node`: runs a built-in server.
 
-use crate::cli::args::{NodeArgs, Server};
-use crate::commands::print_error;
-use crate::exit::Exit;
+use machines::exit::Exit;
+use machines::output::print_error;
+
+use crate::commands::cli::args::{NodeArgs, Server};
 
 /// Runs `stormglass node NAME` if the target of that name serves it. [`Server`] is exhaustive, so it lacks later
 /// servers and flags.

@@ -4,20 +4,17 @@ use std::path::Path;
 use std::time::Duration;
 
 use checkers::Verdict;
-use results::compose::RunError;
-use results::coverage::Requirements;
+use machines::exit::Exit;
+use machines::output::{self, print_error};
 use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::RunDir;
 use results::store::file::{HISTORY, PLAN};
 use serde_json::Value as Json;
 
-use crate::check::{CheckInput, check_history};
-use crate::cli::args::ReportArgs;
-use crate::commands::print_error;
-use crate::commands::result_files::write_pages;
-use crate::exit::Exit;
-use crate::output;
+use crate::commands::cli::args::ReportArgs;
+use crate::engine::check::{CheckInput, check_history};
+use crate::engine::result_files::write_pages;
 
 type AnyError = Box<dyn std::error::Error>;
 
@@ -58,7 +55,7 @@ pub(super) struct Loaded {
 /// Loads a run, and prints a note for each missing part. `path` is `dir` as the user gave it.
 pub(super) fn load(dir: &RunDir, path: &Path) -> Result<Loaded, AnyError> {
     let is_run = [PLAN, HISTORY].iter().any(|name| dir.join(name).exists());
-    if !is_run && crate::suite::stored::read(dir.path()).is_ok() {
+    if !is_run && crate::drivers::suite::stored::read(dir.path()).is_ok() {
         let path = path.display();
         return Err(format!(
             "{path} holds the results of a suite; name the directory of one of its runs, or write its \
@@ -102,7 +99,7 @@ pub(super) fn load(dir: &RunDir, path: &Path) -> Result<Loaded, AnyError> {
         (_, Some(results)) => results,
         (Some(history), None) => unchecked_results(dir, history, &notes, path),
     };
-    crate::cli::rerun::modernize(&mut results);
+    crate::engine::flags::rerun::modernize(&mut results);
     Ok(Loaded { history, results, damage: damaged.then(|| notes.join("; ")) })
 }
 
@@ -110,17 +107,8 @@ pub(super) fn load(dir: &RunDir, path: &Path) -> Result<Loaded, AnyError> {
 fn unchecked_results(dir: &RunDir, history: &checkers::History, notes: &[String], path: &Path) -> RunResults {
     let plan = std::fs::read(dir.join(PLAN));
     let plan: Json = plan.ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
-    let mut results = check_history(CheckInput {
-        history,
-        checkers: Vec::new(),
-        demands: Requirements::of_file(),
-        is_run: false,
-        trouble: RunError::None,
-        limit: Duration::ZERO,
-        seed: plan["seed"].as_u64(),
-        plan,
-    })
-    .results;
+    let mut results =
+        check_history(CheckInput::of_history(history, Vec::new(), Duration::ZERO).with_plan(plan)).results;
     // No checker ran, so the verdict must be `unknown`.
     (results.verdict, results.exit_code) = (Verdict::Unknown, Exit::Unknown.code());
     results.headline = None;

@@ -3,15 +3,14 @@
 use std::net::IpAddr;
 use std::process::ExitCode;
 
+use machines::exit::Exit;
+use machines::output::{self, print_error};
 use tokio::net::TcpListener;
 
-use crate::cli::args::ServeArgs;
-use crate::cli::options::ServeOptions;
-use crate::commands::print_error;
-use crate::exit::Exit;
-use crate::output;
-use crate::serve::guard::Guard;
-use crate::serve::{StopPolicy, serve_with as answer};
+use crate::commands::cli::options::ServeOptions;
+use crate::drivers::flags::ServeArgs;
+use crate::drivers::serve::guard::Guard;
+use crate::drivers::serve::{StopPolicy, serve_with as answer};
 
 /// The environment variable for the token. Unlike `--token`, it does not appear in process listings.
 const TOKEN: &str = "STORMGLASS_TOKEN";

@@ -3,6 +3,9 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use machines::exit::Exit;
+use machines::interrupt::Interrupt;
+use machines::output::{self, display_path, print_error, print_json};
 use results::compose::exit_code;
 use results::run_results::RunResults;
 use results::store::RunDir;
@@ -11,19 +14,15 @@ use results::suite::SuiteRun;
 use results::text::visible;
 use serde_json::json;
 
-use crate::cli::args::Concurrency;
-use crate::cli::options::ShrinkArgs;
-use crate::commands::run::{display_path, program};
-use crate::commands::{print_error, print_json};
-use crate::exit::Exit;
-use crate::interrupt::Interrupt;
+use crate::commands::cli::options::ShrinkArgs;
+use crate::drivers::failure_search::pool;
+use crate::drivers::failure_search::scenario::Scenario;
+use crate::drivers::failure_search::shrink::{Shrinker, case};
+use crate::engine::flags::Concurrency;
+use crate::engine::flags::rerun::program;
+use crate::engine::flags::shell::shell_words;
+use crate::engine::run::ACTUAL_SCHEDULE;
 use crate::nemesis::schedule::Timeline;
-use crate::output;
-use crate::plan::shell_words;
-use crate::run::ACTUAL_SCHEDULE;
-use crate::search::pool;
-use crate::search::scenario::Scenario;
-use crate::search::shrink::{Shrinker, case};
 
 const SIMULATED_BUDGET: Duration = Duration::from_secs(8);
 const REAL_BUDGET: Duration = Duration::from_secs(10 * 60);
@@ -46,8 +45,7 @@ pub fn shrink(args: &ShrinkArgs) -> Exit {
     if let Err(error) = case::check_place(&out) {
         return print_error(Exit::BadInput, &error);
     }
-    let budget =
-        args.budget.unwrap_or(if first.options.is_simulated { SIMULATED_BUDGET } else { REAL_BUDGET });
+    let budget = args.budget.unwrap_or(if first.repeats_exactly() { SIMULATED_BUDGET } else { REAL_BUDGET });
     output::note(&format!(
         "stormglass: shrinking {} for up to {}",
         visible(&anomaly),
@@ -85,7 +83,7 @@ pub fn shrink(args: &ShrinkArgs) -> Exit {
     for (number, step) in story.iter().enumerate() {
         output::out(output::wrapped(&format!("  {}. ", number + 1), 5, &visible(step)));
     }
-    let (exact, unit) = if first.options.is_simulated {
+    let (exact, unit) = if first.repeats_exactly() {
         ("always with its seed, and with ", "other seeds")
     } else {
         ("in ", "runs")
@@ -140,7 +138,7 @@ fn load(args: &ShrinkArgs) -> Result<(RunDir, String, Vec<Scenario>), Box<dyn st
     planned.plan()?;
     let starts = match actual {
         // The planned times repeat a simulation exactly, unless a profile has delayed its faults.
-        Some(actual) if base.options.is_simulated => vec![planned, actual],
+        Some(actual) if base.repeats_exactly() => vec![planned, actual],
         Some(actual) => vec![actual],
         None => vec![planned],
     };

@@ -3,22 +3,20 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use machines::exit::Exit;
+use machines::output::{self, print_error};
 use results::suite::Shard;
 use results::suite::campaign::CampaignResults;
 use results::text::visible;
 
 pub use super::merge::merge;
-use crate::cli::args::SuiteArgs;
-use crate::cli::options::SuiteOptions;
-use crate::commands::junit::report_error;
-use crate::commands::print_error;
-use crate::exit::Exit;
-use crate::output;
-use crate::suite::folder::{self, AttemptError};
-use crate::suite::plan::Planned;
-use crate::suite::progress::SuiteProgress;
-use crate::suite::runner::Attempted;
-use crate::suite::{Runner, reports, signals};
+use crate::drivers::flags::{SuiteArgs, SuiteOptions};
+use crate::drivers::suite::folder::{self, AttemptError};
+use crate::drivers::suite::junit::report_error;
+use crate::drivers::suite::plan::Planned;
+use crate::drivers::suite::progress::SuiteProgress;
+use crate::drivers::suite::runner::Attempted;
+use crate::drivers::suite::{Runner, reports, signals};
 
 /// Runs the cases of a suite file and prints a table of the results.
 pub fn suite(args: &SuiteArgs) -> ExitCode {
@@ -32,7 +30,7 @@ pub fn suite_with(args: &SuiteArgs, options: &SuiteOptions) -> ExitCode {
         signals::listen();
     }
     if options.kubernetes.on.is_some() {
-        return crate::kubernetes::run(args, options);
+        return crate::drivers::kubernetes::run(args, options);
     }
     let planned = match Planned::read(args, options) {
         Ok(planned) => planned,

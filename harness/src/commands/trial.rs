@@ -1,26 +1,21 @@
 //! `stormglass try`: starts a cluster and tests its client.
 
 use std::fs;
-use std::path::Path;
 use std::sync::Arc;
 
+use machines::exit::Exit;
+use machines::interrupt::Interrupted;
+use machines::nodes::local::DATA;
+use machines::output::{print_error, print_json};
 use results::text::visible;
-use tokio::task::LocalSet;
 
-use super::run::nemesis_runtime;
-use super::{print_error, print_json};
-use crate::backend::{Environment, PreparedBackend};
-use crate::cli::args::RunArgs;
-use crate::cli::options::TryArgs;
-use crate::cli::rerun;
-use crate::exit::Exit;
-use crate::interrupt::{Interrupt, Interrupted};
-use crate::nodes::cluster::{DeployEvent, DeployOptions};
-use crate::nodes::local::DATA;
-use crate::nodes::{Cluster, OnCrash};
-use crate::plan::{Plan, PlanError, target_by_name};
-use crate::trial::report::Report;
-use crate::{output, trial};
+use crate::commands::cli::options::TryArgs;
+use crate::drivers::try_client::cluster::test_clients;
+use crate::drivers::try_client::report::Report;
+use crate::engine::flags::{RunArgs, rerun};
+use crate::engine::lookup::{PlanError, target_by_name};
+use crate::engine::perform::prepare;
+use crate::engine::plan::Plan;
 
 /// The smallest cluster that keeps a majority while one node is down.
 const DEFAULT_NODES: usize = 3;
@@ -31,13 +26,12 @@ const SEED: u64 = 1;
 ///
 /// Must be called before the program has a second thread, because it enters the sandbox.
 pub fn try_client(args: &TryArgs) -> Exit {
-    let plans = match plans(args) {
+    let mut plans = match plans(args) {
         Ok(plans) => plans,
         Err(error) => return print_error(Exit::BadInput, &error),
     };
-    plans[0].keeping.prepare(plans[0].target.as_ref(), &plans[0].options);
     let is_out_new = !args.out.exists();
-    let prepared = plans[0].backend.prepare(&args.out).and_then(|backend| {
+    let prepared = prepare(&mut plans[0], false).map_err(|(_, error)| error).and_then(|backend| {
         let dir = tempfile::Builder::new().prefix(".try-").tempdir_in(&args.out);
         Ok((backend, dir.map_err(|error| format!("cannot store logs: {error}; choose another --out"))?))
     });
@@ -46,7 +40,7 @@ pub fn try_client(args: &TryArgs) -> Exit {
         Err(error) => return print_error(Exit::HarnessFailure, &error),
     };
     let mut report = Report::new(args.json);
-    let exit = match execute(backend, &plans, dir.path(), &mut report) {
+    let exit = match test_clients(backend, &plans, dir.path(), &mut report) {
         Ok(()) => report.exit(),
         Err(error) if error.is::<Interrupted>() => return Exit::Interrupted,
         Err(error) => print_error(Exit::HarnessFailure, &error),
@@ -126,50 +120,4 @@ fn plans(args: &TryArgs) -> Result<Vec<Plan>, PlanError> {
     // The clients of all workloads are connected at once.
     plans[0].target.expect_clients(plans.iter().map(|plan| plan.concurrency).sum());
     Ok(plans)
-}
-
-fn execute(
-    backend: PreparedBackend,
-    plans: &[Plan],
-    dir: &Path,
-    report: &mut Report,
-) -> Result<(), Box<dyn std::error::Error>> {
-    let (plan, interrupt) = (&plans[0], Interrupt::default());
-    interrupt.listen(|| output::err("interrupted: stopping the cluster"))?;
-    let nodes: Vec<_> = plan.nodes.iter().map(|name| (name.clone(), dir.join(name))).collect();
-    nodes.iter().try_for_each(|(_, dir)| fs::create_dir(dir))?;
-    report.print(&format!(
-        "stormglass: starting {} on {}",
-        visible(plan.target.name()),
-        plan.nodes.join(", ")
-    ));
-    let runtime = nemesis_runtime()?;
-    let on_crash: OnCrash = Arc::new(|node, end, _| {
-        output::note(&format!("warning: the server of {node} ended ({})", end.status))
-    });
-    let Environment { seats, links, keeper, .. } =
-        backend.create_environment_for(&plan.keeping, &nodes, &on_crash, &runtime, &interrupt)?;
-    let cluster = Cluster::new(Arc::clone(&plan.target), plan.options.clone(), seats);
-    let on_event = |event| match event {
-        DeployEvent::Notice(line) => output::note(&visible(&line)),
-        DeployEvent::Warning(text) => output::note(&format!("warning: {}", visible(&text))),
-        DeployEvent::Restored(_) => output::err("started from the kept cluster; --fresh sets up a new one"),
-        _ => {}
-    };
-    let deploy = DeployOptions {
-        fresh: plan.keeping.fresh,
-        log: Some(dir.join("setup.log")),
-        report: Box::new(on_event),
-    };
-    let tried = interrupt.or(async {
-        cluster
-            .deploy_with(&deploy)
-            .await
-            .map_err(|error| format!("deploying {} failed: {error}", plan.target.name()))?;
-        trial::run(plans, &cluster, &links, dir, report).await.map_err(|error| error.to_string())
-    });
-    let tried = LocalSet::new().block_on(&runtime, tried);
-    runtime.block_on(cluster.teardown());
-    let closed = runtime.block_on(keeper.close());
-    tried.and(closed.map_err(Into::into))
 }

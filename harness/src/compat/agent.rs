@@ -18,21 +18,3 @@ pub(crate) mod functions {
     #[deprecated(note = "use `run`")]
     pub use crate::agent::run as live;
 }
-
-#[doc(hidden)]
-impl crate::agent::AgentNode {
-    #[deprecated(note = "use `with_display_command`")]
-    pub fn run_by(self, program: String) -> Self {
-        self.with_display_command(program)
-    }
-
-    #[deprecated(note = "use `with_command`")]
-    pub fn started_by(self, words: Vec<String>) -> Self {
-        self.with_command(words)
-    }
-
-    #[deprecated(note = "use `shut_down`")]
-    pub async fn leave(&self) -> Result<(), crate::agent::AgentError> {
-        self.shut_down().await
-    }
-}

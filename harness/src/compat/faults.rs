@@ -8,15 +8,12 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::task::JoinError;
 
-use crate::backend::docker::leftovers::RunResources;
-use crate::backend::docker::owner::ControllerState;
 use crate::backend::{Environment, PreparedBackend};
 use crate::interrupt::Interrupt;
 use crate::nemesis::profile::Profile;
 use crate::nemesis::runner::expected_crashes::ExpectedCrashes;
 use crate::nemesis::{Fault, FaultRunner, FaultSpec, NodeSelector, PartitionKind, Schedule};
-use crate::nodes::process_tree::Threads;
-use crate::nodes::{Cluster, NodeError, OnCrash, ServerState, UnexpectedExit};
+use crate::nodes::{OnCrash, UnexpectedExit};
 
 pub(crate) mod root {
     #[deprecated(note = "use `backend`")]
@@ -227,36 +224,6 @@ impl ExpectedCrashes {
     #[deprecated(note = "use `reason`")]
     pub fn of(&self, node: &str, exit: Option<&UnexpectedExit>) -> Option<String> {
         self.reason(node, exit)
-    }
-}
-
-impl Cluster {
-    #[doc(hidden)]
-    #[deprecated(note = "use `server_state`")]
-    pub async fn look(&self, name: &str) -> Result<ServerState, NodeError> {
-        self.server_state(name).await
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `set_joining`")]
-    pub fn let_join(&self, name: &str, joins: bool) {
-        self.set_joining(name, joins);
-    }
-}
-
-impl Threads {
-    #[doc(hidden)]
-    #[deprecated(note = "use `are_halted`")]
-    pub fn stand_still(&self) -> bool {
-        self.are_halted()
-    }
-}
-
-impl RunResources {
-    #[doc(hidden)]
-    #[deprecated(note = "use `controller_state`")]
-    pub fn life(&self) -> ControllerState {
-        self.controller_state()
     }
 }
 

@@ -1,8 +1,12 @@
 //! Names that earlier releases exported. See `docs/about/compatibility.md`.
 //!
-//! Each inner module holds the former items of one module, which re-exports them with a glob.
+//! Each inner module holds the former items of one module, which re-exports them with a glob. `paths` keeps
+//! the released paths of the modules that now belong to a layer. Product code imports neither.
 #![allow(deprecated, missing_docs)]
 
 pub(crate) mod agent;
+pub(crate) mod backend;
 pub(crate) mod commands;
 pub(crate) mod faults;
+pub(crate) mod paths;
+mod plan;

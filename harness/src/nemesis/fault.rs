@@ -1,5 +1,9 @@
 //! The [`Fault`] type, which describes everything that the nemesis can inject.
 
+use clock::{self, ClockFault};
+use disk::{Damage, DiskConditions, NameRule};
+use machines::nodes::Limits;
+use network::{Conditions, Partition};
 use serde::{Deserialize, Serialize};
 
 use super::class::FaultClass;
@@ -7,10 +11,6 @@ use super::kinds::disk::{DiskFault, LOSE_NAMES};
 use super::kinds::membership::Change;
 use super::selector::NodeSelector;
 use super::shape::PartitionKind;
-use crate::clock::{self, ClockFault};
-use crate::disk::{Damage, DiskConditions, NameRule};
-use crate::net::{Conditions, Partition};
-use crate::nodes::Limits;
 
 /// A fault with its target and parameters, ready to be injected.
 ///

@@ -1,12 +1,13 @@
 //! Maps each fault to the mechanism that injects and heals it.
 
+use disk::DiskConditions;
+use machines::nodes::{Limits, Task};
+use network::{Conditions, Partition};
+
 use super::fault::Fault;
 use super::kinds::disk::DiskFault;
 use super::kinds::limit;
 use super::kinds::membership::Change;
-use crate::disk::DiskConditions;
-use crate::net::{Conditions, Partition};
-use crate::nodes::{Limits, Task};
 
 /// How the runner injects and heals a fault. Several classes share one mechanism.
 pub(super) enum Mechanism<'a> {

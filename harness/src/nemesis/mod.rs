@@ -11,11 +11,16 @@
 //! | [`shape`] | the shapes of partitions |
 //! | [`schedule`] | when each fault starts and how long it lasts, drawn from the seed |
 //! | [`profile`] | predefined sets of faults |
+//! | `simulated` | the faults that the simulator lacks |
 //! | [`runner`] | executes a schedule and records evidence |
 
 pub(crate) mod any;
 pub mod class;
 pub(crate) mod extra;
+#[cfg(test)]
+#[allow(dead_code, reason = "the tests of `machines` use the rest")]
+#[path = "../../machines/src/nodes/fake.rs"]
+mod fake;
 pub mod fault;
 pub mod kinds;
 mod mechanism;
@@ -25,6 +30,7 @@ pub mod runner;
 pub mod schedule;
 pub mod selector;
 pub mod shape;
+pub(crate) mod simulated;
 pub mod spec;
 
 pub use class::FaultClass;

@@ -1,12 +1,12 @@
 //! A fault on one named process of the selected nodes, such as `kill:proxy`.
 
+use machines::nodes::node::ProcessAction;
 use serde::{Deserialize, Serialize};
 
 use super::any::{CLIENTS, ROLLING};
 use super::class::FaultClass;
 use super::selector::NodeSelector;
 use super::spec::DEFAULT_GRACE_MS;
-use crate::nodes::node::ProcessAction;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

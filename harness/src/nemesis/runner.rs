@@ -46,6 +46,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use machines::nodes::cluster::{StartError, futures_all};
+use machines::nodes::links::{LinkCheck, LinkError, Links};
+use machines::nodes::{Answer, Cluster, Task};
+use network::Partition;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use results::nemesis::events::{
@@ -66,10 +70,6 @@ use super::mechanism::Mechanism;
 use super::schedule::{AnyStep, Schedule, Timeline};
 use super::selector::NodeSelector;
 use super::shape::{PartitionKind, moves};
-use crate::net::Partition;
-use crate::nodes::cluster::{StartError, futures_all};
-use crate::nodes::links::{LinkCheck, LinkError, Links};
-use crate::nodes::{Answer, Cluster, Task};
 use crate::recorder::Recorder;
 use clients::Clients;
 use commands::Commands;
@@ -136,7 +136,7 @@ pub struct FaultRunner {
     changing_faults: Mutex<BTreeMap<u64, String>>,
     waiting: Mutex<Option<pacer::Wait>>,
     /// Once raised, every step ends where it is, without healing.
-    pub(crate) frozen: crate::interrupt::Interrupt,
+    pub(crate) frozen: machines::interrupt::Interrupt,
 }
 
 impl FaultRunner {

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use network::{PartitionError, client_number};
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -23,7 +24,6 @@ use super::kinds::variety::current_name;
 use super::selector::NodeSelector;
 use super::shape::PartitionKind;
 use super::spec::{FaultSpec, Pattern};
-use crate::net::{PartitionError, client_number};
 pub(crate) use timeline::{AnyStep, Timeline};
 
 /// The version of `schedule.json` that this program writes.

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use network::{CLIENTS, Partition, client_name};
 use rand::Rng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
-
-use crate::net::{CLIENTS, Partition, client_name};
 
 /// The range of times between two changes of a flapping partition.
 const FLAP_MS: std::ops::RangeInclusive<u64> = 50..=600;

@@ -2,10 +2,12 @@
 
 use std::str::FromStr;
 
+use ::network::Partition;
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use thiserror::Error;
+use workloads::nearest::did_you_mean;
 
 use super::class::{FaultClass, Variety};
 use super::fault::Fault;
@@ -15,8 +17,6 @@ use super::kinds::variety::current_name;
 use super::kinds::{clock, disk, limit, membership, network};
 use super::selector::NodeSelector;
 use super::shape::PartitionKind;
-use crate::nearest::did_you_mean;
-use crate::net::Partition;
 
 #[doc(hidden)]
 pub use crate::compat::faults::spec::*;
@@ -442,7 +442,7 @@ mod tests {
     use rand::SeedableRng;
 
     use super::*;
-    use crate::disk::Damage;
+    use ::disk::Damage;
 
     #[test]
     fn parses_class_variety_amount_and_selector() {

@@ -7,9 +7,10 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Instant;
 
+use clock::{ClockFault, ProcessClock};
+use machines::output;
+
 use super::AnyError;
-use crate::clock::{ClockFault, ProcessClock};
-use crate::output;
 
 const ROUNDS: usize = 500;
 const CALLS: u32 = 2000;

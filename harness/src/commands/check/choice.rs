@@ -9,9 +9,10 @@ use workloads::checks::{CheckerOptions, Selection, SelectionError, is_checker, l
 
 use super::custom;
 use super::flags::{self, Group};
-use crate::cli::args::CheckArgs;
-use crate::cli::options::CheckOptions;
-use crate::plan::{PlanError, workload_by_name, workload_option};
+use crate::commands::cli::args::CheckArgs;
+use crate::commands::cli::options::CheckOptions;
+use crate::engine::lookup::{PlanError, workload_by_name};
+use crate::engine::plan::workload_option;
 
 pub(super) type Checkers = Vec<Box<dyn Checker>>;
 
@@ -298,8 +299,8 @@ mod tests {
     use clap::{CommandFactory, Parser};
 
     use super::*;
-    use crate::cli::CommandLine;
-    use crate::cli::args::Command;
+    use crate::commands::cli::CommandLine;
+    use crate::commands::cli::args::Command;
 
     const WITH_ISOLATION: &str = "append bank long-fork monotonic rw-register write-skew";
     /// Each flag and the checkers that use it.

@@ -4,9 +4,10 @@ use serde_json::Value as Json;
 use workloads::Workload;
 
 use super::choice::{Checkers, for_origin};
-use crate::cli::args::CheckArgs;
-use crate::plan::{PlanError, workload_option};
-use crate::workload::Custom;
+use crate::commands::cli::args::CheckArgs;
+use crate::engine::lookup::PlanError;
+use crate::engine::plan::workload_option;
+use crate::engine::workload_file::Custom;
 
 /// Returns the workload that the flags select, unless they select something built in.
 pub(super) fn select(args: &CheckArgs, plan: &Json) -> Result<Option<Custom>, PlanError> {

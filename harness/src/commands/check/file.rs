@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use checkers::History;
 use checkers::formats::{self, DETECT_BYTES, Format, FormatError, charset};
 use checkers::jsonl::ReadError;
+use machines::output;
 use results::store::file as stored;
 
-use crate::cli::args::CheckArgs;
-use crate::output;
+use crate::commands::cli::args::CheckArgs;
 
 mod compressed;
 mod keys;

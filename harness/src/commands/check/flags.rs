@@ -1,7 +1,7 @@
 //! The checker-specific flags of `check`. A flag that no selected checker uses gets a warning.
 
-use crate::cli::args::CheckArgs;
-use crate::cli::options::CheckOptions;
+use crate::commands::cli::args::CheckArgs;
+use crate::commands::cli::options::CheckOptions;
 
 /// A set of flags that apply to the same checkers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,8 +8,9 @@ use std::time::Duration;
 use checkers::History;
 use checkers::formats::Format;
 use checkers::initial::Initial;
+use machines::exit::Exit;
+use machines::output::{self, print_error};
 use results::compose::RunError;
-use results::coverage::Requirements;
 use results::nemesis::NemesisLog;
 use results::nemesis::events::phase;
 use results::overview::Overview;
@@ -18,15 +19,13 @@ use results::store::RunDir;
 use results::text::visible;
 use serde_json::{Value as Json, json};
 
-use crate::check::{CheckInput, CheckOutput, Detail, Options, check_history_with};
-use crate::cli::args::CheckArgs;
-use crate::cli::options::CheckOptions;
-use crate::commands::junit::JunitFile;
-use crate::commands::print_error;
+use crate::commands::cli::args::CheckArgs;
+use crate::commands::cli::options::CheckOptions;
 use crate::commands::run::print_results;
-use crate::exit::Exit;
-use crate::plan::initial;
-use crate::{memory, output};
+use crate::drivers::suite::junit::JunitFile;
+use crate::engine::check::{CheckInput, CheckOutput, Detail, Options, check_history_with};
+use crate::engine::memory;
+use crate::engine::plan::initial;
 
 mod choice;
 mod custom;
@@ -61,9 +60,9 @@ pub fn check_with(args: &CheckArgs, options: &CheckOptions) -> ExitCode {
     };
     memory::guard(args.json);
     match Subject::of(args, options).and_then(|subject| subject.check(args, options, &junit)) {
-        Ok(code) => {
-            memory::finish(code);
-            ExitCode::from(code)
+        Ok(exit) => {
+            memory::finish(exit.code());
+            exit.into()
         }
         Err(error) => junit.error(Exit::BadInput, &error).into(),
     }
@@ -73,8 +72,8 @@ pub fn check_with(args: &CheckArgs, options: &CheckOptions) -> ExitCode {
 #[cfg(test)]
 pub(crate) fn results_of(words: &[String]) -> Result<RunResults, AnyError> {
     let line = ["stormglass", "check"].into_iter().chain(words.iter().map(String::as_str));
-    let line = <crate::cli::CommandLine as clap::Parser>::try_parse_from(line)?;
-    let crate::cli::args::Command::Check(args) = &line.command else { unreachable!() };
+    let line = <crate::commands::cli::CommandLine as clap::Parser>::try_parse_from(line)?;
+    let crate::commands::cli::args::Command::Check(args) = &line.command else { unreachable!() };
     let mut subject = Subject::of(args, &line.check)?;
     let initial = subject.validated_initial(&line.check)?;
     let options = Options { detail: Detail::Summary, initial, is_inline: true, shared: None };
@@ -160,24 +159,26 @@ impl Subject {
 
     /// Runs the chosen checkers, which uses them up.
     fn judge(&mut self, limit: Duration, options: Options) -> CheckOutput {
-        let classes = self.plan["faults"].as_array().into_iter().flatten().filter_map(Json::as_str);
         // Older histories do not record that the harness failed.
         let failure = self.stored.as_ref().and_then(RunResults::harness_failure);
-        let input = CheckInput {
-            history: &self.history,
-            checkers: std::mem::take(&mut self.chosen.checkers),
-            demands: if self.run.is_some() { Requirements::of_run(classes) } else { Requirements::of_file() },
-            is_run: self.is_run,
-            trouble: failure.map_or(RunError::None, |reason| RunError::Failed(reason.to_owned())),
-            limit,
-            seed: self.plan["seed"].as_u64(),
-            plan: initial::record(&options.initial, self.plan.clone()),
+        let trouble = failure.map_or(RunError::None, |reason| RunError::Failed(reason.to_owned()));
+        let checkers = std::mem::take(&mut self.chosen.checkers);
+        let plan = initial::record(&options.initial, self.plan.clone());
+        let input = match self.run {
+            Some(_) => CheckInput::of_run(&self.history, checkers, limit, plan, trouble),
+            None => CheckInput::of_history(&self.history, checkers, limit).with_plan(plan),
         };
+        let input = input.recorded_by_run(self.is_run);
         check_history_with(&Options { shared: Some(Arc::clone(&self.history)), ..options }, input)
     }
 
     /// Runs the checkers, writes and prints the results, and returns the exit code.
-    fn check(mut self, args: &CheckArgs, options: &CheckOptions, junit: &JunitFile) -> Result<u8, AnyError> {
+    fn check(
+        mut self,
+        args: &CheckArgs,
+        options: &CheckOptions,
+        junit: &JunitFile,
+    ) -> Result<Exit, AnyError> {
         let initial = self.validated_initial(options)?;
         let Subject { path, chosen, plan, run, .. } = &mut self;
         for warning in &chosen.ignored {
@@ -209,7 +210,7 @@ impl Subject {
             plan[CHECK_FLAGS_FIELD] = json!(check_flags);
         }
 
-        crate::cli::rerun::modernize(&mut checked.results);
+        crate::engine::flags::rerun::modernize(&mut checked.results);
         let overview = Overview::of(&checked.results, history);
         let mut run_report = None;
         match run {
@@ -236,7 +237,7 @@ fn print_outcome(
     overview: &Overview,
     written: Result<Option<PathBuf>, AnyError>,
     junit: &JunitFile,
-) -> u8 {
+) -> Exit {
     let report = written.as_ref().ok().and_then(Option::as_deref).map(Path::to_string_lossy);
     print_results(results, overview, report.as_deref(), Some(&args.path.to_string_lossy()), args.json);
     if let Err(error) = written {

@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use checkers::{History, Verdict};
+use machines::output;
 use results::overview::Overview;
 use results::report::{self, ReportInput};
 use results::store::{RunDir, file, write_atomic};
 use results::summary::Summary;
 
 use super::AnyError;
-use crate::check::CheckOutput;
-use crate::cli::args::CheckArgs;
-use crate::cli::options::CheckOptions;
-use crate::commands::result_files::{lines, results_json};
-use crate::output;
+use crate::commands::cli::args::CheckArgs;
+use crate::commands::cli::options::CheckOptions;
+use crate::engine::check::CheckOutput;
+use crate::engine::result_files::{lines, results_json};
 
 /// The files that a check produces.
 const RESULT_FILES: [&str; 4] = [file::RESULTS, file::REPORT, file::SUMMARY, file::COUNTEREXAMPLE];

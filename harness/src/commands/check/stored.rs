@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use checkers::{History, Verdict};
+use machines::output;
 use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::{RunDir, file};
 
-use crate::check::CheckOutput;
-use crate::commands::result_files::write_results;
-use crate::output;
+use crate::engine::check::CheckOutput;
+use crate::engine::result_files::write_results;
 
 /// Stores the result of repeating the run's original check, unless a verdict or evidence would be lost.
 /// Returns the path of the report if it was written. A write error does not change the verdict.
@@ -21,7 +21,7 @@ pub(super) fn refresh(
     history: &History,
 ) -> Option<PathBuf> {
     let loses_evidence = checked.counterexample.is_none() && run.join(file::COUNTEREXAMPLE).exists();
-    let is_partial = stored.is_some() && crate::workload::is_withheld(&checked.results);
+    let is_partial = stored.is_some() && crate::engine::workload_file::is_withheld(&checked.results);
     if loses_evidence || is_partial || stored.is_some_and(|stored| !may_replace(stored, &checked.results)) {
         note_unchanged(stored);
         return None;
@@ -39,7 +39,7 @@ pub(super) fn refresh(
 fn may_replace(stored: &RunResults, new: &RunResults) -> bool {
     new.exit_code == stored.exit_code
         || new.verdict == Verdict::Invalid
-        || stored.exit_code == crate::exit::Exit::Unknown.code()
+        || stored.exit_code == machines::exit::Exit::Unknown.code()
 }
 
 /// Prints a note that the stored results are unchanged, and how to store the new ones.

@@ -5,19 +5,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use machines::backend::docker::owner::{ControllerState, Owner};
+use machines::exit::Exit;
+use machines::output::{self, print_error};
 use results::text::visible;
 use targets::endpoints::{FROM_ENVIRONMENT, Footprint, Record};
 use targets::{Target, TargetOptions};
 
-use crate::backend::docker::owner::{ControllerState, Owner};
-use crate::cli::args::CleanArgs;
-use crate::cli::opt_file::OptFile;
-use crate::cli::options::CleanOptions;
-use crate::commands::print_error;
-use crate::exit::Exit;
-use crate::output;
-use crate::plan::{PlanError, endpoints, target_by_name};
-use crate::run::shared::journal::{self, JOURNAL};
+use crate::commands::cli::args::CleanArgs;
+use crate::commands::cli::options::CleanOptions;
+use crate::engine::flags::opt_file::OptFile;
+use crate::engine::lookup::{PlanError, target_by_name};
+use crate::engine::plan::endpoints;
+use crate::engine::run::shared::journal::{self, JOURNAL};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Parts of the errors by which a server shows that it is a Redis.

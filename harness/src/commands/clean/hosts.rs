@@ -1,10 +1,11 @@
 //! `stormglass clean --node`: removes what runs left on SSH hosts.
 
-use crate::backend::ssh::{self, CleanScope, SshOptions};
-use crate::cli::args::CleanArgs;
-use crate::cli::options::CleanOptions;
-use crate::commands::print_error;
-use crate::exit::Exit;
+use machines::backend::ssh::{self, CleanScope, SshOptions};
+use machines::exit::Exit;
+use machines::output::print_error;
+
+use crate::commands::cli::args::CleanArgs;
+use crate::commands::cli::options::CleanOptions;
 
 /// Cleans one host after another, since they may share a home directory.
 pub(super) async fn clean(args: &CleanArgs, options: &CleanOptions) -> Exit {

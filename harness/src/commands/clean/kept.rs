@@ -2,13 +2,12 @@
 
 use std::io::ErrorKind;
 
+use machines::exit::Exit;
+use machines::nodes::kept::cache::{Cache, Entry, Manifest};
+use machines::output::{self, print_error};
 use results::text::visible;
 
-use crate::cli::args::CleanArgs;
-use crate::commands::print_error;
-use crate::exit::Exit;
-use crate::nodes::kept::cache::{Cache, Entry, Manifest};
-use crate::output;
+use crate::commands::cli::args::CleanArgs;
 
 pub(super) fn clean(args: &CleanArgs) -> Exit {
     let copies = match Cache::locate() {

@@ -1,10 +1,10 @@
 //! Varieties of the `clock` fault.
 
+use clock::ClockFault;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
 use super::variety::{Definition, Draw, Unit, Variety, effect, log_uniform, varieties};
-use crate::clock::ClockFault;
 
 /// The varieties of `clock`.
 pub const VARIETIES: &[Variety] = &varieties::<_, { TABLE.len() }>(TABLE);

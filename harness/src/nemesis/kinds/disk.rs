@@ -1,11 +1,11 @@
 //! Varieties of the `disk` fault.
 
+use disk::{Damage, DiskConditions, FsyncError, PowerFailure};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use super::variety::{Definition, Draw, Unit, Variety, current_name, effect, log_uniform, varieties};
-use crate::disk::{Damage, DiskConditions, FsyncError, PowerFailure};
 
 #[doc(hidden)]
 pub use crate::compat::faults::disk::*;

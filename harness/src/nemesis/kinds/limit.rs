@@ -1,9 +1,9 @@
 //! Varieties of the `limit` fault.
 
+use machines::nodes::Limits;
 use rand_chacha::ChaCha8Rng;
 
 use super::variety::{Definition, Draw, Unit, Variety, effect, log_uniform, varieties};
-use crate::nodes::Limits;
 
 /// The varieties of `limit`.
 pub const VARIETIES: &[Variety] = &varieties::<_, { TABLE.len() }>(TABLE);

@@ -1,10 +1,10 @@
 //! Varieties of the `network` fault.
 
+use network::{Conditions, Delay, Distribution, Endpoint, Loss, client_number};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
 use super::variety::{Definition, Draw, Unit, Variety, effect, log_uniform, varieties};
-use crate::net::{Conditions, Delay, Distribution, Endpoint, Loss, client_number};
 
 /// The varieties of `network`.
 pub const VARIETIES: &[Variety] = &varieties::<_, { TABLE.len() }>(TABLE);

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use machines::nodes::process_tree::{self, Threads};
 use serde_json::{Value as Json, json};
 use targets::clients::external::{Hit, ProgramFault, Programs};
 use tokio::time::{Instant, sleep};
 
 use super::outcome::{Healing, Injection};
 use crate::nemesis::any::ClientFault;
-use crate::nodes::process_tree::{self, Threads};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long one attempt waits for a suitable operation or lock holder.

@@ -7,6 +7,7 @@ mod shell;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use machines::nodes::cluster::futures_all;
 use serde_json::{Value as Json, json};
 use targets::fault_command::FaultCommand;
 use tokio::sync::watch;
@@ -15,7 +16,6 @@ use super::FaultRunner;
 use super::expected_crashes::CrashScope;
 use super::outcome::{Healing, Injection};
 use crate::nemesis::any::NamedFault;
-use crate::nodes::cluster::futures_all;
 use environment::Environment;
 use execution::Execution;
 use shell::Shell;

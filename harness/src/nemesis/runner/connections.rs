@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use machines::nodes::links::LinkCheck;
+use network::{Conditions, Partition, client_name};
 use serde_json::{Value as Json, json};
 use targets::proxy::{Effects, Proxy, Rule};
 use tokio::sync::watch;
@@ -15,8 +17,6 @@ use tokio::time::Instant;
 
 use super::outcome::{Healing, Injection};
 use crate::nemesis::schedule::AnyStep;
-use crate::net::{Conditions, Partition, client_name};
-use crate::nodes::links::LinkCheck;
 use rules::{Cut, Degradation};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use machines::nodes::Cluster;
 use targets::drill::{DrillOutcome, DrillRequest, TIME_LIMIT};
 
 use super::outcome::Injection;
 use crate::nemesis::any::NamedFault;
-use crate::nodes::Cluster;
 
 /// The pause after a drill that must be tried again. Each attempt queries every server.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);

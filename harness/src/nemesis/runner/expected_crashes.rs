@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use machines::nodes::UnexpectedExit;
 use serde_json::Value as Json;
 use tokio::time::Instant;
 
-use crate::backend::simulated::is_panic;
-use crate::nodes::UnexpectedExit;
+use crate::nemesis::simulated::is_panic;
 
 #[doc(hidden)]
 pub use crate::compat::faults::expected_crashes::*;

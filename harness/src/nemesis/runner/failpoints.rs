@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use machines::nodes::cluster::futures_all;
+use machines::nodes::process::describe_signal;
+use machines::nodes::{ServerState, Task};
 use nix::sys::signal::Signal;
 use serde_json::{Value as Json, json};
 use targets::NodeAddress;
@@ -11,9 +14,6 @@ use tokio::time::Instant;
 use super::FaultRunner;
 use super::expected_crashes::CrashScope;
 use super::outcome::Injection;
-use crate::nodes::cluster::futures_all;
-use crate::nodes::process::describe_signal;
-use crate::nodes::{ServerState, Task};
 
 /// How often an armed server is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -67,7 +67,7 @@ impl FaultRunner {
         let state = async || self.cluster.server_state(name).await.map_err(|error| error.to_string());
         let before = state().await?;
         let Some(pid) = before.pid.filter(|_| before.running) else {
-            return Err(crate::nodes::local::NO_SERVER.to_owned());
+            return Err(machines::nodes::local::NO_SERVER.to_owned());
         };
         if before.stopped {
             return Err("the server is paused and cannot receive the failpoint in time".to_owned());

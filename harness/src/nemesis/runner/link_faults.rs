@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use machines::nodes::links::{LinkCheck, LinkConditions, LinkError, Links};
+use network::Conditions;
 use results::nemesis::NO_EFFECT;
 use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
 
 use super::outcome::{Healing, Injection};
-use crate::net::Conditions;
-use crate::nodes::links::{LinkCheck, LinkConditions, LinkError, Links};
 
 const PROBE_MISMATCH: &str = "the probe results do not match the link conditions";
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use checkers::Name;
+use machines::nodes::{Cluster, Task};
 use serde_json::{Value as Json, json};
 use targets::{JoiningOrder, Membership, NodeAddress};
 use tokio::time::timeout;
@@ -13,7 +14,6 @@ use super::expected_crashes::{CrashScope, ExpectedCrashes};
 use super::outcome::{Healing, Injection};
 use super::processes::Processes;
 use crate::nemesis::kinds::membership::Change;
-use crate::nodes::{Cluster, Task};
 
 /// The timeout for one change. etcd rejects changes until all members have been connected for five
 /// seconds, and some may have just started.

@@ -6,15 +6,15 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use machines::nodes::Task;
+use machines::nodes::cluster::futures_all;
+use machines::nodes::node::ProcessAction;
 use serde_json::json;
 
 use super::outcome::{Answers, Healing, Injection};
 use super::{FaultRunner, selection};
 use crate::nemesis::process_fault::{ProcessClass, ProcessFault};
 use crate::nemesis::schedule::AnyStep;
-use crate::nodes::Task;
-use crate::nodes::cluster::futures_all;
-use crate::nodes::node::ProcessAction;
 
 /// The name of the process and the affected nodes, by step id.
 type Affected = BTreeMap<u64, (String, Vec<String>)>;

@@ -5,15 +5,15 @@ use std::mem::discriminant;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use machines::nodes::cluster::futures_all;
+use machines::nodes::local::NO_SERVER;
+use machines::nodes::{Answer, Cluster};
 use serde_json::json;
 
 use super::expected_crashes::{CrashScope, ExpectedCrashes};
 use super::outcome::{Answers, Healing, Injection};
 use super::processes::Processes;
 use crate::nemesis::mechanism::NodeFault;
-use crate::nodes::cluster::futures_all;
-use crate::nodes::local::NO_SERVER;
-use crate::nodes::{Answer, Cluster};
 
 /// How long after healing a server may still crash because of the fault.
 const CRASH_DELAY: Duration = Duration::from_millis(200);

@@ -1,9 +1,8 @@
 //! The outcomes of injecting and healing a fault.
 
+use machines::nodes::{Answer, NodeError};
 use results::nemesis::events::{EventOutcome, FailureEvidence, StrictString};
 use serde_json::{Value as Json, json};
-
-use crate::nodes::{Answer, NodeError};
 
 /// The outcome of an injection: installed with evidence, skipped with a reason, or indeterminate with
 /// both.

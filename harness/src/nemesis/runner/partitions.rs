@@ -3,15 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use machines::nodes::links::{LinkCheck, LinkError, Links};
+use network::{CLIENTS, Partition, client_name, client_number};
 use results::nemesis::NO_EFFECT;
 use serde_json::{Value as Json, json};
-
 use tokio::sync::Mutex;
 
 use super::outcome::{Healing, Injection};
 use crate::nemesis::spec::CUSTOM;
-use crate::net::{CLIENTS, Partition, client_name, client_number};
-use crate::nodes::links::{LinkCheck, LinkError, Links};
 
 const PROBE_MISMATCH: &str = "the probe results do not match the partition";
 /// The reason why an installed partition counts as skipped.

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use machines::nodes::cluster::{StartError, futures_all};
+use machines::nodes::{Answer, Cluster, NodeError, Task};
 use serde_json::{Value as Json, json};
 use tokio::sync::RwLock;
 
 use super::expected_crashes::ExpectedCrashes;
 use super::outcome::{Answers, Healing, Injection};
-use crate::nodes::cluster::{StartError, futures_all};
-use crate::nodes::{Answer, Cluster, NodeError, Task};
 
 /// The affected nodes by step id, each with its server's pid at injection if that is known.
 type AffectedNodes = Mutex<BTreeMap<u64, BTreeMap<String, Option<i64>>>>;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use machines::nodes::Task;
 use results::nemesis::events::{Action, FaultEvent};
 use serde_json::{Value as Json, json};
 use tokio::sync::watch;
@@ -12,7 +13,6 @@ use super::outcome::Injection;
 use crate::nemesis::FaultClass;
 use crate::nemesis::any::{ROLLING, Roll, RollingFault};
 use crate::nemesis::schedule::AnyStep;
-use crate::nodes::Task;
 
 /// The time that a server has to exit before it receives SIGKILL.
 const GRACE_MS: u64 = 10_000;

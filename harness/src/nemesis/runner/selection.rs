@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use machines::nodes::Cluster;
+use network::Partition;
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
@@ -11,8 +13,6 @@ use crate::nemesis::fault::Fault;
 use crate::nemesis::kinds::network::has_only_clients;
 use crate::nemesis::selector::NodeSelector;
 use crate::nemesis::shape::PartitionKind;
-use crate::net::Partition;
-use crate::nodes::Cluster;
 
 /// How often the cluster is polled for a new primary.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);

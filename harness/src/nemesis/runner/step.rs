@@ -12,10 +12,10 @@ use tokio::time::Instant;
 use super::events::{describe, narrow_to_affected};
 use super::outcome::{Healing, Injection};
 use super::{FaultRunner, drills, selection, triggers};
-use crate::backend::simulated;
 use crate::nemesis::any::AnyFault;
 use crate::nemesis::mechanism::Mechanism;
 use crate::nemesis::schedule::AnyStep;
+use crate::nemesis::simulated;
 
 /// The pause before a skipped injection is retried.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);

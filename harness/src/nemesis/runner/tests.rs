@@ -1,15 +1,14 @@
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use std::collections::BTreeSet;
-
 use async_trait::async_trait;
+use machines::nodes::links::{LinkCheck, LinkConditions};
+use machines::nodes::{Limits, LocalNode, Node, NodeError};
 
 use super::*;
+use crate::nemesis::fake::{FakeTarget, cluster_of, done};
 use crate::nemesis::mechanism::NodeFault;
 use crate::nemesis::schedule::Step;
-use crate::nodes::fake::{FakeTarget, cluster_of, done};
-use crate::nodes::links::{LinkCheck, LinkConditions};
-use crate::nodes::{Limits, LocalNode, Node, NodeError};
 
 /// Links that record every change.
 #[derive(Default)]
@@ -267,8 +266,8 @@ async fn injects_and_heals_node_and_link_faults() {
     let fixture = Fixture::new().await;
     const LONG: u64 = 600_000;
     let n1 = || Some(vec!["n1".to_owned()]);
-    let conditions = crate::net::Conditions { duplicate: 0.5, ..crate::net::Conditions::default() };
-    let limits = crate::nodes::Limits { more_files: Some(3), ..Limits::default() };
+    let conditions = network::Conditions { duplicate: 0.5, ..network::Conditions::default() };
+    let limits = machines::nodes::Limits { more_files: Some(3), ..Limits::default() };
     let faults = [
         (LONG, Fault::Slow { aim: NodeSelector::One, nodes: n1(), share: 0.5 }),
         (
@@ -318,7 +317,7 @@ async fn restart_ends_limits_but_not_throttling() {
     assert!(matches!(without_server, Injection::Skipped(_)), "{without_server:?}");
     runner.processes.restart(2).await;
     let pid = runner.cluster.server_state("n1").await.unwrap().pid.unwrap();
-    let end = |pid| crate::nodes::UnexpectedExit { pid, status: "exit code 1".to_owned() };
+    let end = |pid| machines::nodes::UnexpectedExit { pid, status: "exit code 1".to_owned() };
     assert_eq!(runner.expected_crashes.reason("n1", Some(&end(pid))), None, "the limit was never applied");
     assert!(matches!(runner.node_faults.begin(3, &n1, limit).await, Injection::Installed(_)));
     assert_eq!(runner.expected_crashes.reason("n1", Some(&end(pid))).as_deref(), Some("limited"));

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use machines::nodes::{Answer, Cluster, Task};
+
 use super::selection;
 use crate::nemesis::schedule::Trigger;
-use crate::nodes::{Answer, Cluster, Task};
 
 /// How often the server logs are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);

@@ -2,9 +2,9 @@
 
 use checkers::{History, registry};
 
-use crate::cli::args::CheckArgs;
-use crate::plan::workload_by_name;
-use crate::workload::Custom;
+use crate::commands::cli::args::CheckArgs;
+use crate::engine::lookup::workload_by_name;
+use crate::engine::workload_file::Custom;
 
 /// Workloads whose values are `[key, value]`.
 const KEYED_WORKLOADS: &[&str] = &["register", "counter", "convergence", "locks"];

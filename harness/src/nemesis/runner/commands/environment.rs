@@ -4,8 +4,9 @@
 
 use std::collections::BTreeMap;
 
+use machines::nodes::Cluster;
+
 use crate::nemesis::any::NamedFault;
-use crate::nodes::Cluster;
 
 /// An inherited variable counts as a secret if its name ends with one of these.
 const SECRET_NAMES: [&str; 7] = ["PASSWORD", "PASSWD", "PASS", "SECRET", "TOKEN", "AUTH", "KEY"];

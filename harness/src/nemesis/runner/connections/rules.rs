@@ -8,12 +8,12 @@ use std::ops::RangeInclusive;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use network::{CLIENTS, Conditions, Partition, client_number};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use targets::proxy::{Action, Direction, Link, Message, Rule};
 
 use crate::nemesis::kinds::network::{CUT, HALF_OPEN, LATE, RESET};
-use crate::net::{CLIENTS, Conditions, Partition, client_number};
 
 /// How long `reorder` holds a message, so that those of other connections overtake it.
 const REORDER_MS: RangeInclusive<u64> = 2..=50;

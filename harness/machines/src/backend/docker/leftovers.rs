@@ -1,0 +1,149 @@
+//! Finds the resources of runs on the engine by their labels and removes them.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use bollard::Docker;
+use bollard::errors::Error as EngineError;
+use bollard::models::ContainerSummaryStateEnum::RUNNING;
+use bollard::query_parameters::{
+    ListContainersOptionsBuilder, ListImagesOptionsBuilder, ListNetworksOptionsBuilder,
+    RemoveContainerOptionsBuilder, RemoveImageOptions,
+};
+use tokio::time::Instant;
+
+use super::container::name as container_name;
+use super::engine::{DockerError, connect, engine_error, is_gone};
+use super::image::{LABEL as IMAGE, REPOSITORY};
+use super::owner::{ControllerState, Owner, RUN};
+use crate::nodes::cluster::futures_all;
+
+/// How long the engine may take to remove a run.
+const REMOVE_LIMIT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The containers and networks of one run.
+#[derive(Clone, Debug, Default)]
+pub struct RunResources {
+    /// The run and its controller process.
+    pub owner: Owner,
+    /// The names of the run's containers.
+    pub containers: Vec<String>,
+    /// The names of the run's networks.
+    pub networks: Vec<String>,
+    /// Whether any of the containers is running.
+    active: bool,
+}
+
+impl RunResources {
+    /// Returns whether the run's controller is still alive.
+    pub fn controller_state(&self) -> ControllerState {
+        self.owner.controller_state(self.active)
+    }
+}
+
+/// Lists the resources of the given run, or of all Stormglass runs.
+///
+/// # Errors
+/// Fails if the engine is unreachable or rejects the request.
+pub async fn find(run: Option<&str>) -> Result<Vec<RunResources>, DockerError> {
+    find_on(&connect().await?, run).await
+}
+
+async fn find_on(docker: &Docker, run: Option<&str>) -> Result<Vec<RunResources>, DockerError> {
+    let label = run.map_or_else(|| RUN.to_owned(), |run| format!("{RUN}={run}"));
+    let filters = HashMap::from([("label".to_owned(), vec![label])]);
+    let mut found: BTreeMap<String, RunResources> = BTreeMap::new();
+    let mut of = |labels: Option<HashMap<String, String>>, put: &dyn Fn(&mut RunResources)| {
+        if let Some(owner) = labels.as_ref().and_then(Owner::of) {
+            let resources = found.entry(owner.run.clone()).or_default();
+            resources.owner = owner;
+            put(resources);
+        }
+    };
+    let options = ListContainersOptionsBuilder::new().all(true).filters(&filters).build();
+    let containers = docker.list_containers(Some(options)).await.map_err(engine_error("list containers"))?;
+    for container in containers {
+        let name = container.names.unwrap_or_default().into_iter().next().or(container.id);
+        let name = name.unwrap_or_default().trim_start_matches('/').to_owned();
+        let runs = container.state == Some(RUNNING);
+        // Check the name too: an image committed from a run's container passes the labels on to
+        // unrelated containers.
+        let is_from_harness = |owner: &Owner| name.starts_with(&container_name(owner, ""));
+        if container.labels.as_ref().and_then(Owner::of).is_some_and(|owner| is_from_harness(&owner)) {
+            of(container.labels, &|resources| {
+                resources.containers.push(name.clone());
+                resources.active |= runs;
+            });
+        }
+    }
+    let options = ListNetworksOptionsBuilder::new().filters(&filters).build();
+    for network in docker.list_networks(Some(options)).await.map_err(engine_error("list networks"))? {
+        let name = network.name.unwrap_or_default();
+        of(network.labels, &|resources| resources.networks.push(name.clone()));
+    }
+    Ok(found.into_values().collect())
+}
+
+/// Removes all resources of a run and waits until they are gone.
+///
+/// # Errors
+/// Returns the engine's last error if resources remain after 30 s.
+pub async fn remove(run: &str) -> Result<(), DockerError> {
+    let docker = connect().await?;
+    let deadline = Instant::now() + REMOVE_LIMIT;
+    loop {
+        let found = find_on(&docker, Some(run)).await?;
+        if found.is_empty() {
+            return Ok(());
+        }
+        let mut failure = None;
+        for resources in &found {
+            let options = RemoveContainerOptionsBuilder::new().force(true).v(true).build();
+            let names = resources.containers.iter();
+            let removed = names.map(|name| docker.remove_container(name, Some(options.clone())));
+            failure = failure.or(first_error(futures_all(removed).await));
+            let removed = resources.networks.iter().map(|name| docker.remove_network(name));
+            failure = failure.or(first_error(futures_all(removed).await));
+        }
+        // The engine rejects removing a container that is already being removed, so errors count only at
+        // the deadline.
+        if Instant::now() >= deadline {
+            let doing = format!("remove the resources of run {run}");
+            let message = format!("some remain after {} s", REMOVE_LIMIT.as_secs());
+            return Err(
+                failure.map_or(DockerError::Refused { doing: doing.clone(), message }, engine_error(doing))
+            );
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn first_error(results: Vec<Result<(), EngineError>>) -> Option<EngineError> {
+    results.into_iter().filter_map(Result::err).find(|error| !is_gone(error))
+}
+
+/// Lists the images generated by any version of Stormglass.
+///
+/// # Errors
+/// Fails if the engine is unreachable or rejects the request.
+pub async fn images() -> Result<Vec<String>, DockerError> {
+    let filters = HashMap::from([("label".to_owned(), vec![IMAGE.to_owned()])]);
+    let options = ListImagesOptionsBuilder::new().filters(&filters).build();
+    let images = connect().await?.list_images(Some(options)).await.map_err(engine_error("list images"))?;
+    // Check the name too, because derived images inherit the label.
+    let is_from_harness = |tag: &String| tag.starts_with(&format!("{REPOSITORY}:"));
+    Ok(images.into_iter().filter_map(|image| image.repo_tags.into_iter().find(is_from_harness)).collect())
+}
+
+/// Removes a generated image.
+///
+/// # Errors
+/// Fails if the engine rejects the removal, for example while a container uses the image.
+pub async fn remove_image(name: &str) -> Result<(), DockerError> {
+    let removed = connect().await?.remove_image(name, None::<RemoveImageOptions>, None).await;
+    match removed {
+        Err(error) if !is_gone(&error) => Err(engine_error(format!("remove the image {name}"))(error)),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,443 @@
+//! The cluster: the nodes of a run, and the system that runs on them.
+
+mod deploy;
+mod keep;
+mod stages;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use serde_json::{Value as Json, json};
+use targets::formation::Formation;
+use targets::target::Launch;
+use targets::{NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOptions};
+use thiserror::Error;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::node::{Answer, Node, NodeError, NodeLoss, ServerState, Survey, Task};
+pub use deploy::{DeployEvent, DeployOptions};
+
+/// How often a starting server is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// How often a server is checked for an exit during a long wait.
+const EXIT_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a new cluster may take to elect a primary.
+const PRIMARY_LIMIT: Duration = Duration::from_secs(20);
+
+/// An error in deploying a cluster.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum ClusterError {
+    /// A node failed to perform a task.
+    #[error(transparent)]
+    Node(#[from] NodeError),
+    /// A server failed to start.
+    #[error(transparent)]
+    Start(#[from] StartError),
+    /// All servers are running but did not form a cluster.
+    #[error("the servers did not form a cluster: {reason}")]
+    Apart {
+        /// The target's description of the problem.
+        reason: String,
+    },
+    /// All servers are running but none became primary.
+    #[error("the cluster elected no primary within {} s: {states}", PRIMARY_LIMIT.as_secs())]
+    NoPrimary {
+        /// The last status of each node.
+        states: String,
+    },
+}
+
+/// An error in starting a server, attributed to the harness or to the server.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum StartError {
+    /// The harness could not start or inspect the server.
+    #[error(transparent)]
+    Ours(#[from] NodeError),
+    /// The server exited or does not respond.
+    #[error(transparent)]
+    Server(NodeError),
+}
+
+/// The state that a starting server must reach.
+#[derive(Clone, Copy)]
+enum Readiness<'a> {
+    /// It can be set up.
+    Up(&'a dyn Formation),
+    /// It answers clients.
+    Serving,
+}
+
+/// A node with its addresses and paths.
+pub struct NodeHandle {
+    /// The addresses at which peers and clients reach the node.
+    pub address: NodeAddress,
+    /// The addresses that the server listens on. They differ from `address` behind NAT.
+    pub bound: NodeAddress,
+    /// The path of the data directory on the node.
+    pub data_dir: PathBuf,
+    /// The path at which the user finds the server's log.
+    pub log: PathBuf,
+    /// Performs tasks on the node.
+    pub node: Arc<dyn Node>,
+}
+
+/// All nodes of a run.
+pub struct Cluster {
+    target: Arc<dyn Target>,
+    options: TargetOptions,
+    addresses: Vec<NodeAddress>,
+    names: Vec<String>,
+    nodes: Vec<NodeHandle>,
+    /// The last start time of each server.
+    starts: Mutex<BTreeMap<String, Instant>>,
+    started: Notify,
+    /// Nodes that join a running cluster when they are started.
+    joining: Mutex<BTreeSet<String>>,
+    /// The options of upgraded nodes.
+    own_options: Mutex<BTreeMap<String, TargetOptions>>,
+    /// What each node last started.
+    processes: Mutex<BTreeMap<String, ProcessSpec>>,
+    /// The pid with which each process was last seen ready, by node and process name.
+    ready_pids: Mutex<BTreeMap<(String, String), Option<i32>>>,
+}
+
+impl Cluster {
+    /// Creates a cluster without starting any server.
+    pub fn new(target: Arc<dyn Target>, options: TargetOptions, nodes: Vec<NodeHandle>) -> Self {
+        let addresses: Vec<NodeAddress> = nodes.iter().map(|handle| handle.address.clone()).collect();
+        let names = addresses.iter().map(|address| address.name.to_string()).collect();
+        let (starts, joining) = (Mutex::default(), Mutex::default());
+        Cluster {
+            target,
+            options,
+            addresses,
+            names,
+            nodes,
+            starts,
+            started: Notify::new(),
+            joining,
+            own_options: Mutex::default(),
+            processes: Mutex::default(),
+            ready_pids: Mutex::default(),
+        }
+    }
+
+    /// Returns the node names, in order.
+    pub fn names(&self) -> &[String] {
+        &self.names
+    }
+
+    /// Returns the node addresses, in the same order as the names.
+    pub fn addresses(&self) -> &[NodeAddress] {
+        &self.addresses
+    }
+
+    /// Returns the system under test.
+    pub fn target(&self) -> &Arc<dyn Target> {
+        &self.target
+    }
+
+    /// Returns the options of the system under test.
+    pub fn options(&self) -> &TargetOptions {
+        &self.options
+    }
+
+    /// Sets the options for all later starts of one node's server.
+    #[doc(hidden)]
+    pub fn set_options(&self, name: &str, options: TargetOptions) {
+        self.own_options.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), options);
+    }
+
+    #[doc(hidden)]
+    pub fn options_of(&self, name: &str) -> TargetOptions {
+        self.own_options
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(name)
+            .unwrap_or(&self.options)
+            .clone()
+    }
+
+    #[doc(hidden)]
+    pub fn last_process(&self, name: &str) -> Option<ProcessSpec> {
+        self.processes.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
+    }
+
+    /// Performs a task on a node and adds the node's name to the evidence.
+    ///
+    /// # Errors
+    /// Fails if the node is unknown or [`Node::perform`] fails.
+    pub async fn perform(&self, name: &str, task: Task) -> Result<Answer, NodeError> {
+        let answer = self.handle(name)?.node.perform(task).await?;
+        Ok(match answer {
+            Answer::Done(Json::Object(mut evidence)) => {
+                evidence.insert("node".to_owned(), name.into());
+                Answer::Done(Json::Object(evidence))
+            }
+            other => other,
+        })
+    }
+
+    /// Returns the current state of a node's server process.
+    ///
+    /// # Errors
+    /// Fails if the node is unknown or does not answer.
+    pub async fn server_state(&self, name: &str) -> Result<ServerState, NodeError> {
+        self.handle(name)?.server_state().await
+    }
+
+    /// Starts a node's server if it is not running and waits until it responds. Returns the pid and the
+    /// startup time as evidence.
+    ///
+    /// # Errors
+    /// Fails if the server cannot be started, exits or does not respond in time.
+    pub async fn start(&self, name: &str) -> Result<Json, StartError> {
+        self.start_until(name, Readiness::Serving).await
+    }
+
+    async fn start_until(&self, name: &str, readiness: Readiness<'_>) -> Result<Json, StartError> {
+        let handle = self.handle(name)?;
+        // An existing server may stay down. The recovery phase shows whether the system serves without it.
+        if self.target.endpoint(&handle.address).is_some() {
+            return Ok(json!({"node": name, "already_running": true}));
+        }
+        let already_running = !self.start_unless_running(name, handle).await?;
+        self.await_ready(handle, readiness, already_running).await
+    }
+
+    async fn await_ready(
+        &self,
+        handle: &NodeHandle,
+        readiness: Readiness<'_>,
+        already_running: bool,
+    ) -> Result<Json, StartError> {
+        let name = handle.address.name.as_str();
+        // Start the timer only now, because uploading the server's files may have taken long.
+        let began = Instant::now();
+        loop {
+            let answer = self.probe(handle, readiness).await;
+            let state = handle.server_state().await?;
+            let waited = began.elapsed();
+            if let Some(reason) = self.target.misconfigured() {
+                return Err(handle.error(reason).into());
+            }
+            match (&state.end, &answer) {
+                (Some(end), _) if state.ended_by_us => {
+                    return Ok(json!({"node": name, "pid": state.pid, "ended_while_starting": end}));
+                }
+                (Some(end), _) => return Err(StartError::Server(handle.died_at_start(end).await)),
+                (None, Ok(_)) if already_running => {
+                    return Ok(json!({"node": name, "pid": state.pid, "already_running": true}));
+                }
+                (None, Ok(_)) => {
+                    let ready_ms = waited.as_millis() as u64;
+                    return Ok(json!({"node": name, "pid": state.pid, "answers_after_ms": ready_ms}));
+                }
+                // The step that paused the server will resume it.
+                (None, Err(_)) if state.stopped => {
+                    return Ok(json!({"node": name, "pid": state.pid, "stopped": true}));
+                }
+                (None, Err(reason)) if waited >= self.target.ready_within() => {
+                    let seconds = self.target.ready_within().as_secs();
+                    let advice = self
+                        .target
+                        .formation()
+                        .map_or("", |_| "; `within = SECONDS` in the target file's `ready` raises the limit");
+                    let what = format!("did not answer within {seconds} s ({reason}){advice}");
+                    return Err(StartError::Server(handle.with_log(&what).await));
+                }
+                // Frequent probes would take CPU time from a server that starts slowly.
+                (None, Err(_)) => tokio::time::sleep((waited / 50).clamp(POLL_INTERVAL, EXIT_INTERVAL)).await,
+            }
+        }
+    }
+
+    /// Probes a server once. A slow probe does not delay the report of the server's exit.
+    async fn probe(&self, handle: &NodeHandle, readiness: Readiness<'_>) -> Result<(), String> {
+        let answer = async {
+            match readiness {
+                Readiness::Up(formation) => formation.is_up(&handle.address).await,
+                Readiness::Serving => self.target.status(&handle.address).await.map(drop),
+            }
+        };
+        let exit = async {
+            loop {
+                tokio::time::sleep(EXIT_INTERVAL).await;
+                if let Ok(ServerState { end: Some(end), .. }) = handle.server_state().await {
+                    return end;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            answer = answer => answer,
+            end = exit => Err(end),
+        }
+    }
+
+    /// Returns whether the server had to be started.
+    async fn start_unless_running(&self, name: &str, handle: &NodeHandle) -> Result<bool, StartError> {
+        // Targets track every request for a process as a start, so ask only if one is needed.
+        let mut before = Survey::default();
+        if let Some(stages) = self.target.stages(name) {
+            before = handle.survey().await?;
+            if before.running(Launch::SERVER).is_some() {
+                return self.start_stages(handle, &stages, &before).await;
+            }
+        } else if handle.server_state().await?.running {
+            return Ok(false);
+        }
+        let began = Instant::now();
+        let process = self.process(name, handle).await.map_err(|error| {
+            let error = handle.error(error.reason);
+            // Joining depends on the other members, so a failure is the system's.
+            if self.joins(name) { StartError::Server(error) } else { StartError::Ours(error) }
+        })?;
+        if let Some(stages) = self.target.stages(name) {
+            self.processes.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), process);
+            return self.start_stages(handle, &stages, &before).await;
+        }
+        match handle.node.perform(Task::Start(process.clone())).await? {
+            Answer::Done(_) => {
+                self.processes
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .insert(name.to_owned(), process);
+                self.note_start(name, began);
+                Ok(true)
+            }
+            Answer::Nothing(_) => Ok(false),
+            Answer::Cannot(reason) => Err(handle.error(reason).into()),
+        }
+    }
+
+    fn joins(&self, name: &str) -> bool {
+        self.joining.lock().unwrap_or_else(PoisonError::into_inner).contains(name)
+    }
+
+    /// Sets whether the node's next start joins the running cluster instead of bootstrapping one.
+    pub fn set_joining(&self, name: &str, joins: bool) {
+        let mut joining = self.joining.lock().unwrap_or_else(PoisonError::into_inner);
+        if joins {
+            joining.insert(name.to_owned());
+        } else {
+            joining.remove(name);
+        }
+    }
+
+    /// Returns the nodes whose servers were started less than `within` ago.
+    pub fn just_started(&self, within: Duration) -> Vec<String> {
+        self.starts().iter().filter(|(_, at)| at.elapsed() < within).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Waits until a server is started.
+    pub async fn next_start(&self) {
+        self.started.notified().await;
+    }
+
+    fn note_start(&self, name: &str, began: Instant) {
+        self.starts().insert(name.to_owned(), began);
+        self.started.notify_waiters();
+    }
+
+    fn starts(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Instant>> {
+        self.starts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn process(&self, name: &str, handle: &NodeHandle) -> Result<ProcessSpec, OptionError> {
+        let (joins, options) = (self.joins(name), self.options_of(name));
+        let (address, all, data) = (&handle.bound, &self.addresses, &handle.data_dir);
+        match self.target.membership().filter(|_| joins) {
+            Some(membership) => membership.joining_process(address, all, data, &options).await,
+            None => self.target.process(address, all, data, &options),
+        }
+    }
+
+    /// Asks a node's server for its status.
+    ///
+    /// # Errors
+    /// Fails if the node is unknown or the server does not respond.
+    pub async fn status(&self, name: &str) -> Result<NodeStatus, String> {
+        let handle = self.handle(name).map_err(|error| error.to_string())?;
+        self.target.status(&handle.address).await
+    }
+
+    /// Asks all servers for their status concurrently.
+    pub async fn statuses(&self) -> Vec<(String, Result<NodeStatus, String>)> {
+        let asked = self
+            .addresses
+            .iter()
+            .map(|address| async { (address.name.to_string(), self.target.status(address).await) });
+        futures_all(asked).await
+    }
+
+    /// Completes when the host or container of a node is lost, with the node's name.
+    #[doc(hidden)]
+    pub async fn lost(&self) -> (&str, NodeLoss) {
+        if self.nodes.is_empty() {
+            return std::future::pending().await;
+        }
+        let (loss, at, _) =
+            futures_util::future::select_all(self.nodes.iter().map(|handle| handle.node.lost())).await;
+        (&self.names[at], loss)
+    }
+
+    /// Kills every server at the end of a run.
+    pub async fn teardown(&self) {
+        for result in futures_all(self.names.iter().map(|name| self.perform(name, Task::Kill))).await {
+            if let Err(error) = result {
+                // The sandbox or the agent kills any remaining processes.
+                tracing::warn!(%error, "cannot kill a server during teardown");
+            }
+        }
+    }
+
+    fn handle(&self, name: &str) -> Result<&NodeHandle, NodeError> {
+        let at = self.names.iter().position(|other| other == name);
+        at.and_then(|at| self.nodes.get(at)).ok_or_else(|| NodeError {
+            node: name.to_owned(),
+            reason: format!("unknown node; the nodes are {}", self.names.join(", ")),
+        })
+    }
+}
+
+impl NodeHandle {
+    async fn server_state(&self) -> Result<ServerState, NodeError> {
+        match self.node.perform(Task::Look).await? {
+            Answer::Done(state) => {
+                serde_json::from_value(state).map_err(|error| self.error(error.to_string()))
+            }
+            Answer::Nothing(reason) | Answer::Cannot(reason) => Err(self.error(reason)),
+        }
+    }
+
+    async fn died_at_start(&self, status: &str) -> NodeError {
+        self.with_log(&format!("exited while starting ({status})")).await
+    }
+
+    /// Returns an error that includes the end of the server's log. `results::start_failure` reads its text.
+    async fn with_log(&self, what: &str) -> NodeError {
+        let tail = match self.node.perform(Task::LogTail).await {
+            Ok(Answer::Done(Json::String(tail))) => tail,
+            _ => "(the log is unreadable)".to_owned(),
+        };
+        let (address, log) = (self.address.client, self.log.display());
+        self.error(format!("the server at {address} {what}; the end of its log {log}:\n{tail}"))
+    }
+
+    fn error(&self, reason: String) -> NodeError {
+        NodeError { node: self.address.name.to_string(), reason }
+    }
+}
+
+/// Runs futures concurrently and returns their results in order.
+pub async fn futures_all<T>(futures: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
+    futures_util::future::join_all(futures).await
+}
+
+#[cfg(test)]
+mod tests;

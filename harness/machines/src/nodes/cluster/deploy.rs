@@ -1,0 +1,175 @@
+//! The first start of a cluster: start order, setup, barrier and the wait for a primary.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use serde_json::json;
+use targets::formation::{Formation, StartOrder};
+use tokio::time::{Instant, sleep};
+
+use super::{Cluster, ClusterError, EXIT_INTERVAL, POLL_INTERVAL, PRIMARY_LIMIT, Readiness, StartError};
+
+/// What a deployment tells the run.
+pub enum DeployEvent {
+    /// The cluster has started from a copy that an earlier run left in this directory.
+    Restored(PathBuf),
+    /// The cluster is new, and this directory now has a copy.
+    Stored(PathBuf),
+    /// A problem that does not stop the deployment.
+    Warning(String),
+    /// A step of the setup keeps failing.
+    Notice(String),
+    /// Whether a server that exits now is replaced before the load, so that its exit says nothing about the run.
+    Tentative(bool),
+}
+
+/// How a run deploys its cluster.
+pub struct DeployOptions {
+    /// Whether to ignore `keep`.
+    pub fresh: bool,
+    /// The file for the output of the setup and the barrier.
+    pub log: Option<PathBuf>,
+    /// Receives the events of the deployment.
+    pub report: Box<dyn Fn(DeployEvent) + Send + Sync>,
+}
+
+impl Cluster {
+    /// Starts and sets up a new cluster. Waits until the servers respond and, if the system elects one,
+    /// have a primary.
+    ///
+    /// # Errors
+    /// Returns the first failure. For a server that does not start, it includes the end of the log.
+    pub async fn deploy(&self) -> Result<(), ClusterError> {
+        self.deploy_with(&DeployOptions { fresh: true, log: None, report: Box::new(drop) }).await
+    }
+
+    /// Like [`deploy`](Self::deploy), but can use a kept cluster.
+    #[doc(hidden)]
+    pub async fn deploy_with(&self, options: &DeployOptions) -> Result<(), ClusterError> {
+        match self.target.formation() {
+            Some(formation) => match formation.keep(&self.addresses, &self.options).map_err(apart)? {
+                Some(keep) if !options.fresh => self.deploy_kept(formation, &keep, options).await?,
+                _ => self.create(formation, options).await?,
+            },
+            None => self.while_running(self.await_service(), options).await?,
+        }
+        // The initial start does not count as a recovery.
+        self.starts().clear();
+        Ok(())
+    }
+
+    /// Forms a cluster from nodes without data.
+    pub(super) async fn create(
+        &self,
+        formation: &dyn Formation,
+        options: &DeployOptions,
+    ) -> Result<(), ClusterError> {
+        formation.set_bootstrap(true);
+        let created = async {
+            self.start_all(formation, formation.order()).await?;
+            formation.set_up(&self.addresses, options.log.as_deref()).await.map_err(apart)?;
+            self.complete(formation, options).await
+        };
+        self.while_running(created, options).await?;
+        formation.set_bootstrap(false);
+        Ok(())
+    }
+
+    /// Starts nodes that have the data of a formed cluster. One alone may wait for a quorum.
+    pub(super) async fn resume(
+        &self,
+        formation: &dyn Formation,
+        options: &DeployOptions,
+    ) -> Result<(), ClusterError> {
+        formation.set_bootstrap(false);
+        let resumed = async {
+            self.start_all(formation, StartOrder::Together).await?;
+            self.complete(formation, options).await
+        };
+        self.while_running(resumed, options).await
+    }
+
+    async fn start_all(&self, formation: &dyn Formation, order: StartOrder) -> Result<(), StartError> {
+        for group in order.groups(&self.names) {
+            try_join_all(group.iter().map(|name| self.start_until(name, Readiness::Up(formation)))).await?;
+        }
+        Ok(())
+    }
+
+    async fn complete(&self, formation: &dyn Formation, options: &DeployOptions) -> Result<(), ClusterError> {
+        formation.await_barrier(&self.addresses, options.log.as_deref()).await.map_err(apart)?;
+        try_join_all(self.nodes.iter().map(|handle| self.await_ready(handle, Readiness::Serving, true)))
+            .await?;
+        self.await_primary().await
+    }
+
+    async fn await_service(&self) -> Result<(), ClusterError> {
+        // Stop at the first error, because the other servers could wait a long time for the failed one.
+        try_join_all(self.names.iter().map(|name| self.start(name))).await?;
+        self.target.assemble(&self.addresses, &self.options).await.map_err(apart)?;
+        self.await_primary().await
+    }
+
+    async fn await_primary(&self) -> Result<(), ClusterError> {
+        let deadline = Instant::now() + PRIMARY_LIMIT;
+        while self.target.elects_primary() {
+            let statuses = self.statuses().await;
+            if statuses.iter().any(|(_, status)| status.as_ref().is_ok_and(|s| s.primary)) {
+                break;
+            }
+            if Instant::now() >= deadline {
+                let states = statuses.iter().map(|(name, status)| match status {
+                    Ok(status) => format!("{name} {}", json!(status)),
+                    Err(reason) => format!("{name} {reason}"),
+                });
+                let advice =
+                    self.target.formation().map(|_| "a `barrier` in [cluster] can wait longer".to_owned());
+                return Err(ClusterError::NoPrimary {
+                    states: states.chain(advice).collect::<Vec<_>>().join("; "),
+                });
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Awaits `work`, but fails as soon as a server exits.
+    async fn while_running(
+        &self,
+        work: impl Future<Output = Result<(), ClusterError>>,
+        options: &DeployOptions,
+    ) -> Result<(), ClusterError> {
+        self.starts().clear();
+        let watch = async {
+            loop {
+                sleep(EXIT_INTERVAL).await;
+                self.check_running().await?;
+                for line in self.target.formation().into_iter().flat_map(Formation::take_notices) {
+                    (options.report)(DeployEvent::Notice(line));
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            done = work => done,
+            exited = watch => exited,
+        }
+    }
+
+    /// Fails if a server has exited since this attempt started it.
+    pub(super) async fn check_running(&self) -> Result<(), ClusterError> {
+        for name in self.just_started(Duration::MAX) {
+            let handle = self.handle(&name)?;
+            let state = handle.server_state().await?;
+            if let Some(status) = state.end.filter(|_| !state.ended_by_us) {
+                return Err(StartError::Server(handle.died_at_start(&status).await).into());
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn apart(reason: String) -> ClusterError {
+    ClusterError::Apart { reason }
+}

@@ -1,0 +1,40 @@
+//! Nodes: the machines, real or sandboxed, that servers run on.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`node`] | the tasks that a node performs on any backend |
+//! | [`links`] | the interface for changing the network between nodes |
+//! | [`local`] | a node on this machine |
+//! | [`cluster`] | all nodes of a run, with the system that runs on them |
+//! | `kept` | copies of new clusters, for later runs |
+//! | [`process`] | starts, signals and inspects a server process |
+//! | `host_names`, `user`, `log_relay` | the host name, the user and the log lines of a process |
+//! | `process_tree` | finds all processes of a server |
+//! | `proc_scan` | reads processes from `/proc` |
+//! | `throttle`, `limits` | restrict a server's running time, memory and open files |
+//! | `clocks` | skews the wall clock of all processes of a server |
+//! | `disk` | the simulated disk under a node's data |
+
+mod clocks;
+pub mod cluster;
+mod disk;
+#[cfg(test)]
+pub(crate) mod fake;
+pub mod host_names;
+pub mod kept;
+mod limits;
+pub mod links;
+pub mod local;
+mod log_relay;
+pub mod node;
+pub mod proc_scan;
+pub mod process;
+pub mod process_tree;
+mod throttle;
+mod user;
+
+pub use cluster::{Cluster, ClusterError};
+pub use disk::DiskOptions;
+pub use local::{LocalNode, LocalNodeConfig, OnCrash};
+pub use node::{Answer, Incoming, Limits, Node, NodeError, NodeLoss, ServerState, Task};
+pub use process::{ProcessError, UnexpectedExit};

@@ -1,0 +1,144 @@
+//! Prints to standard output and standard error.
+//!
+//! Use these functions instead of `println!`, which panics if a reader such as `head` closes the pipe. A
+//! closed pipe must neither abort a run nor change its exit code.
+
+use std::fmt::Display;
+use std::io::{ErrorKind, IsTerminal, Write};
+use std::os::fd::AsRawFd;
+
+use results::text::visible_lines;
+
+use crate::exit::Exit;
+
+/// The largest width to which lists and tables are wrapped.
+const COLUMNS: usize = 80;
+
+/// Prints a line to standard output.
+pub fn out(line: impl Display) {
+    match writeln!(std::io::stdout(), "{line}") {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
+            err(format_args!("error: cannot write to standard output: {error}"));
+        }
+        _ => {}
+    }
+}
+
+/// Prints a line to standard error.
+pub fn err(line: impl Display) {
+    let _ = writeln!(std::io::stderr(), "{line}");
+}
+
+/// Prints a message to standard error. A terminal gets it wrapped, and a log gets whole lines to search.
+pub fn note(message: &str) {
+    err(fitted(message));
+}
+
+/// Wraps a message if standard error is a terminal. Paths and commands in backticks stay in one piece.
+pub(crate) fn fitted(message: &str) -> String {
+    if !std::io::stderr().is_terminal() {
+        return message.to_owned();
+    }
+    let width = width(&std::io::stderr());
+    let lines = message.lines().map(|line| {
+        let mut is_code = false;
+        let pieces = line.split(|c| {
+            is_code ^= c == '`';
+            c == ' ' && !is_code
+        });
+        results::text::fill(pieces, " ", width.saturating_sub(2)).join("\n  ")
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Returns whether `stream` is a terminal that understands escape sequences.
+pub fn has_escapes(stream: &impl IsTerminal) -> bool {
+    stream.is_terminal() && std::env::var("TERM").is_ok_and(|term| !["", "dumb"].contains(&term.as_str()))
+}
+
+/// Returns whether to use colors on `stream`.
+pub fn has_color(stream: &impl IsTerminal) -> bool {
+    has_escapes(stream) && std::env::var_os("NO_COLOR").is_none()
+}
+
+/// Formats a remaining time, such as `4 min 10 s`.
+pub fn rough_time(seconds: u64) -> String {
+    match seconds {
+        0..60 => format!("{seconds} s"),
+        60..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
+        _ => format!("{} h {} min", seconds / 3600, seconds / 60 % 60),
+    }
+}
+
+/// Returns the width for a summary on `stream`: `COLUMNS`, else the terminal's width, else a default.
+pub fn width(stream: &impl AsRawFd) -> usize {
+    let mut size = libc::winsize { ws_row: 0, ws_col: 0, ws_xpixel: 0, ws_ypixel: 0 };
+    // SAFETY: TIOCGWINSZ writes one `winsize` through the pointer, or fails and writes nothing.
+    unsafe { libc::ioctl(stream.as_raw_fd(), libc::TIOCGWINSZ, &raw mut size) };
+    let requested = std::env::var("COLUMNS").ok().and_then(|text| text.parse::<usize>().ok());
+    let mut widths = requested.into_iter().chain([usize::from(size.ws_col)]);
+    widths.find(|width| *width > 0).unwrap_or(results::summary::WIDTH)
+}
+
+/// Returns `prefix` followed by `text`, wrapped at spaces. Continuation lines are indented by `indent`,
+/// and every line ends with a newline.
+pub fn wrap(prefix: &str, indent: usize, text: &str) -> String {
+    wrap_with(prefix, indent, text, "")
+}
+
+/// Like [`wrap`], but ends broken lines with a backslash so that a shell command can be pasted.
+pub fn wrap_command(prefix: &str, indent: usize, command: &str) -> String {
+    wrap_with(prefix, indent, command, " \\")
+}
+
+/// Like [`wrap`], without the last newline.
+pub fn wrapped(prefix: &str, indent: usize, text: &str) -> String {
+    wrap(prefix, indent, text).trim_end().to_owned()
+}
+
+/// Like [`wrap_command`], without the last newline.
+pub fn wrapped_command(prefix: &str, indent: usize, command: &str) -> String {
+    wrap_command(prefix, indent, command).trim_end().to_owned()
+}
+
+fn wrap_with(prefix: &str, indent: usize, text: &str, line_end: &str) -> String {
+    let mut words = text.split_whitespace();
+    let mut line = format!("{prefix}{}", words.next().unwrap_or_default());
+    let width = width(&std::io::stdout()).min(COLUMNS);
+    let mut wrapped = String::new();
+    for word in words {
+        if line.chars().count() + 1 + word.chars().count() + line_end.len() <= width {
+            line.push(' ');
+        } else {
+            wrapped.extend([&line, line_end, "\n"]);
+            line = " ".repeat(indent);
+        }
+        line.push_str(word);
+    }
+    wrapped + &line + "\n"
+}
+
+/// Prints `error: …` to standard error and returns `exit`.
+pub fn print_error(exit: Exit, error: &dyn std::fmt::Display) -> Exit {
+    // The message may quote a server log, so escape control characters.
+    note(&format!("error: {}", visible_lines(&error.to_string())));
+    exit
+}
+
+/// Prints a JSON document on standard output.
+pub fn print_json(value: &impl serde::Serialize) -> Exit {
+    match serde_json::to_string_pretty(value) {
+        Ok(text) => {
+            out(text);
+            Exit::Valid
+        }
+        Err(error) => print_error(Exit::HarnessFailure, &format_args!("cannot write JSON: {error}")),
+    }
+}
+
+/// Formats `path` relative to the working directory if it is inside that directory.
+pub fn display_path(path: &std::path::Path) -> String {
+    let here = std::env::current_dir().ok();
+    let relative = here.as_deref().and_then(|here| path.strip_prefix(here).ok());
+    relative.unwrap_or(path).display().to_string()
+}

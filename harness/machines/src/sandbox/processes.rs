@@ -1,0 +1,164 @@
+//! The three processes of the sandbox: stub, init, controller.
+
+use std::os::fd::OwnedFd;
+
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::signal::{SigHandler, SigSet, SigmaskHow, Signal, kill, raise, signal, sigprocmask};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::{Pid, setpgid};
+
+use super::SandboxError;
+use crate::output;
+
+/// Exit code of a harness failure.
+const HARNESS_FAILURE: i32 = 255;
+/// Exit code of a run that was interrupted.
+const INTERRUPTED: i32 = 130;
+
+/// The signals that are passed from the stub to the controller.
+const RELAYED: [Signal; 8] = [
+    Signal::SIGHUP,
+    Signal::SIGINT,
+    Signal::SIGQUIT,
+    Signal::SIGTERM,
+    Signal::SIGUSR1,
+    Signal::SIGUSR2,
+    Signal::SIGTSTP,
+    Signal::SIGCONT,
+];
+
+/// Blocks the relayed signals so that the stub and init can wait for them. Returns the previous mask.
+///
+/// This happens before the first fork, so that no signal is lost. It is also required for process 1,
+/// because the kernel discards its signals unless they are handled or blocked.
+pub(super) fn block_relayed_signals() -> Result<SigSet, SandboxError> {
+    // An ignored SIGCHLD is inherited and would discard the exit codes of children.
+    //
+    // SAFETY: the default action installs no handler.
+    unsafe { signal(Signal::SIGCHLD, SigHandler::SigDfl) }.map_err(SandboxError::system("reset SIGCHLD"))?;
+    let mut before = SigSet::empty();
+    sigprocmask(SigmaskHow::SIG_BLOCK, Some(&waited_for()), Some(&mut before))
+        .map_err(SandboxError::system("block signals"))?;
+    Ok(before)
+}
+
+fn waited_for() -> SigSet {
+    RELAYED.into_iter().chain([Signal::SIGCHLD]).collect()
+}
+
+/// Relays signals to init and exits with the controller's code.
+///
+/// `lifeline` closes when this process exits, which init can detect.
+pub(super) fn run_stub(init: Pid, lifeline: OwnedFd) -> ! {
+    name_process(c"stormglass-stub");
+    loop {
+        match waited_for().wait() {
+            Ok(Signal::SIGCHLD) => {
+                let status = waitpid(init, Some(WaitPidFlag::WNOHANG));
+                if let Some(code) = exit_code(status, "the sandbox's init") {
+                    drop(lifeline);
+                    exit_now(code);
+                }
+            }
+            Ok(Signal::SIGTSTP) => {
+                let _ = kill(init, Signal::SIGTSTP);
+                let _ = raise(Signal::SIGSTOP);
+            }
+            Ok(relayed) => {
+                // If init has already exited, SIGCHLD follows.
+                let _ = kill(init, relayed);
+            }
+            Err(_) => {}
+        }
+    }
+}
+
+/// Makes the calling process die with the stub, and moves it to a background process group.
+pub(super) fn become_init(watch: OwnedFd) -> Result<(), SandboxError> {
+    nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).map_err(SandboxError::system("tie init to the stub"))?;
+    // If the stub died before the call above, no signal comes. `getppid` cannot detect this, because it
+    // always returns 0 in a new namespace.
+    let mut ends = [PollFd::new(std::os::fd::AsFd::as_fd(&watch), PollFlags::POLLIN)];
+    if poll(&mut ends, PollTimeout::ZERO).map_err(SandboxError::system("watch the stub"))? > 0 {
+        exit_now(HARNESS_FAILURE);
+    }
+    setpgid(Pid::from_raw(0), Pid::from_raw(0)).map_err(SandboxError::system("create a process group"))
+}
+
+/// Runs as process 1: relays signals, reaps orphans, and exits with the controller.
+pub(super) fn run_init(controller: Pid) -> ! {
+    name_process(c"stormglass-init");
+    loop {
+        match waited_for().wait() {
+            Ok(Signal::SIGCHLD) => reap(controller),
+            // SIGTSTP itself could be ignored, and then only the stub would stop.
+            Ok(Signal::SIGTSTP) => {
+                let _ = kill(controller, Signal::SIGSTOP);
+            }
+            Ok(relayed) => {
+                let _ = kill(controller, relayed);
+            }
+            Err(_) => {}
+        }
+    }
+}
+
+/// Reaps all exited children. If the controller is among them, exits with its code.
+fn reap(controller: Pid) {
+    loop {
+        let status = waitpid(None, Some(WaitPidFlag::WNOHANG));
+        match status.map(|status| status.pid()) {
+            Ok(Some(pid)) if pid != controller => {}
+            Ok(None) => return,
+            _ => match exit_code(status, "the controller") {
+                Some(code) => exit_now(code),
+                None => return,
+            },
+        }
+    }
+}
+
+/// Makes the calling process die with init, and lets it write to the terminal.
+pub(super) fn become_controller() -> Result<(), SandboxError> {
+    nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)
+        .map_err(SandboxError::system("tie the controller to init"))?;
+    for stop in [Signal::SIGTTIN, Signal::SIGTTOU] {
+        // In a background group, these signals would stop the whole run on a terminal read or write.
+        //
+        // SAFETY: ignoring a signal installs no handler.
+        unsafe { signal(stop, SigHandler::SigIgn) }.map_err(SandboxError::system("ignore terminal stops"))?;
+    }
+    Ok(())
+}
+
+/// Returns the exit code to use if `status` shows that `process` has exited.
+fn exit_code(status: nix::Result<WaitStatus>, process: &str) -> Option<i32> {
+    match status {
+        Ok(WaitStatus::Exited(_, code)) => Some(code),
+        Ok(WaitStatus::Signaled(_, Signal::SIGINT, _)) => Some(INTERRUPTED),
+        Ok(WaitStatus::Signaled(_, signal, _)) => {
+            output::err(format_args!(
+                "{process} was killed by signal {} ({signal}); all its processes have been stopped, and \
+                 the data recorded so far is kept",
+                signal as i32
+            ));
+            Some(HARNESS_FAILURE)
+        }
+        Err(nix::Error::ECHILD) => {
+            output::err(format_args!("{process} ended without an exit code; treat the run as failed"));
+            Some(HARNESS_FAILURE)
+        }
+        _ => None,
+    }
+}
+
+/// Sets the name that `ps` shows for this process.
+pub(crate) fn name_process(name: &std::ffi::CStr) {
+    let _ = nix::sys::prctl::set_name(name);
+}
+
+/// Exits without running the exit handlers or flushing the buffers inherited through fork.
+pub fn exit_now(code: i32) -> ! {
+    // SAFETY: `_exit` has no preconditions.
+    unsafe { libc::_exit(code) }
+}

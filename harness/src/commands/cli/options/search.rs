@@ -1,0 +1,149 @@
+//! The arguments of `explore`, `shrink` and `confirm`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{ArgMatches, Args, FromArgMatches};
+
+use crate::engine::flags::RunOptions;
+use crate::engine::flags::{RunArgs, duration};
+
+const MAX_JOBS: i64 = 1024;
+/// The flags of `run` that mean nothing in an exploration, besides those under the heading `SSH`.
+const NOT_FOR_EXPLORE: &[&str] = &[
+    "endpoint",
+    "backend",
+    "image",
+    "mtu",
+    "pcap",
+    "client",
+    "fresh",
+    "no_proxy",
+    "fault_file",
+    "metrics_file",
+    "junit",
+    "verbose",
+    "keep_going",
+];
+
+/// Simulate a run with many seeds, and keep the first failure of each kind
+#[derive(Debug, Clone, Args)]
+#[non_exhaustive]
+#[command(after_help = "Examples:
+  stormglass explore raft-kv --seeds 10000
+  stormglass explore raft-kv --bug raft.minority-commits -f partition --first
+  stormglass explore quorum-kv --faults all --budget 10m --guided
+  stormglass explore raft-kv --replay 4711")]
+pub struct ExploreArgs {
+    /// Number of seeds to run [default: 1000, or no limit with --budget]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub seeds: Option<u64>,
+    /// Start no more seeds after this time, such as `10m`
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub budget: Option<Duration>,
+    /// Number of threads [default: one per core]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=MAX_JOBS))]
+    pub jobs: Option<u16>,
+    /// Stop at the first failing seed, or with a list, at the first that has one of these anomalies
+    #[arg(long, value_name = "ANOMALIES", num_args = 0..=1, require_equals = true, value_delimiter = ',')]
+    pub first: Option<Vec<String>>,
+    /// Vary the schedules that reached new states, instead of drawing each one afresh
+    #[arg(long)]
+    pub guided: bool,
+    /// Run every seed twice and compare the traces [default: one seed in 100]
+    #[arg(long)]
+    pub twice: bool,
+    /// Run only this seed, and store it with its report
+    #[arg(long, value_name = "SEED", conflicts_with_all = ["seeds", "budget", "first", "guided", "twice", "seed"])]
+    pub replay: Option<u64>,
+    /// The run to simulate.
+    #[command(flatten)]
+    pub run: RunArgs,
+    /// Its additional flags.
+    #[command(flatten)]
+    pub options: RunOptions,
+}
+
+impl ExploreArgs {
+    pub(in crate::commands::cli) fn command(name: &'static str) -> clap::Command {
+        // Clap would replace the description with that of a flattened struct.
+        let command = Self::augment_args(clap::Command::new(name))
+            .about("Simulate a run with many seeds, and keep the first failure of each kind")
+            .long_about(None);
+        command.mut_args(|arg| match arg.get_id().as_str() {
+            "time_limit" => arg.default_value("10s"),
+            "rate" => arg.default_value("100"),
+            "seed" => arg.help("First seed [default: 1]").long_help(None),
+            id if NOT_FOR_EXPLORE.contains(&id) || arg.get_help_heading() == Some("SSH") => arg.hide(true),
+            _ => arg,
+        })
+    }
+
+    pub(in crate::commands::cli) fn of(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let mut args = Self::from_arg_matches(matches)?;
+        args.options.complete(matches);
+        if args.run.backend.is_some() && !args.options.is_simulated || !args.run.endpoint.is_empty() {
+            let message =
+                "`explore` only simulates; to run many seeds on real nodes, use `stormglass suite`\n";
+            return Err(clap::Error::raw(clap::error::ErrorKind::ArgumentConflict, message));
+        }
+        args.options.is_simulated = true;
+        Ok(args)
+    }
+}
+
+/// Reduce a failed run to the smallest one that shows the same anomaly
+#[derive(Debug, Clone, Args)]
+#[non_exhaustive]
+#[command(after_help = "Examples:
+  stormglass shrink runs/latest
+  stormglass shrink runs/latest --budget 30m --jobs 4 --out cases/stale-read")]
+pub struct ShrinkArgs {
+    /// The directory of a run with a violation. Its command runs again, many times
+    #[arg(default_value = "runs/latest")]
+    pub run: PathBuf,
+    /// The anomaly to keep [default: the one in the run's summary]
+    #[arg(long, value_name = "NAME")]
+    pub anomaly: Option<String>,
+    /// Time to spend [default: 8s for a simulated run, 10m for a real one]
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub budget: Option<Duration>,
+    /// Number of runs at once [default: one per core, or 1 on SSH hosts]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=MAX_JOBS))]
+    pub jobs: Option<u16>,
+    /// Directory for the case, its schedule and its run [default: `shrunk` in the run's directory]
+    #[arg(short, long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+    /// Print the result as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Run a shrunk case after a fix, until luck no longer explains the clean runs
+#[derive(Debug, Clone, Args)]
+#[non_exhaustive]
+#[command(after_help = "Examples:
+  stormglass confirm runs/latest/shrunk
+  stormglass confirm cases/stale-read/case.toml --confidence 99.9")]
+pub struct ConfirmArgs {
+    /// The `case.toml` that `stormglass shrink` wrote, or its directory
+    pub case: PathBuf,
+    /// How sure the answer must be, in percent
+    #[arg(long, value_name = "PERCENT", default_value_t = 99.0, value_parser = percent)]
+    pub confidence: f64,
+    /// Run without the case's seeded bugs, in place of a fix
+    #[arg(long)]
+    pub without_bugs: bool,
+    /// Number of runs at once [default: one per core, or 1 on SSH hosts]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=MAX_JOBS))]
+    pub jobs: Option<u16>,
+    /// Directory in which to store a run that still fails
+    #[arg(long, default_value = "runs", value_name = "DIR")]
+    pub out: PathBuf,
+}
+
+fn percent(text: &str) -> Result<f64, String> {
+    let number =
+        text.trim_end_matches('%').trim().parse().ok().filter(|number| (50.0..100.0).contains(number));
+    number.ok_or_else(|| "expected a percentage from 50 to below 100, such as 99.9".to_owned())
+}

@@ -1,0 +1,44 @@
+//! The arguments of `stormglass try`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::engine::flags::duration;
+
+/// Ask each operation once, and test how the client reports errors
+#[derive(Debug, Clone, Args)]
+#[command(after_help = "Exit codes: 0 passed, 1 the client has an error, 2 it could not be tested")]
+#[non_exhaustive]
+pub struct TryArgs {
+    /// System to start: a built-in target or the path of a target file
+    pub target: String,
+    /// Workload to try (repeatable) [default: all of the target; with --client, its first]
+    #[arg(short, long, value_name = "NAME")]
+    pub workload: Vec<String>,
+    /// Try this program in place of the target's client, such as 'python3 lock.py'
+    #[arg(long, value_name = "COMMAND")]
+    pub client: Option<String>,
+    /// Number of nodes [default: 3, or the nearest number that the target supports]
+    #[arg(short, long, value_name = "N")]
+    pub nodes: Option<usize>,
+    /// Set up a new cluster, even if the target keeps one
+    #[arg(long)]
+    pub fresh: bool,
+    /// Set a target or workload option (repeatable)
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub opt: Vec<String>,
+    /// Timeout for one operation
+    #[arg(long, default_value = "2s", value_parser = duration, value_name = "TIME")]
+    pub op_timeout: Duration,
+    /// Time allowed for the system and the client to recover from a fault
+    #[arg(long, default_value = "20s", value_parser = duration, value_name = "TIME")]
+    pub recovery_limit: Duration,
+    /// Directory in which to keep the logs if the client does not pass
+    #[arg(long, default_value = "runs", value_name = "DIR")]
+    pub out: PathBuf,
+    /// Print the result as JSON to stdout, and all other output to stderr
+    #[arg(long)]
+    pub json: bool,
+}

@@ -1,0 +1,246 @@
+//! The modules that releases have at the root of this crate, in terms of the layers.
+//!
+//! A module lists its items if it has former names, or if it exports more for other crates of the workspace.
+
+pub use machines::host_info;
+pub use {clock, disk, network as net};
+
+pub use crate::drivers::serve;
+pub use crate::engine::{check, doctor, memory};
+
+/// Command-line parsing and help.
+pub mod cli {
+    pub use crate::commands::cli::{CommandLine, Invocation, args, options};
+    #[doc(hidden)]
+    pub use crate::compat::commands::cli::*;
+}
+
+/// "Did you mean" suggestions for misspelled names.
+pub mod nearest {
+    pub use workloads::nearest::did_you_mean;
+}
+
+/// The agent, which runs a node on an SSH host or in a container.
+pub mod agent {
+    pub use machines::agent::{
+        AgentError, AgentNode, AgentOptions, Fetched, Hello, HomeError, HostClockPermit, HostClockUse,
+        PROBE_PORT, Pipe, clean, node, restore_clock, run,
+    };
+
+    #[doc(hidden)]
+    pub use crate::compat::agent::functions::*;
+}
+
+/// Backends, which provide the nodes of a run and the links between them.
+pub mod backend {
+    pub use machines::backend::{
+        AgentHost, AgentLinks, Environment, LinkCheck, LinkConditions, LinkError, Links, Teardown,
+        TeardownError, local,
+    };
+
+    pub use crate::compat::backend::{Backend, BackendKind, PreparedBackend};
+    #[doc(hidden)]
+    pub use crate::compat::faults::backend::*;
+
+    /// Links between hosts that each run an agent.
+    pub mod agent_links {
+        pub use machines::backend::agent_links::{AgentHost, AgentLinks};
+
+        #[doc(hidden)]
+        pub use crate::compat::faults::agent_links::*;
+    }
+
+    /// Fetches files from agents and shuts the agents down at the end of a run.
+    pub mod agents {
+        pub use machines::backend::agents::{AgentHandle, Agents};
+
+        #[doc(hidden)]
+        pub use crate::compat::faults::agents::*;
+    }
+
+    /// Selects and prepares a backend.
+    pub mod config {
+        pub use crate::compat::backend::{Backend, BackendKind, PreparedBackend};
+        #[doc(hidden)]
+        pub use crate::compat::faults::config::*;
+    }
+
+    /// The Docker backend: one container per node, in a separate network for each run.
+    pub mod docker {
+        pub use machines::backend::docker::{CleanupProcess, DockerError, Options, create};
+
+        #[doc(hidden)]
+        pub use crate::compat::faults::docker::*;
+
+        /// Finds the resources of runs on the engine by their labels and removes them.
+        pub mod leftovers {
+            pub use machines::backend::docker::leftovers::{
+                RunResources, find, images, remove, remove_image,
+            };
+
+            #[doc(hidden)]
+            pub use crate::compat::faults::leftovers::*;
+        }
+
+        /// The labels that identify the run and the controller of a container or network.
+        pub mod owner {
+            pub use machines::backend::docker::owner::{ControllerState, Owner};
+
+            #[doc(hidden)]
+            pub use crate::compat::faults::owner::*;
+        }
+    }
+
+    /// The backend for existing servers.
+    pub mod endpoints {
+        pub use machines::backend::endpoints::{FAULTS_UNSUPPORTED, create};
+
+        #[doc(hidden)]
+        pub use crate::compat::faults::endpoints::*;
+    }
+
+    /// The SSH backend: Stormglass logs in to each host, installs itself and runs there as an agent.
+    pub mod ssh {
+        pub use machines::backend::ssh::{
+            HostError, SshError, SshHost, SshNode, SshOptions, create, error, examine, host,
+        };
+    }
+}
+
+/// Nodes: the machines, real or sandboxed, that servers run on.
+pub mod nodes {
+    pub use machines::nodes::{
+        Answer, Cluster, ClusterError, DiskOptions, Incoming, Limits, LocalNode, LocalNodeConfig, Node,
+        NodeError, NodeLoss, OnCrash, ProcessError, ServerState, Task, UnexpectedExit,
+    };
+
+    #[doc(hidden)]
+    pub use crate::compat::faults::nodes::*;
+
+    /// The cluster: the nodes of a run, and the system that runs on them.
+    pub mod cluster {
+        pub use machines::nodes::cluster::{Cluster, ClusterError, NodeHandle, StartError, futures_all};
+
+        #[doc(hidden)]
+        pub use crate::compat::faults::cluster::*;
+    }
+
+    /// The interface through which the nemesis changes the network on any backend.
+    pub mod links {
+        pub use machines::nodes::links::{LinkCheck, LinkConditions, LinkError, Links};
+
+        #[doc(hidden)]
+        pub use crate::compat::faults::links::*;
+    }
+
+    /// A node on this machine: a directory, a network namespace and its processes.
+    pub mod local {
+        pub use machines::nodes::local::{DATA, LOG, LocalNode, LocalNodeConfig, OnCrash};
+
+        #[doc(hidden)]
+        pub use crate::compat::faults::local::*;
+    }
+
+    /// The `Node` trait and the tasks that a node performs.
+    pub mod node {
+        pub use machines::nodes::node::{
+            Answer, Incoming, LaunchTask, Limits, Node, NodeError, NodeLoss, ProcessAction, ServerState, Task,
+        };
+
+        #[doc(hidden)]
+        pub use crate::compat::faults::node::*;
+    }
+
+    /// Starts, monitors, kills and pauses the server process of a local node.
+    pub mod process {
+        pub use machines::nodes::process::{ProcessError, ServerProcess, UnexpectedExit, log_tail};
+
+        #[doc(hidden)]
+        pub use crate::compat::faults::process::*;
+    }
+}
+
+/// The sandbox of a local run: namespaces that the kernel removes when the run ends.
+pub mod sandbox {
+    pub use machines::sandbox::{Options, Privilege, Sandbox, SandboxError, enter};
+}
+
+/// Signal handling.
+pub mod interrupt {
+    pub use machines::interrupt::{Interrupt, Interrupted};
+}
+
+/// Prints to standard output and standard error.
+pub mod output {
+    pub use machines::output::{err, out};
+}
+
+/// Exit codes.
+pub mod exit {
+    pub use machines::exit::Exit;
+}
+
+/// Validates the arguments of `run` and turns them into a plan.
+pub mod plan {
+    pub use crate::compat::plan::Plan;
+    pub use crate::engine::flags::shell::shell_words;
+    pub use crate::engine::lookup::{PlanError, target_by_name, workload_by_name};
+    pub use crate::engine::plan::FORMAT;
+    pub use crate::engine::secrets::{message_without_secrets, without_secrets};
+}
+
+/// The phases of a run: deploy, set-up, load under faults, heal, recovery, final reads and teardown.
+pub mod run {
+    #[doc(hidden)]
+    pub use crate::compat::commands::run::*;
+    pub use crate::compat::plan::execute;
+    pub use crate::engine::run::{
+        ExecuteError, Progress, Verbosity, cpu_usage, load, monitor, opener, recovery,
+    };
+
+    /// Executes the phases of a run, from deployment to teardown.
+    pub mod execute {
+        pub use crate::compat::plan::execute;
+        pub use crate::engine::run::execute::{ExecuteError, crash_recorder};
+    }
+
+    /// The progress display of a run.
+    pub mod progress {
+        #[doc(hidden)]
+        pub use crate::compat::commands::progress::*;
+        pub use crate::engine::run::progress::{Progress, Verbosity};
+    }
+}
+
+/// Executes the runs in a suite file and compares their results with the expected ones.
+pub mod suite {
+    #[doc(hidden)]
+    pub use crate::compat::commands::suite::*;
+    pub use crate::drivers::suite::{
+        Case, Keep, Runner, Suite, SuiteError, SuiteEvent, file, matrix, progress,
+    };
+
+    /// The order and the shards of a suite's runs.
+    pub mod order {
+        #[doc(hidden)]
+        pub use crate::compat::commands::order::*;
+        pub use crate::drivers::suite::order::{Job, by_case, by_priority, keep_shard};
+    }
+
+    /// Executes each run in a child process.
+    pub mod runner {
+        #[doc(hidden)]
+        pub use crate::compat::commands::suite::*;
+        pub use crate::drivers::suite::runner::{Keep, Runner, SuiteEvent, Watcher};
+    }
+
+    /// Stores complete and partial results.
+    pub mod stored {
+        #[doc(hidden)]
+        pub use crate::compat::commands::stored::*;
+        pub use crate::drivers::suite::reports::write_results as write;
+        pub use crate::drivers::suite::stored::{
+            Finished, FinishedRuns, StoredError, begin, finished, read, result_dir, resumable_runs, times,
+        };
+    }
+}

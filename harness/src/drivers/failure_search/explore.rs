@@ -1,0 +1,247 @@
+//! Simulates one command with many seeds, and keeps the first failure of each kind.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+use checkers::registry::anomaly_matches;
+use machines::interrupt::Interrupt;
+use results::compose::exit_code;
+use serde::Serialize;
+
+use super::guide::Guide;
+use super::pool::{self, Search};
+use super::sample::{Sample, simulate};
+use super::scenario::Scenario;
+
+/// One in this many seeds runs twice, and both runs must have the same trace.
+const REPEAT_ONE_IN: u64 = 100;
+/// A guided run depends on the results up to this many runs before it.
+const GUIDED_WINDOW: usize = 8;
+/// The new states of this many runs show how fast the search still finds any.
+pub(crate) const RECENT_SEEDS: usize = 1000;
+
+/// The failures that are no anomalies of a history.
+const NOT_RECOVERED: &str = "not-recovered";
+const NOT_JUDGED: &str = "not-judged";
+const CRASH: &str = "server-crash";
+const BROKEN_INVARIANT: &str = "broken-invariant";
+const HARNESS_FAILURE: &str = "harness-failure";
+const NOT_REPEATABLE: &str = "not-repeatable";
+
+/// Returns whether a run can fail under this name.
+pub(crate) fn is_failure(name: &str) -> bool {
+    [NOT_RECOVERED, NOT_JUDGED, CRASH, BROKEN_INVARIANT, HARNESS_FAILURE, NOT_REPEATABLE].contains(&name)
+        || checkers::registry::anomaly_summary(name).is_some()
+}
+
+pub(crate) struct Settings {
+    pub(crate) seeds: u64,
+    pub(crate) budget: Duration,
+    pub(crate) jobs: usize,
+    pub(crate) is_guided: bool,
+    /// The anomalies that end the exploration. An empty list means any violation.
+    pub(crate) stop_at: Option<Vec<String>>,
+    pub(crate) repeats_all: bool,
+}
+
+/// The results of an exploration so far.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Exploration {
+    pub(crate) seeds: u64,
+    pub(crate) valid: u64,
+    /// The runs without a failure whose coverage was insufficient, with the first one's reason.
+    pub(crate) unknown: u64,
+    pub(crate) first_unknown: Option<String>,
+    pub(crate) failed: u64,
+    pub(crate) seconds: f64,
+    pub(crate) simulated_seconds: f64,
+    pub(crate) states: usize,
+    /// The new states of the last [`RECENT_SEEDS`] seeds.
+    pub(crate) recent_states: usize,
+    pub(crate) repeated: u64,
+    pub(crate) failures: BTreeMap<String, Failure>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Failure {
+    pub(crate) count: u64,
+    pub(crate) exit_code: u8,
+    /// The first run with this failure, and its position among all runs.
+    pub(crate) seed: u64,
+    pub(crate) position: u64,
+    pub(crate) reason: String,
+    pub(crate) trace: String,
+    /// The directory of that run, once it is stored.
+    pub(crate) run: Option<String>,
+    #[serde(skip)]
+    pub(crate) scenario: Scenario,
+}
+
+impl Exploration {
+    /// Returns the worst exit code. A few seeds with too little coverage do not make the others unknown.
+    pub(crate) fn exit_code(&self) -> u8 {
+        let order =
+            [exit_code::HARNESS_FAILURE, exit_code::INVALID, exit_code::NOT_RECOVERED, exit_code::UNKNOWN];
+        let worst =
+            order.into_iter().find(|code| self.failures.values().any(|failure| failure.exit_code == *code));
+        worst.unwrap_or(if self.valid > self.unknown { exit_code::VALID } else { exit_code::UNKNOWN })
+    }
+}
+
+struct Explorer<'a> {
+    base: &'a Scenario,
+    settings: &'a Settings,
+    interrupt: &'a Interrupt,
+    on_progress: &'a mut dyn FnMut(&Exploration),
+    began: Instant,
+    issued: u64,
+    guide: Option<Guide>,
+    states: BTreeSet<u64>,
+    recent: VecDeque<usize>,
+    found: Exploration,
+}
+
+/// Explores the seeds from that of `base` upwards. `on_progress` is called after each.
+pub(crate) fn explore(
+    base: &Scenario,
+    settings: &Settings,
+    interrupt: &Interrupt,
+    on_progress: &mut dyn FnMut(&Exploration),
+) -> Exploration {
+    let guide = settings.is_guided.then(Guide::default);
+    let (began, (states, recent, found)) = (Instant::now(), Default::default());
+    let mut explorer =
+        Explorer { base, settings, interrupt, on_progress, began, issued: 0, guide, states, recent, found };
+    let window = if settings.is_guided { GUIDED_WINDOW } else { 8 * settings.jobs };
+    pool::run(&mut explorer, settings.jobs, window, |scenario: &Scenario| {
+        let repeats =
+            settings.repeats_all || scenario.seed().wrapping_sub(base.seed()).is_multiple_of(REPEAT_ONE_IN);
+        (simulate(scenario, interrupt), repeats.then(|| simulate(scenario, interrupt).trace.hash))
+    });
+    explorer.found
+}
+
+impl Search for Explorer<'_> {
+    type Job = Scenario;
+    /// The run, and the trace hash of its repetition.
+    type Result = (Sample, Option<u64>);
+
+    fn next(&mut self) -> Option<Scenario> {
+        if self.issued >= self.settings.seeds || self.began.elapsed() >= self.settings.budget {
+            return None;
+        }
+        let fresh = self.base.with_seed(self.base.seed().wrapping_add(self.issued));
+        self.issued += 1;
+        let varied = self.guide.as_ref().and_then(|guide| {
+            let plan = fresh.plan().ok()?;
+            guide.vary(&fresh, &plan.timeline().steps, plan.target.elects_primary())
+        });
+        Some(varied.unwrap_or(fresh))
+    }
+
+    fn take(&mut self, scenario: Scenario, (sample, again): Self::Result) -> ControlFlow<()> {
+        // The signal may have cut this run short.
+        if self.interrupt.is_raised() {
+            return ControlFlow::Break(());
+        }
+        self.note_states(&scenario, &sample);
+        let found = &mut self.found;
+        found.seeds += 1;
+        found.repeated += u64::from(again.is_some());
+        found.simulated_seconds += sample.duration.as_secs_f64();
+        found.seconds = self.began.elapsed().as_secs_f64();
+        let failures = failures(&sample, again, self.settings.stop_at.as_deref().unwrap_or_default());
+        let is_over = self.settings.stop_at.as_ref().is_some_and(|names| {
+            failures
+                .iter()
+                .any(|(name, ..)| names.is_empty() || names.iter().any(|it| anomaly_matches(it, name)))
+        });
+        match sample.exit_code {
+            _ if !failures.is_empty() => found.failed += 1,
+            exit_code::VALID => found.valid += 1,
+            _ => {
+                found.unknown += 1;
+                found
+                    .first_unknown
+                    .get_or_insert_with(|| format!("seed {}: {}", scenario.seed(), sample.reason));
+            }
+        }
+        for (name, exit_code, reason) in failures {
+            let (seed, position, trace) =
+                (scenario.seed(), found.seeds, format!("{:016x}", sample.trace.hash));
+            let first = || Failure {
+                count: 0,
+                exit_code,
+                seed,
+                position,
+                reason,
+                trace,
+                run: None,
+                scenario: scenario.clone(),
+            };
+            found.failures.entry(name.to_owned()).or_insert_with(first).count += 1;
+        }
+        (self.on_progress)(found);
+        if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+}
+
+impl Explorer<'_> {
+    fn note_states(&mut self, scenario: &Scenario, sample: &Sample) {
+        self.states.extend(&sample.trace.states);
+        let new = self.states.len() - std::mem::replace(&mut self.found.states, self.states.len());
+        self.recent.push_back(new);
+        self.found.recent_states += new;
+        if self.recent.len() > RECENT_SEEDS {
+            self.found.recent_states -= self.recent.pop_front().unwrap_or(0);
+        }
+        if let Some(guide) = self.guide.as_mut().filter(|_| new > 0)
+            && let Ok(plan) = scenario.plan()
+        {
+            guide.keep(plan.timeline().steps, new);
+        }
+    }
+}
+
+/// Returns the name, exit code and reason of each failure of a run. A further name of a violation is listed
+/// only if it is `wanted`.
+fn failures<'s>(sample: &'s Sample, again: Option<u64>, wanted: &[String]) -> Vec<(&'s str, u8, String)> {
+    let is_asked_for = |name: &&str| {
+        wanted.iter().any(|it| anomaly_matches(it, name))
+            && !sample
+                .reported
+                .iter()
+                .any(|(reported, _)| wanted.iter().any(|it| anomaly_matches(it, reported)))
+    };
+    let (mut all, code) = (Vec::new(), sample.exit_code);
+    match code {
+        exit_code::INVALID if sample.reported.is_empty() => {
+            all.push(("invalid", code, sample.reason.clone()))
+        }
+        exit_code::INVALID => {
+            all.extend(sample.reported.iter().map(|(name, reason)| (name.as_str(), code, reason.clone())));
+            let further = sample.anomalies.iter().map(String::as_str).find(is_asked_for);
+            all.extend(further.map(|name| (name, code, sample.reason.clone())));
+        }
+        exit_code::NOT_RECOVERED => all.push((NOT_RECOVERED, code, sample.reason.clone())),
+        _ if !sample.has_verdict() => {
+            all.push((HARNESS_FAILURE, exit_code::HARNESS_FAILURE, sample.reason.clone()))
+        }
+        _ if sample.crash.is_none() && !sample.is_judged => {
+            all.push((NOT_JUDGED, code, sample.reason.clone()))
+        }
+        _ => {}
+    }
+    all.extend(sample.crash.clone().map(|reason| (CRASH, exit_code::UNKNOWN, reason)));
+    // A verdict follows from the history alone, so what only the servers know is never `invalid`.
+    all.extend(
+        sample.trace.disagreement.clone().map(|reason| (BROKEN_INVARIANT, exit_code::UNKNOWN, reason)),
+    );
+    if again.is_some_and(|hash| hash != sample.trace.hash) {
+        let reason = "two runs of this seed differ; the server must not read a clock, draw its own random numbers \
+                      or iterate over a HashMap";
+        all.push((NOT_REPEATABLE, exit_code::HARNESS_FAILURE, reason.to_owned()));
+    }
+    all
+}

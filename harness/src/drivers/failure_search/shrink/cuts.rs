@@ -1,0 +1,308 @@
+//! The smaller scenarios that a shrinker tries. Each kind of cut lists its largest first.
+
+use std::time::Duration;
+
+use serde_json::{Value as Json, json};
+
+use crate::drivers::failure_search::sample::Violation;
+use crate::drivers::failure_search::scenario::Scenario;
+use crate::engine::flags::Concurrency;
+use crate::nemesis::Trigger;
+use crate::nemesis::any::AnyFault;
+use crate::nemesis::schedule::AnyStep;
+
+/// Shorter times are not cut further, in milliseconds.
+const MIN_TIME: u64 = 20;
+/// A fault that begins at most this long after an event may depend on it.
+const TRIGGER_WINDOW: u64 = 1000;
+/// How long before its event a triggered step begins to wait.
+const TRIGGER_LEAD: u64 = 500;
+/// The monitor sees an election up to 250 ms late.
+const MONITOR_LAG: u64 = 125;
+
+pub(super) struct Cut {
+    pub(super) name: String,
+    pub(super) scenario: Scenario,
+    /// Whether it removes about half of the run or more.
+    pub(super) is_large: bool,
+}
+
+type Cuts = fn(&Scenario, &Violation) -> Vec<Cut>;
+
+/// The cuts that make runs cheaper come first.
+pub(super) const CUTS: [Cuts; 10] = [
+    tail,
+    fewer_faults,
+    triggers,
+    lower_rate,
+    shorter_pauses,
+    fewer_nodes,
+    fewer_clients,
+    fewer_keys,
+    shorter_faults,
+    fewer_struck,
+];
+
+fn cut(name: impl Into<String>, scenario: Scenario, is_large: bool) -> Cut {
+    Cut { name: name.into(), scenario, is_large }
+}
+
+fn limit_ms(scenario: &Scenario) -> u64 {
+    scenario.args.time_limit.as_millis() as u64
+}
+
+fn end(step: &AnyStep) -> u64 {
+    step.at_ms + step.for_ms
+}
+
+/// Removes the time from `from` to `to`. Steps within it disappear, and later ones move up.
+fn without_time(scenario: &Scenario, from: u64, to: u64) -> Scenario {
+    let moved = |time: u64| time - (time.clamp(from, to) - from);
+    let step = |step: &AnyStep| AnyStep {
+        at_ms: moved(step.at_ms),
+        for_ms: moved(end(step)) - moved(step.at_ms),
+        ..step.clone()
+    };
+    let mut shorter =
+        scenario.with_steps(scenario.steps().iter().map(step).filter(|step| step.for_ms > 0).collect());
+    shorter.args.time_limit = Duration::from_millis(moved(limit_ms(scenario)).max(1));
+    shorter
+}
+
+/// Ends the load soon after the violation.
+fn tail(scenario: &Scenario, violation: &Violation) -> Vec<Cut> {
+    let (limit, at) = (limit_ms(scenario), violation.at_ms);
+    // A real run needs room for a later failure.
+    let ends =
+        if scenario.repeats_exactly() { [at + 1, at + 100] } else { [at + at / 4 + 500, 2 * at + 1000] };
+    let ends = ends.into_iter().filter(|end| end + MIN_TIME.max(limit / 10) < limit);
+    let mut cuts: Vec<_> = ends
+        .map(|end| cut("end at the violation", without_time(scenario, end, u64::MAX), end < limit / 2))
+        .collect();
+    let mut steps = scenario.steps().to_vec();
+    steps.retain(|step| violation.began_ms.iter().any(|(id, began)| *id == step.id && *began <= at));
+    if steps.len() < scenario.steps().len() {
+        cuts.insert(0, cut("only the faults before the violation", scenario.with_steps(steps), true));
+    }
+    cuts
+}
+
+/// Removes all faults, each class, halves, quarters and so on.
+fn fewer_faults(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+    let steps = scenario.steps();
+    let (mut cuts, mut size) = (Vec::new(), steps.len());
+    while size > 0 {
+        for first in (0..steps.len()).step_by(size) {
+            let last = (first + size).min(steps.len());
+            let fewer = scenario.with_steps([&steps[..first], &steps[last..]].concat());
+            // Their time goes too, unless other faults use it.
+            let from = steps[..first].iter().map(end).max().unwrap_or(0).max(steps[first].at_ms);
+            let to = steps.get(last).map_or(end(&steps[last - 1]), |next| next.at_ms).max(from);
+            if size < steps.len() && to > from {
+                cuts.push(cut("fewer faults", without_time(&fewer, from, to), 3 * size >= steps.len()));
+            }
+            if size == steps.len() || size == 1 || to == from {
+                cuts.push(cut("fewer faults", fewer, 3 * size >= steps.len()));
+            }
+        }
+        if size == steps.len() {
+            let classes: std::collections::BTreeSet<&str> =
+                steps.iter().map(|step| step.fault.class()).collect();
+            for class in classes.iter().filter(|_| classes.len() > 1) {
+                let others = steps.iter().filter(|step| step.fault.class() != *class).cloned();
+                cuts.push(cut(format!("no `{class}` faults"), scenario.with_steps(others.collect()), true));
+            }
+        }
+        size = if size == 1 { 0 } else { size.div_ceil(2) };
+    }
+    cuts
+}
+
+/// Ties a fault to the election or restart just before it. Between real runs, only that relation stays the same.
+fn triggers(scenario: &Scenario, violation: &Violation) -> Vec<Cut> {
+    let elections =
+        violation.elections_ms.iter().map(|at| (at.saturating_sub(MONITOR_LAG), Trigger::NewPrimary));
+    let events: Vec<_> =
+        elections.chain(violation.restarts_ms.iter().map(|at| (*at, Trigger::Recovery))).collect();
+    let tied = |(position, step): (usize, &AnyStep)| {
+        let (_, began) = violation.began_ms.iter().find(|(id, _)| *id == step.id)?;
+        let earlier = scenario.steps()[..position].last().filter(|_| step.after.is_none())?;
+        let is_cause =
+            |at: &u64| *at > earlier.at_ms && began.checked_sub(*at).is_some_and(|gap| gap <= TRIGGER_WINDOW);
+        let (at, trigger) = events.iter().filter(|(at, _)| is_cause(at)).max_by_key(|(at, _)| *at)?;
+        let (delay_ms, at_ms) =
+            (began - at, at.saturating_sub(TRIGGER_LEAD).max(earlier.at_ms + 1).min(step.at_ms));
+        let mut steps = scenario.steps().to_vec();
+        steps[position] = AnyStep {
+            at_ms,
+            for_ms: end(step) - at_ms,
+            after: Some(trigger.clone()),
+            delay_ms,
+            ..step.clone()
+        };
+        Some(cut(format!("a fault {delay_ms} ms after the {trigger}"), scenario.with_steps(steps), true))
+    };
+    let steps = scenario.steps().iter().enumerate();
+    steps.filter(|_| !scenario.repeats_exactly()).filter_map(tied).collect()
+}
+
+fn lower_rate(scenario: &Scenario, violation: &Violation) -> Vec<Cut> {
+    let measured = violation.operations as f64 * 1000.0 / violation.at_ms.max(1) as f64;
+    let rate = if scenario.args.rate > 0.0 { scenario.args.rate } else { measured };
+    let lower = |factor: f64| {
+        let mut slower = scenario.clone();
+        slower.args.rate = (rate * factor).floor();
+        (slower.args.rate >= 1.0).then(|| cut(format!("--rate {}", slower.args.rate), slower, factor < 0.5))
+    };
+    [0.1, 0.5, 0.75].into_iter().filter_map(lower).collect()
+}
+
+/// Shortens each time without a fault.
+fn shorter_pauses(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+    let (limit, mut quiet_from, mut pauses) = (limit_ms(scenario), 0, Vec::new());
+    for (start, end) in scenario.steps().iter().map(|step| (step.at_ms, end(step))).chain([(limit, limit)]) {
+        pauses.push((quiet_from, start));
+        quiet_from = quiet_from.max(end);
+    }
+    let shorter = |(from, to): (u64, u64)| {
+        let length = to.saturating_sub(from);
+        let kept = [length / 8, length / 2]
+            .into_iter()
+            .filter(move |kept| *kept >= MIN_TIME / 2 && length - kept >= limit / 20);
+        kept.map(move |kept| {
+            cut("a shorter pause", without_time(scenario, from + kept, to), length - kept > limit / 3)
+        })
+    };
+    pauses.into_iter().flat_map(shorter).collect()
+}
+
+fn shorter_faults(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+    let long = scenario.steps().iter().filter(|step| step.for_ms >= 2 * MIN_TIME);
+    let shorter = |step: &AnyStep| {
+        [2, 4].map(|part| {
+            cut("a shorter fault", without_time(scenario, end(step) - step.for_ms / part, end(step)), false)
+        })
+    };
+    long.flat_map(shorter).collect()
+}
+
+fn fewer_nodes(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+    let nodes = scenario.args.nodes.unwrap_or(0);
+    let smaller = |count: usize| {
+        let gone: Vec<String> = (count + 1..=nodes).map(|number| format!("n{number}")).collect();
+        let steps = scenario
+            .steps()
+            .iter()
+            .map(|step| Some(AnyStep { fault: without_nodes(&step.fault, &gone)?, ..step.clone() }));
+        let mut smaller = scenario.with_steps(steps.collect::<Option<_>>()?);
+        smaller.args.nodes = Some(count);
+        Some(cut(format!("--nodes {count}"), smaller, false))
+    };
+    [2, 1].into_iter().filter(|fewer| nodes > *fewer).filter_map(|fewer| smaller(nodes - fewer)).collect()
+}
+
+/// Removes nodes from a fault. One that then has none strikes `n1` instead.
+fn without_nodes(fault: &AnyFault, gone: &[String]) -> Option<AnyFault> {
+    let strip = |names: &mut Json| {
+        names.as_array_mut().map(|names| names.retain(|name| gone.iter().all(|gone| name != gone)))
+    };
+    let mut fault = json!(fault);
+    if let Some(nodes) = fault.get_mut("nodes")
+        && strip(nodes).is_some()
+        && *nodes == json!([])
+    {
+        *nodes = json!(["n1"]);
+    }
+    if let Some(Json::Object(links)) = fault.get_mut("grudge") {
+        links.retain(|name, senders| {
+            strip(senders).is_some() && !gone.contains(name) && *senders != json!([])
+        });
+        links.keys().next()?;
+    }
+    serde_json::from_value(fault).ok()
+}
+
+fn fewer_struck(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+    let mut cuts = Vec::new();
+    for (position, step) in scenario.steps().iter().enumerate() {
+        for node in step.fault.nodes().filter(|nodes| nodes.len() > 1).unwrap_or_default() {
+            let Some(fault) = without_nodes(&step.fault, std::slice::from_ref(node)) else { continue };
+            let mut steps = scenario.steps().to_vec();
+            steps[position].fault = fault;
+            cuts.push(cut(format!("a fault without {node}"), scenario.with_steps(steps), false));
+        }
+    }
+    cuts
+}
+
+fn fewer_clients(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+    let Concurrency::Clients(clients) = scenario.args.concurrency else { return Vec::new() };
+    let fewer = |count: u32| {
+        let mut fewer = scenario.clone();
+        fewer.args.concurrency = Concurrency::Clients(count);
+        cut(super::story::count(count as usize, "client"), fewer, false)
+    };
+    [clients / 2, clients - 1].into_iter().filter(|count| *count > 0).map(fewer).collect()
+}
+
+/// The plan of a workload without such an option is invalid, so the cut is not tried.
+fn fewer_keys(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+    let fewer = |option: &str| {
+        let mut fewer = scenario.clone();
+        fewer.args.opt.retain(|given| given.split('=').next() != option.split('=').next());
+        fewer.args.opt.push(option.to_owned());
+        cut(format!("--opt {option}"), fewer, false)
+    };
+    ["keys=1", "accounts=2"]
+        .into_iter()
+        .filter(|option| scenario.args.opt.iter().all(|given| given != option))
+        .map(fewer)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn scenario(backend: &str) -> Scenario {
+        let words = format!("raft-kv -n 5 -c 10 -t 10s --backend {backend}");
+        let base = Scenario::parse(&words.split(' ').map(str::to_owned).collect::<Vec<_>>()).unwrap();
+        let steps = json!([
+            {"id": 0, "at_ms": 1000, "for_ms": 2000, "fault": {"class": "kill", "aim": "minority", "nodes": ["n4", "n5"]}},
+            {"id": 1, "at_ms": 2000, "for_ms": 3000, "fault": {"class": "partition", "kind": "custom", "grudge": {"n1": ["n2", "n5"], "n5": ["n1"]}}},
+            {"id": 2, "at_ms": 8000, "for_ms": 1000, "fault": {"class": "pause", "aim": "primaries"}},
+        ]);
+        base.with_steps(serde_json::from_value(steps).unwrap())
+    }
+
+    fn violation() -> Violation {
+        let began_ms = vec![(0, 1000), (1, 2000), (2, 8000)];
+        Violation {
+            at_ms: 4000,
+            operations: 4000,
+            began_ms,
+            elections_ms: vec![2095],
+            restarts_ms: vec![3000],
+        }
+    }
+
+    #[test]
+    fn every_cut_is_a_valid_and_different_scenario() {
+        let whole = scenario("simulated");
+        for Cut { name, scenario, .. } in CUTS.iter().flat_map(|cuts| cuts(&whole, &violation())) {
+            assert!(scenario.plan().is_ok() || name.contains("accounts"), "{name}");
+            assert!(scenario.words() != whole.words() || scenario.steps() != whole.steps(), "{name}");
+            assert!(scenario.steps().iter().all(|step| end(step) <= limit_ms(&scenario)), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_real_fault_is_tied_to_the_election_before_it() {
+        let [tied] = &triggers(&scenario("local"), &violation())[..] else { panic!("one cut") };
+        let step = &tied.scenario.steps()[1];
+        assert_eq!(
+            (&step.after, step.delay_ms, step.at_ms, end(step)),
+            (&Some(Trigger::NewPrimary), 30, 1470, 5000)
+        );
+    }
+}

@@ -1,0 +1,20 @@
+//! Whatever performs many runs or shows them.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `flags` | the flags of suites and of `serve` |
+//! | `failure_search` | explores seeds, and shrinks and confirms failures |
+//! | `suite` | executes suite files, and merges the results of shards |
+//! | `kubernetes` | runs a suite as a Kubernetes Job |
+//! | `try_client` | tests a client against a running cluster |
+//! | `serve` | the web interface for stored runs |
+//! | `reference_table` | a test of every workload against broken and awkward stores |
+
+pub(crate) mod failure_search;
+pub(crate) mod flags;
+pub(crate) mod kubernetes;
+#[cfg(test)]
+mod reference_table;
+pub mod serve;
+pub(crate) mod suite;
+pub(crate) mod try_client;

@@ -1,0 +1,101 @@
+//! Identifies the program and the inputs of runs by their contents, not by their paths.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use data_encoding::HEXLOWER;
+use sha2::{Digest, Sha256};
+use targets::user_file;
+
+use super::case::expected_seconds;
+use super::process::THIS_PROGRAM;
+use crate::engine::flags::opt_file::OptFile;
+use crate::engine::flags::rerun;
+use crate::engine::lookup::is_file_name;
+use crate::engine::secrets::without_secrets;
+use crate::engine::workload_file::Custom;
+use crate::nemesis::schedule::MAX_FILE_MIB;
+
+/// Returns the SHA-256 of the running program.
+pub(super) fn program() -> io::Result<String> {
+    let (mut file, mut digest, mut buffer) = (File::open(THIS_PROGRAM)?, Sha256::new(), vec![0; 1 << 16]);
+    while let count @ 1.. = file.read(&mut buffer)? {
+        digest.update(&buffer[..count]);
+    }
+    Ok(HEXLOWER.encode(&digest.finalize()))
+}
+
+pub(super) fn of_text(text: &str) -> String {
+    HEXLOWER.encode(&Sha256::digest(text))
+}
+
+pub(super) fn number(text: &str) -> u64 {
+    Sha256::digest(text).iter().take(8).fold(0, |number, byte| (number << 8) | u64::from(*byte))
+}
+
+/// The part of a file that affects a run.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Part {
+    Whole,
+    Faults,
+}
+
+/// Reads each file that runs name once.
+#[derive(Default)]
+pub(super) struct Inputs {
+    digests: BTreeMap<(PathBuf, Part), String>,
+}
+
+/// What a run does, in terms that are the same on every machine.
+pub(super) struct Description {
+    /// The arguments in standard form, without secrets and with digests in place of files.
+    pub(super) words: Vec<String>,
+    /// The expected duration.
+    pub(super) seconds: f64,
+}
+
+impl Inputs {
+    /// Describes the run that has these arguments.
+    pub(super) fn describe(&mut self, words: &[String]) -> Description {
+        let parsed = (!words.is_empty()).then(|| rerun::parse(words.iter().map(String::as_str)));
+        let Some(Ok((mut args, mut options))) = parsed else {
+            return Description { words: without_secrets(words), seconds: 0.0 };
+        };
+        let faults = options.fault_file.iter_mut().map(|path| (path, Part::Faults));
+        for (path, part) in faults.chain(args.schedule.as_mut().map(|path| (path, Part::Whole))) {
+            *path = self.digest(path, part).into();
+        }
+        if let Some(path) = &mut options.opt_file {
+            // Each shard may have servers of its own.
+            OptFile::read(path).unwrap_or_default().apply(&mut Vec::new(), &mut args.opt);
+            *path = self.digest(path, Part::Faults).into();
+        }
+        if let Some(custom) = Custom::of_words(words) {
+            // A compiled program is not text, so it may differ between machines.
+            let scripts: String =
+                custom.program_files().iter().map(|path| self.digest(path, Part::Whole)).collect();
+            args.workload = Some(of_text(&format!("{}{scripts}", custom.to_json())));
+        }
+        // The target declares which options are secret, so it is replaced last.
+        let mut words = without_secrets(&rerun::arguments(&args, &options));
+        if let Some(target) = words.first_mut().filter(|_| is_file_name(&args.target)) {
+            *target = self.digest(args.target.as_ref(), Part::Whole);
+        }
+        Description { words, seconds: expected_seconds(&args) }
+    }
+
+    fn digest(&mut self, path: &Path, part: Part) -> String {
+        let read = || {
+            // Validation has reported an unreadable file, unless the case is skipped anyway.
+            let text = user_file::read_text(path, MAX_FILE_MIB).unwrap_or_default();
+            of_text(&match (toml::from_str::<toml::Table>(&text), part) {
+                (Ok(table), Part::Whole) => format!("{table:?}"),
+                (Ok(table), Part::Faults) => format!("{:?}", table.get("fault")),
+                (Err(_), _) => text.lines().collect(),
+            })
+        };
+        self.digests.entry((path.to_owned(), part)).or_insert_with(read).clone()
+    }
+}

@@ -1,0 +1,61 @@
+//! Merges the results of a suite's shards.
+
+use std::path::{Path, PathBuf};
+
+use machines::exit::Exit;
+use machines::output::print_error;
+use results::suite::campaign::{CampaignError, CampaignResults, merge_directories, shard_directories};
+
+use super::{recover, reports};
+use crate::drivers::flags::MergeOptions;
+use crate::drivers::suite::junit::report_error;
+
+fn refuse(out: &Path, error: &CampaignError) -> Exit {
+    if matches!(error, CampaignError::Overlap { .. }) {
+        return print_error(Exit::BadInput, error);
+    }
+    // The reports of an earlier merge must not pass for those of this one.
+    if let Ok(earlier) = CampaignResults::read(out) {
+        let mut results = CampaignResults::default();
+        (results.suite.format, results.suite.title) = (earlier.suite.format, earlier.suite.title.clone());
+        results.problems.push(error.to_string());
+        results.follow(&earlier);
+        let _ = reports::write(out, &results);
+    }
+    report_error(out, Exit::BadInput, error)
+}
+
+/// Merges the results below `dirs`, applies `amend`, and writes the reports to `out`. Prints any error.
+pub(crate) fn merge_into(
+    dirs: &[PathBuf],
+    out: &Path,
+    options: &MergeOptions,
+    amend: &dyn Fn(&mut CampaignResults),
+) -> Result<CampaignResults, Exit> {
+    let shards = shard_directories(dirs, options.campaign.as_deref());
+    let unstored: Vec<String> = shards.iter().flat_map(|dir| recover::check_unfinished(dir, &[])).collect();
+    let (merged, previous) = reports::in_parallel(
+        || merge_directories(dirs, options.campaign.as_deref(), out),
+        || options.previous.as_ref().map(|path| (path, CampaignResults::read(path))),
+    );
+    let mut results = merged.map_err(|error| refuse(out, &error))?;
+    results.problems.extend(unstored);
+    amend(&mut results);
+    if let Some((previous, read)) = previous {
+        reports::follow(&mut results, previous, read);
+        reports::inherit_trend(previous, out);
+    }
+    let written = reports::write(out, &results);
+    // A campaign whose shards all failed to start is inconclusive. Without one, the paths are wrong.
+    if results.is_empty() && options.campaign.is_none() {
+        return Err(print_error(Exit::BadInput, &results.problems.join("\n")));
+    }
+    written.map_err(|error| {
+        report_error(
+            out,
+            Exit::HarnessFailure,
+            &format_args!("{error}\nthe result is: {}", results.summary_line()),
+        )
+    })?;
+    Ok(results)
+}

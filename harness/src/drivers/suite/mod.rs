@@ -1,0 +1,44 @@
+//! Executes the runs in a suite file and compares their results with the expected ones.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | [`mod@file`], [`matrix`], `case` | parse and validate suite files |
+//! | `rate`, `shrunk` | how often a shrunk case fails, and the names of its schedules |
+//! | `limits` | size limits |
+//! | `plan`, `fingerprint` | the plan that all shards share |
+//! | [`order`], `queue` | ordering, sharding and the time budget |
+//! | `folder`, `recover` | what an attempt takes over from earlier ones |
+//! | [`runner`], `child`, `process`, `run_files`, `signals` | execute each run in a child process |
+//! | [`stored`] | stores complete and partial results |
+//! | `merge` | combines the results of shards |
+//! | `reports` | writes and prints the final results |
+//! | `junit`, `job_summary` | files for CI systems, which `run` and `check` also write |
+//! | [`progress`] | the progress display |
+
+mod case;
+mod child;
+pub mod file;
+pub(crate) mod fingerprint;
+pub(crate) mod folder;
+pub(crate) mod job_summary;
+pub(crate) mod junit;
+pub(crate) mod limits;
+pub mod matrix;
+pub(crate) mod merge;
+mod numbers;
+pub mod order;
+pub(crate) mod plan;
+pub(crate) mod process;
+pub mod progress;
+mod queue;
+pub(crate) mod rate;
+pub(crate) mod recover;
+pub(crate) mod reports;
+mod run_files;
+pub mod runner;
+pub(crate) mod shrunk;
+pub(crate) mod signals;
+pub mod stored;
+
+pub use file::{Case, Suite, SuiteError};
+pub use runner::{Keep, Runner, SuiteEvent};

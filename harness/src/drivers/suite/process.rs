@@ -1,0 +1,65 @@
+//! Runs this program again in a child process, and reads what it prints.
+
+use std::fs::File;
+use std::io::{self, Read, Seek};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+
+use nix::sys::prctl::set_pdeathsig;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use serde_json::Value as Json;
+
+use super::signals;
+
+/// The running program, even if its file has been replaced.
+pub(crate) const THIS_PROGRAM: &str = "/proc/self/exe";
+
+/// How often a child process is polled for its exit.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Runs a command and parses its output. The error quotes the last line of its error output.
+pub(crate) fn printed_json(command: &mut Command, limit: Duration) -> io::Result<Json> {
+    let (stdout, stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
+    command.stdin(Stdio::null()).stdout(stdout.try_clone()?).stderr(stderr.try_clone()?);
+    // The suite writes one summary for all runs.
+    command.env_remove(crate::drivers::suite::job_summary::STEP_SUMMARY);
+    let status = wait(command, limit)?;
+    serde_json::from_str(&contents(stdout)?).or_else(|_| {
+        let stderr = contents(stderr)?;
+        let last = stderr.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("no error output");
+        Err(io::Error::other(format!("{status}: {last}")))
+    })
+}
+
+fn contents(mut file: File) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    file.rewind()?;
+    file.read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+fn wait(command: &mut Command, limit: Duration) -> io::Result<ExitStatus> {
+    // If the suite is killed, its runs get SIGTERM and clean up.
+    //
+    // SAFETY: the closure makes one system call between fork and exec, and does not allocate.
+    unsafe {
+        command.pre_exec(|| set_pdeathsig(Signal::SIGTERM).map_err(io::Error::from));
+    }
+    let mut child = command.spawn()?;
+    let (began, mut is_signalled) = (Instant::now(), false);
+    while began.elapsed() < limit {
+        if let Some(status) = child.try_wait()? {
+            return Ok(status);
+        }
+        if !is_signalled && signals::stopped().is_some() {
+            is_signalled = kill(Pid::from_raw(child.id().cast_signed()), signals::for_runs()).is_ok();
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    // Killing the child also destroys its sandbox.
+    let _ = child.kill();
+    let _ = child.wait();
+    Err(io::Error::other(format!("the run did not end within {} s", limit.as_secs())))
+}

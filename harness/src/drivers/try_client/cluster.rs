@@ -1,0 +1,64 @@
+//! The cluster of `try`. It comes from the backend of a run, but has no load, no schedule and no history.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use machines::backend::Environment;
+use machines::interrupt::Interrupt;
+use machines::nodes::cluster::{DeployEvent, DeployOptions};
+use machines::nodes::{Cluster, OnCrash};
+use machines::output;
+use results::text::visible;
+use tokio::task::LocalSet;
+
+use super::report::Report;
+use crate::engine::backend::PreparedBackend;
+use crate::engine::plan::Plan;
+
+/// Starts the cluster of the first plan with its logs in `dir`, tests the clients, and removes the cluster.
+pub(crate) fn test_clients(
+    backend: PreparedBackend,
+    plans: &[Plan],
+    dir: &Path,
+    report: &mut Report,
+) -> Result<(), Box<dyn std::error::Error>> {
+    let (plan, interrupt) = (&plans[0], Interrupt::default());
+    interrupt.listen(|| output::err("interrupted: stopping the cluster"))?;
+    let nodes: Vec<_> = plan.nodes.iter().map(|name| (name.clone(), dir.join(name))).collect();
+    nodes.iter().try_for_each(|(_, dir)| fs::create_dir(dir))?;
+    report.print(&format!(
+        "stormglass: starting {} on {}",
+        visible(plan.target.name()),
+        plan.nodes.join(", ")
+    ));
+    let runtime = backend.runtime()?;
+    let on_crash: OnCrash = Arc::new(|node, end, _| {
+        output::note(&format!("warning: the server of {node} ended ({})", end.status))
+    });
+    let (Environment { seats, links, keeper, .. }, _) =
+        backend.create(&plan.keeping, &nodes, &on_crash, &runtime, &interrupt)?;
+    let cluster = Cluster::new(Arc::clone(&plan.target), plan.options.clone(), seats);
+    let on_event = |event| match event {
+        DeployEvent::Notice(line) => output::note(&visible(&line)),
+        DeployEvent::Warning(text) => output::note(&format!("warning: {}", visible(&text))),
+        DeployEvent::Restored(_) => output::err("started from the kept cluster; --fresh sets up a new one"),
+        _ => {}
+    };
+    let deploy = DeployOptions {
+        fresh: plan.keeping.fresh,
+        log: Some(dir.join("setup.log")),
+        report: Box::new(on_event),
+    };
+    let tried = interrupt.or(async {
+        cluster
+            .deploy_with(&deploy)
+            .await
+            .map_err(|error| format!("deploying {} failed: {error}", plan.target.name()))?;
+        super::run(plans, &cluster, &links, dir, report).await.map_err(|error| error.to_string())
+    });
+    let tried = LocalSet::new().block_on(&runtime, tried);
+    runtime.block_on(cluster.teardown());
+    let closed = runtime.block_on(keeper.close());
+    tried.and(closed.map_err(Into::into))
+}

@@ -1,0 +1,87 @@
+//! Applies partitions and link conditions to the simulated network.
+//!
+//! A simulated link needs no probe. The evidence counts the messages that each fault has affected.
+
+use async_trait::async_trait;
+use machines::backend::{LinkCheck, LinkConditions, LinkError, Links};
+use network::{CLIENTS, Conditions, Distribution, Partition, client_number};
+use serde_json::{Value as Json, json};
+use serving::simulator::{Jitter, LinkFault, Party, World};
+use targets::NodeAddress;
+
+use crate::nemesis::simulated::NO_BYTES;
+
+pub(super) struct SimulatedLinks {
+    pub(super) world: World,
+    pub(super) names: Vec<String>,
+}
+
+impl SimulatedLinks {
+    fn party(&self, name: &str) -> Result<Party, LinkError> {
+        let server = self.names.iter().position(|node| node == name).map(Party::Server);
+        let client =
+            || client_number(name).map(Party::Client).or((name == CLIENTS).then_some(Party::Clients));
+        server.or_else(client).ok_or_else(|| LinkError::Cannot(format!("unknown node `{name}`")))
+    }
+
+    /// Adds the counts of the links whose fault has just ended, in the form that the switch uses.
+    fn check(&self, mut evidence: Json, field: &str, ended: &[(usize, usize, u64)]) -> LinkCheck {
+        if !ended.is_empty() {
+            let counts = ended.iter().filter(|(.., count)| *count > 0);
+            let counts = counts.map(|(from, to, count)| {
+                (format!("{}>{}", self.names[*from], self.names[*to]), json!(count))
+            });
+            evidence[field] = json!({"frames": counts.collect::<Json>()});
+        }
+        LinkCheck { holds: true, evidence }
+    }
+}
+
+#[async_trait]
+impl Links for SimulatedLinks {
+    async fn impose(&self, partition: &Partition) -> Result<LinkCheck, LinkError> {
+        let cuts = partition.blocked().map(|(from, to)| Ok((self.party(from)?, self.party(to)?)));
+        let opened = self.world.cut(cuts.collect::<Result<_, _>>()?);
+        Ok(self.check(json!({"links_cut": partition.blocked().count()}), "counted_while_cut", &opened))
+    }
+
+    async fn change_weather(&self, link_conditions: &LinkConditions) -> Result<LinkCheck, LinkError> {
+        if link_conditions.values().any(|conditions| conditions.tamper > 0.0) {
+            return Err(LinkError::Cannot(NO_BYTES.to_owned()));
+        }
+        let restored = self.world.degrade(|from, to| {
+            link_conditions
+                .get(&(self.names[from].clone(), self.names[to].clone()))
+                .map(link_fault)
+                .unwrap_or_default()
+        });
+        Ok(self.check(json!({"links_degraded": link_conditions.len()}), "counted_while_bad", &restored))
+    }
+
+    fn nodes_for(&self, client: u32, nodes: &[NodeAddress]) -> Vec<NodeAddress> {
+        let address = |server| World::address(Party::Client(client), server).into();
+        nodes
+            .iter()
+            .enumerate()
+            .map(|(server, node)| NodeAddress { client: address(server), ..node.clone() })
+            .collect()
+    }
+}
+
+fn link_fault(conditions: &Conditions) -> LinkFault {
+    let mut fault = LinkFault::default();
+    if let Some(delay) = conditions.delay {
+        (fault.delay_us, fault.spread_us) = (delay.mean_us, delay.jitter_us);
+        fault.jitter = match delay.distribution {
+            Distribution::Uniform => Jitter::Uniform,
+            Distribution::Normal => Jitter::Normal,
+            Distribution::Pareto => Jitter::Pareto,
+        };
+    }
+    let (share, burst) = conditions.loss.map_or((0.0, 0.0), |loss| (loss.share, loss.burst));
+    // The receiver drops a corrupt message.
+    (fault.loss, fault.burst) = (share + (1.0 - share) * conditions.corrupt, burst);
+    (fault.duplicate, fault.reorder, fault.rate_kbit) =
+        (conditions.duplicate, conditions.reorder, conditions.rate_kbit);
+    fault
+}

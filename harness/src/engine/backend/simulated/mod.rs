@@ -1,0 +1,125 @@
+//! The simulated backend: servers, links and disks in one thread and virtual time.
+//!
+//! The load, the clients and the nemesis are those of real runs. They run on a runtime whose clock is paused and
+//! jumps to the next timer. A seed repeats a run exactly only while that code has no other source of order: its
+//! `select!`s must be `biased`, and it must not iterate over a `HashMap` or have two tasks wait on one `watch`.
+
+mod links;
+mod node;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use machines::backend::{Environment, Teardown};
+use machines::nodes::OnCrash;
+use machines::nodes::cluster::NodeHandle;
+use machines::nodes::local::{DATA, LOG};
+use results::nemesis::events::WarningEvent;
+use results::store::RunDir;
+use results::store::file::LOG_TIMES;
+use serde_json::{Value as Json, json};
+use serving::simulator::{Digest, Entered, Party, Trace, World};
+use targets::{NodeAddress, Target, TargetOptions};
+
+use super::kind::BackendKind;
+use crate::nemesis::runner::record_event;
+use crate::recorder::Recorder;
+use links::SimulatedLinks;
+use node::SimulatedNode;
+
+/// The field of `plan.json` that has [`summary`].
+pub(crate) const FIELD: &str = "simulation";
+
+/// What to simulate.
+#[derive(Clone)]
+pub(crate) struct Options {
+    pub(crate) target: Arc<dyn Target>,
+    pub(crate) target_options: TargetOptions,
+    /// Whether a fault waits for a line in a server's log.
+    pub(crate) has_log_trigger: bool,
+}
+
+/// The simulation of one run. The connections of this thread lead to its servers until it is dropped.
+pub(crate) struct Simulation {
+    world: World,
+    names: Vec<String>,
+    _entered: Entered,
+}
+
+/// Simulated nodes leave nothing to remove.
+struct NoTeardown;
+
+impl Teardown for NoTeardown {}
+
+impl Simulation {
+    /// Creates the nodes. Their servers log only for triggers, unless [`keep_logs`](Self::keep_logs) follows.
+    pub(super) fn start(
+        options: &Options,
+        names: Vec<String>,
+        on_crash: OnCrash,
+    ) -> Result<(Self, Environment), String> {
+        let world = options.target.world(&options.target_options).ok_or("the target cannot be simulated")?;
+        if options.has_log_trigger {
+            world.keep_logs();
+        }
+        let nodes = names.clone();
+        world.on_crash(move |server, process, log| {
+            on_crash(&nodes[server], &node::unexpected_exit(server, process), &node::tail(log));
+        });
+        let seat = |(server, name): (usize, &String)| {
+            let client = World::address(Party::Harness, server).into();
+            let address = NodeAddress { name: name.as_str().into(), peer: client, client, log: None };
+            // Paths are relative, so that the history is the same wherever it is stored.
+            let log: PathBuf = ["nodes", name, LOG].iter().collect();
+            let node = Arc::new(SimulatedNode { world: world.clone(), server, name: name.clone() });
+            NodeHandle { bound: address.clone(), address, data_dir: DATA.into(), log, node }
+        };
+        let environment = Environment {
+            seats: names.iter().enumerate().map(seat).collect(),
+            links: Arc::new(SimulatedLinks { world: world.clone(), names: names.clone() }),
+            description: BackendKind::Simulated.name().to_owned(),
+            keeper: Box::new(NoTeardown),
+        };
+        Ok((Simulation { _entered: world.enter(), world, names }, environment))
+    }
+
+    /// Makes the servers log, for [`write_logs`](Self::write_logs).
+    pub(crate) fn keep_logs(&self) {
+        self.world.keep_logs();
+    }
+
+    /// Ends the simulation. The hash of its trace also covers the operations of the clients.
+    pub(crate) fn finish(&self, recorder: &Recorder) -> Trace {
+        let mut trace = self.world.finish();
+        trace.hash = Digest::of((trace.hash, recorder.digest()));
+        if let Some(disagreement) = &trace.disagreement {
+            record_event(
+                recorder,
+                &WarningEvent::new(format!("the servers broke an invariant: {disagreement}")),
+            );
+        }
+        trace
+    }
+
+    /// Stores the logs of the servers with the times of their lines.
+    pub(crate) fn write_logs(&self, dir: &RunDir) -> Result<(), Box<dyn std::error::Error>> {
+        let mut sizes = Vec::new();
+        for (server, name) in self.names.iter().enumerate() {
+            let path = dir.node_dir(name)?.join(LOG);
+            self.world.read_log(server, |log, times| {
+                sizes.extend([(0, 0)].iter().chain(times).map(|(at, bytes)| (at * 1000, name, *bytes)));
+                std::fs::write(path, log)
+            })?;
+        }
+        sizes.sort();
+        let line = |(time, name, bytes): (u64, &String, usize)| {
+            json!({"time": time, "bytes": {name: bytes}}).to_string() + "\n"
+        };
+        Ok(dir.write_file(LOG_TIMES, sizes.into_iter().map(line).collect::<String>().as_bytes())?)
+    }
+}
+
+/// Describes a trace for `plan.json`.
+pub(crate) fn summary(trace: &Trace) -> Json {
+    json!({"trace": format!("{:016x}", trace.hash), "events": trace.events, "messages": trace.messages})
+}

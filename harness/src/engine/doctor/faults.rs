@@ -1,0 +1,264 @@
+//! Derives from the capabilities which faults each backend supports.
+
+use std::fmt::Write;
+
+use machines::backend::endpoints::FAULTS_UNSUPPORTED;
+use serde::Serialize;
+
+use super::{Finding, missing_reason};
+use crate::engine::backend::BackendKind;
+use crate::nemesis::any::{COMMAND, EXTRA_CLASSES};
+use crate::nemesis::kinds::network;
+use crate::nemesis::{FaultClass, PartitionKind, simulated};
+
+/// The fault kinds that need the user-space switch, which only local nodes have.
+pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
+    (FaultClass::Partition, "one-client"),
+    (FaultClass::Network, "duplicate"),
+    (FaultClass::Network, "mixed"),
+    // The name of `mixed` in older schedule files.
+    (FaultClass::Network, "foul"),
+];
+
+/// Returns the kinds of a class that the proxy injects between clients and existing servers.
+pub(crate) fn kinds_on_endpoints(class: FaultClass) -> Vec<&'static str> {
+    match class {
+        FaultClass::Partition => PartitionKind::ALL
+            .into_iter()
+            .filter(|shape| !shape.is_drawn())
+            .map(PartitionKind::name)
+            .collect(),
+        FaultClass::Network => network::on_endpoints().collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// A column of the fault table: each backend with real nodes that Stormglass starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Backend {
+    /// Sandboxed processes on this machine.
+    Local,
+    /// Docker containers.
+    Docker,
+    /// Remote hosts.
+    Ssh,
+}
+
+impl Backend {
+    const ALL: [Backend; 3] = [Backend::Local, Backend::Docker, Backend::Ssh];
+
+    const fn kind(self) -> BackendKind {
+        match self {
+            Backend::Local => BackendKind::Local,
+            Backend::Docker => BackendKind::Docker,
+            Backend::Ssh => BackendKind::Ssh,
+        }
+    }
+}
+
+/// A list of requirements, each satisfied by any one of the capabilities that it names.
+type Needs = &'static [&'static [&'static str]];
+
+/// Returns the capabilities that a fault class needs on a backend, or why the backend never supports it.
+const fn needs(backend: BackendKind, class: FaultClass) -> Result<Needs, &'static str> {
+    use BackendKind::{Docker, Endpoints, Local, Simulated, Ssh};
+    use FaultClass::*;
+    Ok(match (class, backend) {
+        // A kernel bridge supports partitions, though not link conditions.
+        (Partition, Local) => &[&["sandbox"], &["TAP", "AF_PACKET", "nftables"]],
+        (Partition, Docker) => &[&["Docker"], &["nftables"]],
+        (Partition, Ssh) => &[&["root"], &["nftables", "iptables"]],
+        (Network, Local) => &[&["sandbox"], &["TAP", "AF_PACKET"]],
+        (Network, Docker) => &[&["Docker"], &["nftables"], &["packet queue"]],
+        (Network, Ssh) => &[&["root"], &["nftables", "iptables"], &["packet queue"]],
+        (Clock, Local) => &[&["sandbox"], &["ptrace"]],
+        (Clock, Docker) => &[&["Docker"], &["ptrace"]],
+        (Clock, Ssh) => &[&["ptrace"]],
+        (Disk, Local) => &[&["sandbox"], &["FUSE"]],
+        (Disk, Docker | Ssh) => return Err("disk faults need the local backend"),
+        (Kill | Pause | Slow | Terminate | CrashLoop | Limit | Failpoint | Membership, Local) => {
+            &[&["sandbox"]]
+        }
+        (Kill | Pause | Slow | Terminate | CrashLoop | Limit | Failpoint | Membership, Docker) => {
+            &[&["Docker"]]
+        }
+        (Kill | Pause | Slow | Terminate | CrashLoop | Limit | Failpoint | Membership, Ssh) => &[],
+        (Partition | Network, Endpoints) | (_, Simulated) => &[],
+        (_, Endpoints) => return Err(FAULTS_UNSUPPORTED),
+    })
+}
+
+/// Whether a backend supports a fault class.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct FaultFinding {
+    /// The name of the fault class.
+    pub fault: &'static str,
+    /// The backend to which the finding applies.
+    pub backend: Backend,
+    /// Whether the fault works. `None` if that depends on the host, which is probed when a run starts.
+    pub works: Option<bool>,
+    /// The reason why the fault is unavailable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing: Option<String>,
+}
+
+/// Returns a finding for every combination of fault class and backend.
+pub fn faults(findings: &[Finding]) -> Vec<FaultFinding> {
+    let pairs = FaultClass::ALL.into_iter().flat_map(|fault| Backend::ALL.map(|backend| (fault, backend)));
+    let found = pairs.map(|(fault, backend)| {
+        let found = find(findings, fault, backend);
+        // Local findings do not apply to remote hosts.
+        let is_known = backend != Backend::Ssh || needs(backend.kind(), fault).is_err();
+        if is_known { found } else { FaultFinding { works: None, missing: None, ..found } }
+    });
+    with_extra_faults(found.collect())
+}
+
+/// Returns a finding for every fault class, given the capabilities of an SSH host.
+pub fn faults_on_host(findings: &[Finding]) -> Vec<FaultFinding> {
+    with_extra_faults(FaultClass::ALL.into_iter().map(|fault| find(findings, fault, Backend::Ssh)).collect())
+}
+
+/// Adds the faults that [`FaultClass`] lacks. Like `kill`, they need only a working backend, and commands
+/// need a shell.
+fn with_extra_faults(mut found: Vec<FaultFinding>) -> Vec<FaultFinding> {
+    let kills: Vec<FaultFinding> =
+        found.iter().filter(|finding| finding.fault == FaultClass::Kill.name()).cloned().collect();
+    for fault in EXTRA_CLASSES.into_iter().chain(["@clients"]) {
+        let lacks_shell = fault == COMMAND && !std::path::Path::new("/bin/sh").exists();
+        found.extend(kills.iter().cloned().map(|kill| match lacks_shell {
+            true => {
+                FaultFinding { fault, works: Some(false), missing: Some("needs /bin/sh".to_owned()), ..kill }
+            }
+            false => FaultFinding { fault, ..kill },
+        }));
+    }
+    found
+}
+
+/// Probes the capabilities that a fault needs and returns why it is unavailable, as far as this machine
+/// can determine. Without `kind`, one available kind of the class is enough.
+pub(crate) fn unavailable_reason(
+    class: FaultClass,
+    kind: Option<&str>,
+    backend: BackendKind,
+) -> Option<String> {
+    if backend == BackendKind::Simulated {
+        return simulated::unavailable_reason(class, kind).map(str::to_owned);
+    }
+    let needs = match needs(backend, class) {
+        Ok(needs) => needs,
+        Err(reason) => return Some(reason.to_owned()),
+    };
+    if backend == BackendKind::Endpoints {
+        let possible = kinds_on_endpoints(class);
+        let mut others = class.varieties().iter().filter(|variety| !possible.contains(&variety.name));
+        return others.any(|variety| Some(variety.name) == kind).then(|| {
+            format!(
+                "it changes packets, which the proxy for --endpoint does not see; use {}",
+                possible.join(", ")
+            )
+        });
+    }
+    if backend != BackendKind::Local && kind.is_some_and(|kind| SWITCH_ONLY_FAULTS.contains(&(class, kind))) {
+        return Some("it needs the local backend".to_owned());
+    }
+    // SSH hosts probe themselves. A missing sandbox or Docker fails the run with a separate error.
+    let needs = needs.iter().filter(|_| backend != BackendKind::Ssh);
+    // Containers may have privileges that an ordinary user lacks.
+    let is_conclusive = backend != BackendKind::Docker || nix::unistd::geteuid().is_root();
+    let needs = needs.filter(|any| is_conclusive || matches!(any, ["ptrace"]));
+    needs.filter(|any| !matches!(any, ["sandbox"] | ["Docker"])).find_map(|any| {
+        let lacking: Option<Vec<String>> = any.iter().map(|name| missing_reason(name)).collect();
+        lacking?.into_iter().next()
+    })
+}
+
+fn find(findings: &[Finding], fault: FaultClass, backend: Backend) -> FaultFinding {
+    let works = |name: &&str| findings.iter().any(|finding| finding.name == *name && finding.works);
+    let missing = match needs(backend.kind(), fault) {
+        Err(reason) => Some(reason.to_owned()),
+        Ok(needs) => {
+            let unmet = needs.iter().find(|any| !any.iter().any(works));
+            unmet.map(|any| format!("needs {}", any.join(" or ")))
+        }
+    };
+    FaultFinding { fault: fault.name(), backend, works: Some(missing.is_none()), missing }
+}
+
+/// Formats the findings as a table with one row per fault class and footnotes for missing capabilities.
+pub fn render_faults(findings: &[FaultFinding]) -> String {
+    let mut table = format!("{:<12}", "fault");
+    for backend in Backend::ALL {
+        let _ = write!(table, " {:<14}", backend.kind().name());
+    }
+    let mut table = table.trim_end().to_owned() + "\n";
+    let mut reasons: Vec<&str> = Vec::new();
+    for row in findings.chunks(Backend::ALL.len()) {
+        let Some(first) = row.first() else { continue };
+        let mut line = format!("{:<12}", first.fault);
+        for finding in row {
+            let cell = match (finding.works, &finding.missing) {
+                (Some(true), _) => "yes".to_owned(),
+                (None, _) => "depends on host".to_owned(),
+                (_, None) => "no".to_owned(),
+                (_, Some(missing)) => {
+                    let known = reasons.iter().position(|reason| reason == missing);
+                    let number = known.unwrap_or_else(|| {
+                        reasons.push(missing);
+                        reasons.len() - 1
+                    });
+                    format!("no ({})", number + 1)
+                }
+            };
+            let _ = write!(line, " {cell:<14}");
+        }
+        table += line.trim_end();
+        table.push('\n');
+    }
+    for (at, reason) in reasons.iter().enumerate() {
+        let _ = writeln!(table, "({}) {reason}", at + 1);
+    }
+    table
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fault_is_available_if_its_capabilities_work() {
+        let finding = |name, works| Finding {
+            name,
+            works,
+            detail: "tried".to_owned(),
+            fix: (!works).then_some("fix it"),
+            faults: &[],
+        };
+        let findings = [
+            finding("sandbox", true),
+            finding("TAP", false),
+            finding("AF_PACKET", true),
+            finding("FUSE", false),
+            finding("ptrace", true),
+            finding("Docker", false),
+        ];
+        let faults = faults(&findings);
+        let works = |fault: &str, backend: Backend| {
+            faults.iter().find(|f| f.fault == fault && f.backend == backend).unwrap().works
+        };
+        assert_eq!(works("partition", Backend::Local), Some(true), "one kind of port is enough");
+        assert_eq!(works("disk", Backend::Local), Some(false));
+        assert_eq!(works("kill", Backend::Docker), Some(false));
+        assert_eq!(works("clock", Backend::Ssh), None);
+        assert_eq!(works("disk", Backend::Ssh), Some(false));
+        let table = render_faults(&faults);
+        assert!(
+            table.contains("kill         yes            no (1)") && table.contains("(1) needs Docker\n"),
+            "{table}"
+        );
+        assert!(table.lines().all(|line| line.chars().count() <= 80), "{table}");
+    }
+}

@@ -1,0 +1,94 @@
+//! Finds the targets and workloads that arguments name, and says what is wrong with an argument.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use network::PartitionError;
+use targets::Target;
+use thiserror::Error;
+use workloads::Workload;
+use workloads::nearest::did_you_mean;
+
+use crate::nemesis::schedule::ScheduleError;
+use crate::nemesis::spec::FaultError;
+
+/// An error in the arguments of a run.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum PlanError {
+    /// A name is not recognized.
+    #[error("unknown {what} `{given}`{hint}; expected one of: {known}")]
+    Unknown {
+        /// The kind of name, such as "target".
+        what: &'static str,
+        /// The name that the user gave.
+        given: String,
+        /// A "did you mean" suggestion, or an empty string.
+        hint: String,
+        /// The valid names, comma-separated.
+        known: String,
+    },
+    /// A required program is not installed. The message says how to get it.
+    #[error("{0}")]
+    Missing(String),
+    /// A value or a combination of flags is invalid.
+    #[error("{0}")]
+    Bad(String),
+    /// The value of `--faults` is invalid.
+    #[error("--faults: {0}")]
+    Fault(#[from] FaultError),
+    /// The value of `--partition` is invalid.
+    #[error("--partition: {0}")]
+    Grudge(#[from] PartitionError),
+    /// The schedule file is invalid.
+    #[error("--schedule: {0}")]
+    Schedule(#[from] ScheduleError),
+}
+
+impl PlanError {
+    /// Creates an error for an unknown name that lists the valid ones.
+    pub fn unknown(what: &'static str, given: &str, known: &[&str]) -> Self {
+        PlanError::Unknown {
+            what,
+            given: given.to_owned(),
+            hint: did_you_mean(given, known),
+            known: known.join(", "),
+        }
+    }
+}
+
+/// Returns the built-in target `name`, or loads a target file if `name` is a path.
+///
+/// # Errors
+/// Fails if the name is unknown or the file is invalid.
+pub fn target_by_name(name: &str) -> Result<Arc<dyn Target>, PlanError> {
+    if name.contains("://") {
+        return Err(PlanError::Bad(
+            "a URL is not a target; write `stormglass run redis --endpoint URL`, or the same with etcd"
+                .to_owned(),
+        ));
+    }
+    if is_file_name(name) {
+        let target =
+            targets::file::load(Path::new(name)).map_err(|error| PlanError::Bad(error.to_string()))?;
+        return Ok(Arc::new(target));
+    }
+    targets::by_name(name).ok_or_else(|| {
+        let all = targets::all();
+        PlanError::unknown("target", name, &all.iter().map(|target| target.name()).collect::<Vec<_>>())
+    })
+}
+
+pub(crate) fn is_file_name(target: &str) -> bool {
+    target.contains('/') || target.ends_with(".toml")
+}
+
+/// Returns the workload `name` with its default options.
+///
+/// # Errors
+/// Fails if the name is unknown.
+pub fn workload_by_name(name: &str) -> Result<Box<dyn Workload>, PlanError> {
+    let known: Vec<&str> = workloads::all().iter().map(|entry| entry.name).collect();
+    let entry = workloads::by_name(name).ok_or_else(|| PlanError::unknown("workload", name, &known))?;
+    Ok((entry.build)())
+}

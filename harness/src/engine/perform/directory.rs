@@ -1,0 +1,270 @@
+//! A run with its own directory, log, progress display and result files.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use checkers::History;
+use machines::exit::Exit;
+use machines::interrupt::Interrupt;
+use machines::output::{self, display_path};
+use results::compose::RunError;
+use results::overview::Overview;
+use results::run_results::RunResults;
+use results::store::{RunDir, RunName};
+use results::text::visible;
+use serde_json::{Value as Json, json};
+use serving::simulator::Trace;
+use tracing::subscriber::DefaultGuard;
+
+use super::steps::perform;
+use super::storage::{AnyError, Storage};
+use crate::engine::backend::PreparedBackend;
+use crate::engine::backend::simulated::{self, Simulation};
+use crate::engine::check::Options;
+use crate::engine::flags::rerun::program;
+use crate::engine::flags::shell::shell_words;
+use crate::engine::metrics::Exporter;
+use crate::engine::plan::Plan;
+use crate::engine::result_files::write_results;
+use crate::engine::run::shared::journal::KeyRemover;
+use crate::engine::run::stop::StopWatcher;
+use crate::engine::run::{Progress, Verbosity, context};
+use crate::nemesis::runner::record_event;
+use crate::recorder::Recorder;
+
+/// The message for the first Ctrl-C.
+const INTERRUPTED: &str =
+    "interrupted: healing faults and checking the history; press Ctrl-C again to exit without checking";
+
+/// Whether a run has the process to itself, with its signals and its terminal.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    Command { is_quiet: bool, is_verbose: bool },
+    PartOfSearch,
+}
+
+/// A run whose results are in its directory.
+pub(crate) struct Stored {
+    pub(crate) dir: RunDir,
+    pub(crate) results: RunResults,
+    pub(crate) overview: Overview,
+}
+
+/// Performs a run in a new directory under the plan's `out`, and writes its results there.
+pub(crate) fn perform_stored(
+    plan: &Plan,
+    backend: PreparedBackend,
+    role: Role,
+    metrics: &mut Exporter,
+) -> Result<Stored, AnyError> {
+    let name = RunName {
+        target: plan.target.name(),
+        workload: plan.workload.name(),
+        seed: plan.seed,
+        began: SystemTime::now(),
+    };
+    let dir = RunDir::create(&plan.out, name)?;
+    let _log = start_log(&dir, role)?;
+    let key_remover = KeyRemover::start(plan, &dir)
+        .map_err(|error| format!("cannot prepare the removal of the run's keys: {error}"))?;
+    let is_shown = matches!(role, Role::Command { is_quiet: false, .. });
+    let mut progress = Progress::start(if is_shown { Verbosity::Normal } else { Verbosity::Quiet });
+    let interrupt = Interrupt::default();
+    let check = shell_words(&[program(), "check".to_owned(), display_path(dir.path())]);
+    interrupt.before_exit(progress.deferred_stop(format!(
+        "stopped without a verdict; the history is kept. To check it, run `{}`",
+        visible(&check)
+    )));
+    let _stop = StopWatcher::start(dir.path(), &interrupt, &progress)?;
+    if role != Role::PartOfSearch {
+        interrupt.listen(progress.deferred_println(INTERRUPTED))?;
+    }
+    announce(plan, &progress);
+
+    let mut run = perform(
+        plan,
+        backend,
+        &mut Directory { dir: &dir, progress: &progress, interrupt: &interrupt, key_remover, metrics },
+    )?;
+    // A later `check` takes the context from plan.json.
+    if context::add_frequency(&mut run.checked.results, dir.path())
+        && let Err(error) = dir.write_plan(&run.checked.results.plan)
+    {
+        tracing::warn!(%error, "cannot update the plan");
+    }
+    let overview = Overview::of(&run.checked.results, &run.history);
+    metrics.set_outages(&overview);
+    let results = match write_results(&dir, &run.checked, &overview, &run.history) {
+        Ok(()) => run.checked.results,
+        Err(error) => handle_write_error(&dir, run.checked.results, &error)?,
+    };
+    discard_data(plan, &dir, &results);
+    progress.stop();
+    // A failed cleanup does not change the verdict, but the user must act on it.
+    if let Err(left) = &run.cleanup {
+        output::note(&format!("warning: after the run, {left}"));
+    }
+    Ok(Stored { dir, results, overview })
+}
+
+fn announce(plan: &Plan, progress: &Progress) {
+    progress.println(&format!(
+        "stormglass: {} · {} · seed {}",
+        plan.target.name(),
+        plan.workload.name(),
+        plan.seed
+    ));
+    // `valid` means less than usual if the target has lowered the guarantee.
+    for (name, value) in plan.target.workload_defaults(plan.workload.name(), &plan.options) {
+        if ["isolation", "promise"].contains(&&*name) && plan.settings.contains(&format!("{name}={value}")) {
+            progress
+                .println(&format!("guarantee to check: {}; --opt promise selects another", visible(&value)));
+        }
+    }
+    for message in &plan.impossible {
+        progress.println(message);
+    }
+}
+
+struct Directory<'a> {
+    dir: &'a RunDir,
+    progress: &'a Progress,
+    interrupt: &'a Interrupt,
+    key_remover: Option<KeyRemover>,
+    metrics: &'a mut Exporter,
+}
+
+impl Storage for Directory<'_> {
+    fn progress(&self) -> &Progress {
+        self.progress
+    }
+
+    fn interrupt(&self) -> &Interrupt {
+        self.interrupt
+    }
+
+    fn start_recorder(&mut self, plan: &Plan) -> Result<Arc<Recorder>, AnyError> {
+        let recorder = Arc::new(Recorder::create(&self.dir.join(results::store::file::HISTORY))?);
+        plan.warnings.iter().for_each(|warning| self.progress.warn(&recorder, warning));
+        if !plan.backend.kind().has_virtual_time() {
+            record_event(&recorder, &recorder.wall_clock());
+        }
+        self.metrics.follow(&recorder, plan)?;
+        Ok(recorder)
+    }
+
+    fn node_dir(&self, node: &str) -> Result<PathBuf, AnyError> {
+        Ok(std::path::absolute(self.dir.node_dir(node)?)?)
+    }
+
+    fn describe(&self, plan: &Plan, network: &str, sandbox: &Json) -> Json {
+        let mut record = plan.record(network, sandbox);
+        record[results::context::FIELD] = json!(context::collect());
+        record
+    }
+
+    fn begin(&self, plan: &Plan, record: &Json, simulation: Option<&Simulation>) -> Result<(), AnyError> {
+        if let Some(simulation) = simulation {
+            simulation.keep_logs();
+        }
+        self.dir.write_plan(record)?;
+        self.dir.write_schedule(&serde_json::to_value(plan.timeline())?)?;
+        Ok(())
+    }
+
+    fn end(
+        &mut self,
+        plan: &Plan,
+        record: &mut Json,
+        recorder: &Recorder,
+        simulated: Option<(&Simulation, &Trace)>,
+    ) -> Result<(), AnyError> {
+        if let Some((simulation, trace)) = simulated {
+            record[simulated::FIELD] = simulated::summary(trace);
+            simulation.write_logs(self.dir)?;
+            self.dir.write_plan(record)?;
+            let (seconds, trace) = (recorder.now() as f64 / 1e9, record[simulated::FIELD]["trace"].as_str());
+            self.progress.println(&format!("simulated {seconds:.1} s; trace {}", trace.unwrap_or_default()));
+        }
+        if let Some(&outcome) = plan.keeping.outcome.get() {
+            record["kept_cluster"] = outcome.into();
+            if let Err(error) = self.dir.write_plan(record) {
+                tracing::warn!(%error, "cannot update the plan");
+            }
+        }
+        if let Some(key_remover) = self.key_remover.take() {
+            key_remover.stop();
+        }
+        Ok(())
+    }
+
+    fn history(&self, _: &Recorder) -> Result<History, AnyError> {
+        let Some((history, _)) = self.dir.read_history()? else {
+            let dir = self.dir.path().display();
+            return Err(format!(
+                "the history in {dir} was deleted during the run, so there is nothing to check"
+            )
+            .into());
+        };
+        Ok(history)
+    }
+
+    fn check_options(&self) -> Options {
+        Options::default()
+    }
+}
+
+/// Handles a failure to write a result file. A violation is still reported; any other verdict is quoted
+/// in the error.
+fn handle_write_error(dir: &RunDir, results: RunResults, error: &AnyError) -> Result<RunResults, AnyError> {
+    let failure = if dir.join(results::store::file::RESULTS).exists() {
+        format!("results.json is complete, but other result files are missing: {error}")
+    } else {
+        format!("the results are lost: {error}")
+    };
+    if results.exit_code != Exit::Invalid.code() {
+        return Err(format!("{failure}\nthe verdict was {}: {}", results.verdict, results.reason).into());
+    }
+    output::err(format_args!("error: {failure}"));
+    let RunResults { reason, checkers, coverage, recovery, .. } =
+        RunResults::new(results.checkers, results.coverage, results.recovery, &RunError::Failed(failure));
+    Ok(RunResults { reason, checkers, coverage, recovery, ..results })
+}
+
+/// Removes the data directories after a valid run. After any other result they are kept as evidence.
+fn discard_data(plan: &Plan, dir: &RunDir, results: &RunResults) {
+    if results.exit_code != Exit::Valid.code() {
+        return;
+    }
+    for node in &plan.nodes {
+        if let Ok(node) = dir.node_dir(node)
+            && let Err(error) = std::fs::remove_dir_all(node.join("data"))
+            && error.kind() != std::io::ErrorKind::NotFound
+        {
+            tracing::warn!(%error, "cannot remove a data directory");
+        }
+    }
+}
+
+/// The log of a search's run ends when the result is dropped.
+fn start_log(dir: &RunDir, role: Role) -> Result<Option<DefaultGuard>, AnyError> {
+    use tracing_subscriber::layer::SubscriberExt;
+    use tracing_subscriber::util::SubscriberInitExt;
+    use tracing_subscriber::{Layer, filter::LevelFilter, fmt};
+    let file = dir.create_log()?;
+    let to_file = fmt::layer().with_ansi(false).with_writer(Arc::new(file)).with_filter(LevelFilter::INFO);
+    let to_stderr = matches!(role, Role::Command { is_verbose: true, .. }).then(|| {
+        fmt::layer()
+            .with_target(false)
+            .with_writer(std::io::stderr)
+            .log_internal_errors(false)
+            .with_filter(LevelFilter::INFO)
+    });
+    let subscriber = tracing_subscriber::registry().with(to_file).with(to_stderr);
+    if role == Role::PartOfSearch {
+        return Ok(Some(subscriber.set_default()));
+    }
+    subscriber.try_init()?;
+    Ok(None)
+}

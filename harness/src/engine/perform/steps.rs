@@ -1,0 +1,125 @@
+//! The steps from a plan to a verdict.
+
+use std::sync::Arc;
+
+use checkers::History;
+use machines::backend::TeardownError;
+use machines::backend::endpoints::with_proxy;
+use machines::exit::Exit;
+use machines::interrupt::{Interrupt, Interrupted};
+use results::compose::RunError;
+use results::nemesis::events::{HarnessFailureEvent, StrictString};
+use serving::simulator::Trace;
+use tokio::runtime::Runtime;
+
+use super::storage::{AnyError, Storage};
+use crate::engine::backend::PreparedBackend;
+use crate::engine::check::{CheckInput, CheckOutput, Options, check_history_with};
+use crate::engine::plan::Plan;
+use crate::engine::run::execute::{ExecuteError, crash_recorder, execute};
+use crate::nemesis::runner::expected_crashes::ExpectedCrashes;
+use crate::nemesis::runner::record_event;
+use crate::recorder::RecorderError;
+
+/// A run that has been checked.
+pub(crate) struct Performed {
+    pub(crate) history: Arc<History>,
+    pub(crate) checked: CheckOutput,
+    /// Empty for a real run.
+    pub(crate) trace: Trace,
+    /// What could not be fetched or removed afterwards. It does not change the verdict.
+    pub(super) cleanup: Result<(), TeardownError>,
+    /// Dropping it waits for its blocking tasks, which must not keep the results from being stored.
+    _runtime: Runtime,
+}
+
+/// Does the setup of the plan's backend that must precede the second thread of the program.
+///
+/// # Errors
+/// Fails if the backend cannot be set up, or if `require_faults` is set and a host lacks a fault.
+pub(crate) fn prepare(plan: &mut Plan, require_faults: bool) -> Result<PreparedBackend, (Exit, AnyError)> {
+    let missing = plan.backend.missing(&plan.fault_classes).map_err(|error| (Exit::HarnessFailure, error))?;
+    plan.add_unavailable_faults(missing, require_faults).map_err(|error| (Exit::BadInput, error.into()))?;
+    plan.keeping.prepare(plan.target.as_ref(), &plan.options);
+    plan.backend.prepare(&plan.out).map_err(|error| (Exit::HarnessFailure, error))
+}
+
+/// Creates the nodes, takes the run through its phases, and checks the history.
+///
+/// # Errors
+/// Fails if a program of the user cannot run, or if there is no history to check. Other failures of the harness
+/// are part of the results.
+pub(super) fn perform(
+    plan: &Plan,
+    backend: PreparedBackend,
+    storage: &mut dyn Storage,
+) -> Result<Performed, AnyError> {
+    let runtime = backend.runtime()?;
+    // The recorder takes its time from the runtime that is entered when it starts.
+    let virtual_time = plan.backend.kind().has_virtual_time().then(|| runtime.enter());
+    let recorder = storage.start_recorder(plan)?;
+    let crashes = Arc::new(ExpectedCrashes::default());
+    let (sandbox, on_crash) = (backend.record(), crash_recorder(&recorder, &crashes));
+    let (progress, interrupt) = (storage.progress(), storage.interrupt());
+
+    let nodes: Result<Vec<_>, AnyError> =
+        plan.nodes.iter().map(|name| Ok((name.clone(), storage.node_dir(name)?))).collect();
+    let created =
+        nodes.and_then(|nodes| backend.create(&plan.keeping, &nodes, &on_crash, &runtime, interrupt));
+    let (environment, simulation) = match created {
+        Ok((environment, simulation)) => (Ok(with_proxy(environment, plan.create_proxy())), simulation),
+        Err(error) => (Err(error), None),
+    };
+    let network = environment.as_ref().map_or("", |environment| &environment.description);
+    let mut record = storage.describe(plan, network, &sandbox);
+
+    // The plan is stored even if the nodes could not be created.
+    let mut cleanup = Ok(());
+    let ran = storage.begin(plan, &record, simulation.as_ref()).and_then(|()| {
+        let ran;
+        (ran, cleanup) = execute(plan, environment?, &runtime, &recorder, crashes, progress, interrupt);
+        ran.map_err(AnyError::from)
+    });
+    let trace = simulation.as_ref().map(|simulation| simulation.finish(&recorder));
+    storage.end(plan, &mut record, &recorder, simulation.as_ref().zip(trace.as_ref()))?;
+    drop(simulation);
+    if let Some(error) = ran.as_ref().err().filter(|error| !error.is::<Interrupted>()) {
+        record_event(&recorder, &HarnessFailureEvent { reason: Some(StrictString(error.to_string())) });
+    }
+    let closed = recorder.close();
+    drop(virtual_time);
+
+    let trouble = match ran {
+        Err(error) if exit_after(&error) == Exit::BadInput && cleanup.is_ok() => return Err(error),
+        ran => trouble(ran, closed, storage.interrupt()),
+    };
+    if let RunError::Failed(reason) = &trouble {
+        tracing::error!(reason, "the run ended early");
+    }
+    storage.progress().phase("checking");
+    let history = Arc::new(storage.history(&recorder)?);
+    let (shared, initial) = (Some(Arc::clone(&history)), plan.initial.clone());
+    let input = CheckInput::of_run(&history, plan.checkers(&record), plan.check_limit, record, trouble);
+    let checked = check_history_with(&Options { shared, initial, ..storage.check_options() }, input);
+    Ok(Performed { history, checked, trace: trace.unwrap_or_default(), cleanup, _runtime: runtime })
+}
+
+/// Returns how a command ends after this error of a run.
+pub(crate) fn exit_after(error: &AnyError) -> Exit {
+    match error.downcast_ref() {
+        Some(ExecuteError::Program(_) | ExecuteError::Workload(_) | ExecuteError::Unsupported(_)) => {
+            Exit::BadInput
+        }
+        _ => Exit::HarnessFailure,
+    }
+}
+
+fn trouble(ran: Result<(), AnyError>, closed: Result<(), RecorderError>, interrupt: &Interrupt) -> RunError {
+    match (ran, closed) {
+        (Err(error), _) if error.is::<Interrupted>() => RunError::Interrupted,
+        (Err(error), _) => RunError::Failed(error.to_string()),
+        (Ok(()), Err(error)) => RunError::Failed(error.to_string()),
+        (Ok(()), Ok(())) if interrupt.is_raised() => RunError::Interrupted,
+        (Ok(()), Ok(())) => RunError::None,
+    }
+}

@@ -1,0 +1,53 @@
+//! The place that keeps the records of a run.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use checkers::History;
+use machines::interrupt::Interrupt;
+use serde_json::Value as Json;
+use serving::simulator::Trace;
+
+use crate::engine::backend::simulated::Simulation;
+use crate::engine::check::Options;
+use crate::engine::plan::Plan;
+use crate::engine::run::Progress;
+use crate::recorder::Recorder;
+
+pub(super) type AnyError = Box<dyn std::error::Error>;
+
+/// A directory or memory. A run calls the methods from `start_recorder` on in this order.
+pub(super) trait Storage {
+    /// Returns where the run reports its progress.
+    fn progress(&self) -> &Progress;
+
+    /// Returns what asks the run to end early.
+    fn interrupt(&self) -> &Interrupt;
+
+    /// Starts the history.
+    fn start_recorder(&mut self, plan: &Plan) -> Result<Arc<Recorder>, AnyError>;
+
+    /// Returns the absolute path of the directory for a node's data and log.
+    fn node_dir(&self, node: &str) -> Result<PathBuf, AnyError>;
+
+    /// Returns the content of `plan.json`.
+    fn describe(&self, plan: &Plan, network: &str, sandbox: &Json) -> Json;
+
+    /// Keeps what is known before the first phase.
+    fn begin(&self, plan: &Plan, record: &Json, simulation: Option<&Simulation>) -> Result<(), AnyError>;
+
+    /// Keeps what is known after the last phase, and adds it to `record`.
+    fn end(
+        &mut self,
+        plan: &Plan,
+        record: &mut Json,
+        recorder: &Recorder,
+        simulated: Option<(&Simulation, &Trace)>,
+    ) -> Result<(), AnyError>;
+
+    /// Returns the history of the closed recorder.
+    fn history(&self, recorder: &Recorder) -> Result<History, AnyError>;
+
+    /// Returns how much detail and how many threads the check gets.
+    fn check_options(&self) -> Options;
+}

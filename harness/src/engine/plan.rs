@@ -1,0 +1,410 @@
+//! Validates the arguments of `run` and turns them into a plan, so that bad input is rejected before the
+//! run starts.
+
+mod backend;
+mod backoff;
+mod client;
+pub(crate) mod endpoints;
+mod faults;
+mod host_names;
+pub(crate) mod initial;
+mod options;
+mod proxy;
+mod resilience;
+mod simulated;
+mod workload;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use checkers::initial::Initial;
+use machines::nodes::kept::Keeping;
+use serde_json::{Value as Json, json};
+use targets::endpoints::redact;
+use targets::target::Contact;
+use targets::{Target, TargetOptions};
+use workloads::{Workload, WorkloadOptions};
+
+use super::lookup::{PlanError, target_by_name};
+use crate::engine::backend::{Backend, BackendKind};
+use crate::engine::flags::defaults::{backend_kind, default_nodes};
+use crate::engine::flags::opt_file::OptFile;
+use crate::engine::flags::shell::{quote, shell_words};
+use crate::engine::flags::{Concurrency, RunArgs, RunOptions, rerun};
+use crate::engine::secrets::mask_secret;
+use crate::engine::workload_file::Custom;
+use crate::nemesis::{FaultClass, Schedule};
+use endpoints::Servers;
+pub(crate) use options::workload_option;
+use options::{SplitOptions, split_options};
+use workload::Chosen;
+
+/// The version of `plan.json` that this program writes.
+pub const FORMAT: u32 = 1;
+/// More clients than this would measure the machine, not the system.
+const MAX_CONCURRENCY: u32 = 10_000;
+/// Recovery and the final reads need operations from every client, which would take days at a lower rate.
+const MIN_RATE: f64 = 0.01;
+
+/// The validated settings of a run.
+#[derive(Clone)]
+pub(crate) struct Plan {
+    /// The system under test.
+    pub(crate) target: Arc<dyn Target>,
+    /// The workload, with its options applied.
+    pub(crate) workload: Arc<dyn Workload>,
+    /// The definition and the programs of a workload from a file.
+    pub(crate) custom: Option<Arc<Custom>>,
+    /// The workload's options, as `name=value`.
+    pub(crate) settings: Vec<String>,
+    /// The nodes' names: `n1` to `nN`.
+    pub(crate) nodes: Vec<String>,
+    /// The number of client threads.
+    pub(crate) concurrency: u32,
+    /// Operations per second across all clients; 0 means unlimited.
+    pub(crate) rate: f64,
+    /// The duration of the load phase.
+    pub(crate) time_limit: Duration,
+    /// The fault classes that must take effect for the run to be `valid`.
+    pub(crate) fault_classes: Vec<FaultClass>,
+    /// The specific fault kinds that must take effect, as `class:kind`.
+    pub(crate) fault_kinds: Vec<String>,
+    /// The planned faults and their times.
+    pub(crate) schedule: Schedule,
+    /// One message for each requested fault that is unavailable.
+    pub(crate) impossible: Vec<String>,
+    /// The backend that runs the nodes.
+    pub(crate) backend: Backend,
+    /// The seed for the workload and the schedule.
+    pub(crate) seed: u64,
+    /// Seeded bugs and the target's options.
+    pub(crate) options: TargetOptions,
+    /// The timeout for one operation.
+    pub(crate) op_timeout: Duration,
+    /// The time allowed for recovery after healing.
+    pub(crate) recovery_limit: Duration,
+    /// The time limit for checking.
+    pub(crate) check_limit: Duration,
+    /// The directory in which runs are stored.
+    pub(crate) out: PathBuf,
+    /// The command that runs this plan again.
+    pub(crate) rerun: String,
+    /// The state of the system before the first operation.
+    pub(crate) initial: Initial,
+    /// The addresses of the nodes, if they are existing servers.
+    pub(crate) endpoints: Vec<String>,
+    /// What the first contact with existing servers found.
+    pub(crate) warnings: Vec<String>,
+    /// The time limit for a client's connection.
+    pub(crate) connect_timeout: Duration,
+    pub(crate) keeping: Arc<Keeping>,
+    uses_proxy: bool,
+    pub(crate) resilience: crate::engine::flags::Resilience,
+    /// The anomalies whose proof ends the run. An empty list means any, and `None` none.
+    pub(crate) stop_at: Option<Vec<String>>,
+    /// The words of `--client`.
+    pub(crate) client: Option<Vec<String>>,
+    faults_arg: Option<String>,
+    pub(crate) extra_faults: faults::ExtraFaults,
+    pub(crate) fault_timing: faults::FaultTiming,
+    /// The number of clients that are partitioned along with their home nodes.
+    pub(crate) partitioned_clients: u32,
+}
+
+impl Plan {
+    /// Builds the plan of `stormglass run` with these arguments, with the seed 1 unless they name one.
+    #[cfg(test)]
+    pub(crate) fn of_line(line: &str) -> Self {
+        let (args, options) = rerun::parse(line.split(' ')).expect("valid arguments");
+        Self::build(&args, &options, "stormglass", 1, Servers::Assume).expect("a valid plan")
+    }
+
+    /// Validates the arguments and builds a plan. `drawn_seed` is used if `--seed` was not given. Faults may name
+    /// servers that are yet to be discovered.
+    pub(crate) fn with_options(
+        args: &RunArgs,
+        run_options: &RunOptions,
+        program: &str,
+        drawn_seed: u64,
+    ) -> Result<Self, PlanError> {
+        let build = |servers| Self::build(args, run_options, program, drawn_seed, servers);
+        build(Servers::Assume).or_else(|error| {
+            match args.endpoint.is_empty() && run_options.opt_file.is_none() {
+                true => Err(error),
+                false => build(Servers::AssumeMany).map_err(|_| error),
+            }
+        })
+    }
+
+    /// Like [`Plan::with_options`], but can take the nodes from existing servers.
+    pub(crate) fn build(
+        typed_args: &RunArgs,
+        typed_options: &RunOptions,
+        program: &str,
+        drawn_seed: u64,
+        servers: Servers,
+    ) -> Result<Self, PlanError> {
+        let (args, run_options) = &with_opt_file(typed_args, typed_options)?;
+        let bad = |message: String| Err(PlanError::Bad(message));
+        let seed = args.seed.unwrap_or(drawn_seed);
+        let target = target_by_name(&args.target)?;
+        let custom = Custom::of_run(args, target.as_ref())?;
+        let target = match target {
+            target if args.endpoint.is_empty() => target,
+            target => endpoints::target(target.as_ref(), &args.endpoint, seed)?,
+        };
+        let client = run_options.client.as_deref().map(client::command).transpose()?;
+        let has_programs = client.is_some() || target.has_client_program();
+        let mut workload = match custom {
+            Some(custom) => Chosen::Custom(Box::new(custom)),
+            None => Chosen::built_in(args, target.as_ref(), client.is_some())?,
+        };
+        let node_count = match (args.nodes, args.hosts.len().max(args.endpoint.len())) {
+            (Some(0), _) => {
+                return bad("--nodes 0: a cluster needs at least one node; 3 or 5 are typical".to_owned());
+            }
+            (Some(nodes), _) => nodes,
+            (None, 0) => default_nodes(target.as_ref()),
+            (None, _) if servers == Servers::AssumeMany => network::address::MAX_NODES,
+            (None, named) => named,
+        };
+        if node_count > network::address::MAX_NODES {
+            return bad(format!("--nodes {node_count}: the maximum is {}", network::address::MAX_NODES));
+        }
+        let SplitOptions { mut options, settings } =
+            split_options(target.as_ref(), &mut workload, args, node_count, client.is_some())?;
+        let new_binary = faults::take_new_binary(&mut options, args)?;
+        let mut options = target_options(target.as_ref(), args, options, node_count, seed)?;
+        let connect_timeout = endpoints::connect_timeout(args, run_options)?;
+        let mut contact = Contact::default();
+        if servers == Servers::Contact && !args.endpoint.is_empty() {
+            contact = endpoints::contact(target.as_ref(), &options, connect_timeout)?;
+            options.nodes = contact.addresses.len();
+        }
+        let node_count = options.nodes;
+        let nodes = node_names(node_count);
+        let concurrency = match args.concurrency {
+            Concurrency::Clients(count) => u64::from(count),
+            Concurrency::PerNode(count) => u64::from(count) * node_count as u64,
+        };
+        let concurrency = match u32::try_from(concurrency) {
+            Ok(count) if count <= MAX_CONCURRENCY => count,
+            _ => {
+                return bad(format!(
+                    "--concurrency: {concurrency} clients exceed the maximum of {MAX_CONCURRENCY}"
+                ));
+            }
+        };
+        if !args.rate.is_finite() || args.rate < 0.0 {
+            return bad(format!("--rate {}: expected operations per second, or 0 for no limit", args.rate));
+        }
+        if args.rate > 0.0 && args.rate < MIN_RATE {
+            return bad(format!(
+                "--rate {:?}: use at least {MIN_RATE} operations per second, or 0 for no limit",
+                args.rate
+            ));
+        }
+        let seed = options.seed;
+        let backend_kind = backend_kind(args, run_options);
+        if backend_kind == BackendKind::Simulated {
+            simulated::validate(args, target.as_ref(), &options, workload.custom(), has_programs)?;
+        } else if let Some(missing) = target.missing(&options).filter(|_| backend_kind == BackendKind::Local)
+        {
+            return Err(PlanError::Missing(missing));
+        }
+        let (workload, custom) = workload.validated(target.as_ref(), &options, concurrency, has_programs)?;
+        workload::check_clients(workload.as_ref(), concurrency, nodes.len())?;
+        let resilience = run_options.resilience.clone();
+        let retry_warning =
+            resilience::validate(&resilience, target.as_ref(), &options, workload.as_ref(), has_programs)?;
+        let cluster = faults::ClusterInfo {
+            has_programs,
+            target: target.as_ref(),
+            nodes: &nodes,
+            backend_kind,
+            clients: concurrency,
+            options: &options,
+            new_binary: new_binary.as_deref(),
+            fault_files: &run_options.fault_file,
+            timeline: run_options.timeline.as_ref(),
+            seed,
+        };
+        let fault_plan = faults::plan(args, &cluster)?;
+        target.expect_clients(concurrency);
+        let partitioned_clients =
+            faults::partitioned_clients(target.as_ref(), &fault_plan.classes, concurrency);
+        let backend =
+            backend::configure(args, backend_kind, &target, &options, &fault_plan, partitioned_clients)?;
+        let host_name_warning =
+            host_names::warning(&backend, has_programs).filter(|_| target.uses_host_names());
+        let rerun = rerun_command(program, typed_args, typed_options, target.as_ref(), seed);
+        let initial = initial::for_run(args, &run_options.initial, workload.as_ref())?;
+        let may_stop = !run_options.keep_going && backend_kind.can_end_early();
+        let backoff = backoff::allowance(backend_kind, &fault_plan.classes, args.time_limit);
+        Ok(Plan {
+            resilience,
+            stop_at: may_stop.then(|| run_options.stop_at.clone()),
+            uses_proxy: proxy::is_used(backend_kind, run_options.no_proxy, &fault_plan)?,
+            backend,
+            target,
+            workload: Arc::from(workload),
+            custom: custom.map(Arc::new),
+            settings,
+            nodes,
+            concurrency,
+            rate: args.rate,
+            time_limit: args.time_limit,
+            fault_classes: fault_plan.classes,
+            fault_kinds: fault_plan.kinds,
+            schedule: fault_plan.schedule,
+            extra_faults: fault_plan.extra,
+            impossible: fault_plan.impossible,
+            seed,
+            options,
+            op_timeout: args.op_timeout,
+            recovery_limit: args.recovery_limit.saturating_add(backoff),
+            check_limit: args.check_limit,
+            out: args.out.clone(),
+            rerun,
+            initial,
+            client,
+            endpoints: contact.addresses,
+            warnings: contact.warnings.into_iter().chain(host_name_warning).chain(retry_warning).collect(),
+            connect_timeout,
+            keeping: Keeping::new(run_options.fresh),
+            faults_arg: args.faults.clone(),
+            fault_timing: fault_plan.timing,
+            partitioned_clients,
+        })
+    }
+
+    /// Records fault classes that turned out to be unavailable after planning, each with its reason.
+    ///
+    /// # Errors
+    /// Fails if `required` is set and any fault is unavailable.
+    pub(crate) fn add_unavailable_faults(
+        &mut self,
+        missing: Vec<(FaultClass, String)>,
+        required: bool,
+    ) -> Result<(), PlanError> {
+        let known = std::mem::take(&mut self.impossible);
+        let found = missing.iter().map(|(class, why)| faults::unavailable_message(class.name(), why));
+        self.impossible = known.into_iter().chain(found).collect();
+        faults::require_available(&self.impossible, required)
+    }
+
+    /// Returns the options for the workload's generators.
+    pub(crate) fn workload_options(&self) -> WorkloadOptions {
+        WorkloadOptions {
+            concurrency: self.concurrency,
+            nodes: self.nodes.len() as u32,
+            compare_and_set: self.target.compares_and_sets(&self.options),
+        }
+    }
+
+    /// Returns the content of `plan.json`: the settings, versions, Git state and kernel details.
+    pub(crate) fn record(&self, network: &str, sandbox: &Json) -> Json {
+        let mut record = self.settings_record();
+        (record["git"], record["kernel"]) =
+            (json!(machines::host_info::git()), json!(machines::host_info::kernel()));
+        (record["network"], record["sandbox"]) = (network.into(), sandbox.clone());
+        record
+    }
+
+    /// Returns the part of `plan.json` that does not depend on the machine.
+    pub(crate) fn settings_record(&self) -> Json {
+        let ms = |time: Duration| time.as_millis() as u64;
+        let mut record = json!({
+            "format": FORMAT,
+            "target": self.target.name(),
+            "workload": self.workload.name(),
+            "nodes": self.nodes,
+            "endpoints": self.endpoints,
+            "concurrency": self.concurrency,
+            "rate": self.rate,
+            "time_limit_ms": ms(self.time_limit),
+            "faults": self.class_names(),
+            "fault_kinds": self.fault_kinds,
+            "faults_typed": self.faults_arg,
+            "fault_interval_ms": ms(self.fault_timing.recorded_interval()),
+            "impossible": self.impossible,
+            "bugs": self.options.bugs,
+            "options": self.options.options.iter().map(|(name, value)| {
+                mask_secret(self.target.as_ref(), &format!("{name}={value}"))
+            }).collect::<Vec<_>>(),
+            "workload_options": self.settings,
+            "op_timeout_ms": ms(self.op_timeout),
+            "connect_timeout_ms": ms(self.connect_timeout),
+            "recovery_limit_ms": ms(self.recovery_limit),
+            "check_limit_ms": ms(self.check_limit),
+            "seed": self.seed,
+            "rerun": self.rerun,
+            "versions": {"stormglass": env!("CARGO_PKG_VERSION")},
+            "backend": self.backend.kind().name(),
+        });
+        let changed = self.target.changed_settings(&self.options);
+        if !changed.is_empty() && self.backend.kind() != BackendKind::Simulated {
+            record["changed_settings"] = json!(changed);
+        }
+        if let Some(custom) = &self.custom {
+            custom.record(&mut record);
+        }
+        initial::record(&self.initial, record)
+    }
+}
+
+fn node_names(count: usize) -> Vec<String> {
+    (1..=count).map(|n| format!("n{n}")).collect()
+}
+
+/// Returns the arguments with the contents of `--opt-file` added.
+fn with_opt_file(args: &RunArgs, options: &RunOptions) -> Result<(RunArgs, RunOptions), PlanError> {
+    let (mut args, mut options) = (args.clone(), options.clone());
+    let Some(path) = options.opt_file.clone() else { return Ok((args, options)) };
+    let file = OptFile::read(&path).map_err(PlanError::Bad)?;
+    file.apply(&mut args.endpoint, &mut args.opt);
+    if file.has_faults && !options.fault_file.contains(&path) {
+        options.fault_file.push(path.clone());
+    }
+    // Parsing again finds the flags that conflict with the file's endpoints.
+    if let Err(error) = rerun::parse(rerun::arguments(&args, &options).iter().map(String::as_str)) {
+        let error = error.to_string();
+        let cause = error.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
+        return Err(PlanError::Bad(format!("--opt-file {}: {cause}", path.display())));
+    }
+    Ok((args, options))
+}
+
+fn target_options(
+    target: &dyn Target,
+    args: &RunArgs,
+    options: Vec<(String, String)>,
+    nodes: usize,
+    seed: u64,
+) -> Result<TargetOptions, PlanError> {
+    let bugs = target.bugs();
+    let known: Vec<&str> = bugs.iter().map(|bug| bug.name).collect();
+    for bug in &args.bug {
+        if !known.contains(&bug.as_str()) {
+            return Err(PlanError::unknown("bug", bug, &known));
+        }
+    }
+    let options = TargetOptions { bugs: args.bug.clone(), options, nodes, seed, op_timeout: args.op_timeout };
+    target.validate(&options).map_err(|error| PlanError::Bad(error.to_string()))?;
+    Ok(options)
+}
+
+/// Returns the shell command that repeats the run, with its seed and without secrets.
+fn rerun_command(
+    program: &str,
+    args: &RunArgs,
+    run_options: &RunOptions,
+    target: &dyn Target,
+    seed: u64,
+) -> String {
+    let opt = args.opt.iter().map(|option| mask_secret(target, option)).collect();
+    let endpoint = args.endpoint.iter().map(|endpoint| redact(endpoint)).collect();
+    let args = RunArgs { seed: Some(seed), opt, endpoint, ..args.clone() };
+    format!("{} run {}", quote(program), shell_words(&rerun::arguments(&args, run_options)))
+}

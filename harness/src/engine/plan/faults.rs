@@ -1,0 +1,479 @@
+//! Plans the faults of a run: which are requested, which are available, and when they occur.
+
+mod connections;
+mod extra;
+mod processes;
+mod triggers;
+mod upgrade;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use network::address::MAX_LANES;
+use targets::{Target, TargetOptions};
+
+use crate::engine::backend::BackendKind;
+use crate::engine::doctor;
+use crate::engine::flags::RunArgs;
+use crate::engine::lookup::PlanError;
+use crate::nemesis::any::Roll;
+use crate::nemesis::class::FaultClass;
+use crate::nemesis::extra::ExtraSpec;
+use crate::nemesis::profile::{Profile, every_class};
+use crate::nemesis::schedule::Timeline;
+use crate::nemesis::{FaultSpec, NodeFaultSpec, Schedule, ScheduleOptions, Trigger, simulated};
+pub(crate) use extra::ExtraFaults;
+pub(super) use upgrade::take_new_binary;
+
+/// The default fault interval for runs that are long enough.
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
+/// In shorter runs, the default interval is the time limit divided by this.
+const INTERVALS_PER_RUN: u32 = 4;
+/// The default interval is not shortened below this.
+const MIN_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The part of a plan that concerns faults.
+pub(super) struct FaultPlan {
+    /// The classes that must take effect for the run to be `valid`.
+    pub(super) classes: Vec<FaultClass>,
+    /// The specific kinds that must take effect, as `class:kind`.
+    pub(super) kinds: Vec<String>,
+    pub(super) schedule: Schedule,
+    pub(super) extra: ExtraFaults,
+    /// One message for each requested fault that is unavailable.
+    pub(super) impossible: Vec<String>,
+    pub(super) timing: FaultTiming,
+}
+
+impl FaultPlan {
+    /// Returns whether a step waits for a line in a server's log.
+    pub(super) fn has_log_trigger(&self) -> bool {
+        let triggers = self.schedule.steps.iter().map(|step| &step.after);
+        let mut triggers = triggers.chain(self.extra.steps.iter().map(|step| &step.after));
+        triggers.any(|after| matches!(after, Some(Trigger::Logged(_))))
+    }
+}
+
+/// How the faults of a run are spread over time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct FaultTiming {
+    /// The effective `--fault-interval`, or `None` if no schedule was generated.
+    pub(crate) interval: Option<Duration>,
+    /// Whether the system must be available for half of the load phase. True for profiles and `all`.
+    pub(crate) limits_downtime: bool,
+}
+
+impl FaultTiming {
+    /// Returns the interval for `plan.json`, where the field is always present.
+    pub(super) fn recorded_interval(self) -> Duration {
+        self.interval.unwrap_or(DEFAULT_INTERVAL)
+    }
+}
+
+/// Returns how many clients are partitioned along with their home nodes. Otherwise a partition between
+/// servers that do not talk to each other would cut no traffic.
+pub(super) fn partitioned_clients(target: &dyn Target, classes: &[FaultClass], clients: u32) -> u32 {
+    let applies = target.has_independent_servers() && classes.contains(&FaultClass::Partition);
+    // The other lanes are left for clients that the schedule names.
+    if applies { clients.min(MAX_LANES as u32 / 2) } else { 0 }
+}
+
+/// The cluster for which faults are planned.
+pub(super) struct ClusterInfo<'a> {
+    pub(super) target: &'a dyn Target,
+    pub(super) nodes: &'a [String],
+    pub(super) backend_kind: BackendKind,
+    pub(super) clients: u32,
+    /// Whether the clients are client programs.
+    pub(super) has_programs: bool,
+    pub(super) seed: u64,
+    pub(super) options: &'a TargetOptions,
+    /// The second program of `--opt binary=OLD,NEW`.
+    pub(super) new_binary: Option<&'a str>,
+    pub(super) fault_files: &'a [PathBuf],
+    /// Takes the place of a file for `--schedule`.
+    pub(super) timeline: Option<&'a Timeline>,
+}
+
+impl ClusterInfo<'_> {
+    /// Existing servers report their roles, although a run does not wait for them to elect a primary.
+    fn has_primaries(&self) -> bool {
+        self.target.elects_primary() || self.backend_kind == BackendKind::Endpoints
+    }
+}
+
+/// Loads or generates the schedule that the arguments request.
+pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanError> {
+    let clients = cluster.clients;
+    processes::validate_names(cluster)?;
+    let extra = ExtraFaults::load(args, cluster)?;
+    let is_requested = args.faults.is_some() || args.profile.is_some() || !args.grudge.is_empty();
+    let mut planned = match (&args.schedule, cluster.timeline) {
+        (_, Some(steps)) => {
+            replayed(steps.clone().validated(Path::new("schedule"), cluster.nodes)?, cluster, extra)?
+        }
+        (Some(path), _) => replayed(Timeline::read(path, cluster.nodes)?, cluster, extra)?,
+        _ if cluster.backend_kind == BackendKind::Endpoints && !is_requested => without_faults(),
+        _ => drawn(args, cluster, extra)?,
+    };
+    planned.kinds.extend(planned.extra.kinds_sharing_a_class(&planned.schedule));
+    connections::validate(&planned.schedule, cluster)?;
+    if cluster.backend_kind == BackendKind::Simulated {
+        let refused = planned
+            .extra
+            .steps
+            .iter()
+            .filter_map(|step| Some((step.fault.label(), simulated::refusal(&step.fault)?)));
+        planned
+            .impossible
+            .extend(BTreeSet::from_iter(refused).iter().map(|(what, why)| unavailable_message(what, why)));
+    } else {
+        planned.impossible.extend(planned.extra.unobservable());
+    }
+    if cluster.new_binary.is_some() && !planned.extra.steps.iter().any(|step| step.fault.is_upgrade()) {
+        return Err(PlanError::Bad(
+            "--opt binary=OLD,NEW: no fault upgrades the servers; add `rolling:upgrade` to the faults"
+                .to_owned(),
+        ));
+    }
+    if let Some(client) =
+        planned.schedule.lone_clients().and_then(|lone| lone.range(clients..).next().copied())
+    {
+        return Err(PlanError::Bad(format!(
+            "cannot partition `client-{client}`: with --concurrency {clients} the last client is \
+             client-{}",
+            clients.saturating_sub(1)
+        )));
+    }
+    require_available(&planned.impossible, args.require_faults)?;
+    Ok(planned)
+}
+
+/// Existing servers get only the faults that the user names.
+fn without_faults() -> FaultPlan {
+    FaultPlan {
+        classes: Vec::new(),
+        kinds: Vec::new(),
+        schedule: Schedule::empty(),
+        extra: ExtraFaults::default(),
+        impossible: vec!["running without faults: with --endpoint, name them with --faults".to_owned()],
+        timing: FaultTiming::default(),
+    }
+}
+
+fn replayed(
+    timeline: Timeline,
+    cluster: &ClusterInfo<'_>,
+    mut extra: ExtraFaults,
+) -> Result<FaultPlan, PlanError> {
+    extra.delays = timeline.steps.iter().map(|step| (step.id, step.delay_ms)).collect();
+    let (schedule, mut steps) = timeline.split();
+    for step in &mut steps {
+        extra.complete(&mut step.fault, cluster)?;
+        if step.fault.nodes().is_none()
+            && step.fault.selector().is_some_and(|aim| !aim.is_resolved_at_injection())
+        {
+            return Err(PlanError::Bad(format!(
+                "--schedule: step {}: `{}` needs `nodes`",
+                step.id,
+                step.fault.label()
+            )));
+        }
+    }
+    let kinds: BTreeSet<(FaultClass, &str)> =
+        schedule.steps.iter().map(|step| (step.fault.class(), step.fault.kind())).collect();
+    let impossible = kinds.into_iter().filter_map(|(class, kind)| {
+        let why = unavailable_reason(class, Some(kind), cluster)?;
+        Some(unavailable_message(&format!("{class}:{kind}"), &why))
+    });
+    let impossible = impossible.collect();
+    let kinds = Vec::from_iter(steps.iter().map(|step| step.fault.label()).collect::<BTreeSet<_>>());
+    extra.steps = steps;
+    Ok(FaultPlan {
+        classes: schedule.classes(),
+        kinds,
+        schedule,
+        extra,
+        impossible,
+        timing: FaultTiming::default(),
+    })
+}
+
+/// Enforces `--require-faults`.
+pub(super) fn require_available(impossible: &[String], required: bool) -> Result<(), PlanError> {
+    match impossible.first() {
+        Some(first) if required => Err(PlanError::Bad(format!("--require-faults: {first}"))),
+        _ => Ok(()),
+    }
+}
+
+fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>, mut extra: ExtraFaults) -> Result<FaultPlan, PlanError> {
+    let ClusterInfo { target, nodes, backend_kind, clients, seed, .. } = *cluster;
+    let FaultRequest { specs, mut extra_specs, strictness, is_profile } = request(args, cluster)?;
+    extra_specs.iter_mut().try_for_each(|spec| extra.complete(&mut spec.fault, cluster))?;
+    triggers::validate(&specs, &extra_specs, args, target.name(), cluster.has_primaries())?;
+    let (mut faults, mut unavailable) = (Vec::new(), Vec::new());
+    for spec in specs {
+        let uses_proxy = connections::uses_proxy(&spec, cluster);
+        if is_profile
+            && !uses_proxy
+            && spec.classes().into_iter().any(|class| has_no_effect(class, args, target))
+        {
+            continue;
+        }
+        if !uses_proxy {
+            connections::validate_spec(&spec, cluster)?;
+            validate(&spec, target, nodes)?;
+        }
+        let narrowed = spec.narrowed();
+        let kind = narrowed.as_ref().map(|(_, kind)| kind.as_str());
+        let why = spec.classes().into_iter().find_map(|class| unavailable_reason(class, kind, cluster));
+        if let Some(why) = &why {
+            let kind = kind.map_or_else(String::new, |kind| format!(":{kind}"));
+            let message = unavailable_message(&format!("{}{kind}", spec.classes()[0]), why);
+            if backend_kind == BackendKind::Endpoints && !is_profile {
+                return Err(PlanError::Bad(format!("--faults: {message}")));
+            }
+            unavailable.push(message);
+        }
+        // A required fault stays in the schedule even if unavailable, so that the run reports it as
+        // missing.
+        if why.is_none() || strictness != Strictness::Optional {
+            faults.push(spec);
+        }
+    }
+    let narrowed: Vec<_> = faults.iter().filter_map(FaultSpec::narrowed).collect();
+    let mut classes: Vec<FaultClass> = faults.iter().flat_map(FaultSpec::classes).collect();
+    classes.sort();
+    classes.dedup();
+    let profile = args.profile.unwrap_or(Profile::Default);
+    let options = |interval: Duration| ScheduleOptions {
+        faults: connections::drawable(&faults, cluster),
+        interval: interval.div_f64(profile.frequency_factor()),
+        time_limit: args.time_limit,
+        after: triggers::trigger(args),
+        most_at_once: args.max_faults.map(|most| most as usize).or(profile.most_at_once()),
+        clients,
+        has_primaries: target.elects_primary(),
+        impossible: match backend_kind {
+            BackendKind::Simulated => simulated::UNSIMULATED,
+            BackendKind::Local if is_profile && !target.restarts_after_fsync_error() => {
+                &[(FaultClass::Disk, "fsync-error")]
+            }
+            BackendKind::Local => &[],
+            BackendKind::Docker | BackendKind::Ssh | BackendKind::Endpoints => doctor::SWITCH_ONLY_FAULTS,
+        },
+        failpoints: target.failpoints().iter().map(|point| point.name.to_owned()).collect(),
+    };
+    let kinds = narrowed.iter().map(|(class, kind)| format!("{class}:{kind}"));
+    let kinds: Vec<String> = kinds.chain(extra_specs.iter().map(|spec| spec.fault.label())).collect();
+    let asked: Vec<String> = classes.iter().map(ToString::to_string).chain(kinds.clone()).collect();
+    let draw = |interval: Duration| Timeline::draw(&options(interval), &extra_specs, nodes, seed);
+    let left_out = |timeline: &Timeline| -> Vec<&String> {
+        asked.iter().filter(|name| !contains(timeline, name)).collect()
+    };
+    let mut interval = args.fault_interval;
+    if interval.is_zero() {
+        let fits = |interval: &Duration| left_out(&draw(*interval)).is_empty();
+        interval = default_intervals(args.time_limit).find(fits).unwrap_or(MIN_INTERVAL);
+    }
+    let timeline = draw(interval);
+    let left_out = left_out(&timeline);
+    let schedule;
+    (schedule, extra.steps) = timeline.split();
+    if let Some(reason) = schedule.steps.iter().find_map(|step| step.fault.check().err()) {
+        return Err(PlanError::Bad(format!("--faults: {reason}")));
+    }
+    for name in left_out {
+        let message = no_room(args, interval, name);
+        if strictness == Strictness::Required {
+            return Err(PlanError::Bad(message));
+        }
+        unavailable.push(message);
+        classes.retain(|class| name.split(':').next() != Some(class.name()));
+    }
+    let timing = FaultTiming { interval: Some(interval), limits_downtime: is_profile };
+    Ok(FaultPlan { classes, kinds, schedule, extra, impossible: unavailable, timing })
+}
+
+/// Returns whether this class would have no effect. Profiles omit such classes, as they omit partitions
+/// for a single node.
+fn has_no_effect(class: FaultClass, args: &RunArgs, target: &dyn Target) -> bool {
+    use FaultClass::*;
+    match class {
+        Network => target.has_independent_servers(),
+        // Servers reach failpoints only when they write.
+        Failpoint => {
+            let workload = args.workload.as_deref().and_then(workloads::by_name);
+            workload.is_some_and(|entry| !(entry.build)().stores_data())
+        }
+        Partition | Kill | Pause | Slow | Terminate | CrashLoop | Limit | Clock | Disk | Membership => false,
+    }
+}
+
+/// Returns the candidates for `--fault-interval auto`, longest first, in whole milliseconds.
+fn default_intervals(time_limit: Duration) -> impl Iterator<Item = Duration> {
+    let longest = DEFAULT_INTERVAL.min(time_limit / INTERVALS_PER_RUN).as_millis() as u64;
+    let shrinking = std::iter::successors(Some(longest), |ms| Some(ms * 4 / 5));
+    shrinking.map(Duration::from_millis).take_while(|interval| *interval >= MIN_INTERVAL)
+}
+
+/// Returns whether a step has the fault `name`, which is `class` or `class:kind`.
+fn contains(timeline: &Timeline, name: &str) -> bool {
+    timeline.steps.iter().any(|step| step.fault.is_named(name))
+}
+
+fn no_room(args: &RunArgs, interval: Duration, name: &str) -> String {
+    let most = args.max_faults.map(|most| format!(" and --max-faults {most}")).unwrap_or_default();
+    format!(
+        "--time-limit {:?} leaves no room for {name} with --fault-interval {:?}{most}; increase \
+         the time limit or shorten the interval",
+        args.time_limit, interval
+    )
+}
+
+struct FaultRequest {
+    specs: Vec<FaultSpec>,
+    extra_specs: Vec<ExtraSpec>,
+    strictness: Strictness,
+    /// Whether the faults come from a profile or `all`.
+    is_profile: bool,
+}
+
+/// How strictly the requested faults are required.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Strictness {
+    /// Each fault must fit in the schedule and take effect.
+    Required,
+    /// The faults come from a profile. One that is unavailable is reported as missing.
+    Profile,
+    /// Unavailable faults are dropped.
+    Optional,
+}
+
+/// Returns the faults from `--faults` and `--partition`, defaulting to the profile's.
+fn request(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultRequest, PlanError> {
+    let nodes = cluster.nodes;
+    let mut extra_specs = Vec::new();
+    if cluster.new_binary.is_some() && args.faults.as_deref().is_none_or(|list| list.trim() == "all") {
+        extra_specs.push(ExtraSpec::rolling(Roll::Upgrade));
+    }
+    let replaces_default = !args.grudge.is_empty() || !extra_specs.is_empty();
+    let is_profile = args
+        .faults
+        .as_deref()
+        .map_or(args.profile.is_some() || !replaces_default, |list| list.trim() == "all");
+    let possible = |specs: Vec<FaultSpec>| -> Vec<FaultSpec> {
+        let is_possible = |spec: &FaultSpec| match cluster.backend_kind {
+            BackendKind::Endpoints => connections::uses_proxy(spec, cluster),
+            BackendKind::Local | BackendKind::Docker | BackendKind::Ssh | BackendKind::Simulated => {
+                nodes.len() >= spec.min_nodes()
+            }
+        };
+        specs.into_iter().filter(is_possible).collect()
+    };
+    let (mut specs, strictness) = match (args.faults.as_deref().map(str::trim), args.profile) {
+        (None, None) if replaces_default => (Vec::new(), Strictness::Required),
+        (None, Some(profile @ (Profile::Clock | Profile::Disk)))
+            if cluster.backend_kind == BackendKind::Endpoints =>
+        {
+            return Err(PlanError::Bad(format!(
+                "--profile {} needs servers that Stormglass starts; with --endpoint, use gentle, default or brutal",
+                profile.name()
+            )));
+        }
+        (None, profile) => {
+            let profile = profile.unwrap_or(Profile::Default);
+            let strictness = match profile {
+                // Every class of the default profile must take effect.
+                Profile::Default => Strictness::Required,
+                Profile::Gentle | Profile::Clock | Profile::Disk => Strictness::Profile,
+                Profile::Brutal => Strictness::Optional,
+            };
+            (possible(profile.faults()), strictness)
+        }
+        (Some("all"), _) => (possible(every_class()), Strictness::Optional),
+        (Some("none"), _) => (Vec::new(), Strictness::Required),
+        (Some(list), _) => {
+            let names: Vec<&str> = list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
+            if names.is_empty() {
+                return Err(PlanError::Bad(
+                    "--faults: the list is empty; write `none` to run without faults".to_owned(),
+                ));
+            }
+            if let Some(alone) = names.iter().find(|name| ["none", "all"].contains(name)) {
+                return Err(PlanError::Bad(format!(
+                    "--faults {list}: `{alone}` cannot be combined with other faults"
+                )));
+            }
+            let (mut specs, processes) = (Vec::new(), processes::names(cluster));
+            for name in names {
+                match ExtraSpec::parse(name)? {
+                    Some(spec) => extra_specs.push(spec),
+                    None if !processes.is_empty()
+                        && let Some(spec) = ExtraSpec::parse_process(name)? =>
+                    {
+                        extra_specs.push(spec)
+                    }
+                    None => specs.push(
+                        name.parse::<FaultSpec>()
+                            .map_err(|error| processes::explain(error, name, &processes))?,
+                    ),
+                }
+            }
+            (specs, Strictness::Required)
+        }
+    };
+    for partition in &args.grudge {
+        partition.validate(nodes)?;
+        specs.push(FaultSpec::Custom(partition.clone()));
+    }
+    Ok(FaultRequest { specs, extra_specs, strictness, is_profile })
+}
+
+/// Rejects a fault that needs more nodes or names an unknown failpoint.
+fn validate(spec: &FaultSpec, target: &dyn Target, nodes: &[String]) -> Result<(), PlanError> {
+    let least = spec.min_nodes();
+    if nodes.len() < least {
+        let name = match spec {
+            FaultSpec::Partition(kind) => format!("a partition ({})", kind.name()),
+            FaultSpec::Strike(strike) => strike.class.to_string(),
+            _ => "a partition (any)".to_owned(),
+        };
+        return Err(PlanError::Bad(format!(
+            "--faults: {name} needs at least {least} nodes; the cluster has {}",
+            nodes.len()
+        )));
+    }
+    if let FaultSpec::Strike(NodeFaultSpec { class: FaultClass::Failpoint, kind: Some(point), .. }) = spec {
+        let points = target.failpoints();
+        let known: Vec<&str> = points.iter().map(|point| point.name).collect();
+        if !known.contains(&point.as_str()) {
+            return Err(PlanError::unknown("failpoint for this target", point, &known));
+        }
+    }
+    Ok(())
+}
+
+/// Returns why a fault is unavailable for this target and backend, or `None` if it is available or
+/// depends on the hosts.
+fn unavailable_reason(class: FaultClass, kind: Option<&str>, cluster: &ClusterInfo<'_>) -> Option<String> {
+    use FaultClass::*;
+    let target = cluster.target;
+    let target_limitation = match class {
+        Membership => target.membership().is_none().then_some("does not support membership changes"),
+        Failpoint => target.failpoints().is_empty().then_some("has no failpoints"),
+        Disk => (!target.uses_disk()).then_some("keeps no data on disk"),
+        Partition | Kill | Pause | Network | Slow | Terminate | CrashLoop | Limit | Clock => None,
+    };
+    match target_limitation {
+        Some(limitation) => Some(format!("{} {limitation}", target.name())),
+        None => doctor::unavailable_reason(class, kind, cluster.backend_kind),
+    }
+}
+
+/// Formats the message for an unavailable fault.
+pub(super) fn unavailable_message(what: &str, why: &str) -> String {
+    format!("the fault `{what}` is unavailable: {why}")
+}

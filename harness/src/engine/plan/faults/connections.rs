@@ -1,0 +1,131 @@
+//! Plans the partitions and `network` faults of existing servers, which act on the clients' connections.
+
+use ::network::{Conditions, client_number};
+
+use super::{ClusterInfo, PlanError, unavailable_message};
+use crate::engine::backend::BackendKind;
+use crate::nemesis::kinds::network::{self, CUT, HALF_OPEN, LATE, RESET};
+use crate::nemesis::spec::CUSTOM;
+use crate::nemesis::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, PartitionKind, Schedule};
+
+const BETWEEN_SERVERS: &str = "it cuts links between servers, and with --endpoint only the clients' connections \
+    can be cut; use partition:unreachable, partition:no-clients, partition:one-client, \
+    network:cut@primaries or a `command` fault";
+
+/// Returns whether the proxy injects this fault. It then needs only one server.
+pub(super) fn uses_proxy(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> bool {
+    cluster.backend_kind == BackendKind::Endpoints
+        && match spec {
+            FaultSpec::AnyPartition | FaultSpec::Custom(_) => true,
+            FaultSpec::Partition(shape) => !shape.is_drawn(),
+            FaultSpec::Strike(spec) => spec.class == FaultClass::Network,
+            FaultSpec::Pattern(_) => false,
+        }
+}
+
+/// Returns the specs to draw from, in which each whole class is replaced by the kinds that the proxy has.
+pub(super) fn drawable(specs: &[FaultSpec], cluster: &ClusterInfo<'_>) -> Vec<FaultSpec> {
+    let kinds = |spec: &FaultSpec| match spec {
+        FaultSpec::AnyPartition if uses_proxy(spec, cluster) => {
+            let has_sides = cluster.target.has_independent_servers() && cluster.nodes.len() > 1;
+            let shapes = PartitionKind::ALL.into_iter().filter(|shape| !shape.is_drawn());
+            shapes.map(FaultSpec::Partition).chain(has_sides.then(|| spec.clone())).collect()
+        }
+        FaultSpec::Strike(strike) if uses_proxy(spec, cluster) => {
+            // A random server would often be a replica that no client uses.
+            let aim = strike.aim.or(Some(NodeSelector::All));
+            let is_wanted = |name: &&str| strike.kind.as_deref().map_or(*name != CUT, |kind| kind == *name);
+            let narrowed = |name: &str| NodeFaultSpec { kind: Some(name.to_owned()), aim, ..strike.clone() };
+            network::on_endpoints().filter(is_wanted).map(narrowed).map(FaultSpec::Strike).collect()
+        }
+        _ => vec![spec.clone()],
+    };
+    specs.iter().flat_map(kinds).collect()
+}
+
+/// Rejects a shape that separates servers, before the number of nodes is held against it.
+pub(super) fn validate_spec(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
+    let needs_clients =
+        cluster.backend_kind == BackendKind::Endpoints && !cluster.target.has_independent_servers();
+    let name = match spec {
+        FaultSpec::Partition(shape) if needs_clients && shape.is_drawn() => {
+            format!("partition:{}", shape.name())
+        }
+        FaultSpec::Pattern(pattern) if cluster.backend_kind == BackendKind::Endpoints => {
+            let why = "it partitions and kills servers; with --endpoint, use network:half-open or a `command` fault";
+            return Err(PlanError::Bad(unavailable_message(pattern.name(), why)));
+        }
+        _ => return Ok(()),
+    };
+    Err(PlanError::Bad(unavailable_message(&name, BETWEEN_SERVERS)))
+}
+
+/// Rejects the steps that need the proxy if there is none, and those that it cannot inject if there is.
+pub(super) fn validate(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
+    for fault in schedule.steps.iter().map(|step| &step.fault) {
+        let problem = match cluster.backend_kind {
+            BackendKind::Endpoints => problem_on_endpoints(fault, cluster),
+            BackendKind::Local | BackendKind::Docker | BackendKind::Ssh | BackendKind::Simulated => {
+                problem_elsewhere(fault)
+            }
+        };
+        if let Some(why) = unknown_end(fault, cluster).or(problem) {
+            return Err(PlanError::Bad(unavailable_message(
+                &format!("{}:{}", fault.class(), fault.kind()),
+                &why,
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn unknown_end(fault: &Fault, cluster: &ClusterInfo<'_>) -> Option<String> {
+    let ClusterInfo { nodes, clients, .. } = *cluster;
+    let exists =
+        |name: &String| nodes.contains(name) || client_number(name).is_some_and(|client| client < clients);
+    let name = fault.nodes()?.iter().find(|name| !exists(name))?;
+    Some(format!(
+        "`{name}` does not exist; the nodes are {} and the last client is client-{}",
+        nodes.join(", "),
+        clients.saturating_sub(1)
+    ))
+}
+
+fn problem_elsewhere(fault: &Fault) -> Option<String> {
+    let Fault::Network { kind, nodes, .. } = fault else { return None };
+    let names_clients = nodes.iter().flatten().any(|name| client_number(name).is_some());
+    (names_clients || network::ONLY_ON_ENDPOINTS.contains(&kind.as_str()))
+        .then(|| network::NEEDS_ENDPOINTS.to_owned())
+}
+
+fn problem_on_endpoints(fault: &Fault, cluster: &ClusterInfo<'_>) -> Option<String> {
+    match fault {
+        // Clients take the side of their home server.
+        Fault::Partition { kind, .. } if kind != CUSTOM && cluster.target.has_independent_servers() => None,
+        Fault::Partition { grudge, .. } => {
+            let is_server = |name: &str| cluster.nodes.iter().any(|node| node == name);
+            let separates_servers = grudge.as_ref().is_none_or(|partition| {
+                partition.blocked().any(|(from, to)| is_server(from) && is_server(to))
+            });
+            separates_servers.then(|| BETWEEN_SERVERS.to_owned())
+        }
+        Fault::Network { aim: NodeSelector::Recovering, .. } => Some(
+            "Stormglass does not see existing servers start; use another selector than `recovering`"
+                .to_owned(),
+        ),
+        Fault::Network { kind, conditions, .. } => {
+            let (Conditions { delay, loss, reorder, rate_kbit, .. }, none) =
+                (*conditions, Conditions::default());
+            let (used, names) = match kind.as_str() {
+                CUT | RESET | HALF_OPEN => (Conditions { loss, ..none }, "`loss`"),
+                LATE if reorder == 0.0 => {
+                    return Some("it needs the share of late requests in `reorder`".to_owned());
+                }
+                LATE => (Conditions { delay, reorder, ..none }, "`reorder` and `delay`"),
+                _ => (Conditions { delay, reorder, rate_kbit, ..none }, "`delay`, `reorder` and `rate-kbit`"),
+            };
+            (used != *conditions).then(|| format!("with --endpoint, its conditions can only be {names}"))
+        }
+        _ => super::unavailable_reason(fault.class(), None, cluster),
+    }
+}

@@ -1,0 +1,121 @@
+//! Rejects triggers that would never fire and node selectors that would never match.
+
+use crate::engine::flags::RunArgs;
+use crate::engine::lookup::PlanError;
+use crate::nemesis::extra::ExtraSpec;
+use crate::nemesis::{FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, Trigger};
+
+/// Returns the event that faults wait for, if any.
+pub(super) fn trigger(args: &RunArgs) -> Option<Trigger> {
+    args.when.clone().or(args.at_elections.then_some(Trigger::NewPrimary))
+}
+
+/// Verifies that every fault can be triggered and can select a node.
+///
+/// # Errors
+/// Returns the reason and a suggested alternative.
+pub(super) fn validate(
+    specs: &[FaultSpec],
+    extra: &[ExtraSpec],
+    args: &RunArgs,
+    name: &str,
+    has_primaries: bool,
+) -> Result<(), PlanError> {
+    let bad = |message: String| Err(PlanError::Bad(message));
+    let trigger = trigger(args);
+    if !has_primaries {
+        if trigger == Some(Trigger::NewPrimary) {
+            return bad(format!("--when election: {name} has no primary and holds no elections"));
+        }
+        if specs.iter().any(selects_primaries) {
+            return bad(format!("--faults: {name} has no primary to select; use `one` or `minority`"));
+        }
+    }
+    if trigger.is_some() && specs.iter().any(|spec| matches!(spec, FaultSpec::Pattern(_))) {
+        return bad("--when cannot be combined with a pattern such as `half-open`, which has its own timing"
+            .to_owned());
+    }
+    let has_restarts = specs.iter().any(|spec| restarts_servers(spec) && !selects_recovering(spec))
+        || extra.iter().any(|spec| spec.fault.brings_down());
+    let has_others = specs.iter().any(|spec| !restarts_servers(spec))
+        || extra.iter().any(|spec| !spec.fault.brings_down());
+    let needs_restarts = specs.iter().any(selects_recovering)
+        || extra.iter().any(|spec| spec.fault.selector() == Some(NodeSelector::Recovering));
+    if needs_restarts && !has_restarts {
+        return bad(
+            "--faults: no node would ever be `recovering`; add a fault that restarts servers, such as \
+             `kill`, or use `crash-loop`, which kills them during recovery"
+                .to_owned(),
+        );
+    }
+    if trigger == Some(Trigger::Recovery) && !(has_restarts && has_others) {
+        return bad(
+            "--when recovery needs a fault that restarts servers, such as `kill`, and a different fault \
+             to inject when they restart"
+                .to_owned(),
+        );
+    }
+    Ok(())
+}
+
+fn selects_primaries(spec: &FaultSpec) -> bool {
+    match spec {
+        FaultSpec::Partition(kind) => kind.depends_on_primaries(),
+        FaultSpec::Strike(NodeFaultSpec { aim, .. }) => aim.is_some_and(NodeSelector::depends_on_primaries),
+        FaultSpec::Pattern(pattern) => *pattern == crate::nemesis::Pattern::Coup,
+        FaultSpec::AnyPartition | FaultSpec::Custom(_) => false,
+    }
+}
+
+fn selects_recovering(spec: &FaultSpec) -> bool {
+    matches!(spec, FaultSpec::Strike(NodeFaultSpec { aim: Some(NodeSelector::Recovering), .. }))
+}
+
+/// Returns whether the fault stops and restarts servers.
+fn restarts_servers(spec: &FaultSpec) -> bool {
+    use FaultClass::*;
+    let FaultSpec::Strike(NodeFaultSpec { class, kind, .. }) = spec else { return false };
+    match class {
+        Kill | Terminate | CrashLoop | Failpoint | Membership => true,
+        // `disk` without a variety includes power failures.
+        Disk => kind.as_deref().is_none_or(|kind| ["lose-unsynced", "torn", "reordered"].contains(&kind)),
+        Partition | Pause | Network | Slow | Limit | Clock => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::flags::rerun;
+
+    fn rejection(words: &str) -> Option<String> {
+        let (args, _) = rerun::parse(words.split_whitespace()).expect("valid arguments");
+        let faults = args.faults.as_deref().unwrap_or_default().split(',');
+        let specs: Vec<FaultSpec> = faults.map(|fault| fault.parse().expect("a fault")).collect();
+        let target = crate::engine::lookup::target_by_name(&args.target).expect("a target");
+        validate(&specs, &[], &args, target.name(), target.elects_primary())
+            .err()
+            .map(|error| error.to_string())
+    }
+
+    #[test]
+    fn rejects_triggers_and_selectors_that_never_match() {
+        for (words, why) in [
+            ("raft-kv --faults kill@recovering", "no node would ever be `recovering`"),
+            ("raft-kv --faults kill --when recovery", "needs a fault that restarts servers"),
+            ("raft-kv --faults pause --when recovery", "needs a fault that restarts servers"),
+            ("raft-kv --faults coup --when election", "has its own timing"),
+        ] {
+            let rejection = rejection(words).unwrap_or_default();
+            assert!(rejection.contains(why), "{words}: {rejection}");
+        }
+        for words in [
+            "raft-kv --faults kill,pause@recovering",
+            "raft-kv --faults kill,pause --when recovery",
+            "raft-kv --faults kill:primaries --when election",
+            "raft-kv --faults coup",
+        ] {
+            assert_eq!(rejection(words), None, "{words}");
+        }
+    }
+}

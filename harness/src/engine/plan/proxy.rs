@@ -1,0 +1,48 @@
+//! Decides which clients connect through the proxy.
+
+use std::sync::Arc;
+
+use targets::NodeAddress;
+use targets::proxy::{Announcements, Proxy};
+
+use super::Plan;
+use super::faults::FaultPlan;
+use crate::engine::backend::BackendKind;
+use crate::engine::lookup::PlanError;
+
+/// Returns whether the run has a proxy.
+pub(super) fn is_used(backend: BackendKind, no_proxy: bool, faults: &FaultPlan) -> Result<bool, PlanError> {
+    match (backend, no_proxy, faults.classes.first()) {
+        (BackendKind::Endpoints, true, Some(class)) => {
+            Err(PlanError::Bad(format!("the fault `{class}` needs the proxy; remove --no-proxy")))
+        }
+        (BackendKind::Endpoints, ..) => Ok(!no_proxy),
+        (_, true, _) => Err(PlanError::Bad("--no-proxy applies only with --endpoint".to_owned())),
+        (_, false, _) => Ok(false),
+    }
+}
+
+impl Plan {
+    pub(crate) fn create_proxy(&self) -> Option<Proxy> {
+        let proxy = self.uses_proxy.then(|| Proxy::new(self.endpoints.clone()))?;
+        let target = Arc::clone(&self.target);
+        Some(match self.needs_listeners() {
+            true => proxy.with_listeners(move |address| target.resolve_announced(address)),
+            false => proxy,
+        })
+    }
+
+    /// Listeners cost a second connection and hide the servers' names, so programs get them only for faults.
+    fn needs_listeners(&self) -> bool {
+        self.uses_proxy && self.client.is_some() && !self.schedule.steps.is_empty()
+    }
+
+    /// Returns a warning if a client program can learn addresses that lead past the proxy.
+    pub(crate) fn proxy_warning(&self, cluster: &[NodeAddress]) -> Option<&'static str> {
+        let access = self.needs_listeners().then(|| self.target.access(cluster, &self.options))?.ok()?;
+        (access.announcements() == Announcements::Opaque).then_some(
+            "the proxy cannot rewrite addresses that etcd announces, or Redis over TLS; partitions and network \
+             faults reach the client program only at the addresses of its handshake",
+        )
+    }
+}

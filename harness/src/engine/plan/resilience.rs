@@ -1,0 +1,47 @@
+//! Refuses client options that a run cannot honor.
+
+use targets::{Target, TargetOptions};
+use workloads::{Capability, Workload};
+
+use crate::engine::flags::Resilience;
+use crate::engine::lookup::PlanError;
+
+/// Returns a warning if a violation may be the fault of the clients.
+pub(super) fn validate(
+    resilience: &Resilience,
+    target: &dyn Target,
+    options: &TargetOptions,
+    workload: &dyn Workload,
+    has_programs: bool,
+) -> Result<Option<String>, PlanError> {
+    let bad = |message: &str| Err(PlanError::Bad(message.to_owned()));
+    let has_state =
+        || workload.operations().iter().any(|it| ["acquire", "watch", "poll"].contains(&it.name()));
+    let has_checker = |names: &[&str]| workload.checkers().iter().any(|it| names.contains(&it.name()));
+    let needs_home = || {
+        workload.requires().contains(&Capability::ReplicaReads)
+            || has_checker(&["read-your-writes", "causal-order", "commit-termination"])
+    };
+    if !resilience.is_used() {
+        Ok(None)
+    } else if has_programs {
+        bad("the options under `Clients` apply to built-in clients; a client program retries by itself")
+    } else if has_state() {
+        bad(
+            "the options under `Clients` need operations that stand alone; locks, watches and polls depend on their connection",
+        )
+    } else if resilience.hedge.is_some() && needs_home() {
+        bad("this workload judges each client's own node, and a hedged read goes to another; remove --hedge")
+    } else if resilience.retries.is_some() && has_checker(&["commit-termination"]) {
+        bad("a retry of `commit` would start a second transaction with the same id; remove --retries")
+    } else if resilience.backoff.is_some() && resilience.retries.is_none() {
+        bad("--backoff is the pause before a retry; add --retries N")
+    } else if resilience.idempotency_keys && !target.deduplicates(options) {
+        bad(
+            "--idempotency-keys: this system would ignore the keys; pbft and `paxos-kv --opt mode=log` use them",
+        )
+    } else {
+        let warning = "without --idempotency-keys, a retry can apply a write twice, and the checkers count that as a violation";
+        Ok((resilience.retries.is_some() && !resilience.idempotency_keys).then(|| warning.to_owned()))
+    }
+}

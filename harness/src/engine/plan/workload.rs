@@ -1,0 +1,175 @@
+//! Chooses the workload of a run, and verifies that the run's clients can perform it.
+
+use checkers::Checker;
+use results::nemesis::events::OperationsEvent;
+use results::service::ProgressRules;
+use serde_json::Value as Json;
+use targets::{Target, TargetOptions};
+use workloads::client::CRASH;
+use workloads::file::Requests;
+use workloads::{Capability, Operation, Workload};
+
+use super::Plan;
+use crate::engine::flags::RunArgs;
+use crate::engine::lookup::{PlanError, workload_by_name};
+use crate::engine::workload_file::{Custom, RunFacts};
+
+/// Refuses a run in which `atomic-commit` would never ask some node, because a client asks only its own.
+pub(super) fn check_clients(workload: &dyn Workload, clients: u32, nodes: usize) -> Result<(), PlanError> {
+    if (clients as usize) < nodes && workload.checkers().iter().any(|it| it.name() == "commit-termination") {
+        return Err(PlanError::Bad(format!(
+            "atomic-commit needs a client at every node; use --concurrency {nodes} or more"
+        )));
+    }
+    Ok(())
+}
+
+/// The workload of a run that is being planned.
+pub(super) enum Chosen {
+    BuiltIn(Box<dyn Workload>),
+    Custom(Box<Custom>),
+}
+
+impl Chosen {
+    /// `has_client` says whether `--client` replaces the target's clients.
+    pub(super) fn built_in(args: &RunArgs, target: &dyn Target, has_client: bool) -> Result<Self, PlanError> {
+        let offered = target.workloads();
+        let name = args.workload.as_deref().or(offered.first().copied()).unwrap_or_default();
+        let workload = workload_by_name(name).map_err(|_| {
+            let own = offered.iter().copied().filter(|name| workloads::by_name(name).is_none());
+            let known: Vec<&str> = own.chain(workloads::all().iter().map(|entry| entry.name)).collect();
+            PlanError::unknown("workload", name, &known)
+        })?;
+        if !has_client && !offered.contains(&name) {
+            if target.has_client_program() {
+                return Err(PlanError::Bad(format!(
+                    "the target offers only {}; if its client supports `{name}`, add that to `workloads` in the target file",
+                    offered.join(", ")
+                )));
+            }
+            return Err(PlanError::unknown("workload for this target", name, offered));
+        }
+        Ok(Chosen::BuiltIn(workload))
+    }
+
+    pub(super) fn workload(&mut self) -> &mut dyn Workload {
+        match self {
+            Chosen::BuiltIn(workload) => workload.as_mut(),
+            Chosen::Custom(custom) => &mut custom.workload,
+        }
+    }
+
+    /// Returns the built-in workload whose options this one has, or an empty name.
+    pub(super) fn base(&self) -> &'static str {
+        match self {
+            Chosen::BuiltIn(workload) => workload.name(),
+            Chosen::Custom(custom) => custom.workload.extends().unwrap_or_default(),
+        }
+    }
+
+    /// Returns whether the target may choose the default of an option.
+    pub(super) fn inherits(&self, option: &str) -> bool {
+        !matches!(self, Chosen::Custom(custom) if !custom.workload.inherits_option(option))
+    }
+
+    pub(super) fn custom(&self) -> Option<&Custom> {
+        if let Chosen::Custom(custom) = self { Some(custom) } else { None }
+    }
+
+    /// Validates the workload after its options are set.
+    pub(super) fn validated(
+        self,
+        target: &dyn Target,
+        options: &TargetOptions,
+        concurrency: u32,
+        has_programs: bool,
+    ) -> Result<(Box<dyn Workload>, Option<Custom>), PlanError> {
+        let custom = match self {
+            Chosen::Custom(custom) => *custom,
+            Chosen::BuiltIn(workload) => {
+                let valid = workload.validate(concurrency, has_programs);
+                return valid.map(|()| (workload, None)).map_err(|it| PlanError::Bad(format!("--opt {it}")));
+            }
+        };
+        custom.workload.validate(concurrency, has_programs).map_err(PlanError::Bad)?;
+        if !has_programs {
+            let supported = custom.workload.require(&capabilities(target), target.compares_and_sets(options));
+            supported.map_err(|error| PlanError::Bad(error.to_string()))?;
+        }
+        custom.find(custom.programs())?;
+        Ok((Box::new(custom.workload.clone()), Some(custom)))
+    }
+}
+
+/// Returns what the built-in client of a target can do.
+fn capabilities(target: &dyn Target) -> Vec<Capability> {
+    let names = target.own_workloads().map_or(target.workloads(), |own| &own.of_client);
+    let entries = names.iter().filter_map(|name| workloads::by_name(name));
+    entries.flat_map(|entry| (entry.build)().requires()).copied().collect()
+}
+
+impl Plan {
+    /// Returns all checkers of the run. Checker programs receive `record`.
+    pub(crate) fn checkers(&self, record: &Json) -> Vec<Box<dyn Checker>> {
+        match &self.custom {
+            Some(custom) => custom.with_programs(self.workload.checkers(), record),
+            None => self.workload.checkers(),
+        }
+    }
+
+    /// Returns what a reader of the history cannot tell from the names of the operations, if anything.
+    pub(crate) fn operations_event(&self) -> Option<OperationsEvent> {
+        let is_unusual = |it: &&Operation| {
+            it.read_only
+                && it.name() != "leader"
+                && ProgressRules::default().is_attempt(it.name(), || &it.example.value)
+        };
+        let operations = self.workload.operations();
+        let mut event = OperationsEvent::default();
+        event.read_only = operations.iter().filter(is_unusual).map(|it| it.name().to_owned()).collect();
+        event.custom = self.has_custom_operations();
+        (event != OperationsEvent::default()).then_some(event)
+    }
+
+    /// Returns what a generator program has to know.
+    pub(crate) fn facts(&self) -> RunFacts<'_> {
+        RunFacts {
+            seed: self.seed,
+            clients: self.concurrency,
+            nodes: &self.nodes,
+            built_in: (!self.has_client_program()).then(|| Requests::of(self.workload.requires())),
+            progress: self.progress(),
+        }
+    }
+
+    pub(crate) fn progress(&self) -> ProgressRules {
+        ProgressRules::new(self.operations_event().unwrap_or_default())
+    }
+
+    /// Returns whether the workload may have operations that only the user's client understands.
+    pub(crate) fn has_custom_operations(&self) -> bool {
+        let (requests, operations) = (Requests::of(self.workload.requires()), self.workload.operations());
+        self.custom.is_some()
+            && self.has_client_program()
+            && (operations.is_empty()
+                || operations.iter().any(|it| it.name() != CRASH && !requests.contains(&it.example)))
+    }
+
+    /// Returns whether only the client program can know the keys that the run writes.
+    pub(crate) fn has_unknown_keys(&self) -> bool {
+        let has_generator = self.custom.as_ref().is_some_and(|it| it.workload.generator_program().is_some());
+        self.has_custom_operations() || has_generator && self.has_client_program()
+    }
+
+    pub(crate) fn has_client_program(&self) -> bool {
+        self.client.is_some() || self.target.has_client_program()
+    }
+
+    /// Returns the name of a built-in workload that sends the same kind of requests, or an empty one.
+    pub(crate) fn similar_workload(&self) -> &'static str {
+        match self.custom {
+            Some(_) => workloads::supported_by(self.workload.requires()).first().copied().unwrap_or_default(),
+            None => self.workload.name(),
+        }
+    }
+}

@@ -1,0 +1,578 @@
+//! Executes the phases of a run, from deployment to teardown.
+
+use std::cell::{Cell, OnceCell};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::OptionFuture;
+use machines::backend::{Environment, Links, TeardownError};
+use machines::interrupt::Interrupt;
+use machines::nodes::{Cluster, NodeLoss, OnCrash};
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+use results::nemesis::events::{
+    CrashEvent, NodeLostEvent, Payload, PhaseEvent, Replica, ReplicasEvent, SettleEvent, StrictString,
+    TeardownFailureEvent, phase,
+};
+use results::nemesis::{HarnessCpu, Traffic};
+use results::run_results::Recovery;
+use results::start_failure::StartFailure;
+use results::text::visible;
+use targets::clients::external::Programs;
+use tokio::runtime::Runtime;
+use tokio::sync::watch;
+use tokio::task::LocalSet;
+use workloads::generator::per_second;
+use workloads::{Generator, GeneratorExt};
+
+use super::cpu_usage::Stopwatch;
+pub use super::failure::ExecuteError;
+use super::final_reads::FinalPhase;
+use super::load::{Load, LoadOptions, Servers, compared};
+use super::opener::WithConnectLimit;
+use super::pacing::{self, UnderFaults};
+use super::program::{self, RunClients};
+use super::progress::Progress;
+use super::proof::{self, Prover};
+use super::rate::Rate;
+use super::recovery::{UntilServing, WithHolders, is_excused};
+use super::resilience::Resilient;
+use super::servers::ServerLog;
+use super::settle::Settled;
+use super::setup::SetUp;
+use super::shared::SharedServers;
+use super::{monitor, proxied, support};
+use crate::engine::plan::Plan;
+use crate::engine::workload_file::Generators;
+use crate::nemesis::runner::expected_crashes::ExpectedCrashes;
+use crate::nemesis::runner::{LoadStatus, MAX_EXTENSION, Unhealed, record_event};
+use crate::nemesis::{FaultClass, FaultRunner, runner};
+use crate::recorder::Recorder;
+
+/// The random stream for the workload. The schedule uses other streams of the same seed.
+const LOAD_STREAM: u64 = 100;
+
+/// Runs the plan in a prepared environment and records all events in `recorder`. The second result lists
+/// what could not be fetched or cleaned up afterwards, which does not affect the history.
+///
+/// # Errors
+/// Fails if the harness fails. The history keeps the events up to that point, and the cluster is always
+/// torn down.
+pub(crate) fn execute(
+    plan: &Plan,
+    environment: Environment,
+    fault_runtime: &Runtime,
+    recorder: &Arc<Recorder>,
+    expected_crashes: Arc<ExpectedCrashes>,
+    progress: &Progress,
+    interrupt: &Interrupt,
+) -> (Result<(), ExecuteError>, Result<(), TeardownError>) {
+    // Faults and server processes use a different runtime than the load, so that neither delays the
+    // other. In a simulation, nothing takes time, and both must follow one clock.
+    let own_runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let load_runtime = (!plan.backend.kind().has_virtual_time()).then(own_runtime).transpose();
+
+    let Environment { seats, links, keeper, description: _ } = environment;
+    let cluster = Arc::new(Cluster::new(Arc::clone(&plan.target), plan.options.clone(), seats));
+    let runner = FaultRunner::new(
+        Arc::clone(&cluster),
+        Arc::clone(&links),
+        Arc::clone(recorder),
+        Arc::clone(&expected_crashes),
+    );
+    let runner = runner.with_definitions(&plan.extra_faults.commands, plan.extra_faults.upgrade.clone());
+    let programs = program::registry(plan, recorder);
+    let runner = runner.with_programs(Arc::clone(&programs));
+    let runner = Arc::new(runner.with_partitioned_clients(plan.partitioned_clients));
+    progress.watch(Arc::clone(recorder), Arc::clone(&runner));
+
+    let servers = ServerLog::new(&cluster, recorder);
+    let shared = SharedServers::of(plan, recorder, interrupt);
+    let phases = Phases {
+        shared: shared.as_ref(),
+        servers: &servers,
+        plan,
+        cluster: &cluster,
+        links: &links,
+        runner: &runner,
+        programs,
+        recorder,
+        progress,
+        expected_crashes: &expected_crashes,
+        interrupt: &Interrupt::default(),
+        clients_started: Cell::default(),
+        is_loading: Cell::default(),
+        resilient: OnceCell::new(),
+    };
+    let monitor = fault_runtime.spawn(monitor::watch(Arc::clone(&cluster), Arc::clone(recorder)));
+    let versions = fault_runtime.spawn(Arc::clone(&servers).watch());
+    let result = load_runtime.map_err(ExecuteError::from).and_then(|load| {
+        LocalSet::new().block_on(
+            load.as_ref().unwrap_or(fault_runtime),
+            phases.supervise(fault_runtime.handle(), interrupt),
+        )
+    });
+    monitor.abort();
+    if runner.frozen.is_raised() && plan.fault_classes.contains(&FaultClass::Disk) {
+        fault_runtime.block_on(proof::release_disks(&cluster));
+    }
+    versions.abort();
+    if let Some(counts) = phases.resilient.get().map(|clients| clients.counts()) {
+        record_event(recorder, &counts);
+        progress.println(&counts.to_string());
+    }
+    servers.note_addresses();
+    if let Some(traffic) = links.traffic() {
+        runner::record(recorder, Traffic::NAME, traffic, None, None);
+    }
+    let has_written = phases.clients_started.get();
+    let mut cleaned = Ok(());
+    if has_written && shared.is_none() {
+        cleaned = fault_runtime.block_on(plan.target.leave(&plan.options));
+    }
+    fault_runtime.block_on(cluster.teardown());
+    progress.unwatch();
+    let closed = fault_runtime.block_on(keeper.close());
+    // Until it is closed, the proxy can deliver a delayed write.
+    if let Some(shared) = shared.as_ref().filter(|_| has_written) {
+        cleaned = shared.leave(fault_runtime);
+    }
+    let closed = match (closed, cleaned) {
+        (closed, Ok(())) => closed,
+        (Ok(()), Err(left)) => Err(TeardownError(vec![left])),
+        (Err(TeardownError(all)), Err(left)) => Err(TeardownError(all.into_iter().chain([left]).collect())),
+    };
+    if let Err(left) = &closed {
+        record_event(recorder, &TeardownFailureEvent { what: left.0.clone() });
+    }
+    (result, closed)
+}
+
+/// Returns a callback that records server crashes, including the reason if a fault made the crash
+/// expected.
+pub fn crash_recorder(recorder: &Arc<Recorder>, expected_crashes: &Arc<ExpectedCrashes>) -> OnCrash {
+    let (recorder, expected_crashes) = (Arc::clone(recorder), Arc::clone(expected_crashes));
+    Arc::new(move |node, end, tail| {
+        tracing::warn!(node, pid = end.pid, status = end.status, "a server crashed");
+        if expected_crashes.ignores_all() {
+            return;
+        }
+        let crash = CrashEvent {
+            node: node.to_owned(),
+            pid: end.pid.into(),
+            status: end.status.clone(),
+            log_tail: tail.to_owned(),
+            excuse: expected_crashes.reason(node, Some(end)),
+        };
+        record_event(&recorder, &crash);
+    })
+}
+
+/// Describes on one line a server that did not come back after the faults.
+fn restart_error(error: &str) -> String {
+    StartFailure::of_server(error).map_or_else(|| error.to_owned(), |failure| failure.line())
+}
+
+struct Phases<'a> {
+    shared: Option<&'a SharedServers<'a>>,
+    servers: &'a ServerLog,
+    plan: &'a Plan,
+    cluster: &'a Arc<Cluster>,
+    links: &'a Arc<dyn Links>,
+    runner: &'a Arc<FaultRunner>,
+    programs: Arc<Programs>,
+    recorder: &'a Arc<Recorder>,
+    progress: &'a Progress,
+    expected_crashes: &'a Arc<ExpectedCrashes>,
+    /// Raised by Ctrl-C and by the loss of a node.
+    interrupt: &'a Interrupt,
+    /// Whether clients may have written data to the servers.
+    clients_started: Cell<bool>,
+    is_loading: Cell<bool>,
+    resilient: OnceCell<Arc<Resilient>>,
+}
+
+impl Phases<'_> {
+    /// Runs the phases, and ends them early when the user asks for it, a node is lost or a violation is proven.
+    async fn supervise(
+        &self,
+        fault_runtime: &tokio::runtime::Handle,
+        user: &Interrupt,
+    ) -> Result<(), ExecuteError> {
+        let mut phases = std::pin::pin!(self.run(fault_runtime));
+        let mut failure = None;
+        let mut prover = Prover::start(self.plan, self.recorder.beside(results::store::file::HISTORY));
+        loop {
+            tokio::select! {
+                biased;
+                (node, loss) = self.cluster.lost(), if failure.is_none() => failure = Some(self.note_loss(node, loss)),
+                () = user.raised(), if !self.interrupt.is_raised() => {}
+                Some(()) = OptionFuture::from(self.shared.map(SharedServers::exit_requested)) => return Ok(()),
+                Some(anomaly) = OptionFuture::from(prover.as_ref().map(Prover::anomaly)) => {
+                    prover = None;
+                    if !self.is_loading.get() || self.interrupt.is_raised() {
+                        continue;
+                    }
+                    self.progress.println(&format!("{anomaly} is proven: ending the run; --keep-going runs to the end"));
+                    if proof::conclude(self.plan, self.cluster, self.runner, self.recorder, anomaly).await {
+                        return Ok(());
+                    }
+                }
+                // Any other error after a loss is its consequence.
+                result = &mut phases => return failure.map_or(result, Err),
+            }
+            self.interrupt.raise();
+        }
+    }
+
+    fn note_loss(&self, node: &str, NodeLoss { reason, last_seen }: NodeLoss) -> ExecuteError {
+        let last_seen = self.recorder.now().saturating_sub(last_seen.elapsed().as_nanos() as u64);
+        let event =
+            NodeLostEvent { node: node.to_owned(), reason: reason.clone(), last_seen: Some(last_seen) };
+        record_event(self.recorder, &event);
+        tracing::error!(node, reason, "a node was lost");
+        let error = ExecuteError::Lost { node: node.to_owned(), reason };
+        self.progress.println(&format!("{error}; ending the run and checking the history up to that point"));
+        error
+    }
+
+    async fn run(&self, fault_runtime: &tokio::runtime::Handle) -> Result<(), ExecuteError> {
+        self.phase(phase::DEPLOY);
+        let log = self.recorder.beside("generator.log");
+        let mut generators = tokio::select! {
+            biased;
+            started = Generators::start(self.plan.custom.as_deref(), self.plan.facts(), &log) => started.map_err(ExecuteError::Workload)?,
+            () = self.interrupt.raised() => return Ok(()),
+        };
+        if let Some(operations) = self.plan.operations_event() {
+            record_event(self.recorder, &operations);
+        }
+        let mut deploy = {
+            let cluster = Arc::clone(self.cluster);
+            let options =
+                super::deploy::options(self.plan, self.recorder, self.progress, self.expected_crashes);
+            fault_runtime.spawn(async move { cluster.deploy_with(&options).await })
+        };
+        tokio::select! {
+            biased;
+            deployed = &mut deploy => deployed?.map_err(|source| ExecuteError::Deploy {
+                target: self.plan.target.name().to_owned(),
+                source: Box::new(source),
+            })?,
+            () = self.interrupt.raised() => {
+                // The task holds the nodes that it is starting, and teardown needs them.
+                deploy.abort();
+                let _ = deploy.await;
+                return Ok(());
+            }
+        }
+
+        tokio::select! {
+            biased;
+            tried = self.programs.scope(self.try_own_client()) => {
+                tried.map_err(ExecuteError::Client)?;
+                self.clients_started.set(true);
+            }
+            () = self.interrupt.raised() => return Ok(()),
+        }
+
+        if let Some(shared) = self.shared {
+            let warnings = shared.enter(fault_runtime).await?;
+            warnings.iter().for_each(|warning| self.progress.warn(self.recorder, warning));
+        }
+        self.servers.refresh().await;
+        let clients = self.clients();
+        tokio::select! {
+            biased;
+            tried = self.programs.scope(clients.try_program()) => tried.map_err(ExecuteError::Program)?,
+            () = self.interrupt.raised() => return Ok(()),
+        }
+        let (workload_options, warning) =
+            support::adapt(self.plan, &self.programs).map_err(ExecuteError::Unsupported)?;
+        if let Some(warning) = warning {
+            self.progress.warn(self.recorder, warning);
+        }
+        self.shared.map_or(Ok(()), SharedServers::verify_keys).map_err(ExecuteError::Workload)?;
+
+        let settled = Settled::from_healthy(self.cluster).await;
+        let mut prepare = {
+            let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
+            fault_runtime.spawn(async move { runner.prepare(&schedule).await })
+        };
+        tokio::select! {
+            biased;
+            prepared = &mut prepare => prepared?,
+            () = self.interrupt.raised() => {
+                prepare.abort();
+                let _ = prepare.await;
+                return Ok(());
+            }
+        }
+
+        let mut load = self.start_load();
+        load.wake = Arc::clone(&generators.answered);
+        let workload = &self.plan.workload;
+
+        if let Some(operations) = generators.setup(workload.setup_generator(&workload_options)) {
+            self.set_up(&mut load, operations).await?;
+            if self.interrupt.is_raised() {
+                return Ok(());
+            }
+        }
+
+        generators.verify().await.map_err(ExecuteError::Generator)?;
+        self.phase(phase::LOAD);
+        self.progress.count_down(self.plan.time_limit);
+        let mut generator: Box<dyn Generator> = generators.load(workload.generator(&workload_options));
+        if workload.takes_turns() {
+            generator = self.rate().share(generator, self.plan.concurrency);
+        }
+        let mut generator = WithHolders::new(generator);
+        if self.plan.rate > 0.0 {
+            let at_rate = (&mut generator).stagger(per_second(self.plan.rate));
+            self.load_under_faults(&mut load, at_rate, fault_runtime).await?;
+        } else {
+            self.load_under_faults(&mut load, &mut generator, fault_runtime).await?;
+        }
+
+        self.phase(phase::HEAL);
+        let runner = Arc::clone(self.runner);
+        let unhealed = fault_runtime.spawn(async move { runner.heal_all().await }).await?;
+        for error in &unhealed.servers {
+            self.progress.println(&format!("healing: {}", visible(&restart_error(error))));
+        }
+        if !unhealed.ours.is_empty() {
+            // The system must not be blamed for a fault that the harness failed to heal.
+            return Err(ExecuteError::Unhealed(unhealed.ours.join("; ")));
+        }
+        if self.interrupt.is_raised() {
+            return Ok(());
+        }
+
+        generators.verify().await.map_err(ExecuteError::Generator)?;
+        self.phase(phase::RECOVERY);
+        generators.begin_recovery();
+        let recovered = self.recover(&mut load, generator, &unhealed).await?;
+        if recovered && workload.stores_data() {
+            self.settle(&settled, &unhealed.lost).await;
+        }
+
+        if let Some(reads) = generators.finals(workload.final_generator(&workload_options))
+            && !self.interrupt.is_raised()
+            && unhealed.lost.len() < self.cluster.names().len()
+        {
+            self.phase(phase::FINAL_READS);
+            let is_damaged = |node: &String| self.expected_crashes.damage_reason(node).is_some();
+            let finals = FinalPhase {
+                plan: self.plan,
+                recorder: self.recorder,
+                progress: self.progress,
+                interrupt: self.interrupt,
+                rate: self.rate(),
+                nodes: self.cluster.names().iter().map(|node| (node.as_str(), is_damaged(node))).collect(),
+                is_recovered: recovered,
+                is_shared: self.shared.is_some(),
+            };
+            finals.run(&mut load, reads).await?;
+            if recovered
+                && !self.interrupt.is_raised()
+                && let Some((dequeues, limit)) = super::redeliveries::dequeues(self.plan, self.recorder)
+            {
+                self.progress.println("elements are missing; waiting for redeliveries (--recovery-limit)");
+                let mut dequeues = self.rate().apply(dequeues, self.recorder.now(), limit);
+                load.run(&mut dequeues, None, self.interrupt).await?;
+            }
+        }
+        if !self.interrupt.is_raised() {
+            let is_healthy = recovered && unhealed.lost.is_empty();
+            // As an error it enters the history, where a later check finds it.
+            if let Some(problem) = self.plan.custom.as_ref().and_then(|custom| custom.problem(is_healthy)) {
+                return Err(ExecuteError::Generator(problem));
+            }
+            generators.finish().await.map_err(ExecuteError::Generator)?;
+            generators.verify_finals(is_healthy).map_err(ExecuteError::Generator)?;
+        }
+        let (target, cluster) = (&self.plan.target, self.cluster.addresses());
+        if !self.interrupt.is_raised()
+            && cluster.len() > 1
+            && let Some(digests) = target.digests(cluster).await
+        {
+            let replicas = digests.into_iter().map(|(node, digest)| match digest {
+                Ok(digest) => {
+                    (node.to_string(), Replica { digest: Some(StrictString(digest)), missing: None })
+                }
+                Err(reason) => (node.to_string(), Replica { digest: None, missing: Some(reason) }),
+            });
+            record_event(self.recorder, &ReplicasEvent(replicas.collect()));
+        }
+        // An interrupted run has no `done` phase, so that a later check sees that it is incomplete.
+        if !self.interrupt.is_raised() {
+            self.servers.refresh().await;
+            self.phase(phase::DONE);
+        }
+        Ok(())
+    }
+
+    async fn set_up(&self, load: &mut Load, operations: Box<dyn Generator>) -> Result<(), ExecuteError> {
+        self.phase(phase::SETUP);
+        let mut setup = SetUp::new(operations, self.plan.workload.operations(), self.plan.recovery_limit);
+        let interval = if self.plan.rate > 0.0 { per_second(self.plan.rate) } else { Duration::ZERO };
+        load.run(&mut (&mut setup).delay(interval), None, self.interrupt).await?;
+        setup.finish().map_err(ExecuteError::Setup)
+    }
+
+    async fn load_under_faults(
+        &self,
+        load: &mut Load,
+        generator: impl Generator,
+        fault_runtime: &tokio::runtime::Handle,
+    ) -> Result<(), ExecuteError> {
+        let stopwatch = (!self.plan.backend.kind().has_virtual_time()).then(Stopwatch::start);
+        let began = self.recorder.now();
+        let status = Arc::new(LoadStatus::new(pacing::of(self.plan), began));
+        let (stop, stopped) = watch::channel(false);
+        let (runner, schedule) = (Arc::clone(self.runner), self.plan.timeline());
+        let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
+        let end = began + self.plan.time_limit.as_nanos() as u64;
+        let mut generator = UnderFaults::new(generator, status, end, self.plan.progress());
+        let loaded =
+            load.run(&mut generator, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
+        if let Some(stopwatch) = stopwatch {
+            runner::record(self.recorder, HarnessCpu::NAME, stopwatch.stop(), None, None);
+        }
+        let _ = stop.send(true);
+        let delays = faults.await??;
+        let notes = pacing::notes(&delays, generator.extension(), self.plan.fault_timing.interval);
+        notes.iter().for_each(|note| self.progress.println(note));
+        pacing::record(self.recorder, delays, generator.extension(), &notes);
+        Ok(loaded?)
+    }
+
+    fn rate(&self) -> Rate {
+        Rate::new(self.plan.rate, self.plan.concurrency, self.plan.nodes.len())
+    }
+
+    async fn try_own_client(&self) -> Result<(), String> {
+        if self.plan.client.is_some() && self.plan.target.has_client_program() {
+            return Ok(());
+        }
+        self.plan.target.try_client(self.cluster.addresses(), &self.plan.options).await
+    }
+
+    fn clients(&self) -> RunClients {
+        RunClients::new(self.plan, self.cluster, self.links, self.recorder.beside("nodes"))
+    }
+
+    fn start_load(&self) -> Load {
+        let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
+        rng.set_stream(LOAD_STREAM);
+        if let Some(warning) = self.plan.proxy_warning(self.cluster.addresses()) {
+            self.progress.warn(self.recorder, warning);
+        }
+        let mut clients = compared(self.plan.workload.as_ref(), self.clients());
+        if self.plan.resilience.is_used() {
+            clients = self.resilient.get_or_init(|| Arc::new(Resilient::new(self.plan, clients))).clone();
+        }
+        Load::start_on(
+            if self.shared.is_some() { Servers::Shared } else { Servers::Own },
+            Arc::clone(&self.programs),
+            LoadOptions {
+                concurrency: self.plan.concurrency,
+                nodes: self.cluster.addresses().iter().map(|address| address.name.clone()).collect(),
+                op_timeout: self.plan.op_timeout,
+            },
+            Arc::clone(self.recorder),
+            Arc::new(WithConnectLimit(
+                self.plan.connect_timeout,
+                proxied::through(self.links.proxy(), self.plan.concurrency, clients),
+            )),
+            rng,
+        )
+    }
+
+    /// Continues the workload until every client has succeeded or the recovery
+    /// limit passes. Clients whose home node is in `lost` are exempt. Records the outcome and returns
+    /// whether the system recovered.
+    async fn recover(
+        &self,
+        load: &mut Load,
+        WithHolders { load: generator, holders }: WithHolders,
+        unhealed @ Unhealed { lost, servers, .. }: &Unhealed,
+    ) -> Result<bool, ExecuteError> {
+        let names = self.cluster.names();
+        let home_node = |thread: &u32| names.get(*thread as usize % names.len().max(1));
+        let all = self.plan.concurrency;
+        let asked = if self.plan.workload.takes_turns() { all.min(names.len() as u32) } else { all };
+        let required = (0..asked).filter(|thread| home_node(thread).is_none_or(|home| !lost.contains(home)));
+        let mut until_serving = UntilServing::new(generator, required);
+        if self.plan.workload.takes_turns() {
+            until_serving = until_serving.taking_turns(names.len() as u32).with_holders(holders);
+        }
+        let clients = until_serving.waiting();
+        let began = self.recorder.now();
+        if clients > 0 {
+            let mut at_rate = self.rate().apply(&mut until_serving, began, self.plan.recovery_limit);
+            load.run(&mut at_rate, None, self.interrupt).await?;
+        }
+        if self.interrupt.is_raised() && until_serving.served_at().is_none() {
+            return Ok(false);
+        }
+        until_serving.accept_held_locks(self.recorder.now());
+        let now = self.recorder.now();
+        let down = self.describe_damaged(lost).await;
+        let served_at = until_serving.served_at().map(|_| began + until_serving.unavailable_for());
+        let (recovered, at, reason) = match served_at {
+            Some(at) if lost.is_empty() => (Some(true), at, "every client was served".to_owned()),
+            Some(at) => (Some(true), at, format!("{down}; the clients of the other nodes were served again")),
+            None if is_excused(unhealed, names.len()) => (None, now, down),
+            None => match (until_serving.refused(), until_serving.never_asked()) {
+                (0, unasked) => {
+                    (None, now, format!("{unasked} of {clients} clients had no operation to try"))
+                }
+                (refused, _) => {
+                    let cause = servers.first().map(|error| format!(". {}", restart_error(error)));
+                    let cause = cause.unwrap_or_default();
+                    (Some(false), now, format!("{refused} of {clients} clients had no ok operation{cause}"))
+                }
+            },
+        };
+        let seconds = at.saturating_sub(began) as f64 / 1e9;
+        record_event(self.recorder, &Recovery { recovered, seconds: Some(seconds), reason });
+        Ok(recovered == Some(true))
+    }
+
+    /// Says what became of the servers that did not come back because their files were damaged.
+    async fn describe_damaged(&self, nodes: &[String]) -> String {
+        let mut states = Vec::new();
+        for node in nodes {
+            let Some(why) = self.expected_crashes.damage_reason(node) else { continue };
+            if self.cluster.server_state(node).await.is_ok_and(|state| state.running) {
+                let state = format!("{node} runs, but did not become ready after {why}");
+                // A server that stops shows the damage to its operator. One that runs can hide it.
+                self.progress.warn(self.recorder, &format!("{state}; its replica may never have caught up"));
+                states.push(state);
+            } else {
+                states.push(format!("{node} does not start because {why}"));
+            }
+        }
+        states.join("; ")
+    }
+
+    async fn settle(&self, settled: &Settled<'_>, lost: &[String]) {
+        let began = self.recorder.now();
+        let missing = tokio::select! {
+            biased;
+            waited = settled.wait(lost, self.plan.recovery_limit, self.progress) => waited.err(),
+            () = self.interrupt.raised() => return,
+        };
+        let seconds = self.recorder.now().saturating_sub(began) as f64 / 1e9;
+        record_event(self.recorder, &SettleEvent { seconds, missing: missing.map(StrictString) });
+    }
+
+    fn phase(&self, name: &str) {
+        record_event(self.recorder, &PhaseEvent { phase: Some(name.to_owned()) });
+        self.is_loading.set(name == phase::LOAD);
+        self.progress.phase(name);
+        tracing::info!(phase = name, "phase");
+    }
+}

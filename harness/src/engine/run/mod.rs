@@ -1,0 +1,52 @@
+//! The phases of a run: deploy, set-up, load under faults, heal, recovery, final reads and teardown.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | [`load`] | the load loop and its workers |
+//! | `execute` | the phases, in order |
+//! | `support` | adapts the workload to the operations of a client program |
+//! | `resilience` | retries, hedging and load shedding around the clients |
+//! | `setup` | the operations before the load |
+//! | `deploy` | reports how the cluster started |
+//! | `pacing` | reports progress to the nemesis and ends the load |
+//! | `proof` | ends the run when a violation is proven |
+//! | [`cpu_usage`] | measures the CPU time of the harness |
+//! | `rate` | applies `--rate` after the load |
+//! | [`recovery`] | detects that the system serves requests again |
+//! | `settle` | waits for failovers before the final reads |
+//! | `final_reads` | repeats the final reads while a node lags or does not answer |
+//! | `redeliveries` | waits for the missing elements of a queue |
+//! | `shared` | warnings and cleanup on existing servers |
+//! | [`monitor`] | records primaries and log growth |
+//! | `context` | collects the commit, pipeline and suite |
+//! | [`progress`] | the progress display |
+
+pub(crate) mod context;
+pub mod cpu_usage;
+mod deploy;
+pub mod execute;
+mod failure;
+mod final_reads;
+pub mod load;
+pub mod monitor;
+pub mod opener;
+mod pacing;
+pub(crate) mod program;
+pub mod progress;
+pub(crate) mod proof;
+mod proxied;
+pub(crate) mod rate;
+pub mod recovery;
+mod redeliveries;
+mod resilience;
+mod servers;
+mod settle;
+pub(crate) mod setup;
+pub(crate) mod shared;
+pub(crate) mod stop;
+pub(crate) mod support;
+
+pub use execute::ExecuteError;
+pub(crate) use execute::execute;
+pub(crate) use pacing::ACTUAL_SCHEDULE;
+pub use progress::{Progress, Verbosity};

@@ -1,0 +1,148 @@
+//! The load's side of pacing: reports successes to the nemesis and extends the load while faults are
+//! pending.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use checkers::{Event, EventType};
+use results::nemesis::events::PacingEvent;
+use results::service::ProgressRules;
+use serde_json::json;
+use workloads::{Context, Generator, Next, Thread};
+
+use crate::engine::plan::Plan;
+use crate::nemesis::runner::{self, Delays, LoadStatus, Pacing};
+use crate::nemesis::schedule::Timeline;
+use crate::recorder::Recorder;
+
+/// The file that lists the steps with their actual times.
+pub(crate) const ACTUAL_SCHEDULE: &str = "schedule-actual.json";
+/// How often an idle load checks whether it may end after the time limit, in nanoseconds.
+const POLL_INTERVAL: u64 = 20_000_000;
+/// The shortest wait or extension that is reported, in seconds.
+const MIN_REPORTED_SECONDS: f64 = 0.5;
+
+/// Returns the pacing settings for a plan.
+pub(super) fn of(plan: &Plan) -> Pacing {
+    let classes = plan.fault_classes.iter().map(ToString::to_string);
+    Pacing {
+        time_limit: plan.time_limit,
+        recovery_limit: plan.recovery_limit,
+        rate: plan.rate,
+        required: classes.chain(plan.fault_kinds.iter().cloned()).collect(),
+        requires_every_step: plan.fault_timing.interval.is_none(),
+        limits_downtime: plan.fault_timing.limits_downtime,
+    }
+}
+
+/// Passes a workload's operations through until the time limit, or longer if the nemesis needs that.
+pub(super) struct UnderFaults<G> {
+    load: G,
+    status: Arc<LoadStatus>,
+    /// The time limit, in nanoseconds since the run started.
+    end: u64,
+    last_polled: u64,
+    is_over: bool,
+    invoked_at: BTreeMap<Thread, u64>,
+    rules: ProgressRules,
+}
+
+impl<G: Generator> UnderFaults<G> {
+    pub(super) fn new(load: G, status: Arc<LoadStatus>, end: u64, rules: ProgressRules) -> Self {
+        let invoked_at = BTreeMap::new();
+        UnderFaults { load, status, end, last_polled: 0, is_over: false, invoked_at, rules }
+    }
+
+    /// Returns how long the load continued past its time limit.
+    pub(super) fn extension(&self) -> Duration {
+        Duration::from_nanos(self.last_polled.saturating_sub(self.end))
+    }
+}
+
+impl<G: Generator> Generator for UnderFaults<G> {
+    fn next(&mut self, ctx: &mut Context<'_>) -> Next {
+        self.is_over |= ctx.time >= self.end && !self.status.needs_load();
+        if self.is_over {
+            return Next::Done;
+        }
+        self.last_polled = ctx.time;
+        let wake_at = self.end.max(ctx.time + POLL_INTERVAL);
+        match self.load.next(ctx) {
+            Next::Pending(until) => Next::Pending(Some(until.map_or(wake_at, |until| until.min(wake_at)))),
+            next => next,
+        }
+    }
+
+    fn update(&mut self, thread: Thread, event: &Event) {
+        self.load.update(thread, event);
+        match event.event_type {
+            EventType::Invoke => {
+                self.invoked_at.insert(thread, event.time);
+                self.rules.observe(event.f.as_str());
+            }
+            EventType::Ok if self.rules.is_progress(event.f.as_str(), || &event.value) => {
+                self.status.note_success(self.invoked_at.get(&thread).copied().unwrap_or_default());
+            }
+            EventType::Fail if is_lock_held(event) => self.status.note_refusal(),
+            _ => {}
+        }
+    }
+}
+
+fn is_lock_held(event: &Event) -> bool {
+    let error = event.extra.as_ref().and_then(|extra| extra.error.as_ref()?.as_str());
+    event.f == *"acquire" && error.is_some_and(|error| error.starts_with("held"))
+}
+
+/// Returns messages for the user about delayed faults. `interval` is `None` for a schedule from a file.
+pub(super) fn notes(delays: &Delays, extension: Duration, interval: Option<Duration>) -> Vec<String> {
+    let Delays { steps_planned, waited_seconds: waited, slowest_recovery_seconds: recovery, .. } = *delays;
+    let steps_begun = delays.begun.len();
+    let mut notes = Vec::new();
+    if waited >= MIN_REPORTED_SECONDS {
+        notes.push(format!(
+            "faults waited {waited:.1} s for the system; {steps_begun} of {steps_planned} planned faults began"
+        ));
+    }
+    if extension.as_secs_f64() >= MIN_REPORTED_SECONDS {
+        let seconds = extension.as_secs_f64();
+        notes.push(format!(
+            "the load ran {seconds:.1} s past the time limit, waiting for faults and recovery"
+        ));
+    }
+    if let Some(interval) =
+        interval.filter(|interval| waited >= MIN_REPORTED_SECONDS && recovery > interval.as_secs_f64())
+    {
+        notes.push(format!(
+            "warning: the fault interval of {interval:?} is too short: the system took up to {recovery:.1} s to \
+             recover; use --fault-interval {}s and a longer --time-limit",
+            (2.0 * recovery).ceil()
+        ));
+    }
+    notes
+}
+
+/// Stores how the run differed from its schedule.
+pub(super) fn record(recorder: &Recorder, delays: Delays, extension: Duration, notes: &[String]) {
+    if delays.steps_planned == 0 {
+        return;
+    }
+    let event = PacingEvent {
+        steps_planned: delays.steps_planned as u64,
+        steps_begun: delays.begun.len() as u64,
+        waited_seconds: delays.waited_seconds,
+        slowest_recovery_seconds: delays.slowest_recovery_seconds,
+        extended_seconds: extension.as_secs_f64(),
+        notes: notes.to_vec(),
+    };
+    runner::record_event(recorder, &event);
+    if !recorder.is_stored() {
+        return;
+    }
+    let actual = json!(Timeline::new(delays.begun));
+    // The history has the same facts, so the verdict does not depend on this file.
+    if let Err(error) = std::fs::write(recorder.beside(ACTUAL_SCHEDULE), format!("{actual:#}\n")) {
+        tracing::warn!(%error, "cannot write {ACTUAL_SCHEDULE}");
+    }
+}

@@ -1,0 +1,25 @@
+//! Gives a broker `--recovery-limit` to deliver the elements that the final drain of a queue did not find.
+
+use std::time::Duration;
+
+use workloads::queue::await_redeliveries;
+use workloads::{Capability, Generator};
+
+use crate::engine::plan::Plan;
+use crate::recorder::Recorder;
+
+/// Each late element renews the wait, up to this many times `--recovery-limit` in all.
+const MAX_WAITS: u32 = 8;
+/// The time for taking the elements that a broker releases at the last moment.
+const DRAIN_LIMIT: Duration = Duration::from_secs(30);
+
+/// Returns the further dequeues and their time limit, or `None` if they could not change the verdict.
+pub(super) fn dequeues(plan: &Plan, recorder: &Recorder) -> Option<(Box<dyn Generator>, Duration)> {
+    let checkers = plan.workload.checkers();
+    let has_dequeue = plan.workload.requires().contains(&Capability::Queue);
+    let checker = checkers.iter().find(|checker| has_dequeue && checker.name() == "total-queue")?;
+    let history = recorder.history()?;
+    let prepared = plan.initial.prepare(checker.as_ref(), &history).ok()?;
+    let dequeues = await_redeliveries(prepared.history(), &plan.workload_options(), plan.recovery_limit)?;
+    Some((dequeues, plan.recovery_limit.saturating_mul(MAX_WAITS).saturating_add(DRAIN_LIMIT)))
+}

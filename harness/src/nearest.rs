@@ -1,3 +1,0 @@
-//! "Did you mean" suggestions for misspelled names.
-
-pub use workloads::nearest::did_you_mean;
