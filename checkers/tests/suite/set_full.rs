@@ -7,7 +7,7 @@ use checkers::{
     SetGuarantee, Value, Verdict,
 };
 
-use crate::invariants::oracle::{final_reads, is_lost, operations};
+use crate::invariants::oracle::{final_reads, is_lost, operations, unread};
 use crate::simulate::Random;
 use crate::text::{history, lines};
 
@@ -231,6 +231,7 @@ fn by_definition(history: &History, promise: SetGuarantee) -> Verdict {
     let adds = || history.operations().filter(|op| op.invocation.f == "add" && op.status() != OpStatus::Fail);
     let ops = operations(history);
     let finals = final_reads(&ops);
+    let last_reads: Vec<_> = finals.iter().map(|(read, _)| *read).chain(unread(&ops)).collect();
     let mut invalid = false;
     let mut stable = false;
     let mut unproved = false;
@@ -245,7 +246,7 @@ fn by_definition(history: &History, promise: SetGuarantee) -> Verdict {
             reads.iter().filter(|r| !r.list.contains(&x) && known.is_some_and(|at| at < r.call)).collect();
         let lost = known.is_some_and(|known| is_lost(&finals, known, |read| read.list().contains(&x)));
         // A replica that lacks the element may have caught up unseen.
-        unproved |= finals.iter().any(|(last, _)| missing.iter().any(|read| read.call == last.call));
+        unproved |= last_reads.iter().any(|last| missing.iter().any(|read| read.call == last.call));
         invalid |= lost || promise == SetGuarantee::PerElement && !missing.is_empty();
         stable |= !lost && !present.is_empty() && mine().next().is_some();
         unproved |= mine().any(|op| op.status() == OpStatus::Ok) && present.is_empty();

@@ -55,7 +55,9 @@ fn lost_write_counts_once_however_many_reads_miss_it() {
 
 #[test]
 fn reappearing_value_is_the_one_that_was_written_once() {
-    let text = op(0, "write", 54, 10) + &op(0, "write", 55, 20) + &op(1, "read", 55, 30);
+    // The writes overlap. Otherwise the cas would be a stale read.
+    let writes = "0 invoke write 54 +10\n3 invoke write 55 +11\n".to_owned();
+    let text = writes + &op(1, "read", 54, 20) + &op(1, "read", 55, 30);
     let symptoms = register_symptoms(&script(&(text + &op(2, "cas", "[54,57]", 40))), false);
     let back = symptoms.iter().find(|symptom| symptom.name == "non-monotonic-read").unwrap();
     assert_eq!(

@@ -77,6 +77,15 @@ pub fn final_reads(ops: &[Op]) -> Vec<(&Op, bool)> {
     }
 }
 
+/// Returns the last successful read of each process whose final reads all failed.
+pub fn unread(ops: &[Op]) -> Vec<&Op> {
+    let attempts = quiet_reads(ops, "read");
+    let failed = attempts
+        .iter()
+        .filter(|op| !attempts.iter().any(|other| other.process == op.process && other.ok("read")));
+    failed.filter_map(|failed| ops.iter().rfind(|op| op.process == failed.process && op.ok("read"))).collect()
+}
+
 /// Returns whether the final reads prove the loss of what was known at the position `known`.
 pub fn is_lost(finals: &[(&Op, bool)], known: usize, has: impl Fn(&Op) -> bool) -> bool {
     let is_gone = !finals.iter().any(|(read, _)| has(read));
