@@ -66,6 +66,8 @@ pub(crate) struct Plan {
     pub(crate) rate: f64,
     /// The duration of the load phase.
     pub(crate) time_limit: Duration,
+    /// The number of operations that must complete before the load may end.
+    pub(crate) min_operations: u64,
     /// The fault classes that must take effect for the run to be `valid`.
     pub(crate) fault_classes: Vec<FaultClass>,
     /// The specific fault kinds that must take effect, as `class:kind`.
@@ -255,6 +257,7 @@ impl Plan {
             concurrency,
             rate: args.rate,
             time_limit: args.time_limit,
+            min_operations: run_options.min_operations.unwrap_or(0),
             fault_classes: fault_plan.classes,
             fault_kinds: fault_plan.kinds,
             schedule: fault_plan.schedule,

@@ -17,6 +17,9 @@ pub struct RunOptions {
     /// docs/own/clients.md)
     #[arg(long, value_name = "COMMAND", help_heading = "Workload")]
     pub client: Option<String>,
+    /// Continue past --time-limit, by at most 60s, until N operations have completed
+    #[arg(long, value_name = "N", help_heading = "Workload")]
+    pub(crate) min_operations: Option<u64>,
     /// Read `endpoint` and options from a TOML file; `--endpoint` and `--opt` take precedence
     #[arg(long, value_name = "FILE", help_heading = "Cluster")]
     pub opt_file: Option<PathBuf>,
@@ -63,7 +66,7 @@ pub struct RunOptions {
 impl RunOptions {
     /// Returns the values that "run again" must repeat.
     pub(super) fn values(&self) -> FieldValues {
-        field_values!(self, RunOptions { client, opt_file, fresh, connect_timeout, fault_file, no_proxy, initial, keep_going } skip { metrics_file, junit, stop_at, is_simulated, timeline, resilience })
+        field_values!(self, RunOptions { client, min_operations, opt_file, fresh, connect_timeout, fault_file, no_proxy, initial, keep_going } skip { metrics_file, junit, stop_at, is_simulated, timeline, resilience })
     }
 
     /// Reads what the types of [`RunArgs`](super::args::RunArgs) cannot hold.

@@ -434,7 +434,7 @@ impl Phases<'_> {
         let (runner, schedule) = (Arc::clone(self.runner), self.plan.timeline());
         let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
         let end = began + self.plan.time_limit.as_nanos() as u64;
-        let mut generator = UnderFaults::new(generator, status, end, self.plan.progress());
+        let mut generator = UnderFaults::new(generator, status, end, self.plan);
         let loaded =
             load.run(&mut generator, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
         if let Some(stopwatch) = stopwatch {
@@ -442,7 +442,8 @@ impl Phases<'_> {
         }
         let _ = stop.send(true);
         let delays = faults.await??;
-        let notes = pacing::notes(&delays, generator.extension(), self.plan.fault_timing.interval);
+        let notes =
+            pacing::notes(&delays, generator.extension(), generator.awaited, self.plan.fault_timing.interval);
         notes.iter().for_each(|note| self.progress.println(note));
         pacing::record(self.recorder, delays, generator.extension(), &notes);
         Ok(loaded?)

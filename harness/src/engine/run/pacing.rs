@@ -1,5 +1,5 @@
-//! The load's side of pacing: reports successes to the nemesis and extends the load while faults are
-//! pending.
+//! The load's side of pacing: reports successes to the nemesis and extends the load while faults or
+//! operations are pending.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,12 +36,17 @@ pub(super) fn of(plan: &Plan) -> Pacing {
     }
 }
 
-/// Passes a workload's operations through until the time limit, or longer if the nemesis needs that.
+/// Passes a workload's operations through until the time limit, or longer if the nemesis or
+/// `--min-operations` needs that.
 pub(super) struct UnderFaults<G> {
     load: G,
     status: Arc<LoadStatus>,
     /// The time limit, in nanoseconds since the run started.
     end: u64,
+    /// How many more operations must complete.
+    missing: u64,
+    /// What last kept the load from ending.
+    pub(super) awaited: &'static str,
     last_polled: u64,
     is_over: bool,
     invoked_at: BTreeMap<Thread, u64>,
@@ -49,9 +54,18 @@ pub(super) struct UnderFaults<G> {
 }
 
 impl<G: Generator> UnderFaults<G> {
-    pub(super) fn new(load: G, status: Arc<LoadStatus>, end: u64, rules: ProgressRules) -> Self {
-        let invoked_at = BTreeMap::new();
-        UnderFaults { load, status, end, last_polled: 0, is_over: false, invoked_at, rules }
+    pub(super) fn new(load: G, status: Arc<LoadStatus>, end: u64, plan: &Plan) -> Self {
+        UnderFaults {
+            load,
+            status,
+            end,
+            missing: plan.min_operations,
+            awaited: "",
+            last_polled: 0,
+            is_over: false,
+            invoked_at: BTreeMap::new(),
+            rules: plan.progress(),
+        }
     }
 
     /// Returns how long the load continued past its time limit.
@@ -62,7 +76,15 @@ impl<G: Generator> UnderFaults<G> {
 
 impl<G: Generator> Generator for UnderFaults<G> {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        self.is_over |= ctx.time >= self.end && !self.status.needs_load();
+        if ctx.time >= self.end && !self.is_over {
+            if self.status.needs_load() {
+                self.awaited = "faults and recovery";
+            } else if self.missing > 0 {
+                self.awaited = "--min-operations";
+            } else {
+                self.is_over = true;
+            }
+        }
         if self.is_over {
             return Next::Done;
         }
@@ -76,6 +98,7 @@ impl<G: Generator> Generator for UnderFaults<G> {
 
     fn update(&mut self, thread: Thread, event: &Event) {
         self.load.update(thread, event);
+        self.missing = self.missing.saturating_sub(u64::from(!event.is_invoke()));
         match event.event_type {
             EventType::Invoke => {
                 self.invoked_at.insert(thread, event.time);
@@ -96,7 +119,12 @@ fn is_lock_held(event: &Event) -> bool {
 }
 
 /// Returns messages for the user about delayed faults. `interval` is `None` for a schedule from a file.
-pub(super) fn notes(delays: &Delays, extension: Duration, interval: Option<Duration>) -> Vec<String> {
+pub(super) fn notes(
+    delays: &Delays,
+    extension: Duration,
+    awaited: &str,
+    interval: Option<Duration>,
+) -> Vec<String> {
     let Delays { steps_planned, waited_seconds: waited, slowest_recovery_seconds: recovery, .. } = *delays;
     let steps_begun = delays.begun.len();
     let mut notes = Vec::new();
@@ -107,9 +135,7 @@ pub(super) fn notes(delays: &Delays, extension: Duration, interval: Option<Durat
     }
     if extension.as_secs_f64() >= MIN_REPORTED_SECONDS {
         let seconds = extension.as_secs_f64();
-        notes.push(format!(
-            "the load ran {seconds:.1} s past the time limit, waiting for faults and recovery"
-        ));
+        notes.push(format!("the load ran {seconds:.1} s past the time limit, waiting for {awaited}"));
     }
     if let Some(interval) =
         interval.filter(|interval| waited >= MIN_REPORTED_SECONDS && recovery > interval.as_secs_f64())

@@ -17,6 +17,7 @@ const NOT_FOR_EXPLORE: &[&str] = &[
     "mtu",
     "pcap",
     "client",
+    "min_operations",
     "fresh",
     "no_proxy",
     "fault_file",
