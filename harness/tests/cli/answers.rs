@@ -39,7 +39,8 @@ fn run(dir: &TestDir, mode: Option<&str>, args: &str) -> Option<Ended> {
         }
     }
     let target = dir.file("store.toml", TARGET);
-    let mut command = dir.run(&format!("{target} -n 1 -c 1 -f none -t 1s -r 300 --op-timeout 1m {args}"));
+    let mut command = dir
+        .run(&format!("{target} -n 1 -c 1 -f none -t 1s -r 300 --min-operations 50 --op-timeout 1m {args}"));
     if let Some(mode) = mode {
         command.args(["--client", &format!("/usr/bin/python3 {} {mode}", dir.file("client.py", CLIENT))]);
     }

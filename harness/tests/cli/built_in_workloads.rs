@@ -16,11 +16,9 @@ const CASES: [(&str, &str, &str, &str); 8] = [
     ("kafka --opt settle=0", "forgets", "lost-write", "Message"),
 ];
 
-/// Repeats a run with more time if a busy machine leaves too little coverage.
+/// Performs a run that has enough operations for a verdict, however busy the machine is.
 fn decided(dir: &TestDir, args: &str, ms: u32) -> Ended {
-    let run =
-        |factor: u32| finish(dir.run(&format!("{args} -t {}ms --op-timeout 10s --seed 1", factor * ms)));
-    [1, 4].into_iter().map(run).find(|ended| ended.status.code() != Some(2)).unwrap_or_else(|| run(16))
+    finish(dir.run(&format!("{args} -t {ms}ms --min-operations 80 --op-timeout 10s --seed 1")))
 }
 
 fn words(ended: &Ended) -> String {

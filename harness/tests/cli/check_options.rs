@@ -252,8 +252,7 @@ fn a_run_records_its_initial_state_for_later_checks() {
     let dir = TestDir::new();
     dir.file("client.py", COUNTERS);
     dir.file("target.toml", TARGET);
-    let words =
-        "run ./target.toml -c 1 -t 2s --op-timeout 30s --faults none --initial 100 --out stored --json";
+    let words = "run ./target.toml -c 1 -t 2s --min-operations 50 --op-timeout 30s --faults none --initial 100 --out stored --json";
     let mut run = stormglass(words.split(' '));
     run.current_dir(dir.path());
     let results = finish(run).with_code(0).json();

@@ -104,7 +104,7 @@ fn run_and_check_apply_the_same_queue_guarantee() {
         return;
     }
     let dir = TestDir::new();
-    let args = "-w queue -t 2s -r 300 --concurrency 1 --opt promise=at-least-once --opt settle=0";
+    let args = "-w queue -t 2s -r 300 --min-operations 50 --concurrency 1 --opt promise=at-least-once --opt settle=0";
     run(&dir, "serial_store.py", "redelivers", args).with_code(0);
     let stored = dir.latest().display().to_string();
     let file = dir.file("copy.jsonl", &std::fs::read_to_string(dir.latest().join("history.jsonl")).unwrap());

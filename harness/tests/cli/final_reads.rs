@@ -56,8 +56,10 @@ fn run(args: &str) -> Option<(TestDir, Ended)> {
     let dir = TestDir::new();
     dir.file("client.py", CLIENT);
     dir.file("mine.toml", "extends = { workload = 'set', promise = 'acknowledged' }");
-    let mut command =
-        dir.run(&format!("{} --faults none -t 500ms --seed 1 {args}", dir.file("t.toml", TARGET)));
+    let mut command = dir.run(&format!(
+        "{} --faults none -t 500ms --min-operations 50 --seed 1 {args}",
+        dir.file("t.toml", TARGET)
+    ));
     command.current_dir(dir.path());
     let ended = finish(command);
     Some((dir, ended))

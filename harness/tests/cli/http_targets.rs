@@ -59,7 +59,7 @@ fn target(dir: &TestDir, read: &str, write: &str) -> Option<String> {
 
 fn run(dir: &TestDir, mode: &str, read: &str, write: &str) -> Option<Ended> {
     let target = target(dir, read, write)?;
-    let load = "-f none -t 1s -r 300 -c 1 --seed 1 --op-timeout 1m";
+    let load = "-f none -t 1s -r 300 --min-operations 50 -c 1 --seed 1 --op-timeout 1m";
     Some(finish(dir.run(&format!("{target} {load} --opt mode={mode} --opt token=hidden"))))
 }
 

@@ -17,6 +17,7 @@
 //! | `shrinking` | `shrink`, `confirm`, and runs that end at a proof |
 //! | `nodes` | several processes on a node, `init`, host names and the environment |
 //! | `pacing` | when faults begin, and which of them count |
+//! | `client_partitions` | partitions that cut off clients |
 //! | `client_programs` | runs with a client program |
 //! | `shared_programs` | programs that list their operations and serve several clients |
 //! | `trial` | `try` with correct and with wrong clients |
@@ -48,6 +49,7 @@ mod campaigns;
 mod check;
 mod check_limits;
 mod check_options;
+mod client_partitions;
 mod client_programs;
 mod clusters;
 mod compatibility;

@@ -248,6 +248,19 @@ impl TestDir {
         whole_lines.map(|line| serde_json::from_str(line).expect("whole lines are JSON")).collect()
     }
 
+    /// Performs a run with these steps until `condition` holds for its history, and interrupts it.
+    #[track_caller]
+    pub fn run_until(&self, args: &str, steps: &[Json], condition: impl Fn(&[Json]) -> bool) -> Vec<Json> {
+        // The condition must not see the history of an earlier run.
+        let _ = fs::remove_file(self.latest());
+        let steps = self.file("schedule.json", &schedule(steps));
+        let mut run = Running::start(self.run(&format!("{args} --schedule {steps} --time-limit 1h")));
+        run.await_some(args, |_| condition(&self.history()).then_some(()));
+        run.signal(Signal::SIGINT);
+        run.end_within(LIMIT).with_code(130);
+        self.history()
+    }
+
     /// Returns whether `check` with these flags finds a violation in the events so far.
     pub fn has_violation(&self, flags: &str) -> bool {
         let text: String = self.history().iter().map(|event| format!("{event}\n")).collect();
@@ -322,6 +335,24 @@ pub fn is_ok(event: &Json) -> bool {
 /// Returns whether the event confirms that a fault of this class took effect.
 pub fn is_installed(event: &Json, class: &str) -> bool {
     event["f"] == class && event["value"]["action"] == "install" && event["outcome"] == "installed"
+}
+
+/// Returns a step that lasts until its run is interrupted.
+pub fn lasting(fault: Json) -> Json {
+    serde_json::json!({"id": 0, "at_ms": 0, "for_ms": 3_000_000, "fault": fault})
+}
+
+/// Returns the completions of the operations that began after the first event with this `outcome`, such as
+/// `installed`, and ended before the faults were healed for good.
+pub fn completed_after<'h>(history: &'h [Json], outcome: &str) -> Vec<&'h Json> {
+    let mut began = BTreeSet::new();
+    let events = history.iter().skip_while(|event| event["outcome"] != outcome);
+    let is_completion = |event: &&Json| match event["process"].as_u64() {
+        Some(process) if event["type"] == "invoke" => !began.insert(process),
+        Some(process) => began.remove(&process),
+        None => false,
+    };
+    events.take_while(|event| event["value"]["phase"] != "heal").filter(is_completion).collect()
 }
 
 /// Returns the content of a schedule file with these steps.

@@ -33,32 +33,18 @@ fn anomaly(ended: &Ended) -> String {
     ended.json()["headline"]["anomaly"].as_str().unwrap_or_default().to_owned()
 }
 
-/// The store departs from a correct one within this many operations.
-const ENOUGH_OPERATIONS: u64 = 80;
-
-fn run_for(seconds: u32, behavior: &str, workload: &str) -> Ended {
+fn run(behavior: &str, workload: &str) -> Ended {
     let dir = TestDir::new();
     let limit = if workload.contains("--recovery-limit") { "" } else { "--recovery-limit 4s " };
-    let timeout = if workload.contains("--op-timeout") { "" } else { "--op-timeout 20s " };
+    // The store departs from a correct one within these operations. Where they time out, each takes long.
+    let (operations, timeout) =
+        if workload.contains("--op-timeout") { (30, "") } else { (100, "--op-timeout 20s ") };
     let mut run = dir.run(&format!(
-        "reference --opt behavior={behavior} -w {workload} {limit}{timeout}-f none -c 6 -r 200 -t {seconds}s --seed 1 \
-         --json"
+        "reference --opt behavior={behavior} -w {workload} {limit}{timeout}-f none -c 6 -r 200 -t 2s \
+         --min-operations {operations} --seed 1 --json"
     ));
     run.args(["--client", &format!("{PYTHON} -S {PROGRAMS}/reference_client.py")]);
     finish(run)
-}
-
-/// Returns whether the load was long enough, which depends on the machine.
-fn is_long_enough(ended: &Ended, behavior: &str) -> bool {
-    let served = ended.json()["checkers"]["service"]["details"]["load"]["ok"].as_u64().unwrap_or(0);
-    // Each late request blocks a client until its timeout.
-    let needed = if behavior == "late-requests" { ENOUGH_OPERATIONS / 4 } else { ENOUGH_OPERATIONS };
-    served >= needed || matches!(ended.status.code(), Some(1 | 3))
-}
-
-fn run_long_enough(behavior: &str, workload: &str) -> Ended {
-    let mut runs = [2, 6, 18].into_iter().map(|seconds| run_for(seconds, behavior, workload));
-    runs.find(|ended| is_long_enough(ended, behavior)).expect(behavior)
 }
 
 #[test]
@@ -67,7 +53,7 @@ fn real_processes_behind_a_client_program_get_the_same_verdicts() {
         for cases in CASES.chunks(5) {
             scope.spawn(move || {
                 for (behavior, workload, expected) in cases {
-                    let ended = run_long_enough(behavior, workload).with_code(expected.unwrap_or(1));
+                    let ended = run(behavior, workload).with_code(expected.unwrap_or(1));
                     assert_eq!(anomaly(&ended), expected.err().unwrap_or_default(), "{behavior}");
                 }
             });
@@ -86,7 +72,7 @@ fn repeated_values_and_deletes_keep_read_your_writes() {
          { f = 'write', value = ['k', '$null'] }, { f = 'read', value = ['k', '$null'], weight = 3 }]\n\
          [values]\nvalue = { range = [1, 3] }\n",
     );
-    run_long_enough("correct", &file).with_code(0);
+    run("correct", &file).with_code(0);
 }
 
 #[test]

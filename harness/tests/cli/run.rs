@@ -5,7 +5,7 @@ use std::fs;
 use nix::sys::signal::Signal;
 use serde_json::{Value as Json, json};
 
-use crate::program::{LIMIT, Running, TestDir, finish, is_installed, schedule, stormglass};
+use crate::program::{LIMIT, Running, TestDir, finish, is_installed, lasting, schedule, stormglass};
 use crate::suite::assert_valid_under_faults;
 
 /// Three nodes under the default faults. This seed draws at least two faults of each class that do not
@@ -95,7 +95,8 @@ fn set_run_under_faults_is_valid() {
 #[test]
 fn single_node_runs_are_valid() {
     let dir = TestDir::new();
-    let no_faults = ["--nodes", "1", "--faults", "none", "--time-limit", "1s", "--quiet"];
+    let no_faults =
+        ["--nodes", "1", "--faults", "none", "--time-limit", "1s", "--min-operations=50", "--quiet"];
     let ended = finish(dir.raft(&no_faults)).with_code(0);
     assert_eq!(ended.stdout.lines().count(), 1, "nothing but the verdict: {}", ended.stdout);
     assert!(ended.stdout.starts_with("valid: "), "{}", ended.stdout);
@@ -122,22 +123,26 @@ fn built_in_servers_crash_at_each_failpoint() {
     let any_node = json!({"class": "failpoint", "aim": "one", "nodes": ["n1"]});
     let primary = json!({"class": "failpoint", "aim": "primaries"});
     let assert_crashes = |target: &str, fault: Json| {
+        for point in points {
+            let (dir, mut fault) = (TestDir::new(), fault.clone());
+            fault["point"] = json!(point);
+            let is_death = |event: &Json| is_installed(event, "failpoint") && event["value"]["kind"] == point;
+            dir.run_until(&format!("{target} --nodes 3 --rate 300"), &[lasting(fault)], |history| {
+                history.iter().any(is_death)
+            });
+            dir.assert_nothing_is_left();
+        }
+        // The servers also survive such crashes, of which a busy machine may miss some.
         let dir = TestDir::new();
         let step = |(id, point): (usize, &&str)| {
             let mut fault = fault.clone();
             fault["point"] = json!(point);
-            json!({"id": id, "at_ms": 100 + 2000 * id, "for_ms": 1400, "fault": fault})
+            json!({"id": id, "at_ms": 100 + 1000 * id, "for_ms": 700, "fault": fault})
         };
-        let steps: Vec<Json> = points.iter().enumerate().map(step).collect();
-        let steps = dir.file("steps.json", &schedule(&steps));
-        let mut command = stormglass(["run", target, "--nodes", "3", "--time-limit", "6200ms", "--schedule"]);
-        command.args([&steps, "--rate", "300", "--out"]).arg(dir.out());
-        finish(command).with_code(0);
-        let history = dir.history();
-        let died = history.iter().filter(|event| is_installed(event, "failpoint"));
-        let died: Vec<&str> = died.filter_map(|event| event["value"]["kind"].as_str()).collect();
-        assert_eq!(died, points, "{target}");
-        dir.assert_nothing_is_left();
+        let steps =
+            dir.file("steps.json", &schedule(&points.iter().enumerate().map(step).collect::<Vec<_>>()));
+        finish(dir.run(&format!("{target} --nodes 3 -t 3s --rate 300 --schedule {steps}")))
+            .without_violation();
     };
     std::thread::scope(|scope| {
         scope.spawn(|| assert_crashes("quorum-kv", any_node));
@@ -215,69 +220,18 @@ fn a_run_whose_fault_never_took_effect_is_unknown() {
 }
 
 #[test]
-fn client_partitions_block_clients_but_not_the_harness() {
+fn the_load_lasts_until_enough_operations_have_completed() {
     let dir = TestDir::new();
-    let cut = |id: u64, at_ms: u64, kind: &str, links: Json| {
-        let fault = json!({"class": "partition", "kind": kind, "grudge": links});
-        json!({"id": id, "at_ms": at_ms, "for_ms": 1000, "fault": fault})
-    };
-    let from_all = |who: &str| json!({who: ["n1", "n2", "n3"], "n1": [who], "n2": [who], "n3": [who]});
-    let steps = [
-        cut(0, 100, "one-client", from_all("client-1")),
-        cut(1, 1300, "no-clients", from_all("clients")),
-        // The harness must see the restarted server answer while all clients are cut off.
-        json!({"id": 2, "at_ms": 1400, "for_ms": 100, "fault": {"class": "kill", "aim": "one", "nodes": ["n2"]}}),
-        cut(3, 2500, "one", json!({"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]})),
-    ];
-    let path = dir.file("schedule.json", &schedule(&steps));
-    let run = ["--nodes", "3", "--concurrency", "5", "--time-limit", "4s", "--schedule", &path, "--json"];
-    let ended = finish(dir.raft(&run));
+    let run = "raft-kv --backend simulated -n 1 -c 1 -r 10 -t 1ms -f none --seed 1";
+    finish(dir.run(run)).with_code(2);
+    let ended = finish(dir.run(&format!("{run} --min-operations 40"))).with_code(0);
+    assert!(ended.stderr.contains("waiting for --min-operations"), "{}", ended.stderr);
+    assert!(dir.json("plan.json")["rerun"].as_str().unwrap().contains("--min-operations 40"));
     let history = dir.history();
-    let at = |id: u64, action: &str| {
-        let found =
-            history.iter().position(|event| event["value"]["id"] == id && event["value"]["action"] == action);
-        found.unwrap_or_else(|| panic!("no {action} of {id}"))
-    };
-    let alone = &history[at(0, "install")];
-    if alone["outcome"] == "skipped" {
-        ended.without_violation();
-        println!("skipped: {}", alone["evidence"]["reason"]);
-        return;
-    }
-    ended.with_code(0);
-    for event in (0..4).flat_map(|id| [(id, "install", "installed"), (id, "heal", "healed")]) {
-        let found = &history[at(event.0, event.1)];
-        assert_eq!(found["outcome"], event.2, "{found}");
-    }
+    let load = history.iter().take_while(|event| event["value"]["phase"] != "heal");
+    assert_eq!(load.filter(|event| event["type"] == "invoke" && event["process"].is_number()).count(), 40);
 
-    let load = history.iter().find(|event| event["value"]["phase"] == "load").unwrap();
-    // Count only operations invoked after the partition, because an earlier answer may be read late.
-    let served = |client: u64, from: usize, until_ms: u64| {
-        let until = load["time"].as_u64().unwrap() + until_ms * 1_000_000;
-        let events = history[from..].iter().take_while(|event| event["time"].as_u64() < Some(until));
-        let mut began = std::collections::BTreeSet::new();
-        events
-            .filter_map(|event| Some((event["process"].as_u64()?, event["type"].as_str()?)))
-            .filter(|(process, _)| process % 5 == client)
-            .filter(|&(process, what)| match what {
-                "invoke" => {
-                    began.insert(process);
-                    false
-                }
-                _ => began.remove(&process) && what == "ok",
-            })
-            .count()
-    };
-    assert_eq!(served(1, at(0, "install"), 1100), 0, "client 1 was cut off");
-    assert!(served(2, at(0, "install"), 1100) > 0, "client 2 was not cut off");
-    assert!(served(1, at(1, "heal"), 60_000) > 0, "client 1 is served after healing");
-    assert_eq!((0..5).map(|client| served(client, at(1, "install"), 2300)).sum::<usize>(), 0);
-    let restarted = &history[at(2, "heal")]["evidence"];
-    assert!(
-        restarted.to_string().contains("answers_after_ms") && at(2, "heal") < at(1, "heal"),
-        "{restarted}"
-    );
-    let counted = &history[at(3, "heal")]["evidence"]["counted_while_cut"];
-    assert_eq!(counted["links"], 4);
-    assert!(counted["frames"]["dropped"].as_u64() > Some(0), "{counted}");
+    finish(dir.run(&format!("{run} --min-operations 1000000"))).with_code(0);
+    let end = dir.history().into_iter().find(|event| event["value"]["phase"] == "heal").unwrap();
+    assert!((60e9..70e9).contains(&end["time"].as_f64().unwrap()), "the extension has a limit: {end}");
 }

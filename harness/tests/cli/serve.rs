@@ -55,8 +55,18 @@ impl Server {
 #[test]
 fn serves_only_run_files_and_only_to_localhost() {
     let dir = TestDir::new();
-    let _ = finish(dir.raft(&["--nodes", "3", "--time-limit", "1s", "--faults", "none", "--seed", "7"]))
-        .with_code(0);
+    let _ = finish(dir.raft(&[
+        "--nodes",
+        "3",
+        "--time-limit",
+        "1s",
+        "--min-operations=50",
+        "--faults",
+        "none",
+        "--seed",
+        "7",
+    ]))
+    .with_code(0);
     fs::write(dir.path().join("secret"), "private business").unwrap();
     let server = Server::start(&dir, &[]);
     let (head, body) = server.get("/");

@@ -1,8 +1,9 @@
 //! Servers that crash without an injected fault.
 
 use nix::sys::signal::Signal;
+use serde_json::json;
 
-use crate::program::{Running, TestDir, is_ok, send};
+use crate::program::{Running, TestDir, is_ok, schedule, send};
 
 #[test]
 fn crash_during_deployment_is_a_failure_to_start() {
@@ -29,12 +30,28 @@ fn crash_during_deployment_is_a_failure_to_start() {
 #[test]
 fn crash_during_the_load_is_unknown_and_the_server_is_restarted() {
     let dir = TestDir::new();
-    let mut running =
-        Running::start(dir.raft(&["--nodes", "3", "--faults", "none", "--time-limit", "3s", "--json"]));
+    // The load lasts until this fault has been seen, which the test allows only after the crash.
+    let opened = dir.path().join("opened").display().to_string();
+    let fields =
+        format!("begin = 'true'\nseen = 'test -e {opened}'\nend = 'rm {opened}'\nseen_within = '50s'");
+    let gate = dir.file("gate.toml", &format!("[fault.gate]\n{fields}"));
+    let step = json!({"id": 0, "at_ms": 0, "for_ms": 10, "fault": {"class": "command", "name": "gate", "aim": "one", "nodes": ["n1"]}});
+    let steps = dir.file("steps.json", &schedule(&[step]));
+    let mut running = Running::start(dir.raft(&[
+        "--nodes=3",
+        "--time-limit=1s",
+        "--json",
+        "--fault-file",
+        &gate,
+        "--schedule",
+        &steps,
+    ]));
     let victim = running.await_some("a load", |_| {
         (dir.history().iter().filter(|event| is_ok(event)).count() > 30).then(|| dir.server("n2")).flatten()
     });
     send(victim, Signal::SIGABRT);
+    running.await_some("the crash", |_| dir.history().into_iter().find(|event| event["f"] == "crash"));
+    dir.file("opened", "");
     let ended = running.end_within(crate::program::LIMIT).with_code(2);
     dir.assert_nothing_is_left();
 

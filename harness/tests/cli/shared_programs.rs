@@ -149,7 +149,10 @@ fn a_register_without_cas_is_valid_and_a_missing_operation_is_an_error() {
         return;
     }
     let dir = TestDir::new();
-    let run = format!("{} -n 1 -c 8 -t 1s --op-timeout 20s --faults none", target(&dir, "no-cas"));
+    let run = format!(
+        "{} -n 1 -c 8 -t 1s --min-operations 50 --op-timeout 20s --faults none",
+        target(&dir, "no-cas")
+    );
     let ran = finish(dir.run(&run)).with_code(0);
     let checked = finish(stormglass(["check", dir.latest().to_str().unwrap()])).with_code(0);
     for ended in [ran, checked] {

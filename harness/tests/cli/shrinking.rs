@@ -2,9 +2,10 @@
 
 use std::fs;
 
+use nix::sys::signal::Signal;
 use serde_json::{Value as Json, json};
 
-use crate::program::{Ended, TestDir, finish, schedule, stormglass};
+use crate::program::{Ended, LIMIT, Running, TestDir, finish, schedule, stormglass};
 use crate::simulation::find;
 
 /// One power failure after one write is enough for this bug.
@@ -12,6 +13,8 @@ const LOSES_WRITES: &str = "raft-kv -w set -n 3 -c 2 -r 10 -t 3s -f disk:lose-un
                             --fault-interval 500ms --bug raft.reply-before-fsync";
 /// This bug shows within a few hundred operations, without faults.
 const REPLIES_EARLY: &str = "raft-kv -n 3 -r 1000 --opt keys=1 -f none --bug raft.reply-before-commit";
+/// A budget that is spent before the first cut, so that the result is the same on every machine.
+const NO_CUTS: &str = "--jobs 1 --budget 1ms";
 
 #[track_caller]
 fn execute(dir: &TestDir, args: &str) -> Ended {
@@ -21,19 +24,30 @@ fn execute(dir: &TestDir, args: &str) -> Ended {
 }
 
 #[test]
+fn shrinking_reaches_one_fault_and_keeps_the_case_when_interrupted() {
+    let dir = TestDir::new();
+    find(&dir, LOSES_WRITES, "lost");
+    assert!(dir.json("schedule.json")["steps"].as_array().unwrap().len() > 1);
+    let mut command =
+        stormglass("shrink runs/latest --anomaly lost --jobs 1 --budget 1h --out case".split(' '));
+    command.current_dir(dir.path());
+    let mut shrinking = Running::start(command);
+    shrinking.await_stderr(": 1 fault, ");
+    shrinking.signal(Signal::SIGINT);
+    let _ = shrinking.end_within(LIMIT);
+    let schedule = fs::read_to_string(dir.path().join("case/case-schedule.json")).unwrap();
+    assert_eq!(serde_json::from_str::<Json>(&schedule).unwrap()["steps"].as_array().unwrap().len(), 1);
+    let suite = execute(&dir, "suite case/case.toml --json").with_code(0).json();
+    assert_eq!(suite["cases"][0]["runs"][0]["exit_code"], 1, "{suite:#}");
+}
+
+#[test]
 fn a_shrunk_case_still_fails_and_is_confirmed_only_without_its_bug() {
     let dir = TestDir::new();
     find(&dir, LOSES_WRITES, "lost");
-    let faults = dir.json("schedule.json")["steps"].as_array().unwrap().len() as u64;
-    // The budget is real time, so a busy machine needs a larger one.
-    let shrink = |seconds: u32| {
-        let args =
-            format!("shrink runs/latest --anomaly lost --jobs 1 --budget {seconds}s --out shrunk --json");
-        execute(&dir, &args).with_code(0).json()
-    };
-    let is_small = |case: &Json| case["faults"] == 1 && case["failures"].as_u64() > Some(2);
-    let case = [2, 8, 32].into_iter().map(shrink).find(is_small).expect("a case with one fault");
-    assert!(faults > 1 && case["anomaly"] == "lost", "{faults} faults became {case:#}");
+    let shrink = format!("shrink runs/latest --anomaly lost {NO_CUTS} --out shrunk --json");
+    let case = execute(&dir, &shrink).with_code(0).json();
+    assert!(case["anomaly"] == "lost" && case["failures"].as_u64() > Some(2), "{case:#}");
     let results: Json =
         serde_json::from_slice(&fs::read(dir.path().join("shrunk/run/results.json")).unwrap()).unwrap();
     assert!(case["story"].as_array().is_some_and(|steps| !steps.is_empty()), "{case:#}");
@@ -64,8 +78,8 @@ fn a_longer_timeout_that_hides_the_small_case_is_not_confirmed() {
     let dir = TestDir::new();
     let bug = "primary-backup -n 3 -t 4s -r 50 -f partition:primaries --fault-interval 2s --bug backup.stale-primary-reads";
     find(&dir, bug, "stale-read");
-    let _ = execute(&dir, "shrink runs/latest --jobs 1 --budget 1s --out case").with_code(0);
-    // How far shrinking gets depends on the machine. A small case that the timeout hides takes its place.
+    let _ = execute(&dir, &format!("shrink runs/latest {NO_CUTS} --out case")).with_code(0);
+    // A small case that the timeout hides takes the place of the result.
     let written = fs::read_to_string(dir.path().join("case/case.toml")).unwrap();
     let original = &written[written.rfind("[[case]]").unwrap()..];
     assert!(original.contains("stale-read-before-shrinking"), "{written}");

@@ -10,7 +10,7 @@ title = "Three things"
 
 [[case]]
 name = "sound"
-run = "raft-kv --nodes 3 --time-limit 1s --faults none"
+run = "raft-kv --nodes 3 --time-limit 1s --min-operations 50 --faults none"
 expect = "valid"
 runs = 2
 
@@ -18,7 +18,7 @@ runs = 2
 name = "broken"
 run = "raft-kv --nodes 3 --time-limit 10m --faults none --bug raft.reply-before-commit"
 expect = "invalid:stale-read|lost-write"
-control = "raft-kv --nodes 3 --time-limit 1s --faults none"
+control = "raft-kv --nodes 3 --time-limit 1s --min-operations 50 --faults none"
 
 [[case]]
 name = "absent"
@@ -98,7 +98,7 @@ fn shards_write_job_summaries_and_can_be_merged() {
     let dir = TestDir::new();
     let case = |name: &str, seed: u64| {
         format!(
-            "[[case]]\nname = \"{name}\"\nrun = \"raft-kv --nodes 1 --rate 500 --time-limit 1s --faults none\"\nexpect = \"valid\"\nseeds = [{seed}]\n"
+            "[[case]]\nname = \"{name}\"\nrun = \"raft-kv --nodes 1 --rate 500 --time-limit 1s --min-operations 50 --faults none\"\nexpect = \"valid\"\nseeds = [{seed}]\n"
         )
     };
     let file = dir.file("two.toml", &format!("title = \"Two\"\n{}{}", case("a", 1), case("b", 1)));

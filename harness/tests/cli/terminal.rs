@@ -141,7 +141,7 @@ for request in map(json.loads, sys.stdin):
 fn a_violation_has_its_context_and_frequency_in_every_output() {
     let dir = TestDir::new();
     dir.file("client.py", CLIENT);
-    let case = "raft-kv -n 1 -c 1 -w set -t 1s --rate 200 --faults none --client 'python3 client.py'";
+    let case = "raft-kv -n 1 -c 1 -w set -t 1s --rate 200 --min-operations 50 --faults none --client 'python3 client.py'";
     dir.file(
         "s.toml",
         &format!("title = 'T'\n[[case]]\nname = 'a'\nrun = \"{case}\"\nexpect = 'valid'\nseeds = [1, 2]\n"),

@@ -7,7 +7,7 @@ use crate::program::{LIMIT, Running, TestDir};
 #[track_caller]
 fn assert_serves_every_client(args: &str) {
     let dir = TestDir::new();
-    let load = "--nodes 1 --faults none --workload set --time-limit 1s --rate 200 --op-timeout 20s";
+    let load = "--nodes 1 --faults none --workload set --time-limit 1s --rate 200 --min-operations 50 --op-timeout 20s";
     Running::start(dir.run(&format!("{args} {load}"))).end_within(2 * LIMIT).with_code(0);
 }
 

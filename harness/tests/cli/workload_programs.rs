@@ -10,7 +10,7 @@ use crate::program::{Ended, Running, TestDir, finish, stormglass};
 
 const PAGE: &str = include_str!("../../../docs/own/workload-programs.md");
 const EXAMPLE: &str = "examples/workloads/programs/";
-const SHORT: &str = "--nodes 1 --faults none --time-limit 500ms --rate 300";
+const SHORT: &str = "--nodes 1 --faults none --time-limit 500ms --rate 300 --min-operations 50";
 const DECREASING: &str = r#"{"time":1,"process":1,"type":"invoke","f":"read","value":["k0",null]}
 {"time":2,"process":1,"type":"ok","f":"read","value":["k0",2]}
 {"time":3,"process":1,"type":"invoke","f":"read","value":["k0",null]}

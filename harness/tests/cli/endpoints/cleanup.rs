@@ -65,7 +65,11 @@ fn the_keys_of_a_workload_file_are_removed_or_never_written() {
     redis.request("set mine 1");
     let writes = ["mine", "k40000000"].map(|key| format!("{{ f = 'write', value = ['{key}', 2] }}"));
     let file = dir.file("w.toml", &format!("load = [{}]\ncheck.command = ['true']", writes.join(",")));
-    let ended = finish(dir.run(&format!("redis --endpoint {} -w {file} -t 300ms --json", redis.address())));
+    let ended =
+        finish(dir.run(&format!(
+            "redis --endpoint {} -w {file} -t 300ms --min-operations 50 --json",
+            redis.address()
+        )));
     assert!(ended.with_code(2).stdout.contains("number them consecutively"));
     assert_eq!((keys(&redis).as_str(), redis.request("get mine").trim()), ("mine", "1"));
 }
@@ -77,8 +81,10 @@ fn a_prefix_in_use_is_safe_and_nothing_is_scanned() {
     etcd.request("put a[*/r0 mine");
     for (target, address) in [("redis", redis.address()), ("etcd", etcd.address())] {
         let dir = TestDir::new();
-        let ended = finish(dir.run(&format!("{target} --endpoint {address} --opt prefix=a[*/ -t 500ms")))
-            .with_code(0);
+        let ended = finish(
+            dir.run(&format!("{target} --endpoint {address} --opt prefix=a[*/ -t 500ms --min-operations 50")),
+        )
+        .with_code(0);
         assert!(!ended.stderr.contains("may remain"), "{}", ended.stderr);
         let log = std::fs::read_to_string(dir.latest().join("stormglass.log")).unwrap();
         assert!(!log.contains("data directory"), "{log}");
@@ -186,7 +192,7 @@ fn a_suite_reports_leftover_keys_and_keeps_their_list() {
     redis.request("acl setuser default -del -unlink -hset");
     let dir = TestDir::new();
     let case = format!(
-        "title = 'a'\n[[case]]\nname = 'a'\nexpect = 'valid'\nrun = 'redis --endpoint {} -t 300ms'\n",
+        "title = 'a'\n[[case]]\nname = 'a'\nexpect = 'valid'\nrun = 'redis --endpoint {} -t 300ms --min-operations 50'\n",
         redis.address()
     );
     let mut command =

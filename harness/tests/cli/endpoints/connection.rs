@@ -8,7 +8,7 @@ use crate::fixtures::{Certificates, Etcd, Forwarder, Port, Redis, SYSTEM};
 use crate::program::{Ended, Running, TestDir, finish, is_ok, stormglass};
 
 /// A run that is only long enough to show that clients are served.
-pub const BRIEF: &str = "-t 100ms --rate 300 --op-timeout 20s";
+pub const BRIEF: &str = "-t 100ms --min-operations 20 --rate 300 --op-timeout 20s";
 const PASSWORD: &str = "hunter2/#@,+";
 const ENCODED: &str = "hunter2%2F%23%40%2C%2B";
 

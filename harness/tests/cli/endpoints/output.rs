@@ -249,7 +249,8 @@ fn a_violation_has_a_time_of_day_and_a_server() {
 
 fn assert_names_version(target: &str, program: &str, product: &str) {
     if binary(SYSTEM, program).is_some() {
-        let output = Output::of(&format!("{target} --nodes 1 --faults none -t 100ms --rate 200"));
+        let output =
+            Output::of(&format!("{target} --nodes 1 --faults none -t 100ms --rate 200 --min-operations 50"));
         let version = &output.results()["servers"][0]["states"][0]["version"];
         output.assert_shows(&format!("{product} {}", version.as_str().unwrap_or("has a version")));
     }

@@ -7,7 +7,8 @@ use serde_json::{Value as Json, json};
 
 use crate::fixtures::{Certificates, Etcd, Redis, SYSTEM};
 use crate::program::{
-    LIMIT, Running, TestDir, finish, is_installed, is_ok, schedule, skip_missing, stormglass,
+    LIMIT, Running, TestDir, completed_after, finish, is_installed, is_ok, lasting, schedule, skip_missing,
+    stormglass,
 };
 
 const PYTHON: &str = "/usr/bin/python3";
@@ -61,22 +62,24 @@ fn cut_primaries() -> Json {
 }
 
 fn assert_every_fault_has_evidence(args: &str) {
-    let loss = json!({"loss": {"share": 0.1}});
+    let loss = json!({"loss": {"share": 1}});
     let faults = [
         (network("lag", &["n1"], json!({"delay": {"mean-us": 5000}})), "_delayed"),
         (network("rate", &["n1"], json!({"rate-kbit": 200})), "_delayed"),
-        (network("reorder", &["n1"], json!({"reorder": 0.5})), "_delayed"),
+        (network("reorder", &["n1"], json!({"reorder": 1})), "_delayed"),
         (network("reset", &["n1"], loss.clone()), "connections_reset"),
         (network("half-open", &["n1"], loss), "connections_left_half_open"),
-        (network("late", &["n1"], json!({"reorder": 0.5})), "requests_delayed"),
+        (network("late", &["n1"], json!({"reorder": 1})), "requests_delayed"),
         (json!({"class": "partition", "kind": "custom", "grudge": {"clients": ["n1"]}}), "_blocked"),
     ];
-    let dir = TestDir::new();
-    let steps = in_turn(&dir, 200, &faults.clone().map(|(fault, _)| fault));
-    finish(dir.run(&format!("{args} -c 4 {steps}"))).without_violation();
     for (fault, effect) in faults {
+        let dir = TestDir::new();
+        dir.run_until(&format!("{args} -c 2 --rate 200"), &[lasting(fault.clone())], |history| {
+            completed_after(history, "installed").len() >= 2
+        });
         let found = effects(&dir, fault["kind"].as_str().unwrap());
         assert!(found.to_string().contains(effect), "{fault}: {found}");
+        finish(stormglass(["check", dir.latest().to_str().unwrap()])).without_violation();
     }
 }
 

@@ -37,15 +37,12 @@ const WORKLOADS: [&str; 13] = [
 const REDLOCK: &str =
     "redis-lock --opt stall-one-in=0 --opt crash-one-in=0 --opt ttl=2s --opt server-timeout=500ms";
 
-/// Performs a short run and asserts its exit code. A busy machine needs a longer run for enough coverage.
+/// Performs a short run and asserts its exit code.
 fn run(args: &str, code: i32) -> TestDir {
     let dir = TestDir::new();
     let rate = if args.contains("--rate") { "" } else { "--rate 200" };
-    let run_for = |time| {
-        finish(dir.run(&format!("{args} {rate} -t {time} -c 4 --op-timeout 10s --faults none --seed 1")))
-    };
-    let decided = ["1s", "4s"].into_iter().map(run_for).find(|ended| ended.status.code() != Some(2));
-    let ended = decided.unwrap_or_else(|| run_for("16s"));
+    let load = "-t 1s --min-operations 60 -c 4 --op-timeout 10s --faults none --seed 1";
+    let ended = finish(dir.run(&format!("{args} {rate} {load}")));
     assert_eq!(ended.status.code(), Some(code), "{args}\n{}{}", ended.stdout, ended.stderr);
     dir
 }

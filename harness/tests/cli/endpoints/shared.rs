@@ -41,7 +41,8 @@ fn rate_holds_in_every_phase() {
     let Some(redis) = Redis::start(&[]) else { return };
     for workload in ["register", "queue --opt settle=0"] {
         let dir = TestDir::new();
-        run(&dir, &redis, &format!("-w {workload} -c 100 --rate 200 -t 500ms")).with_code(0);
+        run(&dir, &redis, &format!("-w {workload} -c 100 --rate 200 -t 500ms --min-operations 50"))
+            .with_code(0);
         let history = dir.history();
         for phase in history.chunk_by(|_, next| next["f"] != "phase") {
             if phase[0]["value"]["phase"] == "load" {

@@ -238,8 +238,7 @@ fn the_documented_methods_serve_every_workload() {
     for workload in workloads::all().iter().map(|workload| workload.name).chain(variants) {
         // The data has no mutex, so only one client may change it.
         let clients = if workload == "watch" { 2 } else { 1 };
-        let run =
-            "stormglass run target.toml --client 'python3 memory.py' -f none -t 1s -r 200 --op-timeout 1m";
+        let run = "stormglass run target.toml --client 'python3 memory.py' -f none -t 1s -r 200 --min-operations 50 --op-timeout 1m";
         let ended =
             execute(&project, &format!("{run} -c {clients} -w {workload} --json")).without_violation();
         let counts = &ended.json()["coverage"]["operations"];
