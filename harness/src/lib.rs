@@ -6,21 +6,21 @@
 //! | layer | place | purpose |
 //! |---|---|---|
 //! | machines | the crate `machines` | nodes, the sandbox, the agent, and the local, Docker and SSH backends |
-//! | nemesis | [`recorder`], [`nemesis`] | writes `history.jsonl`; faults, schedules and the fault runner |
+//! | nemesis | [`recorder`], `faults` | writes `history.jsonl`; faults, schedules and the fault runner |
 //! | engine | `engine` | one run: its flags, plan, backend, phases and check |
 //! | drivers | `drivers` | many runs: suites, searches, `try`, Kubernetes and `serve` |
 //! | commands | [`commands`] | the command line, and what each command prints |
 //!
 //! Start at `engine/perform`, which performs every run.
 //!
-//! All other modules listed below, such as [`plan`], [`backend`] and [`cli`], are the paths that releases
+//! All other modules listed below, such as [`nemesis`], [`plan`], [`backend`] and [`cli`], are the paths that releases
 //! export. `compat` provides them, and the layers do not use them.
 
 pub mod commands;
 mod compat;
 mod drivers;
 mod engine;
-pub mod nemesis;
+mod faults;
 pub mod recorder;
 
 pub use crate::compat::paths::*;

@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 
 use crate::commands::cli::args::DoctorArgs;
 use crate::engine::doctor;
-use crate::nemesis::FaultClass;
+use crate::faults::FaultClass;
 
 /// Probes the capabilities and prints the findings.
 pub fn doctor(args: &DoctorArgs) -> Exit {

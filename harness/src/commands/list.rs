@@ -15,11 +15,10 @@ use crate::commands::cli::args::{ListArgs, Listing};
 use crate::commands::cli::options::ListOptions;
 use crate::engine::doctor::kinds_on_endpoints;
 use crate::engine::workload_file::Custom;
-use crate::nemesis::any::{COMMAND, DRILL, ROLLING};
-use crate::nemesis::kinds::network::ONLY_ON_ENDPOINTS;
-use crate::nemesis::kinds::variety::former_name;
-use crate::nemesis::process_fault::ProcessClass;
-use crate::nemesis::{FaultClass, NodeSelector, PartitionKind, Pattern};
+use crate::faults::kinds::network::ONLY_ON_ENDPOINTS;
+use crate::faults::kinds::process::ProcessClass;
+use crate::faults::kinds::variety::former_name;
+use crate::faults::{FaultClass, NodeSelector, PartitionKind, Pattern};
 
 /// All topics, in the order in which they are printed.
 const ALL: [Listing; 9] = [
@@ -210,21 +209,19 @@ fn faults() -> Vec<Entry> {
             .with("aliases", former_name(pattern.name()).unwrap_or_default())
     });
     let class = |one| class(one).with("endpoints", kinds_on_endpoints(one).join(", "));
-    FaultClass::ALL.into_iter().map(class).chain(named_faults()).chain(patterns).collect()
+    FaultClass::standard().map(class).chain(named_faults()).chain(patterns).collect()
 }
 
 /// Lists the classes that no profile includes.
 fn named_faults() -> [Entry; 3] {
-    let command = Entry::new(COMMAND, "runs your own commands, also with --endpoint; only when named")
+    let entry = |class: FaultClass| Entry::new(class.name(), class.summary());
+    let command = entry(FaultClass::Command)
         .with(
             "variety",
             "command:NAME: the table [fault.NAME] of the target file, suite file or --fault-file",
         )
         .with("amount", "command:NAME=… (the time until `end` runs, such as `5s`)");
-    let mut drills = Entry::new(
-        DRILL,
-        "asks the system for a failover or maintenance, also with --endpoint; only when named",
-    );
+    let mut drills = entry(FaultClass::Drill);
     for target in targets::all() {
         for drill in target.drills(&targets::TargetOptions::default()) {
             let aim = if drill.takes_nodes { "@…" } else { "" };
@@ -232,7 +229,7 @@ fn named_faults() -> [Entry; 3] {
                 .with("variety", format!("drill:{}{aim} ({}): {}", drill.name, target.name(), drill.summary));
         }
     }
-    let rolling = Entry::new(ROLLING, "restarts all servers one at a time, primaries last; only when named")
+    let rolling = entry(FaultClass::Rolling)
         .with("variety", "rolling:restart: with the same program")
         .with("variety", "rolling:upgrade: with the second program of --opt binary=OLD,NEW");
     [command, drills, rolling]

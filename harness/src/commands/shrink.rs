@@ -22,7 +22,7 @@ use crate::engine::flags::Concurrency;
 use crate::engine::flags::rerun::program;
 use crate::engine::flags::shell::shell_words;
 use crate::engine::run::ACTUAL_SCHEDULE;
-use crate::nemesis::schedule::Timeline;
+use crate::faults::Schedule;
 
 const SIMULATED_BUDGET: Duration = Duration::from_secs(8);
 const REAL_BUDGET: Duration = Duration::from_secs(10 * 60);
@@ -133,7 +133,7 @@ fn load(args: &ShrinkArgs) -> Result<(RunDir, String, Vec<Scenario>), Box<dyn st
     base.args.concurrency = Concurrency::Clients(plan.concurrency);
     base.args.nodes = base.args.hosts.is_empty().then_some(plan.nodes.len());
     let with =
-        |file: &Path| Timeline::read(file, &plan.nodes).map(|timeline| base.with_steps(timeline.steps));
+        |file: &Path| Schedule::read(file, &plan.nodes).map(|schedule| base.with_steps(schedule.steps));
     let (planned, actual) = (with(&dir.join(SCHEDULE))?, with(&dir.join(ACTUAL_SCHEDULE)).ok());
     planned.plan()?;
     let starts = match actual {

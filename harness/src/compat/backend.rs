@@ -104,7 +104,9 @@ impl Backend {
     /// # Errors
     /// Fails if a host cannot be queried.
     pub fn missing(&self, classes: &[FaultClass]) -> Result<Vec<(FaultClass, String)>, AnyError> {
-        self.current().missing(classes)
+        let classes: Vec<_> = classes.iter().map(|class| class.current()).collect();
+        let missing = self.current().missing(&classes)?.into_iter();
+        Ok(missing.filter_map(|(class, why)| Some((FaultClass::of(class)?, why))).collect())
     }
 
     /// Performs the setup that must precede a second thread. `out` stays visible inside the sandbox.

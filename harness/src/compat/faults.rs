@@ -1,60 +1,16 @@
-//! Former names in the nemesis, nodes and backends.
+//! Former names in the nodes and backends.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
-use rand_chacha::ChaCha8Rng;
 use tokio::runtime::Runtime;
-use tokio::sync::watch;
-use tokio::task::JoinError;
 
 use crate::backend::{Environment, PreparedBackend};
 use crate::interrupt::Interrupt;
-use crate::nemesis::profile::Profile;
-use crate::nemesis::runner::expected_crashes::ExpectedCrashes;
-use crate::nemesis::{Fault, FaultRunner, FaultSpec, NodeSelector, PartitionKind, Schedule};
-use crate::nodes::{OnCrash, UnexpectedExit};
+use crate::nodes::OnCrash;
 
 pub(crate) mod root {
     #[deprecated(note = "use `backend`")]
     pub use crate::backend as world;
-}
-
-pub(crate) mod nemesis {
-    pub use super::runner::Storm;
-    pub use super::selector::Aim;
-    pub use super::spec::Strike;
-    #[deprecated(note = "use `runner`")]
-    pub use crate::nemesis::runner as storm;
-    #[deprecated(note = "use `selector`")]
-    pub use crate::nemesis::selector as aim;
-}
-
-pub(crate) mod selector {
-    #[deprecated(note = "use `NodeSelector`")]
-    pub use crate::nemesis::NodeSelector as Aim;
-}
-
-pub(crate) mod spec {
-    #[deprecated(note = "use `NodeFaultSpec`")]
-    pub type Strike = crate::nemesis::NodeFaultSpec;
-}
-
-pub(crate) mod disk {
-    #[deprecated(note = "use `files_error`")]
-    pub use crate::nemesis::kinds::disk::files_error as refuse_files;
-}
-
-pub(crate) mod runner {
-    #[deprecated(note = "use `FaultRunner`")]
-    pub type Storm = crate::nemesis::FaultRunner;
-    #[deprecated(note = "use `expected_crashes`")]
-    pub use crate::nemesis::runner::expected_crashes as excuses;
-}
-
-pub(crate) mod expected_crashes {
-    #[deprecated(note = "use `ExpectedCrashes`")]
-    pub type Excuses = crate::nemesis::runner::expected_crashes::ExpectedCrashes;
 }
 
 pub(crate) mod nodes {
@@ -141,90 +97,6 @@ pub(crate) mod leftovers {
 pub(crate) mod owner {
     #[deprecated(note = "use `ControllerState`")]
     pub use crate::backend::docker::owner::ControllerState as Life;
-}
-
-impl NodeSelector {
-    #[doc(hidden)]
-    #[deprecated(note = "use `is_resolved_at_injection`")]
-    pub const fn is_found_at_the_time(self) -> bool {
-        self.is_resolved_at_injection()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `depends_on_primaries`")]
-    pub const fn asks_for_primaries(self) -> bool {
-        self.depends_on_primaries()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `any_minority`")]
-    pub fn any_few(rng: &mut ChaCha8Rng) -> Self {
-        Self::any_minority(rng)
-    }
-}
-
-impl Fault {
-    #[doc(hidden)]
-    #[deprecated(note = "use `selector`")]
-    pub fn aim(&self) -> Option<NodeSelector> {
-        self.selector()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `depends_on_primaries`")]
-    pub fn asks_for_primaries(&self) -> bool {
-        self.depends_on_primaries()
-    }
-}
-
-impl FaultSpec {
-    #[doc(hidden)]
-    #[deprecated(note = "use `min_nodes`")]
-    pub fn least_nodes(&self) -> usize {
-        self.min_nodes()
-    }
-}
-
-impl PartitionKind {
-    #[doc(hidden)]
-    #[deprecated(note = "use `min_nodes`")]
-    pub const fn least_nodes(self) -> usize {
-        self.min_nodes()
-    }
-}
-
-impl Profile {
-    #[doc(hidden)]
-    #[deprecated(note = "use `frequency_factor`")]
-    pub const fn haste(self) -> f64 {
-        self.frequency_factor()
-    }
-}
-
-impl FaultRunner {
-    #[doc(hidden)]
-    #[deprecated(note = "use `active_faults`")]
-    pub fn in_force(&self) -> Vec<String> {
-        self.active_faults()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `run`")]
-    pub async fn rage(
-        self: Arc<Self>,
-        schedule: Schedule,
-        stop: watch::Receiver<bool>,
-    ) -> Result<(), JoinError> {
-        self.run(schedule, stop).await
-    }
-}
-
-impl ExpectedCrashes {
-    #[doc(hidden)]
-    #[deprecated(note = "use `reason`")]
-    pub fn of(&self, node: &str, exit: Option<&UnexpectedExit>) -> Option<String> {
-        self.reason(node, exit)
-    }
 }
 
 impl PreparedBackend {

@@ -8,5 +8,6 @@ pub(crate) mod agent;
 pub(crate) mod backend;
 pub(crate) mod commands;
 pub(crate) mod faults;
+pub mod nemesis;
 pub(crate) mod paths;
 mod plan;

@@ -5,6 +5,7 @@
 pub use machines::host_info;
 pub use {clock, disk, network as net};
 
+pub use crate::compat::nemesis;
 pub use crate::drivers::serve;
 pub use crate::engine::{check, doctor, memory};
 
@@ -216,6 +217,7 @@ pub mod run {
 pub mod suite {
     #[doc(hidden)]
     pub use crate::compat::commands::suite::*;
+    pub use crate::compat::nemesis;
     pub use crate::drivers::suite::{
         Case, Keep, Runner, Suite, SuiteError, SuiteEvent, file, matrix, progress,
     };
@@ -224,6 +226,7 @@ pub mod suite {
     pub mod order {
         #[doc(hidden)]
         pub use crate::compat::commands::order::*;
+        pub use crate::compat::nemesis;
         pub use crate::drivers::suite::order::{Job, by_case, by_priority, keep_shard};
     }
 
@@ -231,6 +234,7 @@ pub mod suite {
     pub mod runner {
         #[doc(hidden)]
         pub use crate::compat::commands::suite::*;
+        pub use crate::compat::nemesis;
         pub use crate::drivers::suite::runner::{Keep, Runner, SuiteEvent, Watcher};
     }
 
@@ -238,6 +242,8 @@ pub mod suite {
     pub mod stored {
         #[doc(hidden)]
         pub use crate::compat::commands::stored::*;
+        pub use crate::compat::nemesis;
+        pub use crate::compat::nemesis;
         pub use crate::drivers::suite::reports::write_results as write;
         pub use crate::drivers::suite::stored::{
             Finished, FinishedRuns, StoredError, begin, finished, read, result_dir, resumable_runs, times,

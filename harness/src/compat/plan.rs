@@ -80,9 +80,9 @@ impl Plan {
             concurrency: plan.concurrency,
             rate: plan.rate,
             time_limit: plan.time_limit,
-            fault_classes: plan.fault_classes.clone(),
+            fault_classes: plan.fault_classes.iter().copied().filter_map(FaultClass::of).collect(),
             fault_kinds: plan.fault_kinds.clone(),
-            schedule: plan.schedule.clone(),
+            schedule: Schedule::of(plan.schedule.clone()),
             impossible: plan.impossible.clone(),
             backend: Backend::of(plan.backend.clone()),
             seed: plan.seed,
@@ -105,9 +105,9 @@ impl Plan {
         plan.concurrency = self.concurrency;
         plan.rate = self.rate;
         plan.time_limit = self.time_limit;
-        plan.fault_classes = self.fault_classes.clone();
+        plan.fault_classes = self.fault_classes.iter().map(|class| class.current()).collect();
         plan.fault_kinds = self.fault_kinds.clone();
-        plan.schedule = self.schedule.clone();
+        plan.schedule = self.schedule.completed_by(&self.built.schedule);
         plan.impossible = self.impossible.clone();
         plan.backend = self.backend.current();
         plan.seed = self.seed;
@@ -130,6 +130,7 @@ impl Plan {
         required: bool,
     ) -> Result<(), PlanError> {
         let mut plan = self.current();
+        let missing = missing.into_iter().map(|(class, why)| (class.current(), why)).collect();
         let added = plan.add_unavailable_faults(missing, required);
         self.impossible = plan.impossible;
         added

@@ -9,8 +9,8 @@ use thiserror::Error;
 use workloads::Workload;
 use workloads::nearest::did_you_mean;
 
-use crate::nemesis::schedule::ScheduleError;
-use crate::nemesis::spec::FaultError;
+use crate::faults::schedule::read::ScheduleError;
+use crate::faults::spec::FaultError;
 
 /// An error in the arguments of a run.
 #[derive(Debug, Error)]

@@ -34,7 +34,7 @@ use crate::engine::flags::shell::{quote, shell_words};
 use crate::engine::flags::{Concurrency, RunArgs, RunOptions, rerun};
 use crate::engine::secrets::mask_secret;
 use crate::engine::workload_file::Custom;
-use crate::nemesis::{FaultClass, Schedule};
+use crate::faults::{FaultClass, Schedule};
 use endpoints::Servers;
 pub(crate) use options::workload_option;
 use options::{SplitOptions, split_options};
@@ -68,8 +68,10 @@ pub(crate) struct Plan {
     pub(crate) time_limit: Duration,
     /// The number of operations that must complete before the load may end.
     pub(crate) min_operations: u64,
-    /// The fault classes that must take effect for the run to be `valid`.
+    /// The standard fault classes that must take effect for the run to be `valid`.
     pub(crate) fault_classes: Vec<FaultClass>,
+    /// The classes of the other faults in the schedule.
+    named_fault_classes: Vec<FaultClass>,
     /// The specific fault kinds that must take effect, as `class:kind`.
     pub(crate) fault_kinds: Vec<String>,
     /// The planned faults and their times.
@@ -108,7 +110,7 @@ pub(crate) struct Plan {
     /// The words of `--client`.
     pub(crate) client: Option<Vec<String>>,
     faults_arg: Option<String>,
-    pub(crate) extra_faults: faults::ExtraFaults,
+    pub(crate) fault_definitions: faults::FaultDefinitions,
     pub(crate) fault_timing: faults::FaultTiming,
     /// The number of clients that are partitioned along with their home nodes.
     pub(crate) partitioned_clients: u32,
@@ -229,7 +231,7 @@ impl Plan {
             options: &options,
             new_binary: new_binary.as_deref(),
             fault_files: &run_options.fault_file,
-            timeline: run_options.timeline.as_ref(),
+            schedule: run_options.replayed.as_ref(),
             seed,
         };
         let fault_plan = faults::plan(args, &cluster)?;
@@ -259,9 +261,10 @@ impl Plan {
             time_limit: args.time_limit,
             min_operations: run_options.min_operations.unwrap_or(0),
             fault_classes: fault_plan.classes,
+            named_fault_classes: fault_plan.named_classes,
             fault_kinds: fault_plan.kinds,
             schedule: fault_plan.schedule,
-            extra_faults: fault_plan.extra,
+            fault_definitions: fault_plan.definitions,
             impossible: fault_plan.impossible,
             seed,
             options,
@@ -295,6 +298,12 @@ impl Plan {
         let found = missing.iter().map(|(class, why)| faults::unavailable_message(class.name(), why));
         self.impossible = known.into_iter().chain(found).collect();
         faults::require_available(&self.impossible, required)
+    }
+
+    /// Returns the names of all fault classes that must take effect.
+    pub(crate) fn class_names(&self) -> Vec<&'static str> {
+        let others = self.named_fault_classes.iter().filter(|class| !self.fault_classes.contains(class));
+        self.fault_classes.iter().chain(others).map(|class| class.name()).collect()
     }
 
     /// Returns the options for the workload's generators.

@@ -135,7 +135,7 @@ impl Search for Explorer<'_> {
         self.issued += 1;
         let varied = self.guide.as_ref().and_then(|guide| {
             let plan = fresh.plan().ok()?;
-            guide.vary(&fresh, &plan.timeline().steps, plan.target.elects_primary())
+            guide.vary(&fresh, &plan.schedule.steps, plan.target.elects_primary())
         });
         Some(varied.unwrap_or(fresh))
     }
@@ -199,7 +199,7 @@ impl Explorer<'_> {
         if let Some(guide) = self.guide.as_mut().filter(|_| new > 0)
             && let Ok(plan) = scenario.plan()
         {
-            guide.keep(plan.timeline().steps, new);
+            guide.keep(plan.schedule.steps.clone(), new);
         }
     }
 }

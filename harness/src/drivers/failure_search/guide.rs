@@ -5,8 +5,7 @@
 use serving::simulator::Stream;
 
 use super::scenario::Scenario;
-use crate::nemesis::Trigger;
-use crate::nemesis::schedule::AnyStep;
+use crate::faults::{Step, Trigger};
 
 /// Older schedules are forgotten: their states have been varied enough.
 const MAX_KEPT: usize = 256;
@@ -18,12 +17,12 @@ const MAX_STEPS: usize = 200;
 #[derive(Default)]
 pub(super) struct Guide {
     /// Each schedule with the number of states that it found first.
-    kept: Vec<(Vec<AnyStep>, u64)>,
+    kept: Vec<(Vec<Step>, u64)>,
 }
 
 impl Guide {
     /// Notes that a run with these steps reached new states.
-    pub(super) fn keep(&mut self, steps: Vec<AnyStep>, new_states: usize) {
+    pub(super) fn keep(&mut self, steps: Vec<Step>, new_states: usize) {
         if self.kept.len() == MAX_KEPT {
             self.kept.remove(0);
         }
@@ -31,7 +30,7 @@ impl Guide {
     }
 
     /// Returns a variation of a kept schedule, or `None` to run `fresh` as it is. `drawn` are its steps.
-    pub(super) fn vary(&self, fresh: &Scenario, drawn: &[AnyStep], has_primaries: bool) -> Option<Scenario> {
+    pub(super) fn vary(&self, fresh: &Scenario, drawn: &[Step], has_primaries: bool) -> Option<Scenario> {
         let mut random = Stream::new(fresh.seed(), "guide");
         if drawn.is_empty() || random.within(0..FRESH_ONE_IN) == 0 {
             return None;
@@ -39,7 +38,7 @@ impl Guide {
         // The first runs find many states merely by being first, so later ones weigh more.
         let weight = |(age, (_, states)): (usize, &(_, u64))| (age as u64 + 1) * (1 + states.isqrt());
         let mut left = random.within(0..self.kept.iter().enumerate().map(weight).sum());
-        let is_chosen = |entry: &(usize, &(Vec<AnyStep>, u64))| {
+        let is_chosen = |entry: &(usize, &(Vec<Step>, u64))| {
             left.checked_sub(weight(*entry)).map(|rest| left = rest).is_none()
         };
         let mut steps = self.kept.iter().enumerate().find(is_chosen)?.1.0.clone();
@@ -57,7 +56,7 @@ impl Guide {
 }
 
 /// Uses only the faults that the user has asked for.
-fn change(steps: &mut Vec<AnyStep>, drawn: &[AnyStep], limit: u64, has_primaries: bool, random: &mut Stream) {
+fn change(steps: &mut Vec<Step>, drawn: &[Step], limit: u64, has_primaries: bool, random: &mut Stream) {
     let other = drawn[random.within(0..drawn.len() as u64) as usize].clone();
     let at = random.within(0..steps.len() as u64) as usize;
     let Some(step) = steps.get_mut(at) else { return steps.push(other) };
@@ -67,8 +66,8 @@ fn change(steps: &mut Vec<AnyStep>, drawn: &[AnyStep], limit: u64, has_primaries
         1 => step.for_ms = random.within(length / 4..length * 2),
         2 => step.at_ms = random.within(start.saturating_sub(length / 2)..start + length / 2),
         // Another fault begins during this one, or just as it is healed.
-        3 => steps.push(AnyStep { at_ms: random.within(start..start + length), ..other }),
-        4 => steps.push(AnyStep { at_ms: start + length, ..other }),
+        3 => steps.push(Step { at_ms: random.within(start..start + length), ..other }),
+        4 => steps.push(Step { at_ms: start + length, ..other }),
         // Another fault strikes at the election or restart that this one causes.
         5 => {
             let awaits_restart = step.fault.brings_down() && (!has_primaries || random.within(0..2) == 0);
@@ -78,14 +77,14 @@ fn change(steps: &mut Vec<AnyStep>, drawn: &[AnyStep], limit: u64, has_primaries
                 has_primaries.then_some(Trigger::NewPrimary)
             };
             let delay_ms = if after.is_some() { random.within(0..8).pow(2) } else { 0 };
-            steps.push(AnyStep { at_ms: start + 1, for_ms: length + other.for_ms, after, delay_ms, ..other });
+            steps.push(Step { at_ms: start + 1, for_ms: length + other.for_ms, after, delay_ms, ..other });
         }
         // The faults that overlap this one happen again at another time.
         _ => {
             let to = random.within(0..limit);
             let overlapping = steps.iter().filter(|it| (start..start + length).contains(&it.at_ms));
-            let copies: Vec<AnyStep> =
-                overlapping.map(|it| AnyStep { at_ms: it.at_ms - start + to, ..it.clone() }).collect();
+            let copies: Vec<Step> =
+                overlapping.map(|it| Step { at_ms: it.at_ms - start + to, ..it.clone() }).collect();
             steps.retain(|it| !(to..to + length).contains(&it.at_ms));
             steps.extend(copies);
         }

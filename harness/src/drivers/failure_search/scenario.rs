@@ -8,7 +8,7 @@ use crate::engine::flags::{RunArgs, RunOptions, rerun};
 use crate::engine::lookup::PlanError;
 use crate::engine::plan::Plan;
 use crate::engine::plan::endpoints::Servers;
-use crate::nemesis::schedule::{AnyStep, Timeline};
+use crate::faults::{Schedule, Step};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Scenario {
@@ -39,29 +39,29 @@ impl Scenario {
     }
 
     /// Replaces the faults that a seed would draw by these steps.
-    pub(crate) fn with_steps(&self, mut steps: Vec<AnyStep>) -> Self {
+    pub(crate) fn with_steps(&self, mut steps: Vec<Step>) -> Self {
         let Scenario { mut args, mut options } = self.clone();
         (args.faults, args.profile, args.max_faults, args.when, args.schedule) = Default::default();
         (args.grudge, args.at_elections, args.fault_interval) = (Vec::new(), false, Duration::ZERO);
         steps.sort_by_key(|step| step.at_ms);
-        options.timeline = Some(Timeline::new(steps));
+        options.replayed = Some(Schedule::new(steps));
         Scenario { args, options }
     }
 
     /// Returns the steps that [`with_steps`](Self::with_steps) has set.
-    pub(crate) fn steps(&self) -> &[AnyStep] {
-        self.options.timeline.as_ref().map_or(&[], |timeline| &timeline.steps)
+    pub(crate) fn steps(&self) -> &[Step] {
+        self.options.replayed.as_ref().map_or(&[], |schedule| &schedule.steps)
     }
 
     /// Writes the steps to `file`, if there are any, and returns a scenario that a command line can express.
     pub(crate) fn spelled_out(&self, file: &Path) -> std::io::Result<Self> {
         let mut scenario = self.clone();
-        match scenario.options.timeline.take() {
-            Some(timeline) if timeline.steps.is_empty() => scenario.args.faults = Some("none".to_owned()),
-            Some(timeline) => {
+        match scenario.options.replayed.take() {
+            Some(schedule) if schedule.steps.is_empty() => scenario.args.faults = Some("none".to_owned()),
+            Some(schedule) => {
                 let (dir, name) = (file.parent().unwrap_or(file), file.file_name().unwrap_or_default());
                 std::fs::create_dir_all(dir)?;
-                results::store::write_json_atomic(dir, &name.to_string_lossy(), &timeline)
+                results::store::write_json_atomic(dir, &name.to_string_lossy(), &schedule)
                     .map_err(std::io::Error::other)?;
                 scenario.args.schedule = Some(file.to_owned());
             }

@@ -16,7 +16,7 @@ use crate::engine::flags::rerun;
 use crate::engine::lookup::is_file_name;
 use crate::engine::secrets::without_secrets;
 use crate::engine::workload_file::Custom;
-use crate::nemesis::schedule::MAX_FILE_MIB;
+use crate::faults::schedule::MAX_FILE_MIB;
 
 /// Returns the SHA-256 of the running program.
 pub(super) fn program() -> io::Result<String> {

@@ -19,7 +19,7 @@ use machines::sandbox::{self, Sandbox};
 use serde_json::{Value as Json, json};
 use tokio::runtime::{Builder, Runtime};
 
-use crate::nemesis::FaultClass;
+use crate::faults::FaultClass;
 pub(crate) use kind::BackendKind;
 use simulated::Simulation;
 

@@ -7,9 +7,8 @@ use serde::Serialize;
 
 use super::{Finding, missing_reason};
 use crate::engine::backend::BackendKind;
-use crate::nemesis::any::{COMMAND, EXTRA_CLASSES};
-use crate::nemesis::kinds::network;
-use crate::nemesis::{FaultClass, PartitionKind, simulated};
+use crate::faults::kinds::network;
+use crate::faults::{FaultClass, PartitionKind, simulated};
 
 /// The fault kinds that need the user-space switch, which only local nodes have.
 pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
@@ -77,13 +76,9 @@ const fn needs(backend: BackendKind, class: FaultClass) -> Result<Needs, &'stati
         (Clock, Ssh) => &[&["ptrace"]],
         (Disk, Local) => &[&["sandbox"], &["FUSE"]],
         (Disk, Docker | Ssh) => return Err("disk faults need the local backend"),
-        (Kill | Pause | Slow | Terminate | CrashLoop | Limit | Failpoint | Membership, Local) => {
-            &[&["sandbox"]]
-        }
-        (Kill | Pause | Slow | Terminate | CrashLoop | Limit | Failpoint | Membership, Docker) => {
-            &[&["Docker"]]
-        }
-        (Kill | Pause | Slow | Terminate | CrashLoop | Limit | Failpoint | Membership, Ssh) => &[],
+        (_, Local) => &[&["sandbox"]],
+        (_, Docker) => &[&["Docker"]],
+        (_, Ssh) => &[],
         (Partition | Network, Endpoints) | (_, Simulated) => &[],
         (_, Endpoints) => return Err(FAULTS_UNSUPPORTED),
     })
@@ -113,28 +108,25 @@ pub fn faults(findings: &[Finding]) -> Vec<FaultFinding> {
         let is_known = backend != Backend::Ssh || needs(backend.kind(), fault).is_err();
         if is_known { found } else { FaultFinding { works: None, missing: None, ..found } }
     });
-    with_extra_faults(found.collect())
+    completed(found.collect())
 }
 
 /// Returns a finding for every fault class, given the capabilities of an SSH host.
 pub fn faults_on_host(findings: &[Finding]) -> Vec<FaultFinding> {
-    with_extra_faults(FaultClass::ALL.into_iter().map(|fault| find(findings, fault, Backend::Ssh)).collect())
+    completed(FaultClass::ALL.into_iter().map(|fault| find(findings, fault, Backend::Ssh)).collect())
 }
 
-/// Adds the faults that [`FaultClass`] lacks. Like `kill`, they need only a working backend, and commands
-/// need a shell.
-fn with_extra_faults(mut found: Vec<FaultFinding>) -> Vec<FaultFinding> {
-    let kills: Vec<FaultFinding> =
-        found.iter().filter(|finding| finding.fault == FaultClass::Kill.name()).cloned().collect();
-    for fault in EXTRA_CLASSES.into_iter().chain(["@clients"]) {
-        let lacks_shell = fault == COMMAND && !std::path::Path::new("/bin/sh").exists();
-        found.extend(kills.iter().cloned().map(|kill| match lacks_shell {
-            true => {
-                FaultFinding { fault, works: Some(false), missing: Some("needs /bin/sh".to_owned()), ..kill }
-            }
-            false => FaultFinding { fault, ..kill },
-        }));
+/// Notes that commands need a shell, and adds a row for the faults on clients, which need what `kill` needs.
+fn completed(mut found: Vec<FaultFinding>) -> Vec<FaultFinding> {
+    if !std::path::Path::new("/bin/sh").exists() {
+        for finding in found.iter_mut().filter(|finding| finding.fault == FaultClass::Command.name()) {
+            (finding.works, finding.missing) = (Some(false), Some("needs /bin/sh".to_owned()));
+        }
     }
+    let kills = found.iter().filter(|finding| finding.fault == FaultClass::Kill.name());
+    let clients: Vec<FaultFinding> =
+        kills.map(|kill| FaultFinding { fault: "@clients", ..kill.clone() }).collect();
+    found.extend(clients);
     found
 }
 

@@ -9,8 +9,8 @@ use machines::backend::ssh::{SshHost, SshOptions};
 use network::Partition;
 
 use crate::compat::backend::BackendKind;
-use crate::nemesis::Trigger;
-use crate::nemesis::profile::Profile;
+use crate::faults::Trigger;
+use crate::faults::profile::Profile;
 
 /// The arguments of `stormglass run`.
 #[derive(Debug, Clone, Args)]

@@ -54,7 +54,7 @@ pub struct RunOptions {
     pub(crate) is_simulated: bool,
     /// Takes the place of a file for `--schedule`.
     #[arg(skip)]
-    pub(crate) timeline: Option<crate::nemesis::schedule::Timeline>,
+    pub(crate) replayed: Option<crate::faults::Schedule>,
     /// Write Prometheus metrics to FILE every second, for node_exporter's textfile collector
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     pub metrics_file: Option<PathBuf>,
@@ -66,7 +66,7 @@ pub struct RunOptions {
 impl RunOptions {
     /// Returns the values that "run again" must repeat.
     pub(super) fn values(&self) -> FieldValues {
-        field_values!(self, RunOptions { client, min_operations, opt_file, fresh, connect_timeout, fault_file, no_proxy, initial, keep_going } skip { metrics_file, junit, stop_at, is_simulated, timeline, resilience })
+        field_values!(self, RunOptions { client, min_operations, opt_file, fresh, connect_timeout, fault_file, no_proxy, initial, keep_going } skip { metrics_file, junit, stop_at, is_simulated, replayed, resilience })
     }
 
     /// Reads what the types of [`RunArgs`](super::args::RunArgs) cannot hold.

@@ -9,8 +9,8 @@ use network::Partition;
 
 use super::args::Concurrency;
 use crate::compat::backend::BackendKind;
-use crate::nemesis::Trigger;
-use crate::nemesis::profile::Profile;
+use crate::faults::Trigger;
+use crate::faults::profile::Profile;
 
 /// The values of each argument, by field name. Clap uses the same name as the argument's ID.
 pub(super) type FieldValues = Vec<(&'static str, Vec<String>)>;

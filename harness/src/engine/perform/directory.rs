@@ -30,7 +30,7 @@ use crate::engine::result_files::write_results;
 use crate::engine::run::shared::journal::KeyRemover;
 use crate::engine::run::stop::StopWatcher;
 use crate::engine::run::{Progress, Verbosity, context};
-use crate::nemesis::runner::record_event;
+use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 
 /// The message for the first Ctrl-C.
@@ -169,7 +169,7 @@ impl Storage for Directory<'_> {
             simulation.keep_logs();
         }
         self.dir.write_plan(record)?;
-        self.dir.write_schedule(&serde_json::to_value(plan.timeline())?)?;
+        self.dir.write_schedule(&serde_json::to_value(&plan.schedule)?)?;
         Ok(())
     }
 

@@ -17,8 +17,8 @@ use crate::engine::backend::PreparedBackend;
 use crate::engine::check::{CheckInput, CheckOutput, Options, check_history_with};
 use crate::engine::plan::Plan;
 use crate::engine::run::execute::{ExecuteError, crash_recorder, execute};
-use crate::nemesis::runner::expected_crashes::ExpectedCrashes;
-use crate::nemesis::runner::record_event;
+use crate::faults::runner::expected_crashes::ExpectedCrashes;
+use crate::faults::runner::record_event;
 use crate::recorder::RecorderError;
 
 /// A run that has been checked.

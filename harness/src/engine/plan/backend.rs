@@ -12,7 +12,7 @@ use super::faults::FaultPlan;
 use crate::engine::backend::{Backend, BackendKind, simulated};
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
-use crate::nemesis::FaultClass;
+use crate::faults::FaultClass;
 
 /// Validates the backend's flags and builds its configuration.
 pub(super) fn configure(

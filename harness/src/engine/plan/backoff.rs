@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::engine::backend::BackendKind;
-use crate::nemesis::FaultClass;
+use crate::faults::FaultClass;
 
 const CAP: &str = "/proc/sys/net/ipv4/tcp_rto_max_ms";
 /// Linux's longest retransmission timeout.

@@ -1,7 +1,7 @@
 //! Plans the faults of a run: which are requested, which are available, and when they occur.
 
 mod connections;
-mod extra;
+mod definitions;
 mod processes;
 mod triggers;
 mod upgrade;
@@ -17,13 +17,13 @@ use crate::engine::backend::BackendKind;
 use crate::engine::doctor;
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
-use crate::nemesis::any::Roll;
-use crate::nemesis::class::FaultClass;
-use crate::nemesis::extra::ExtraSpec;
-use crate::nemesis::profile::{Profile, every_class};
-use crate::nemesis::schedule::Timeline;
-use crate::nemesis::{FaultSpec, NodeFaultSpec, Schedule, ScheduleOptions, Trigger, simulated};
-pub(crate) use extra::ExtraFaults;
+use crate::faults::kinds::rolling::Roll;
+use crate::faults::profile::{Profile, standard_specs};
+use crate::faults::spec::NamedSpec;
+use crate::faults::{
+    Fault, FaultClass, FaultSpec, NodeFaultSpec, Schedule, ScheduleOptions, Trigger, simulated,
+};
+pub(crate) use definitions::FaultDefinitions;
 pub(super) use upgrade::take_new_binary;
 
 /// The default fault interval for runs that are long enough.
@@ -35,12 +35,14 @@ const MIN_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The part of a plan that concerns faults.
 pub(super) struct FaultPlan {
-    /// The classes that must take effect for the run to be `valid`.
+    /// The standard classes that must take effect for the run to be `valid`.
     pub(super) classes: Vec<FaultClass>,
+    /// The classes of the other faults in the schedule.
+    pub(super) named_classes: Vec<FaultClass>,
     /// The specific kinds that must take effect, as `class:kind`.
     pub(super) kinds: Vec<String>,
     pub(super) schedule: Schedule,
-    pub(super) extra: ExtraFaults,
+    pub(super) definitions: FaultDefinitions,
     /// One message for each requested fault that is unavailable.
     pub(super) impossible: Vec<String>,
     pub(super) timing: FaultTiming,
@@ -49,9 +51,7 @@ pub(super) struct FaultPlan {
 impl FaultPlan {
     /// Returns whether a step waits for a line in a server's log.
     pub(super) fn has_log_trigger(&self) -> bool {
-        let triggers = self.schedule.steps.iter().map(|step| &step.after);
-        let mut triggers = triggers.chain(self.extra.steps.iter().map(|step| &step.after));
-        triggers.any(|after| matches!(after, Some(Trigger::Logged(_))))
+        self.schedule.steps.iter().any(|step| matches!(step.after, Some(Trigger::Logged(_))))
     }
 }
 
@@ -93,7 +93,7 @@ pub(super) struct ClusterInfo<'a> {
     pub(super) new_binary: Option<&'a str>,
     pub(super) fault_files: &'a [PathBuf],
     /// Takes the place of a file for `--schedule`.
-    pub(super) timeline: Option<&'a Timeline>,
+    pub(super) schedule: Option<&'a Schedule>,
 }
 
 impl ClusterInfo<'_> {
@@ -107,31 +107,29 @@ impl ClusterInfo<'_> {
 pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanError> {
     let clients = cluster.clients;
     processes::validate_names(cluster)?;
-    let extra = ExtraFaults::load(args, cluster)?;
+    let definitions = FaultDefinitions::load(args, cluster)?;
     let is_requested = args.faults.is_some() || args.profile.is_some() || !args.grudge.is_empty();
-    let mut planned = match (&args.schedule, cluster.timeline) {
-        (_, Some(steps)) => {
-            replayed(steps.clone().validated(Path::new("schedule"), cluster.nodes)?, cluster, extra)?
+    let mut planned = match (&args.schedule, cluster.schedule) {
+        (_, Some(schedule)) => {
+            schedule.validate(Path::new("schedule"), cluster.nodes)?;
+            replayed(schedule.clone(), cluster, definitions)?
         }
-        (Some(path), _) => replayed(Timeline::read(path, cluster.nodes)?, cluster, extra)?,
+        (Some(path), _) => replayed(Schedule::read(path, cluster.nodes)?, cluster, definitions)?,
         _ if cluster.backend_kind == BackendKind::Endpoints && !is_requested => without_faults(),
-        _ => drawn(args, cluster, extra)?,
+        _ => drawn(args, cluster, definitions)?,
     };
-    planned.kinds.extend(planned.extra.kinds_sharing_a_class(&planned.schedule));
+    planned.kinds.extend(kinds_sharing_a_class(&planned.schedule));
     connections::validate(&planned.schedule, cluster)?;
     if cluster.backend_kind == BackendKind::Simulated {
-        let refused = planned
-            .extra
-            .steps
-            .iter()
-            .filter_map(|step| Some((step.fault.label(), simulated::refusal(&step.fault)?)));
+        let named = planned.schedule.faults().filter(|fault| !fault.is_standard());
+        let refused = named.filter_map(|fault| Some((fault.label(), simulated::refusal(fault)?)));
         planned
             .impossible
             .extend(BTreeSet::from_iter(refused).iter().map(|(what, why)| unavailable_message(what, why)));
     } else {
-        planned.impossible.extend(planned.extra.unobservable());
+        planned.impossible.extend(planned.definitions.unobservable(&planned.schedule));
     }
-    if cluster.new_binary.is_some() && !planned.extra.steps.iter().any(|step| step.fault.is_upgrade()) {
+    if cluster.new_binary.is_some() && !planned.schedule.faults().any(Fault::is_upgrade) {
         return Err(PlanError::Bad(
             "--opt binary=OLD,NEW: no fault upgrades the servers; add `rolling:upgrade` to the faults"
                 .to_owned(),
@@ -147,30 +145,44 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
         )));
     }
     require_available(&planned.impossible, args.require_faults)?;
+    for fault in planned.schedule.faults().filter(|fault| !fault.is_standard()) {
+        if !planned.named_classes.contains(&fault.class()) {
+            planned.named_classes.push(fault.class());
+        }
+    }
+    planned.schedule.sort();
     Ok(planned)
+}
+
+/// Coverage counts by class, so a paused client would hide that no server was paused. Returns a standard fault of
+/// each such class, which must then take effect too.
+fn kinds_sharing_a_class(schedule: &Schedule) -> Vec<String> {
+    let named = schedule.faults().filter(|fault| !fault.is_standard());
+    let classes: BTreeSet<&str> = named.map(|fault| fault.class().name()).collect();
+    let first = |class| schedule.faults().find(|fault| fault.is_standard() && fault.class().name() == class);
+    classes.into_iter().filter_map(first).map(Fault::label).collect()
 }
 
 /// Existing servers get only the faults that the user names.
 fn without_faults() -> FaultPlan {
     FaultPlan {
         classes: Vec::new(),
+        named_classes: Vec::new(),
         kinds: Vec::new(),
-        schedule: Schedule::empty(),
-        extra: ExtraFaults::default(),
+        schedule: Schedule::new(Vec::new()),
+        definitions: FaultDefinitions::default(),
         impossible: vec!["running without faults: with --endpoint, name them with --faults".to_owned()],
         timing: FaultTiming::default(),
     }
 }
 
 fn replayed(
-    timeline: Timeline,
+    mut schedule: Schedule,
     cluster: &ClusterInfo<'_>,
-    mut extra: ExtraFaults,
+    definitions: FaultDefinitions,
 ) -> Result<FaultPlan, PlanError> {
-    extra.delays = timeline.steps.iter().map(|step| (step.id, step.delay_ms)).collect();
-    let (schedule, mut steps) = timeline.split();
-    for step in &mut steps {
-        extra.complete(&mut step.fault, cluster)?;
+    for step in schedule.steps.iter_mut().filter(|step| !step.fault.is_standard()) {
+        definitions.complete(&mut step.fault, cluster)?;
         if step.fault.nodes().is_none()
             && step.fault.selector().is_some_and(|aim| !aim.is_resolved_at_injection())
         {
@@ -181,20 +193,21 @@ fn replayed(
             )));
         }
     }
-    let kinds: BTreeSet<(FaultClass, &str)> =
-        schedule.steps.iter().map(|step| (step.fault.class(), step.fault.kind())).collect();
+    let standard = schedule.faults().filter(|fault| fault.is_standard());
+    let kinds: BTreeSet<(FaultClass, String)> = standard.map(|fault| (fault.class(), fault.kind())).collect();
     let impossible = kinds.into_iter().filter_map(|(class, kind)| {
-        let why = unavailable_reason(class, Some(kind), cluster)?;
+        let why = unavailable_reason(class, Some(&kind), cluster)?;
         Some(unavailable_message(&format!("{class}:{kind}"), &why))
     });
     let impossible = impossible.collect();
-    let kinds = Vec::from_iter(steps.iter().map(|step| step.fault.label()).collect::<BTreeSet<_>>());
-    extra.steps = steps;
+    let named = schedule.faults().filter(|fault| !fault.is_standard());
+    let kinds = Vec::from_iter(named.map(Fault::label).collect::<BTreeSet<_>>());
     Ok(FaultPlan {
-        classes: schedule.classes(),
+        classes: schedule.standard_classes(),
+        named_classes: Vec::new(),
         kinds,
-        schedule,
-        extra,
+        schedule: Schedule::new(schedule.steps),
+        definitions,
         impossible,
         timing: FaultTiming::default(),
     })
@@ -208,11 +221,19 @@ pub(super) fn require_available(impossible: &[String], required: bool) -> Result
     }
 }
 
-fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>, mut extra: ExtraFaults) -> Result<FaultPlan, PlanError> {
+fn drawn(
+    args: &RunArgs,
+    cluster: &ClusterInfo<'_>,
+    definitions: FaultDefinitions,
+) -> Result<FaultPlan, PlanError> {
     let ClusterInfo { target, nodes, backend_kind, clients, seed, .. } = *cluster;
-    let FaultRequest { specs, mut extra_specs, strictness, is_profile } = request(args, cluster)?;
-    extra_specs.iter_mut().try_for_each(|spec| extra.complete(&mut spec.fault, cluster))?;
-    triggers::validate(&specs, &extra_specs, args, target.name(), cluster.has_primaries())?;
+    let FaultRequest { mut specs, strictness, is_profile } = request(args, cluster)?;
+    for spec in &mut specs {
+        if let FaultSpec::Named(spec) = spec {
+            definitions.complete(&mut spec.fault, cluster)?;
+        }
+    }
+    triggers::validate(&specs, args, target.name(), cluster.has_primaries())?;
     let (mut faults, mut unavailable) = (Vec::new(), Vec::new());
     for spec in specs {
         let uses_proxy = connections::uses_proxy(&spec, cluster);
@@ -263,26 +284,24 @@ fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>, mut extra: ExtraFaults) -> R
             }
             BackendKind::Local => &[],
             BackendKind::Docker | BackendKind::Ssh | BackendKind::Endpoints => doctor::SWITCH_ONLY_FAULTS,
-        },
+        }
+        .to_vec(),
         failpoints: target.failpoints().iter().map(|point| point.name.to_owned()).collect(),
     };
-    let kinds = narrowed.iter().map(|(class, kind)| format!("{class}:{kind}"));
-    let kinds: Vec<String> = kinds.chain(extra_specs.iter().map(|spec| spec.fault.label())).collect();
+    let kinds: Vec<String> = narrowed.iter().map(|(class, kind)| format!("{class}:{kind}")).collect();
     let asked: Vec<String> = classes.iter().map(ToString::to_string).chain(kinds.clone()).collect();
-    let draw = |interval: Duration| Timeline::draw(&options(interval), &extra_specs, nodes, seed);
-    let left_out = |timeline: &Timeline| -> Vec<&String> {
-        asked.iter().filter(|name| !contains(timeline, name)).collect()
+    let draw = |interval: Duration| Schedule::draw(&options(interval), nodes, seed);
+    let left_out = |schedule: &Schedule| -> Vec<&String> {
+        asked.iter().filter(|name| !contains(schedule, name)).collect()
     };
     let mut interval = args.fault_interval;
     if interval.is_zero() {
         let fits = |interval: &Duration| left_out(&draw(*interval)).is_empty();
         interval = default_intervals(args.time_limit).find(fits).unwrap_or(MIN_INTERVAL);
     }
-    let timeline = draw(interval);
-    let left_out = left_out(&timeline);
-    let schedule;
-    (schedule, extra.steps) = timeline.split();
-    if let Some(reason) = schedule.steps.iter().find_map(|step| step.fault.check().err()) {
+    let schedule = draw(interval);
+    let left_out = left_out(&schedule);
+    if let Some(reason) = schedule.faults().find_map(|fault| fault.check().err()) {
         return Err(PlanError::Bad(format!("--faults: {reason}")));
     }
     for name in left_out {
@@ -294,7 +313,15 @@ fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>, mut extra: ExtraFaults) -> R
         classes.retain(|class| name.split(':').next() != Some(class.name()));
     }
     let timing = FaultTiming { interval: Some(interval), limits_downtime: is_profile };
-    Ok(FaultPlan { classes, kinds, schedule, extra, impossible: unavailable, timing })
+    Ok(FaultPlan {
+        classes,
+        named_classes: Vec::new(),
+        kinds,
+        schedule,
+        definitions,
+        impossible: unavailable,
+        timing,
+    })
 }
 
 /// Returns whether this class would have no effect. Profiles omit such classes, as they omit partitions
@@ -308,7 +335,7 @@ fn has_no_effect(class: FaultClass, args: &RunArgs, target: &dyn Target) -> bool
             let workload = args.workload.as_deref().and_then(workloads::by_name);
             workload.is_some_and(|entry| !(entry.build)().stores_data())
         }
-        Partition | Kill | Pause | Slow | Terminate | CrashLoop | Limit | Clock | Disk | Membership => false,
+        _ => false,
     }
 }
 
@@ -320,8 +347,8 @@ fn default_intervals(time_limit: Duration) -> impl Iterator<Item = Duration> {
 }
 
 /// Returns whether a step has the fault `name`, which is `class` or `class:kind`.
-fn contains(timeline: &Timeline, name: &str) -> bool {
-    timeline.steps.iter().any(|step| step.fault.is_named(name))
+fn contains(schedule: &Schedule, name: &str) -> bool {
+    schedule.faults().any(|fault| fault.is_named(name))
 }
 
 fn no_room(args: &RunArgs, interval: Duration, name: &str) -> String {
@@ -335,7 +362,6 @@ fn no_room(args: &RunArgs, interval: Duration, name: &str) -> String {
 
 struct FaultRequest {
     specs: Vec<FaultSpec>,
-    extra_specs: Vec<ExtraSpec>,
     strictness: Strictness,
     /// Whether the faults come from a profile or `all`.
     is_profile: bool,
@@ -355,11 +381,11 @@ enum Strictness {
 /// Returns the faults from `--faults` and `--partition`, defaulting to the profile's.
 fn request(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultRequest, PlanError> {
     let nodes = cluster.nodes;
-    let mut extra_specs = Vec::new();
+    let mut named = Vec::new();
     if cluster.new_binary.is_some() && args.faults.as_deref().is_none_or(|list| list.trim() == "all") {
-        extra_specs.push(ExtraSpec::rolling(Roll::Upgrade));
+        named.push(NamedSpec::rolling(Roll::Upgrade));
     }
-    let replaces_default = !args.grudge.is_empty() || !extra_specs.is_empty();
+    let replaces_default = !args.grudge.is_empty() || !named.is_empty();
     let is_profile = args
         .faults
         .as_deref()
@@ -391,9 +417,9 @@ fn request(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultRequest, Pl
                 Profile::Gentle | Profile::Clock | Profile::Disk => Strictness::Profile,
                 Profile::Brutal => Strictness::Optional,
             };
-            (possible(profile.faults()), strictness)
+            (possible(profile.specs()), strictness)
         }
-        (Some("all"), _) => (possible(every_class()), Strictness::Optional),
+        (Some("all"), _) => (possible(standard_specs()), Strictness::Optional),
         (Some("none"), _) => (Vec::new(), Strictness::Required),
         (Some(list), _) => {
             let names: Vec<&str> = list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
@@ -409,12 +435,12 @@ fn request(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultRequest, Pl
             }
             let (mut specs, processes) = (Vec::new(), processes::names(cluster));
             for name in names {
-                match ExtraSpec::parse(name)? {
-                    Some(spec) => extra_specs.push(spec),
+                match NamedSpec::parse(name)? {
+                    Some(spec) => named.push(spec),
                     None if !processes.is_empty()
-                        && let Some(spec) = ExtraSpec::parse_process(name)? =>
+                        && let Some(spec) = NamedSpec::parse_process(name)? =>
                     {
-                        extra_specs.push(spec)
+                        named.push(spec)
                     }
                     None => specs.push(
                         name.parse::<FaultSpec>()
@@ -429,7 +455,8 @@ fn request(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultRequest, Pl
         partition.validate(nodes)?;
         specs.push(FaultSpec::Custom(partition.clone()));
     }
-    Ok(FaultRequest { specs, extra_specs, strictness, is_profile })
+    specs.extend(named.into_iter().map(FaultSpec::Named));
+    Ok(FaultRequest { specs, strictness, is_profile })
 }
 
 /// Rejects a fault that needs more nodes or names an unknown failpoint.
@@ -465,7 +492,7 @@ fn unavailable_reason(class: FaultClass, kind: Option<&str>, cluster: &ClusterIn
         Membership => target.membership().is_none().then_some("does not support membership changes"),
         Failpoint => target.failpoints().is_empty().then_some("has no failpoints"),
         Disk => (!target.uses_disk()).then_some("keeps no data on disk"),
-        Partition | Kill | Pause | Network | Slow | Terminate | CrashLoop | Limit | Clock => None,
+        _ => None,
     };
     match target_limitation {
         Some(limitation) => Some(format!("{} {limitation}", target.name())),

@@ -9,6 +9,7 @@ use super::Plan;
 use super::faults::FaultPlan;
 use crate::engine::backend::BackendKind;
 use crate::engine::lookup::PlanError;
+use crate::faults::Fault;
 
 /// Returns whether the run has a proxy.
 pub(super) fn is_used(backend: BackendKind, no_proxy: bool, faults: &FaultPlan) -> Result<bool, PlanError> {
@@ -34,7 +35,7 @@ impl Plan {
 
     /// Listeners cost a second connection and hide the servers' names, so programs get them only for faults.
     fn needs_listeners(&self) -> bool {
-        self.uses_proxy && self.client.is_some() && !self.schedule.steps.is_empty()
+        self.uses_proxy && self.client.is_some() && self.schedule.faults().any(Fault::is_standard)
     }
 
     /// Returns a warning if a client program can learn addresses that lead past the proxy.

@@ -9,8 +9,8 @@ use results::text::visible;
 
 use super::progress::Progress;
 use crate::engine::plan::Plan;
-use crate::nemesis::runner::expected_crashes::ExpectedCrashes;
-use crate::nemesis::runner::record_event;
+use crate::faults::runner::expected_crashes::ExpectedCrashes;
+use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 
 const SETUP_LOG: &str = "setup.log";

@@ -44,9 +44,9 @@ use super::shared::SharedServers;
 use super::{monitor, proxied, support};
 use crate::engine::plan::Plan;
 use crate::engine::workload_file::Generators;
-use crate::nemesis::runner::expected_crashes::ExpectedCrashes;
-use crate::nemesis::runner::{LoadStatus, MAX_EXTENSION, Unhealed, record_event};
-use crate::nemesis::{FaultClass, FaultRunner, runner};
+use crate::faults::runner::expected_crashes::ExpectedCrashes;
+use crate::faults::runner::{LoadStatus, MAX_EXTENSION, Unhealed, record_event};
+use crate::faults::{FaultClass, FaultRunner, runner};
 use crate::recorder::Recorder;
 
 /// The random stream for the workload. The schedule uses other streams of the same seed.
@@ -80,7 +80,8 @@ pub(crate) fn execute(
         Arc::clone(recorder),
         Arc::clone(&expected_crashes),
     );
-    let runner = runner.with_definitions(&plan.extra_faults.commands, plan.extra_faults.upgrade.clone());
+    let runner =
+        runner.with_definitions(&plan.fault_definitions.commands, plan.fault_definitions.upgrade.clone());
     let programs = program::registry(plan, recorder);
     let runner = runner.with_programs(Arc::clone(&programs));
     let runner = Arc::new(runner.with_partitioned_clients(plan.partitioned_clients));
@@ -297,7 +298,7 @@ impl Phases<'_> {
         let settled = Settled::from_healthy(self.cluster).await;
         let mut prepare = {
             let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
-            fault_runtime.spawn(async move { runner.prepare(&schedule).await })
+            fault_runtime.spawn(async move { runner.prepare_cluster(&schedule).await })
         };
         tokio::select! {
             biased;
@@ -431,7 +432,7 @@ impl Phases<'_> {
         let began = self.recorder.now();
         let status = Arc::new(LoadStatus::new(pacing::of(self.plan), began));
         let (stop, stopped) = watch::channel(false);
-        let (runner, schedule) = (Arc::clone(self.runner), self.plan.timeline());
+        let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
         let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
         let end = began + self.plan.time_limit.as_nanos() as u64;
         let mut generator = UnderFaults::new(generator, status, end, self.plan);

@@ -15,7 +15,7 @@ use results::nemesis::events::PrimariesEvent;
 use results::store::file::LOG_TIMES;
 use serde_json::json;
 
-use crate::nemesis::runner;
+use crate::faults::runner;
 use crate::recorder::Recorder;
 
 /// How often each node is asked whether it is primary.

@@ -12,8 +12,8 @@ use serde_json::json;
 use workloads::{Context, Generator, Next, Thread};
 
 use crate::engine::plan::Plan;
-use crate::nemesis::runner::{self, Delays, LoadStatus, Pacing};
-use crate::nemesis::schedule::Timeline;
+use crate::faults::Schedule;
+use crate::faults::runner::{self, Delays, LoadStatus, Pacing};
 use crate::recorder::Recorder;
 
 /// The file that lists the steps with their actual times.
@@ -166,7 +166,7 @@ pub(super) fn record(recorder: &Recorder, delays: Delays, extension: Duration, n
     if !recorder.is_stored() {
         return;
     }
-    let actual = json!(Timeline::new(delays.begun));
+    let actual = json!(Schedule::new(delays.begun));
     // The history has the same facts, so the verdict does not depend on this file.
     if let Err(error) = std::fs::write(recorder.beside(ACTUAL_SCHEDULE), format!("{actual:#}\n")) {
         tracing::warn!(%error, "cannot write {ACTUAL_SCHEDULE}");

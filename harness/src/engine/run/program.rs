@@ -13,8 +13,8 @@ use workloads::{Capability, Client};
 use super::load::OpenClient;
 use super::opener::TargetClients;
 use crate::engine::plan::Plan;
-use crate::nemesis::any::AnyFault;
-use crate::nemesis::runner;
+use crate::faults::Fault;
+use crate::faults::runner;
 use crate::recorder::Recorder;
 
 /// Returns the registry for the run's client programs, which records their events in the history.
@@ -44,9 +44,9 @@ pub(crate) fn registry_with(
         }
     }
     // A signal affects a whole process, but the history attributes it to one client.
-    let is_signal = |fault: &AnyFault| matches!(fault, AnyFault::PauseClient(_) | AnyFault::KillClient(_));
+    let is_signal = |fault: &Fault| matches!(fault, Fault::PauseClient(_) | Fault::KillClient(_));
     let signals_clients = operations.iter().any(|operation| operation.name() == "acquire")
-        || plan.timeline().steps.iter().any(|step| is_signal(&step.fault));
+        || plan.schedule.steps.iter().any(|step| is_signal(&step.fault));
     Arc::new(if signals_clients { programs } else { programs.shared() })
 }
 

@@ -12,8 +12,8 @@ use machines::output;
 use results::nemesis::events::WarningEvent;
 use results::text::visible;
 
-use crate::nemesis::FaultRunner;
-use crate::nemesis::runner::record_event;
+use crate::faults::FaultRunner;
+use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 use status::Status;
 

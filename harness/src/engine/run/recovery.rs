@@ -8,7 +8,7 @@ use checkers::{Event, EventType};
 use targets::clients::backoff::is_refusal;
 use workloads::{Context, Generator, Next, Thread};
 
-use crate::nemesis::runner::Unhealed;
+use crate::faults::runner::Unhealed;
 pub(super) use holders::WithHolders;
 use holders::{Holders, lock_name};
 

@@ -11,7 +11,7 @@ use results::text::shorten;
 use targets::{NodeAddress, ServerInfo};
 use tokio::time::{sleep, timeout};
 
-use crate::nemesis::runner::record_event;
+use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(3);

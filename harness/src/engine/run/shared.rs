@@ -18,7 +18,7 @@ use workloads::Capability;
 
 use crate::engine::flags::shell::shell_words;
 use crate::engine::plan::Plan;
-use crate::nemesis::runner::record_event;
+use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 
 const EVICTION_POLL_INTERVAL: Duration = Duration::from_secs(5);

@@ -7,9 +7,7 @@ use serde_json::{Value as Json, json};
 use crate::drivers::failure_search::sample::Violation;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::engine::flags::Concurrency;
-use crate::nemesis::Trigger;
-use crate::nemesis::any::AnyFault;
-use crate::nemesis::schedule::AnyStep;
+use crate::faults::{Fault, Step, Trigger};
 
 /// Shorter times are not cut further, in milliseconds.
 const MIN_TIME: u64 = 20;
@@ -51,14 +49,14 @@ fn limit_ms(scenario: &Scenario) -> u64 {
     scenario.args.time_limit.as_millis() as u64
 }
 
-fn end(step: &AnyStep) -> u64 {
+fn end(step: &Step) -> u64 {
     step.at_ms + step.for_ms
 }
 
 /// Removes the time from `from` to `to`. Steps within it disappear, and later ones move up.
 fn without_time(scenario: &Scenario, from: u64, to: u64) -> Scenario {
     let moved = |time: u64| time - (time.clamp(from, to) - from);
-    let step = |step: &AnyStep| AnyStep {
+    let step = |step: &Step| Step {
         at_ms: moved(step.at_ms),
         for_ms: moved(end(step)) - moved(step.at_ms),
         ..step.clone()
@@ -108,9 +106,9 @@ fn fewer_faults(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
         }
         if size == steps.len() {
             let classes: std::collections::BTreeSet<&str> =
-                steps.iter().map(|step| step.fault.class()).collect();
+                steps.iter().map(|step| step.fault.class().name()).collect();
             for class in classes.iter().filter(|_| classes.len() > 1) {
-                let others = steps.iter().filter(|step| step.fault.class() != *class).cloned();
+                let others = steps.iter().filter(|step| step.fault.class().name() != *class).cloned();
                 cuts.push(cut(format!("no `{class}` faults"), scenario.with_steps(others.collect()), true));
             }
         }
@@ -125,7 +123,7 @@ fn triggers(scenario: &Scenario, violation: &Violation) -> Vec<Cut> {
         violation.elections_ms.iter().map(|at| (at.saturating_sub(MONITOR_LAG), Trigger::NewPrimary));
     let events: Vec<_> =
         elections.chain(violation.restarts_ms.iter().map(|at| (*at, Trigger::Recovery))).collect();
-    let tied = |(position, step): (usize, &AnyStep)| {
+    let tied = |(position, step): (usize, &Step)| {
         let (_, began) = violation.began_ms.iter().find(|(id, _)| *id == step.id)?;
         let earlier = scenario.steps()[..position].last().filter(|_| step.after.is_none())?;
         let is_cause =
@@ -134,13 +132,8 @@ fn triggers(scenario: &Scenario, violation: &Violation) -> Vec<Cut> {
         let (delay_ms, at_ms) =
             (began - at, at.saturating_sub(TRIGGER_LEAD).max(earlier.at_ms + 1).min(step.at_ms));
         let mut steps = scenario.steps().to_vec();
-        steps[position] = AnyStep {
-            at_ms,
-            for_ms: end(step) - at_ms,
-            after: Some(trigger.clone()),
-            delay_ms,
-            ..step.clone()
-        };
+        steps[position] =
+            Step { at_ms, for_ms: end(step) - at_ms, after: Some(trigger.clone()), delay_ms, ..step.clone() };
         Some(cut(format!("a fault {delay_ms} ms after the {trigger}"), scenario.with_steps(steps), true))
     };
     let steps = scenario.steps().iter().enumerate();
@@ -179,7 +172,7 @@ fn shorter_pauses(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
 
 fn shorter_faults(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
     let long = scenario.steps().iter().filter(|step| step.for_ms >= 2 * MIN_TIME);
-    let shorter = |step: &AnyStep| {
+    let shorter = |step: &Step| {
         [2, 4].map(|part| {
             cut("a shorter fault", without_time(scenario, end(step) - step.for_ms / part, end(step)), false)
         })
@@ -194,7 +187,7 @@ fn fewer_nodes(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
         let steps = scenario
             .steps()
             .iter()
-            .map(|step| Some(AnyStep { fault: without_nodes(&step.fault, &gone)?, ..step.clone() }));
+            .map(|step| Some(Step { fault: without_nodes(&step.fault, &gone)?, ..step.clone() }));
         let mut smaller = scenario.with_steps(steps.collect::<Option<_>>()?);
         smaller.args.nodes = Some(count);
         Some(cut(format!("--nodes {count}"), smaller, false))
@@ -203,7 +196,7 @@ fn fewer_nodes(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
 }
 
 /// Removes nodes from a fault. One that then has none strikes `n1` instead.
-fn without_nodes(fault: &AnyFault, gone: &[String]) -> Option<AnyFault> {
+fn without_nodes(fault: &Fault, gone: &[String]) -> Option<Fault> {
     let strip = |names: &mut Json| {
         names.as_array_mut().map(|names| names.retain(|name| gone.iter().all(|gone| name != gone)))
     };

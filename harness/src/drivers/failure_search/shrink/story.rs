@@ -6,7 +6,7 @@ use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::RunResults;
 
 use crate::drivers::failure_search::scenario::Scenario;
-use crate::nemesis::Trigger;
+use crate::faults::Trigger;
 
 /// The later elections are left out.
 const MAX_ELECTIONS: usize = 6;

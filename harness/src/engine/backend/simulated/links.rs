@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 use serving::simulator::{Jitter, LinkFault, Party, World};
 use targets::NodeAddress;
 
-use crate::nemesis::simulated::NO_BYTES;
+use crate::faults::simulated::NO_BYTES;
 
 pub(super) struct SimulatedLinks {
     pub(super) world: World,

@@ -22,7 +22,7 @@ use serving::simulator::{Digest, Entered, Party, Trace, World};
 use targets::{NodeAddress, Target, TargetOptions};
 
 use super::kind::BackendKind;
-use crate::nemesis::runner::record_event;
+use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 use links::SimulatedLinks;
 use node::SimulatedNode;

@@ -12,7 +12,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Value as Json, json};
 use serving::simulator::{DiskFault, Exit, Loss, Process, World};
 
-use crate::nemesis::simulated::NO_BYTES;
+use crate::faults::simulated::NO_BYTES;
 
 const TAIL_LINES: usize = 10;
 

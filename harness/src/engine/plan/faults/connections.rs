@@ -4,9 +4,9 @@ use ::network::{Conditions, client_number};
 
 use super::{ClusterInfo, PlanError, unavailable_message};
 use crate::engine::backend::BackendKind;
-use crate::nemesis::kinds::network::{self, CUT, HALF_OPEN, LATE, RESET};
-use crate::nemesis::spec::CUSTOM;
-use crate::nemesis::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, PartitionKind, Schedule};
+use crate::faults::kinds::network::{self, CUT, HALF_OPEN, LATE, RESET};
+use crate::faults::spec::CUSTOM;
+use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, PartitionKind, Schedule};
 
 const BETWEEN_SERVERS: &str = "it cuts links between servers, and with --endpoint only the clients' connections \
     can be cut; use partition:unreachable, partition:no-clients, partition:one-client, \
@@ -19,7 +19,7 @@ pub(super) fn uses_proxy(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> bool {
             FaultSpec::AnyPartition | FaultSpec::Custom(_) => true,
             FaultSpec::Partition(shape) => !shape.is_drawn(),
             FaultSpec::Strike(spec) => spec.class == FaultClass::Network,
-            FaultSpec::Pattern(_) => false,
+            FaultSpec::Pattern(_) | FaultSpec::Named(_) => false,
         }
 }
 
@@ -62,7 +62,7 @@ pub(super) fn validate_spec(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> Resu
 
 /// Rejects the steps that need the proxy if there is none, and those that it cannot inject if there is.
 pub(super) fn validate(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
-    for fault in schedule.steps.iter().map(|step| &step.fault) {
+    for fault in schedule.faults().filter(|fault| fault.is_standard()) {
         let problem = match cluster.backend_kind {
             BackendKind::Endpoints => problem_on_endpoints(fault, cluster),
             BackendKind::Local | BackendKind::Docker | BackendKind::Ssh | BackendKind::Simulated => {
@@ -70,10 +70,7 @@ pub(super) fn validate(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result
             }
         };
         if let Some(why) = unknown_end(fault, cluster).or(problem) {
-            return Err(PlanError::Bad(unavailable_message(
-                &format!("{}:{}", fault.class(), fault.kind()),
-                &why,
-            )));
+            return Err(PlanError::Bad(unavailable_message(&fault.label(), &why)));
         }
     }
     Ok(())

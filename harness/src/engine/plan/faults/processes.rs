@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::{ClusterInfo, unavailable_message};
 use crate::engine::backend::BackendKind;
 use crate::engine::lookup::PlanError;
-use crate::nemesis::NodeSelector;
-use crate::nemesis::process_fault::{ProcessFault, other_meaning};
-use crate::nemesis::spec::FaultError;
+use crate::faults::NodeSelector;
+use crate::faults::kinds::process::ProcessFault;
+use crate::faults::spec::{FaultError, other_meaning};
 
 /// Returns the names of the processes of all nodes. It is empty if each node has only its server.
 pub(super) fn names(cluster: &ClusterInfo<'_>) -> BTreeSet<String> {

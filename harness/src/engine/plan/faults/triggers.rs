@@ -2,8 +2,7 @@
 
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
-use crate::nemesis::extra::ExtraSpec;
-use crate::nemesis::{FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, Trigger};
+use crate::faults::{FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, Trigger};
 
 /// Returns the event that faults wait for, if any.
 pub(super) fn trigger(args: &RunArgs) -> Option<Trigger> {
@@ -16,7 +15,6 @@ pub(super) fn trigger(args: &RunArgs) -> Option<Trigger> {
 /// Returns the reason and a suggested alternative.
 pub(super) fn validate(
     specs: &[FaultSpec],
-    extra: &[ExtraSpec],
     args: &RunArgs,
     name: &str,
     has_primaries: bool,
@@ -35,12 +33,11 @@ pub(super) fn validate(
         return bad("--when cannot be combined with a pattern such as `half-open`, which has its own timing"
             .to_owned());
     }
-    let has_restarts = specs.iter().any(|spec| restarts_servers(spec) && !selects_recovering(spec))
-        || extra.iter().any(|spec| spec.fault.brings_down());
-    let has_others = specs.iter().any(|spec| !restarts_servers(spec))
-        || extra.iter().any(|spec| !spec.fault.brings_down());
-    let needs_restarts = specs.iter().any(selects_recovering)
-        || extra.iter().any(|spec| spec.fault.selector() == Some(NodeSelector::Recovering));
+    let is_named = |spec: &FaultSpec| matches!(spec, FaultSpec::Named(_));
+    let has_restarts =
+        specs.iter().any(|spec| restarts_servers(spec) && (is_named(spec) || !selects_recovering(spec)));
+    let has_others = specs.iter().any(|spec| !restarts_servers(spec));
+    let needs_restarts = specs.iter().any(selects_recovering);
     if needs_restarts && !has_restarts {
         return bad(
             "--faults: no node would ever be `recovering`; add a fault that restarts servers, such as \
@@ -62,24 +59,31 @@ fn selects_primaries(spec: &FaultSpec) -> bool {
     match spec {
         FaultSpec::Partition(kind) => kind.depends_on_primaries(),
         FaultSpec::Strike(NodeFaultSpec { aim, .. }) => aim.is_some_and(NodeSelector::depends_on_primaries),
-        FaultSpec::Pattern(pattern) => *pattern == crate::nemesis::Pattern::Coup,
+        FaultSpec::Pattern(pattern) => *pattern == crate::faults::Pattern::Coup,
+        FaultSpec::Named(spec) => spec.fault.depends_on_primaries(),
         FaultSpec::AnyPartition | FaultSpec::Custom(_) => false,
     }
 }
 
 fn selects_recovering(spec: &FaultSpec) -> bool {
-    matches!(spec, FaultSpec::Strike(NodeFaultSpec { aim: Some(NodeSelector::Recovering), .. }))
+    let aim = match spec {
+        FaultSpec::Strike(spec) => spec.aim,
+        FaultSpec::Named(spec) => spec.fault.selector(),
+        _ => None,
+    };
+    aim == Some(NodeSelector::Recovering)
 }
 
 /// Returns whether the fault stops and restarts servers.
 fn restarts_servers(spec: &FaultSpec) -> bool {
-    use FaultClass::*;
-    let FaultSpec::Strike(NodeFaultSpec { class, kind, .. }) = spec else { return false };
-    match class {
-        Kill | Terminate | CrashLoop | Failpoint | Membership => true,
+    match spec {
         // `disk` without a variety includes power failures.
-        Disk => kind.as_deref().is_none_or(|kind| ["lose-unsynced", "torn", "reordered"].contains(&kind)),
-        Partition | Pause | Network | Slow | Limit | Clock => false,
+        FaultSpec::Strike(NodeFaultSpec { class: FaultClass::Disk, kind: Some(kind), .. }) => {
+            ["lose-unsynced", "torn", "reordered"].contains(&kind.as_str())
+        }
+        FaultSpec::Strike(spec) => spec.class.restarts_servers(),
+        FaultSpec::Named(spec) => spec.fault.brings_down(),
+        _ => false,
     }
 }
 
@@ -93,9 +97,7 @@ mod tests {
         let faults = args.faults.as_deref().unwrap_or_default().split(',');
         let specs: Vec<FaultSpec> = faults.map(|fault| fault.parse().expect("a fault")).collect();
         let target = crate::engine::lookup::target_by_name(&args.target).expect("a target");
-        validate(&specs, &[], &args, target.name(), target.elects_primary())
-            .err()
-            .map(|error| error.to_string())
+        validate(&specs, &args, target.name(), target.elects_primary()).err().map(|error| error.to_string())
     }
 
     #[test]

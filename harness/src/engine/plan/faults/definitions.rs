@@ -1,0 +1,121 @@
+//! Loads what a schedule only names, and checks the faults that are requested by name against the target.
+
+use std::path::Path;
+
+use targets::TargetOptions;
+use targets::fault_command::FaultCommand;
+
+use super::{ClusterInfo, unavailable_message};
+use crate::engine::backend::BackendKind;
+use crate::engine::flags::RunArgs;
+use crate::engine::lookup::PlanError;
+use crate::faults::kinds::named::NamedFault;
+use crate::faults::{Fault, NodeSelector, Schedule};
+
+/// What a schedule only names: the user's commands and the options of an upgraded server.
+#[derive(Clone, Default)]
+pub(crate) struct FaultDefinitions {
+    /// All `[fault.NAME]` tables, whether or not the run uses them.
+    pub(crate) commands: Vec<FaultCommand>,
+    /// The options of a server after `rolling:upgrade`.
+    pub(crate) upgrade: Option<TargetOptions>,
+}
+
+impl FaultDefinitions {
+    /// Reads the definitions. One in a `--fault-file` replaces an earlier one of the same name.
+    pub(super) fn load(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<Self, PlanError> {
+        // A pipe cannot be read a second time.
+        let target_file = Some(Path::new(&args.target))
+            .filter(|path| crate::engine::lookup::is_file_name(&args.target) && path.is_file());
+        let mut commands: Vec<FaultCommand> = Vec::new();
+        for file in target_file.into_iter().chain(cluster.fault_files.iter().map(|file| file.as_path())) {
+            let found =
+                targets::file::load_faults(file).map_err(|error| PlanError::Bad(error.to_string()))?;
+            commands.retain(|earlier| found.iter().all(|later| later.name != earlier.name));
+            commands.extend(found);
+        }
+        Ok(FaultDefinitions { commands, upgrade: super::upgrade::options(cluster)? })
+    }
+
+    /// Rejects a fault that cannot work in this run, and fills in its default selector.
+    pub(super) fn complete(&self, fault: &mut Fault, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
+        let (target, label) = (cluster.target, fault.label());
+        let unavailable = |why: &str| Err(PlanError::Bad(unavailable_message(&label, why)));
+        let is_upgrade = fault.is_upgrade();
+        match fault {
+            Fault::Command(NamedFault { name, aim, .. }) => {
+                let known: Vec<&str> = self.commands.iter().map(|command| command.name.as_str()).collect();
+                match self.command(name) {
+                    Some(command) => *aim = aim.or(command.aim.and_then(NodeSelector::named)),
+                    None if known.is_empty() => {
+                        return unavailable(&format!(
+                            "define [fault.{name}] in the target file, or in a file given with --fault-file"
+                        ));
+                    }
+                    None => return Err(PlanError::unknown("command fault", name, &known)),
+                }
+            }
+            Fault::Drill(NamedFault { name, aim, nodes, .. }) => {
+                let drills = target.drills(cluster.options);
+                let known: Vec<&str> = drills.iter().map(|drill| drill.name).collect();
+                match drills.iter().find(|drill| drill.name == name.as_str()) {
+                    Some(drill) if drill.takes_nodes => *aim = aim.or(Some(NodeSelector::One)),
+                    Some(_) if aim.is_some() || nodes.is_some() => {
+                        return Err(PlanError::Bad(format!(
+                            "`{label}` chooses its servers itself; remove the selector"
+                        )));
+                    }
+                    Some(_) => {}
+                    None if known.is_empty() => {
+                        return unavailable(
+                            "this system has no drills; see `stormglass list faults` for what each one needs",
+                        );
+                    }
+                    None => return Err(PlanError::unknown("drill for this system", name, &known)),
+                }
+            }
+            Fault::Process(fault) => super::processes::complete(fault, cluster)?,
+            Fault::Rolling(_) if cluster.backend_kind == BackendKind::Endpoints => {
+                return unavailable(
+                    "Stormglass restarts only servers that it has started; use a `command` fault",
+                );
+            }
+            Fault::Rolling(_) if is_upgrade && self.upgrade.is_none() => {
+                return unavailable("it needs a target with the option `binary`, and --opt binary=OLD,NEW");
+            }
+            Fault::PauseClient(_) | Fault::KillClient(_) if !cluster.has_programs => {
+                return unavailable(
+                    "built-in clients are not processes; name a client program with --client",
+                );
+            }
+            _ => {}
+        }
+        if fault.selector().is_some_and(NodeSelector::depends_on_primaries) && !cluster.has_primaries() {
+            return unavailable(&format!(
+                "{} has no primary to select; use `one` or `minority`",
+                target.name()
+            ));
+        }
+        Ok(())
+    }
+
+    fn command(&self, name: &str) -> Option<&FaultCommand> {
+        self.commands.iter().find(|command| command.name == name)
+    }
+
+    /// Returns a message for each scheduled command whose effect cannot be observed.
+    pub(super) fn unobservable(&self, schedule: &Schedule) -> Vec<String> {
+        let is_scheduled = |name: &str| {
+            schedule.faults().any(|fault| matches!(fault, Fault::Command(fault) if fault.name == name))
+        };
+        let blind =
+            self.commands.iter().filter(|command| command.seen.is_none() && is_scheduled(&command.name));
+        let message = |command: &FaultCommand| {
+            format!(
+                "[fault.{}] has no `seen` command, so this run can find violations but cannot be valid",
+                command.name
+            )
+        };
+        blind.map(message).collect()
+    }
+}

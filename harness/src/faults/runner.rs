@@ -1,0 +1,539 @@
+//! The fault runner, which executes a schedule.
+//!
+//! The runner records a fault as installed only after observing its effect, and as healed only after
+//! observing that the effect is gone.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `pacer`, `uptime`, `dispatch` | when each step begins, given how fast the system recovers |
+//! | `load` | what the load and the nemesis report to each other |
+//! | `step` | injects, holds and heals the fault of one step |
+//! | `selection` | resolves node selectors at injection |
+//! | `triggers` | waits for elections, restarts and log lines |
+//! | `partitions`, `link_faults` | active partitions and link conditions |
+//! | `connections` | the same faults between clients and existing servers |
+//! | `processes`, `named_processes` | killed and paused servers, and single processes of a node |
+//! | `node_faults` | throttling, limits, clock skew and disk conditions |
+//! | `membership` | removes and adds cluster members |
+//! | `commands`, `drills`, `rolling` | the user's commands, the target's drills, rolling restarts |
+//! | `clients` | killed and paused client processes |
+//! | `failpoints` | crashes servers at named points |
+//! | [`expected_crashes`] | which crashes a fault explains |
+//! | `outcome`, `events` | the results of injecting and healing, and their history events |
+
+mod clients;
+mod commands;
+mod connections;
+mod dispatch;
+mod drills;
+mod events;
+pub mod expected_crashes;
+mod failpoints;
+mod link_faults;
+mod load;
+mod membership;
+mod named_processes;
+mod node_faults;
+mod outcome;
+mod pacer;
+mod partitions;
+mod processes;
+mod rolling;
+mod selection;
+mod step;
+mod triggers;
+mod uptime;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use machines::nodes::cluster::{StartError, futures_all};
+use machines::nodes::links::{LinkCheck, LinkError, Links};
+use machines::nodes::{Answer, Cluster, Task};
+use network::Partition;
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+use results::nemesis::events::{
+    Action, ClockOffsetsEvent, EventOutcome, FaultEvent, NodeExcludedEvent, Payload,
+};
+use serde::Serialize;
+use serde_json::{Value as Json, json};
+use targets::TargetOptions;
+use targets::fault_command::FaultCommand;
+use tokio::sync::watch;
+use tokio::task::JoinError;
+use tokio::time::Instant;
+
+use super::class::FaultClass;
+use super::fault::Fault;
+use super::mechanism::Mechanism;
+use super::schedule::{Schedule, Step};
+use super::selector::NodeSelector;
+use super::shape::{PartitionKind, moves};
+use crate::recorder::Recorder;
+use clients::Clients;
+use commands::Commands;
+use connections::ConnectionFaults;
+use events::describe;
+pub use events::record;
+pub(crate) use events::record_event;
+use expected_crashes::{CrashScope, ExpectedCrashes};
+use link_faults::LinkFaults;
+pub(crate) use load::{Delays, LoadStatus};
+use membership::Members;
+use named_processes::NamedProcesses;
+use node_faults::NodeFaults;
+use outcome::{Healing, Injection, failure};
+pub(crate) use pacer::{MAX_EXTENSION, Pacing};
+use partitions::Partitions;
+use processes::Processes;
+
+/// The time before a rolling partition cuts off a new primary. It is long enough to replicate inherited
+/// entries but few new ones, which is the scenario in figure 8 of the Raft paper.
+const ROLL_AFTER: Duration = Duration::from_millis(4);
+
+/// How often clock offsets are sampled for the report.
+const CLOCK_SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+
+const NO_PRIMARY: &str = "no node reports being primary";
+
+/// The problems that remain after [`FaultRunner::heal_all`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Unhealed {
+    /// Failures of the harness, such as links that are still blocked or processes that are still
+    /// stopped.
+    pub ours: Vec<String>,
+    /// Failures of the system under test: servers that do not start or rejoin.
+    pub servers: Vec<String>,
+    /// The nodes whose servers stay down because a fault damaged their files. The system is not to
+    /// blame.
+    pub lost: Vec<String>,
+}
+
+/// Injects faults into a cluster and heals them.
+pub struct FaultRunner {
+    cluster: Arc<Cluster>,
+    recorder: Arc<Recorder>,
+    partitions: Partitions,
+    link_faults: LinkFaults,
+    /// Takes the place of `partitions` and `link_faults` if clients use the proxy.
+    connections: Option<ConnectionFaults>,
+    processes: Arc<Processes>,
+    named_processes: NamedProcesses,
+    node_faults: NodeFaults,
+    members: Members,
+    commands: Commands,
+    clients: Clients,
+    /// The options of a server after `rolling:upgrade`.
+    upgrade: Option<TargetOptions>,
+    expected_crashes: Arc<ExpectedCrashes>,
+    /// The labels of the active faults by step id, for the status line.
+    active_faults: Mutex<BTreeMap<u64, String>>,
+    /// The same for faults that are being injected or healed.
+    changing_faults: Mutex<BTreeMap<u64, String>>,
+    waiting: Mutex<Option<pacer::Wait>>,
+    /// Once raised, every step ends where it is, without healing.
+    pub(crate) frozen: machines::interrupt::Interrupt,
+}
+
+impl FaultRunner {
+    /// Creates a runner with no active faults. `expected_crashes` is shared with the code that records
+    /// crashes.
+    pub fn new(
+        cluster: Arc<Cluster>,
+        links: Arc<dyn Links>,
+        recorder: Arc<Recorder>,
+        expected_crashes: Arc<ExpectedCrashes>,
+    ) -> Self {
+        let processes = Arc::new(Processes::new(Arc::clone(&cluster), Arc::clone(&expected_crashes)));
+        FaultRunner {
+            partitions: Partitions::new(Arc::clone(&links)),
+            connections: links.proxy().map(|proxy| ConnectionFaults::new(proxy, cluster.names())),
+            link_faults: LinkFaults::new(links, cluster.target().has_independent_servers()),
+            node_faults: NodeFaults::new(
+                Arc::clone(&cluster),
+                Arc::clone(&processes),
+                Arc::clone(&expected_crashes),
+            ),
+            members: Members::new(
+                Arc::clone(&cluster),
+                Arc::clone(&processes),
+                Arc::clone(&expected_crashes),
+            ),
+            commands: Commands::new(
+                Arc::clone(&cluster),
+                Arc::clone(&processes),
+                Arc::clone(&expected_crashes),
+            ),
+            clients: Clients::default(),
+            named_processes: NamedProcesses::new(Arc::clone(&cluster), Arc::clone(&processes)),
+            upgrade: None,
+            processes,
+            cluster,
+            recorder,
+            expected_crashes,
+            active_faults: Mutex::default(),
+            changing_faults: Mutex::default(),
+            waiting: Mutex::default(),
+            frozen: Default::default(),
+        }
+    }
+
+    /// Makes partitions separate this many clients too, for servers that do not talk to each other.
+    pub(crate) fn with_partitioned_clients(mut self, clients: u32) -> Self {
+        self.partitions.include_clients(clients, self.cluster.names());
+        self
+    }
+
+    /// Sets the client programs that client faults affect.
+    pub(crate) fn with_programs(mut self, programs: Arc<targets::clients::external::Programs>) -> Self {
+        self.clients.programs = programs;
+        self
+    }
+
+    /// Supplies what a schedule only names: the user's commands and the options of an upgraded server.
+    pub(crate) fn with_definitions(
+        mut self,
+        commands: &[FaultCommand],
+        upgrade: Option<TargetOptions>,
+    ) -> Self {
+        self.commands.define(commands);
+        FaultRunner { upgrade, ..self }
+    }
+
+    /// Returns a label for each active fault.
+    pub fn active_faults(&self) -> Vec<String> {
+        self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+    }
+
+    /// Like [`FaultRunner::active_faults`], and also names the faults that are starting or healing.
+    pub(crate) fn fault_states(&self) -> Vec<String> {
+        let changing = self.changing_faults.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut states = self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        states.extend(changing);
+        states.into_values().collect()
+    }
+
+    /// Prepares the cluster for the schedule by removing the node that it will add, if any.
+    pub(crate) async fn prepare_cluster(&self, schedule: &Schedule) {
+        if let Some(left_out) = schedule.left_out() {
+            let (outcome, evidence) = self.members.leave_out(left_out).await.into_record();
+            self.note(
+                NodeExcludedEvent::NAME,
+                &NodeExcludedEvent { node: left_out.to_owned() },
+                outcome,
+                evidence,
+            );
+        }
+    }
+
+    /// Runs the schedule, starting now. If `stop` becomes true, heals the active faults early.
+    ///
+    /// Without a `load`, returns when every step has ended. With one, steps wait until the system is available,
+    /// and only `stop` ends the call.
+    ///
+    /// # Errors
+    /// Fails if a step panicked, in which case the state of its fault is unknown.
+    pub(crate) async fn run_schedule(
+        self: Arc<Self>,
+        schedule: Schedule,
+        stop: watch::Receiver<bool>,
+        load: Option<Arc<LoadStatus>>,
+    ) -> Result<Delays, JoinError> {
+        let clocks = schedule.faults().any(|fault| fault.class() == FaultClass::Clock).then(|| {
+            let runner = Arc::clone(&self);
+            tokio::spawn(async move { runner.watch_clocks().await })
+        });
+        let result = self.dispatch(schedule.steps, &stop, load.as_deref()).await;
+        if let Some(clocks) = clocks {
+            clocks.abort();
+            self.record_clock_offsets(&mut BTreeMap::new()).await;
+        }
+        result
+    }
+
+    /// Records clock offsets until the future is dropped.
+    async fn watch_clocks(&self) {
+        let mut last = BTreeMap::new();
+        loop {
+            self.record_clock_offsets(&mut last).await;
+            tokio::time::sleep(CLOCK_SAMPLE_INTERVAL).await;
+        }
+    }
+
+    /// Records the clock offsets if they differ from `last`.
+    async fn record_clock_offsets(&self, last: &mut BTreeMap<String, f64>) {
+        let mut offsets = BTreeMap::new();
+        for name in self.cluster.names() {
+            if let Ok(Answer::Done(seen)) = self.cluster.perform(name, Task::ClockOffset).await {
+                offsets.extend(seen["offset_ms"].as_f64().map(|offset| (name.clone(), offset)));
+            }
+        }
+        if offsets != *last {
+            record_event(&self.recorder, &ClockOffsetsEvent { offset_ms: offsets.clone() });
+            *last = offsets;
+        }
+    }
+
+    /// Heals all faults: opens every link, and resumes or starts every server. Records the evidence and
+    /// returns the remaining problems.
+    pub async fn heal_all(&self) -> Unhealed {
+        let mut unhealed = Unhealed::default();
+        if let Some(connections) = &self.connections {
+            connections.end_all().await;
+        }
+        let links = all_open(self.partitions.end_all().await, "blocked", &mut unhealed);
+        let link_conditions = all_open(self.link_faults.end_all().await, "degraded", &mut unhealed);
+        unhealed.ours.extend(self.node_faults.end_all().await);
+        unhealed.ours.extend(self.commands.end_all().await);
+        unhealed.ours.extend(self.named_processes.end_all().await);
+        self.processes.forget_all();
+        let names = self.cluster.names();
+        for resumed in futures_all(names.iter().map(|name| self.cluster.perform(name, Task::Resume))).await {
+            unhealed.ours.extend(resumed.err().map(|error| error.to_string()));
+        }
+        // A removed node can only join a cluster that has a quorum. A node whose removal is unconfirmed
+        // may be part of that quorum, so it is started with the members.
+        if !self.members.absent().is_empty() {
+            let others = names.iter().filter(|name| !self.members.is_removed(name));
+            // Failed starts are retried and reported below.
+            let _ = futures_all(others.map(|name| self.processes.start_one(name))).await;
+            unhealed.servers.extend(self.members.end_all().await);
+        }
+        let mut running = Vec::new();
+        let started = futures_all(names.iter().map(|name| self.processes.start_one(name))).await;
+        for (name, started) in names.iter().zip(started) {
+            match started {
+                Ok(evidence) => running.push(evidence),
+                Err(StartError::Ours(error)) => unhealed.ours.push(error.to_string()),
+                Err(StartError::Server(error)) => match self.expected_crashes.damage_reason(name) {
+                    Some(why) => {
+                        running.push(json!({"node": name, "stays_down": error.reason, "because": why}));
+                        unhealed.lost.push(name.clone());
+                    }
+                    None => unhealed.servers.push(error.to_string()),
+                },
+            }
+        }
+        self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        let healed = unhealed.ours.is_empty() && unhealed.servers.is_empty();
+        let outcome = if healed { EventOutcome::Healed } else { EventOutcome::Indeterminate };
+        let errors: Vec<&String> = unhealed.ours.iter().chain(&unhealed.servers).collect();
+        let evidence = json!({
+            "links": links, "weather": link_conditions, "processes": running, "troubles": errors
+        });
+        let kind = Some("everything".to_owned());
+        let event = FaultEvent { action: Some(Action::Heal), kind, ..FaultEvent::default() };
+        self.note("heal", &event, outcome, evidence);
+        unhealed
+    }
+
+    /// Keeps a fault active until `end`, driving crash loops and moving partitions. `again` counts
+    /// repeated kills.
+    async fn hold_until(&self, end: Instant, step: &Step, fault: &Fault, again: &mut u64) {
+        let holding = async {
+            match fault {
+                Fault::Partition { kind, grudge: Some(first) } if kind == PartitionKind::Rolling.name() => {
+                    self.roll(step, kind, first).await;
+                }
+                Fault::Partition { kind, grudge: Some(whole) } => self.follow_moves(step, kind, whole).await,
+                Fault::CrashLoop { up_ms, .. } => {
+                    self.processes.crash_again(step.id, Duration::from_millis(*up_ms), again).await;
+                }
+                _ => {}
+            }
+            std::future::pending::<()>().await;
+        };
+        let _ = tokio::time::timeout_at(end, holding).await;
+    }
+
+    /// Returns the successive states of a partition. They depend only on the step, so a replay repeats
+    /// them.
+    fn moves(step: &Step, kind: &str, whole: &Partition) -> Vec<(Duration, Partition)> {
+        let mut rng = ChaCha8Rng::seed_from_u64(step.seed());
+        moves(kind, whole, Duration::from_millis(step.for_ms), &mut rng)
+    }
+
+    async fn follow_moves(&self, step: &Step, kind: &str, whole: &Partition) {
+        let began = Instant::now();
+        for (at, partition) in Self::moves(step, kind, whole).into_iter().skip(1) {
+            tokio::time::sleep_until(began + at).await;
+            self.shift(step.id, kind, partition).await;
+        }
+    }
+
+    /// Moves the partition to each new primary until the future is dropped.
+    async fn roll(&self, step: &Step, kind: &str, first: &Partition) {
+        let mut cut_off = first.smaller_side();
+        for turn in 1.. {
+            let before = selection::claims(&self.cluster).await;
+            let new = selection::new_primary(&self.cluster, &before).await;
+            tokio::time::sleep(ROLL_AFTER).await;
+            // Fill the new minority with nodes that elected this primary. The previous minority then
+            // returns with the entries that it wrote meanwhile and can win the next election.
+            let names = self.cluster.names();
+            let turn = step.id.wrapping_mul(1000).wrapping_add(turn);
+            let partition = selection::partition_around(&[new], names, kind, turn, &cut_off);
+            cut_off = partition.smaller_side();
+            self.shift(step.id, kind, partition).await;
+        }
+    }
+
+    async fn shift(&self, id: u64, kind: &str, partition: Partition) {
+        let moved = Fault::Partition { kind: kind.to_owned(), grudge: Some(partition.clone()) };
+        let event = describe(id, Action::Move, &moved);
+        let partition = self.partitions.with_clients(kind, &partition);
+        let shifted = match &self.connections {
+            Some(connections) => Ok(connections.shift(id, &partition)),
+            None => self.partitions.shift(id, partition).await,
+        };
+        let (outcome, evidence) = match shifted {
+            Ok(check) if check.holds => (EventOutcome::Installed, check.evidence),
+            Ok(check) => (EventOutcome::Indeterminate, check.evidence),
+            Err(LinkError::Cannot(reason) | LinkError::Failed(reason)) => {
+                (EventOutcome::Indeterminate, failure(reason, None))
+            }
+        };
+        self.note("partition-move", &event, outcome, evidence);
+    }
+
+    /// Injects a fault with its mechanism. Updates `fault` with the nodes that the mechanism chose, and `began` if
+    /// the mechanism acted only after preparations.
+    async fn inject(
+        &self,
+        step: &Step,
+        fault: &mut Fault,
+        began: &mut u64,
+        deadline: Instant,
+        stop: &watch::Receiver<bool>,
+    ) -> Injection {
+        let id = step.id;
+        let nodes = &match self.eligible_nodes(fault) {
+            Ok(nodes) => nodes,
+            Err(reason) => return Injection::Skipped(reason.to_owned()),
+        };
+        match fault.mechanism() {
+            Mechanism::Partition(whole) => {
+                let (kind, whole) = (&fault.kind(), whole.cloned().unwrap_or_default());
+                match Self::moves(step, kind, &whole).first().filter(|(_, first)| !first.is_empty()) {
+                    Some((_, first)) => {
+                        let partition = self.partitions.with_clients(kind, first);
+                        match &self.connections {
+                            Some(connections) => connections.cut(step, &partition, stop).await,
+                            None => self.partitions.begin(id, partition).await,
+                        }
+                    }
+                    None => Injection::Skipped(NO_PRIMARY.to_owned()),
+                }
+            }
+            Mechanism::Links(conditions) => match &self.connections {
+                Some(connections) => connections.degrade(step, nodes, conditions, stop).await,
+                None => self.link_faults.begin(id, nodes, self.cluster.names(), conditions).await,
+            },
+            Mechanism::Stop(mut task) => {
+                if let Task::Terminate { grace_ms } = &mut task {
+                    // A server that ignores the signal must not delay the run.
+                    *grace_ms = step.for_ms.min(*grace_ms);
+                }
+                self.processes.bring_down(id, nodes, &task).await
+            }
+            Mechanism::StopAndAlterFiles { task, may_crash, .. } => {
+                let injection = self.processes.bring_down(id, nodes, &task).await;
+                if may_crash {
+                    let affected = self.processes.brought_down_by(id);
+                    self.expected_crashes.begin(id, &affected, "its files were damaged", &CrashScope::Damage);
+                }
+                injection
+            }
+            Mechanism::Pause => self.processes.pause(id, nodes).await,
+            Mechanism::Node(fault) => self.node_faults.begin(id, nodes, fault).await,
+            Mechanism::Failpoint(point) => self.arm(id, nodes, point, deadline, stop).await,
+            Mechanism::Membership(change) => self.members.begin(id, nodes, change).await,
+            Mechanism::Command(command) => {
+                self.commands.begin(id, command, &self.recorder, began, stop).await
+            }
+            Mechanism::Drill(drill) => {
+                let mut drill = drill.clone();
+                let injection = drills::perform(&self.cluster, &mut drill).await;
+                *fault = Fault::Drill(drill);
+                injection
+            }
+            Mechanism::Rolling(rolling) => self.restart_in_turn(step, rolling, stop).await,
+            Mechanism::Process(process) => {
+                self.named_processes.begin(step, process, self.members.absent()).await
+            }
+            Mechanism::PauseClient(client) => self.clients.pause(id, client).await,
+            Mechanism::KillClient(client) => self.clients.kill(client).await,
+        }
+    }
+
+    /// Returns the selected nodes that can take the fault now, or the reason to skip it. A partition selects
+    /// links instead of nodes, and the faults that are not standard check their nodes themselves.
+    fn eligible_nodes(&self, fault: &Fault) -> Result<Vec<String>, &'static str> {
+        let mut nodes =
+            match (fault.selector().filter(|_| fault.is_standard()), fault.nodes().unwrap_or_default()) {
+                (None, _) => return Ok(Vec::new()),
+                (Some(NodeSelector::Recovering), []) => return Err("no server was started recently"),
+                (Some(_), []) => return Err(NO_PRIMARY),
+                (Some(_), nodes) => nodes.to_vec(),
+            };
+        // Stopping a server while it joins would block every later membership change.
+        if fault.class() != FaultClass::Membership {
+            let absent = self.members.absent();
+            nodes.retain(|name| !absent.contains(name));
+        }
+        if nodes.is_empty() { Err("its nodes are leaving or joining the cluster") } else { Ok(nodes) }
+    }
+
+    async fn heal(&self, id: u64, fault: &Fault) -> Healing {
+        match fault.mechanism() {
+            Mechanism::Partition(_) | Mechanism::Links(_) if let Some(connections) = &self.connections => {
+                connections.end(id).await
+            }
+            Mechanism::Partition(_) => self.partitions.end(id).await,
+            Mechanism::Links(_) => self.link_faults.end(id).await,
+            // Crashes stay expected after damage: a server may reject its files for as long as it has them.
+            Mechanism::Stop(_) | Mechanism::StopAndAlterFiles { .. } => self.processes.restart(id).await,
+            Mechanism::Pause => self.processes.resume(id).await,
+            Mechanism::Node(_) => self.node_faults.end(id).await,
+            Mechanism::Failpoint(_) => {
+                let healing = self.processes.restart(id).await;
+                self.expected_crashes.end(id);
+                healing
+            }
+            Mechanism::Membership(change) => {
+                self.members.end(id, fault.nodes().unwrap_or_default(), change).await
+            }
+            Mechanism::Command(command) => self.commands.end(id, command).await,
+            Mechanism::Process(process) => self.named_processes.end(id, process).await,
+            Mechanism::PauseClient(_) => self.clients.resume(id).await,
+            Mechanism::Drill(_) | Mechanism::Rolling(_) | Mechanism::KillClient(_) => {
+                Healing::done(json!({"nothing_to_undo": true}))
+            }
+        }
+    }
+
+    fn note(&self, f: &str, value: &impl Serialize, outcome: EventOutcome, evidence: Json) {
+        record(&self.recorder, f, json!(value), Some(outcome.name()), Some(evidence));
+    }
+}
+
+/// Returns the evidence of restoring all links, and adds any failure to `unhealed`.
+fn all_open(found: Result<LinkCheck, LinkError>, how: &str, unhealed: &mut Unhealed) -> Json {
+    match found {
+        Ok(check) => {
+            if !check.holds {
+                unhealed.ours.push(format!("links are still {how} after healing"));
+            }
+            check.evidence
+        }
+        Err(LinkError::Cannot(reason) | LinkError::Failed(reason)) => {
+            unhealed.ours.push(format!("cannot restore the links: {reason}"));
+            json!({"error": reason})
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

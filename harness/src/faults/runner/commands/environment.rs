@@ -1,0 +1,117 @@
+//! The environment variables of a command fault, and the secrets to remove from its output.
+//!
+//! Variables are the only way in which values reach a script, so the shell never parses one as code.
+
+use std::collections::BTreeMap;
+
+use machines::nodes::Cluster;
+
+use crate::faults::kinds::named::NamedFault;
+
+/// An inherited variable counts as a secret if its name ends with one of these.
+const SECRET_NAMES: [&str; 7] = ["PASSWORD", "PASSWD", "PASS", "SECRET", "TOKEN", "AUTH", "KEY"];
+/// Shorter values of such variables are switches, as in `USE_AUTH=1`.
+const MIN_INHERITED_SECRET: usize = 4;
+
+pub(super) struct Environment {
+    pub(super) variables: BTreeMap<String, String>,
+    secrets: Vec<String>,
+}
+
+impl Environment {
+    /// Returns the environment for `node`. A fault without an aim gets that of the first node.
+    pub(super) fn new(cluster: &Cluster, fault: &NamedFault, node: Option<&str>) -> Self {
+        let (target, nodes) = (cluster.target(), cluster.addresses());
+        let context = target.command_context(nodes, cluster.options());
+        let address = |node: &targets::NodeAddress| {
+            let known = context.addresses.iter().find(|(name, _)| *name == node.name);
+            known.map(|(_, address)| address.clone()).or_else(|| target.endpoint(node))
+        };
+        let mut values = vec![
+            ("FAULT", fault.name.clone()),
+            ("RANDOM", fault.choice.to_string()),
+            ("ADDRESSES", nodes.iter().filter_map(address).collect::<Vec<_>>().join(",")),
+        ];
+        if let Some(own) = nodes.iter().find(|own| node.is_none_or(|node| own.name.as_str() == node)) {
+            let address = address(own).unwrap_or_default();
+            let (host, port) = match host_and_port(&address) {
+                _ if address.is_empty() => (own.client.to_string(), String::new()),
+                (host, port) => (host.to_owned(), port.to_owned()),
+            };
+            values.extend([
+                ("NODE", own.name.to_string()),
+                ("HOST", host),
+                ("PORT", port),
+                ("ADDRESS", address),
+            ]);
+        }
+        let mut variables: BTreeMap<String, String> =
+            values.into_iter().map(|(name, value)| (format!("STORMGLASS_{name}"), value)).collect();
+
+        let inherited = std::env::vars_os()
+            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+        let mut secrets: Vec<String> =
+            inherited.filter_map(|(name, value)| secret_in(&name, &value).map(str::to_owned)).collect();
+        let declared = target.options();
+        for (name, value) in cluster.options().options.iter().cloned().chain(context.options.clone()) {
+            if name.ends_with("password")
+                || declared.iter().any(|option| option.name == name && option.secret)
+            {
+                secrets.push(value.clone());
+            }
+            let name = name.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+            variables.insert(format!("STORMGLASS_OPT_{name}"), value);
+        }
+        secrets.retain(|secret| !secret.is_empty());
+        // One secret may contain another.
+        secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+        Environment { variables, secrets }
+    }
+
+    pub(super) fn mask(&self, text: &str) -> String {
+        self.secrets.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
+    }
+}
+
+/// Both parts are empty for a Unix socket.
+fn host_and_port(address: &str) -> (&str, &str) {
+    let parts = address.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
+    parts.map_or(("", ""), |(host, port)| (host.trim_matches(['[', ']']), port))
+}
+
+/// Returns the secret part of an inherited variable, if it appears to have one.
+fn secret_in<'v>(name: &str, value: &'v str) -> Option<&'v str> {
+    let name = name.to_ascii_uppercase();
+    let secret = match name.as_str() {
+        name if SECRET_NAMES.iter().any(|ending| name.ends_with(ending)) => value.trim(),
+        "ETCDCTL_USER" => value.split_once(':')?.1,
+        _ => {
+            let login = value.split_once("://")?.1.rsplit_once('@')?.0;
+            login.split_once(':').map_or(login, |(_, password)| password)
+        }
+    };
+    (secret.len() >= MIN_INHERITED_SECRET).then_some(secret)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn splits_addresses() {
+        assert_eq!(host_and_port("db1:6379"), ("db1", "6379"));
+        assert_eq!(host_and_port("[::1]:6379"), ("::1", "6379"));
+        assert_eq!(host_and_port("unix:/run/redis.sock"), ("", ""));
+    }
+
+    #[test]
+    fn finds_secrets_in_inherited_variables() {
+        assert_eq!(secret_in("REDISCLI_AUTH", "sesame"), Some("sesame"));
+        assert_eq!(secret_in("ETCDCTL_USER", "root:sesame"), Some("sesame"));
+        assert_eq!(secret_in("REDIS_URL", "redis://:s%40same@db1:6379"), Some("s%40same"));
+        assert_eq!(secret_in("REDIS_URL", "redis://db1:6379"), None);
+        assert_eq!(secret_in("REDIS_URL", "redis://sesame@db1"), Some("sesame"));
+        assert_eq!(secret_in("API_TOKEN", "sesame\n"), Some("sesame"));
+        assert_eq!(secret_in("USE_AUTH", "1"), None);
+    }
+}

@@ -1,0 +1,34 @@
+//! Asks the target to perform a drill.
+
+use std::time::Duration;
+
+use machines::nodes::Cluster;
+use targets::drill::{DrillOutcome, DrillRequest, TIME_LIMIT};
+
+use super::outcome::Injection;
+use crate::faults::kinds::named::NamedFault;
+
+/// The pause after a drill that must be tried again. Each attempt queries every server.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// Performs the drill and sets its nodes to those that it affected.
+pub(super) async fn perform(cluster: &Cluster, drill: &mut NamedFault) -> Injection {
+    let request =
+        DrillRequest::new(&drill.name, drill.nodes.clone().unwrap_or_default(), drill.choice.into());
+    let performing = cluster.target().drill(&request, cluster.addresses(), cluster.options());
+    let reason = match tokio::time::timeout(TIME_LIMIT, performing).await {
+        Ok(DrillOutcome::Observed { nodes, evidence }) => {
+            drill.nodes = Some(nodes);
+            return Injection::Installed(evidence);
+        }
+        Ok(DrillOutcome::NotNow(reason)) => {
+            tokio::time::sleep(RETRY_PAUSE).await;
+            return Injection::Skipped(reason);
+        }
+        Ok(DrillOutcome::Refused(reason)) => return Injection::Refused(reason),
+        Ok(DrillOutcome::Unknown(reason)) => reason,
+        Ok(other) => format!("unexpected outcome {other:?}"),
+        Err(_) => format!("the drill did not finish within {} s", TIME_LIMIT.as_secs()),
+    };
+    Injection::Indeterminate(reason, serde_json::json!({}))
+}

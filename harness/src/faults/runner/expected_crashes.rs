@@ -1,0 +1,210 @@
+//! Tracks which server crashes are explained by a fault, such as a full disk or a limit on open files.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use machines::nodes::UnexpectedExit;
+use serde_json::Value as Json;
+use tokio::time::Instant;
+
+use crate::faults::simulated::is_panic;
+
+/// How long a crash is still expected after healing, since a server may notice a fault late.
+const GRACE_PERIOD: Duration = Duration::from_secs(2);
+
+/// The server crashes that the injected faults would explain.
+#[derive(Debug, Default)]
+pub struct ExpectedCrashes {
+    all: Mutex<Vec<ExpectedCrash>>,
+    /// Nodes whose server was restarted and has not answered since.
+    starting: Mutex<BTreeSet<String>>,
+    ignores_all: AtomicBool,
+}
+
+#[derive(Debug)]
+struct ExpectedCrash {
+    step: u64,
+    node: String,
+    reason: String,
+    scope: CrashScope,
+    until: Option<Instant>,
+}
+
+/// The crashes that a fault explains.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum CrashScope {
+    /// Any crash while the fault is active.
+    Everything,
+    /// Only an exit with this status.
+    End(String),
+    /// Any crash of the process with this pid, but not of its successors.
+    Server(i32),
+    /// Any crash for as long as the server has the damaged files.
+    Damage,
+    /// A refusal to start on files with a hole where a failed fsync dropped data. Later crashes are not covered.
+    Hole,
+}
+
+impl CrashScope {
+    fn lasts_with_the_files(&self) -> bool {
+        matches!(self, CrashScope::Damage | CrashScope::Hole)
+    }
+}
+
+impl ExpectedCrashes {
+    /// Sets whether crashes stay out of the history, because the servers are replaced before the load.
+    pub(crate) fn ignore_all(&self, ignores: bool) {
+        self.ignores_all.store(ignores, SeqCst);
+    }
+
+    pub(crate) fn ignores_all(&self) -> bool {
+        self.ignores_all.load(SeqCst)
+    }
+
+    /// Starts to expect crashes of these nodes on behalf of `step`.
+    pub(super) fn begin(&self, step: u64, nodes: &[String], reason: &str, scope: &CrashScope) {
+        let expected_crashes = nodes.iter().map(|node| ExpectedCrash {
+            step,
+            node: node.clone(),
+            reason: reason.to_owned(),
+            scope: scope.clone(),
+            until: None,
+        });
+        self.lock().extend(expected_crashes);
+    }
+
+    /// Notes the servers whose fsync failed, according to the evidence of a healed disk fault.
+    pub(super) fn note_failed_fsyncs(&self, step: u64, healing: &Json) {
+        let nodes = healing["nodes"].as_array().into_iter().flatten();
+        let failed = nodes.filter(|seen| seen["server"]["counts"]["failed_fsyncs"].as_u64() > Some(0));
+        let nodes: Vec<String> = failed.filter_map(|seen| seen["node"].as_str().map(str::to_owned)).collect();
+        self.begin(step, &nodes, "a failed fsync damaged its files (disk:fsync-error)", &CrashScope::Hole);
+    }
+
+    /// Runs `start` and tracks whether the server has responded since.
+    pub(super) async fn during_start<E>(
+        &self,
+        node: &str,
+        start: impl Future<Output = Result<Json, E>>,
+    ) -> Result<Json, E> {
+        self.starting().insert(node.to_owned());
+        let seen = start.await?;
+        if seen["stopped"].is_null() && seen["ended_while_starting"].is_null() {
+            self.starting().remove(node);
+        }
+        Ok(seen)
+    }
+
+    /// Stops expecting the step's crashes after the grace period.
+    pub(super) fn end(&self, step: u64) {
+        let until = Instant::now() + GRACE_PERIOD;
+        for expected in self
+            .lock()
+            .iter_mut()
+            .filter(|expected| expected.step == step && expected.scope != CrashScope::Hole)
+        {
+            expected.until.get_or_insert(until);
+        }
+    }
+
+    /// Stops expecting the step's crashes on one node, without a grace period.
+    pub(super) fn withdraw(&self, step: u64, node: &str) {
+        self.lock().retain(|expected| expected.step != step || expected.node != node);
+    }
+
+    /// Forgets all file damage on a node whose data was wiped.
+    pub(super) fn wiped(&self, node: &str) {
+        self.lock().retain(|expected| !expected.scope.lasts_with_the_files() || expected.node != node);
+    }
+
+    /// Returns the reason why this exit is expected, if it is. Without an `end`, returns why the server
+    /// may fail to start.
+    pub fn reason(&self, node: &str, end: Option<&UnexpectedExit>) -> Option<String> {
+        // A simulated server never sees a disk error or a limit, so no fault can make it panic.
+        if end.is_some_and(is_panic) {
+            return None;
+        }
+        let mut all = self.lock();
+        let now = Instant::now();
+        all.retain(|expected| expected.until.is_none_or(|until| now < until));
+        let applies = |expected: &&ExpectedCrash| match &expected.scope {
+            CrashScope::Everything | CrashScope::Damage => true,
+            CrashScope::Hole => self.starting().contains(node),
+            CrashScope::End(that) => end.is_some_and(|end| end.status == *that),
+            CrashScope::Server(pid) => end.is_some_and(|end| end.pid == *pid),
+        };
+        // The most recent fault is the most likely cause.
+        all.iter()
+            .rev()
+            .filter(|expected| expected.node == node)
+            .find(applies)
+            .map(|expected| expected.reason.clone())
+    }
+
+    /// Returns why the server may stay down permanently, if its files were damaged.
+    pub(crate) fn damage_reason(&self, node: &str) -> Option<String> {
+        let all = self.lock();
+        let damage =
+            all.iter().find(|expected| expected.node == node && expected.scope.lasts_with_the_files());
+        damage.map(|expected| expected.reason.clone())
+    }
+
+    fn starting(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.starting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<ExpectedCrash>> {
+        self.all.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn failed_fsync_explains_failed_start_but_no_later_crash() {
+        let expected_crashes = ExpectedCrashes::default();
+        let seen =
+            |node, failed| serde_json::json!({"node": node, "server": {"counts": {"failed_fsyncs": failed}}});
+        expected_crashes.note_failed_fsyncs(1, &serde_json::json!({"nodes": [seen("n1", 1), seen("n2", 0)]}));
+        assert!(
+            expected_crashes.damage_reason("n1").is_some() && expected_crashes.damage_reason("n2").is_none()
+        );
+        let end = UnexpectedExit { pid: 7, status: "exit code 1".to_owned() };
+        for start in [Err(()), Ok(Json::Null)] {
+            let failed = expected_crashes.during_start("n1", async { start }).await.is_err();
+            assert_eq!(expected_crashes.reason("n1", Some(&end)).is_some(), failed);
+        }
+    }
+
+    #[test]
+    fn crash_is_expected_only_within_its_scope() {
+        let expected_crashes = ExpectedCrashes::default();
+        let nodes = ["n1".to_owned(), "n2".to_owned()];
+        let end = |pid, status: &str| UnexpectedExit { pid, status: status.to_owned() };
+        let (killed, panicked) = (end(7, "killed by SIGKILL"), end(7, "exit code 101"));
+        expected_crashes.begin(1, &nodes, "armed", &CrashScope::End("killed by SIGKILL".to_owned()));
+        assert_eq!(expected_crashes.reason("n1", Some(&killed)).as_deref(), Some("armed"));
+        assert_eq!(expected_crashes.reason("n1", Some(&panicked)), None);
+        assert_eq!(expected_crashes.reason("n1", None), None);
+        expected_crashes.withdraw(1, "n2");
+        assert_eq!(expected_crashes.reason("n2", Some(&killed)), None);
+
+        expected_crashes.begin(4, &nodes[1..], "limited", &CrashScope::Server(7));
+        assert_eq!(expected_crashes.reason("n2", Some(&panicked)).as_deref(), Some("limited"));
+        assert_eq!(expected_crashes.reason("n2", Some(&end(8, "exit code 101"))), None, "it had no limits");
+        assert_eq!(expected_crashes.reason("n2", None), None);
+        expected_crashes.withdraw(4, "n2");
+
+        expected_crashes.begin(2, &nodes[..1], "full", &CrashScope::Everything);
+        assert_eq!(expected_crashes.reason("n1", None).as_deref(), Some("full"));
+        assert_eq!(expected_crashes.damage_reason("n1"), None);
+        expected_crashes.begin(3, &nodes[1..], "damaged", &CrashScope::Damage);
+        assert_eq!(expected_crashes.damage_reason("n2").as_deref(), Some("damaged"));
+        expected_crashes.wiped("n2");
+        assert_eq!((expected_crashes.damage_reason("n2"), expected_crashes.reason("n2", None)), (None, None));
+    }
+}

@@ -1,0 +1,60 @@
+//! What the load and the nemesis report to each other.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use super::pacer::Pacing;
+use crate::faults::schedule::Step;
+
+/// The state shared by the load and the nemesis, which run on different threads.
+#[derive(Debug)]
+pub(crate) struct LoadStatus {
+    pub(super) pacing: Pacing,
+    /// The start of the load, in nanoseconds since the start of the run.
+    pub(super) began: u64,
+    /// The invocation time of the latest successful operation, on the same scale; 0 before the first.
+    served: AtomicU64,
+    pub(super) has_refused: AtomicBool,
+    pub(super) needs_load: AtomicBool,
+}
+
+impl LoadStatus {
+    pub(crate) fn new(pacing: Pacing, began: u64) -> Self {
+        LoadStatus {
+            pacing,
+            began,
+            served: AtomicU64::new(0),
+            has_refused: AtomicBool::new(false),
+            needs_load: AtomicBool::new(false),
+        }
+    }
+
+    /// Notes the success of an operation that was invoked at `started`.
+    pub(crate) fn note_success(&self, started: u64) {
+        self.served.fetch_max(started, Relaxed);
+    }
+
+    /// Notes that the system correctly rejected an operation, such as a request for a held lock.
+    pub(crate) fn note_refusal(&self) {
+        self.has_refused.store(true, Relaxed);
+    }
+
+    /// Returns whether the load must continue past its time limit.
+    pub(crate) fn needs_load(&self) -> bool {
+        self.needs_load.load(Relaxed)
+    }
+
+    pub(super) fn served(&self) -> Option<Duration> {
+        self.served.load(Relaxed).checked_sub(self.began.max(1)).map(Duration::from_nanos)
+    }
+}
+
+/// How a run differed from its schedule.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Delays {
+    pub(crate) steps_planned: usize,
+    /// The steps that began, with their actual times.
+    pub(crate) begun: Vec<Step>,
+    pub(crate) waited_seconds: f64,
+    pub(crate) slowest_recovery_seconds: f64,
+}

@@ -1,0 +1,318 @@
+//! Decides when each step of a schedule begins, and when the load may end.
+//!
+//! A schedule is drawn without knowing how long the system takes to recover. Its steps therefore begin in
+//! their order, and a step that has to wait delays all later ones by the same time. This is a pure state
+//! machine: every time is an argument, counted from the start of the load.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
+use std::time::Duration;
+
+use super::uptime::Uptime;
+use crate::faults::class::FaultClass;
+use crate::faults::schedule::Step;
+use crate::faults::selector::NodeSelector;
+
+/// The load never lasts more than this beyond its time limit.
+pub(crate) const MAX_EXTENSION: Duration = Duration::from_secs(60);
+/// After the time limit, a class is abandoned once this many of its steps had no effect.
+const MAX_RETRIES: usize = 6;
+/// Limits how long the system must serve clients before a fault: normally 1/8 of the fault's duration.
+const MAX_SERVICE_BEFORE_FAULT: Duration = Duration::from_millis(500);
+/// An operation that starts sooner than this after a step may have preceded the injection.
+const INJECTION_TIME: Duration = Duration::from_millis(50);
+
+/// How a schedule adapts to the system under load.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Pacing {
+    pub(crate) time_limit: Duration,
+    /// The load is not extended for a system that has been healed and unavailable for this long.
+    pub(crate) recovery_limit: Duration,
+    /// Operations per second over all clients; 0 for no limit.
+    pub(crate) rate: f64,
+    /// The faults that must take effect at least once, as `class` or `class:kind`.
+    pub(crate) required: BTreeSet<String>,
+    /// Whether every step must run, as with a schedule from a file.
+    pub(crate) requires_every_step: bool,
+    /// Whether the system must be available for half of the load. Faults that the user named are not
+    /// limited in this way.
+    pub(crate) limits_downtime: bool,
+}
+
+/// Why a step that is due does not begin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Wait {
+    FirstSuccess,
+    Healing(FaultClass),
+    Service,
+    Uptime,
+}
+
+impl fmt::Display for Wait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Wait::FirstSuccess => f.write_str("the first successful write"),
+            Wait::Healing(class) => write!(f, "`{class}` to be healed"),
+            Wait::Service => f.write_str("the system to become available"),
+            Wait::Uptime => f.write_str("uptime to exceed downtime"),
+        }
+    }
+}
+
+/// A step that has ended.
+#[derive(Clone, Copy)]
+struct Healed {
+    /// The end time according to the schedule.
+    planned_end_ms: u64,
+    at: Duration,
+    /// When an operation that started after the healing succeeded.
+    served_at: Option<Duration>,
+}
+
+pub(super) struct Pacer {
+    pacing: Pacing,
+    /// `None` without a load: steps then wait for each other only.
+    uptime: Option<Uptime>,
+    pending: VecDeque<Step>,
+    running: Vec<Step>,
+    /// The last healed step of each class.
+    healed: BTreeMap<FaultClass, Healed>,
+    retries: BTreeMap<FaultClass, usize>,
+    /// The sum of all waits: how far the schedule is behind.
+    delay: Duration,
+    waiting: Option<Wait>,
+    last_start: Duration,
+    /// When the faults that have begun are due to be healed; `None` once the system has recovered from them.
+    faults_end: Option<Duration>,
+    slowest_recovery: Duration,
+    /// When the last required fault was healed for the first time.
+    required_healed_at: Option<Duration>,
+}
+
+impl Pacer {
+    pub(super) fn new(mut steps: Vec<Step>, pacing: Option<Pacing>) -> Self {
+        let uptime = pacing.as_ref().map(|pacing| Uptime::at_rate(pacing.rate));
+        let pacing = pacing.unwrap_or(Pacing { time_limit: Duration::MAX, ..Pacing::default() });
+        steps.retain(|step| Duration::from_millis(step.at_ms) < pacing.time_limit);
+        steps.sort_by_key(|step| step.at_ms);
+        Pacer {
+            pacing,
+            uptime,
+            pending: steps.into(),
+            running: Vec::new(),
+            healed: BTreeMap::new(),
+            retries: BTreeMap::new(),
+            delay: Duration::ZERO,
+            waiting: None,
+            last_start: Duration::ZERO,
+            faults_end: None,
+            slowest_recovery: Duration::ZERO,
+            required_healed_at: None,
+        }
+    }
+
+    /// Advances to `now`. `served` is the invocation time of the latest successful operation.
+    pub(super) fn observe(&mut self, now: Duration, served: Option<Duration>) {
+        let Some(uptime) = &mut self.uptime else { return };
+        uptime.observe(now, served, self.faults_end.is_some());
+        for healed in self.healed.values_mut().filter(|healed| uptime.has_served_since(healed.at)) {
+            healed.served_at.get_or_insert(now);
+        }
+        if self.running.is_empty()
+            && self.healed.values().all(|healed| healed.served_at.is_some())
+            && let Some(end) = self.faults_end.take()
+        {
+            self.slowest_recovery = self.slowest_recovery.max(now.saturating_sub(end));
+        }
+    }
+
+    /// Notes a correct rejection. It shows that the system is up, but faults still wait for a success.
+    pub(super) fn observe_refusal(&mut self) {
+        self.uptime.iter_mut().for_each(Uptime::end_outage);
+    }
+
+    /// Returns the step to begin now, if any, and how long it has waited.
+    pub(super) fn start_next(&mut self, now: Duration) -> Option<(Step, Duration)> {
+        while self.pending.front().is_some_and(|step| self.leaves_out(step, now)) {
+            self.pending.pop_front();
+        }
+        let has_waited = self.waiting.take().is_some();
+        let due = self.next_due()?;
+        let skips_delay = now >= self.pacing.time_limit && !self.pacing.requires_every_step;
+        if now < due && !skips_delay {
+            return None;
+        }
+        self.waiting = self.wait_reason(self.pending.front()?, now);
+        if self.waiting.is_some() {
+            return None;
+        }
+        let step = self.pending.pop_front()?;
+        let waited = if has_waited { now.saturating_sub(due) } else { Duration::ZERO };
+        self.delay += waited;
+        self.last_start = now;
+        self.faults_end = self.faults_end.max(Some(now + Duration::from_millis(step.for_ms)));
+        self.running.push(step.clone());
+        Some((step, waited))
+    }
+
+    /// Returns when the next step begins if it does not have to wait.
+    pub(super) fn next_due(&self) -> Option<Duration> {
+        self.pending.front().map(|step| Duration::from_millis(step.at_ms) + self.delay)
+    }
+
+    pub(super) fn ended(&mut self, id: u64, now: Duration, took_effect: bool) {
+        let Some(position) = self.running.iter().position(|step| step.id == id) else { return };
+        let step = self.running.swap_remove(position);
+        let class = step.fault.class();
+        self.healed.insert(class, Healed { planned_end_ms: end_ms(&step), at: now, served_at: None });
+        if took_effect && self.is_required(&step) {
+            self.required_healed_at = Some(now);
+            self.pacing.required.retain(|name| !step.fault.is_named(name));
+        } else if !took_effect && now >= self.pacing.time_limit {
+            *self.retries.entry(class).or_default() += 1;
+        }
+    }
+
+    /// Returns the steps to heal early because the run's downtime budget is used up.
+    pub(super) fn to_heal_early(&self, now: Duration) -> impl Iterator<Item = u64> {
+        let is_over = self.is_downtime_used_up(now) && self.uptime.as_ref().is_some_and(Uptime::is_down);
+        self.running.iter().filter(move |step| is_over && !self.is_required(step)).map(|step| step.id)
+    }
+
+    /// Returns whether the load must continue past its time limit.
+    pub(super) fn needs_load(&self, now: Duration) -> bool {
+        let Some(uptime) = self.uptime.as_ref().filter(|uptime| uptime.has_served_since(Duration::ZERO))
+        else {
+            return false;
+        };
+        let last_healed = self.healed.values().map(|healed| healed.at).max().unwrap_or_default();
+        let unavailable = now.saturating_sub(last_healed.max(uptime.last_success()));
+        if self.running.is_empty() && unavailable >= self.pacing.recovery_limit {
+            return false;
+        }
+        // A step that is scheduled to outlast the load is healed when the load ends.
+        let outlasts = |step: &Step| Duration::from_millis(end_ms(step)) > self.pacing.time_limit;
+        if self.running.iter().any(outlasts) {
+            return false;
+        }
+        self.running.iter().chain(&self.pending).any(|step| self.is_required(step))
+            || self.required_healed_at.is_some_and(|at| !uptime.has_served_since(at))
+            || self.pacing.limits_downtime && !uptime.is_mostly_up()
+    }
+
+    pub(super) fn waiting(&self) -> Option<Wait> {
+        self.waiting
+    }
+
+    /// Returns the total time that steps have waited, including the current wait.
+    pub(super) fn waited(&self, now: Duration) -> Duration {
+        let current = self.waiting.and(self.next_due()).map(|due| now.saturating_sub(due));
+        self.delay + current.unwrap_or_default()
+    }
+
+    /// Returns the longest time from the planned end of all active faults until the system was available
+    /// again.
+    pub(super) fn slowest_recovery(&self) -> Duration {
+        self.slowest_recovery
+    }
+
+    /// Returns the first pending step of each required fault that has not taken effect.
+    pub(super) fn never_begun(&self) -> Vec<&Step> {
+        let first = |name: &String| self.pending.iter().find(|step| step.fault.is_named(name));
+        let by_id: BTreeMap<u64, &Step> =
+            self.pacing.required.iter().filter_map(first).map(|step| (step.id, step)).collect();
+        by_id.into_values().collect()
+    }
+
+    fn is_required(&self, step: &Step) -> bool {
+        (self.pacing.requires_every_step || self.pacing.required.iter().any(|name| step.fault.is_named(name)))
+            && self.retries.get(&step.fault.class()).is_none_or(|retries| *retries < MAX_RETRIES)
+    }
+
+    fn leaves_out(&self, step: &Step, now: Duration) -> bool {
+        // When a profile is behind schedule, no class repeats until every class has begun once.
+        let delays_others = || {
+            let is_behind = self.pacing.limits_downtime && self.delay >= self.pacing.time_limit / 4;
+            is_behind
+                && self
+                    .pending
+                    .iter()
+                    .any(|other| self.is_required(other) && !self.has_begun(other.fault.class()))
+        };
+        let causes_awaited_event = || {
+            let mut others = self.running.iter().chain(&self.pending);
+            step.fault.brings_down()
+                && !awaits_event(step)
+                && others.any(|other| awaits_event(other) && self.is_required(other))
+        };
+        !self.is_required(step)
+            && (now >= self.pacing.time_limit || self.is_downtime_used_up(now) || delays_others())
+            && !causes_awaited_event()
+    }
+
+    fn has_begun(&self, class: FaultClass) -> bool {
+        self.healed.contains_key(&class) || self.running.iter().any(|step| step.fault.class() == class)
+    }
+
+    fn is_downtime_used_up(&self, now: Duration) -> bool {
+        let load = self.pacing.time_limit.max(now);
+        self.pacing.limits_downtime && self.uptime.as_ref().is_some_and(|uptime| uptime.is_used_up(load))
+    }
+
+    fn wait_reason(&self, step: &Step, now: Duration) -> Option<Wait> {
+        let class = step.fault.class();
+        // A membership change needs a quorum, and a cluster that lacks a member tolerates one fault
+        // less.
+        let excludes = |other: &Step| {
+            self.pacing.limits_downtime && [class, other.fault.class()].contains(&FaultClass::Membership)
+        };
+        let precedes = |other: &Step| {
+            let may_overlap = selects_recovering(step) || awaits_event(step) && other.fault.class() != class;
+            end_ms(other) <= step.at_ms && !may_overlap
+        };
+        if let Some(other) = self.running.iter().find(|other| precedes(other) || excludes(other)) {
+            return Some(Wait::Healing(other.fault.class()));
+        }
+        let uptime = self.uptime.as_ref()?;
+        if !uptime.has_served_since(Duration::ZERO) {
+            return Some(Wait::FirstSuccess);
+        }
+        if awaits_event(step) {
+            let is_limited = self.pacing.limits_downtime && !self.is_required(step);
+            return (is_limited && !uptime.is_mostly_up()).then_some(Wait::Uptime);
+        }
+        let service = (Duration::from_millis(step.for_ms) / 8).min(MAX_SERVICE_BEFORE_FAULT);
+        // Faults that the schedule overlaps or puts back to back are meant to leave no time between them.
+        let mut before = self.healed.iter().filter(|(of, healed)| {
+            healed.planned_end_ms < step.at_ms && (**of == class || self.running.is_empty())
+        });
+        if before.any(|(_, healed)| healed.served_at.is_none_or(|at| now < at + service)) {
+            return Some(Wait::Service);
+        }
+        if !self.pacing.limits_downtime {
+            return None;
+        }
+        // The first fault of a class tests nothing on a system that another fault has stopped.
+        if self.is_required(step) && !uptime.has_served_since(self.last_start + INJECTION_TIME) {
+            return Some(Wait::Service);
+        }
+        (!uptime.is_mostly_up()).then_some(Wait::Uptime)
+    }
+}
+
+/// Returns whether the step targets an event, such as an election or a restart, that is over once the
+/// system is available.
+fn awaits_event(step: &Step) -> bool {
+    step.after.is_some() || selects_recovering(step)
+}
+
+fn selects_recovering(step: &Step) -> bool {
+    step.fault.selector() == Some(NodeSelector::Recovering)
+}
+
+fn end_ms(step: &Step) -> u64 {
+    step.at_ms.saturating_add(step.for_ms)
+}
+
+#[cfg(test)]
+mod tests;

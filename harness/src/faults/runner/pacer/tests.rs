@@ -1,0 +1,168 @@
+//! Tests the pacer against simulated systems in virtual time.
+
+use super::*;
+use crate::faults::profile::Profile;
+use crate::faults::{Fault, FaultSpec, Schedule, ScheduleOptions, Trigger};
+
+const TICK_MS: u64 = 20;
+
+/// A system that is unavailable during any fault that stops or pauses a server.
+#[derive(Clone, Copy)]
+struct System {
+    first_success_ms: u64,
+    restart_ms: u64,
+    election_ms: u64,
+}
+
+const INSTANT: System = System { first_success_ms: 0, restart_ms: 0, election_ms: 0 };
+
+struct Run {
+    /// Each step with the times at which it began and was healed.
+    steps: Vec<(Step, u64, u64)>,
+    load_ms: u64,
+    served_ms: u64,
+    pacer: Pacer,
+}
+
+fn simulate(steps: Vec<Step>, seconds: u64, limits_downtime: bool, system: System) -> Run {
+    let time_limit = Duration::from_secs(seconds);
+    let required = steps.iter().map(|step| step.fault.class().to_string()).collect();
+    let recovery_limit = Duration::from_secs(20);
+    let pacing = Pacing { time_limit, recovery_limit, required, limits_downtime, ..Pacing::default() };
+    let mut run = Run { steps: Vec::new(), load_ms: 0, served_ms: 0, pacer: Pacer::new(steps, Some(pacing)) };
+    let stops = |step: &Step| step.fault.brings_down() || step.fault.class() == FaultClass::Pause;
+    let restart = |step: &Step| if step.fault.brings_down() { system.restart_ms } else { 0 };
+    let mut served = None;
+    for ms in (0..(time_limit + MAX_EXTENSION).as_millis() as u64).step_by(TICK_MS as usize) {
+        let now = Duration::from_millis(ms);
+        run.load_ms = ms;
+        for (step, ..) in run.steps.iter().filter(|(_, _, healed)| *healed <= ms) {
+            run.pacer.ended(step.id, now, true);
+        }
+        let is_down =
+            run.steps.iter().any(|(step, _, healed)| stops(step) && ms < healed + system.election_ms);
+        if !is_down && ms >= system.first_success_ms {
+            served = Some(now);
+            run.served_ms += TICK_MS;
+        }
+        run.pacer.observe(now, served);
+        while let Some((step, _)) = run.pacer.start_next(now) {
+            let healed = ms + step.for_ms + restart(&step);
+            run.steps.push((step, ms, healed));
+        }
+        for id in run.pacer.to_heal_early(now) {
+            let (step, _, healed) = run.steps.iter_mut().find(|(step, ..)| step.id == id).unwrap();
+            *healed = (*healed).min(ms + restart(step));
+        }
+        if now >= time_limit && !run.pacer.needs_load(now) {
+            break;
+        }
+    }
+    run
+}
+
+fn drawn(faults: Vec<FaultSpec>, seconds: u64, interval: Duration, seed: u64) -> Vec<Step> {
+    let options = ScheduleOptions {
+        faults,
+        interval,
+        time_limit: Duration::from_secs(seconds),
+        after: None,
+        most_at_once: None,
+        failpoints: vec!["here".to_owned()],
+        clients: 6,
+        has_primaries: true,
+        impossible: Vec::new(),
+    };
+    Schedule::draw(&options, &["n1", "n2", "n3"].map(str::to_owned), seed).steps
+}
+
+fn kills(times: &[(u64, u64)]) -> Vec<Step> {
+    let fault = Fault::Kill { aim: NodeSelector::One, nodes: Some(vec!["n1".to_owned()]) };
+    let step = |(&(at_ms, for_ms), id)| Step::new(id, at_ms, for_ms, fault.clone());
+    times.iter().zip(0..).map(step).collect()
+}
+
+fn starts(run: &Run) -> Vec<u64> {
+    run.steps.iter().map(|(_, began, _)| *began).collect()
+}
+
+#[test]
+fn instant_recovery_keeps_the_schedule() {
+    let run = simulate(kills(&[(1000, 800), (1800, 200), (3000, 800)]), 5, false, INSTANT);
+    assert_eq!((starts(&run), run.load_ms), (vec![1000, 1800, 3000], 5000));
+}
+
+#[test]
+fn fault_waits_for_healing_and_a_success() {
+    let slow = System { first_success_ms: 2000, restart_ms: 7000, election_ms: 1000 };
+    let run = simulate(kills(&[(1000, 800), (3000, 800), (5000, 800)]), 15, false, slow);
+    assert_eq!(starts(&run), [2000, 2000 + 800 + 7000 + 1000 + 100]);
+    assert_eq!((run.pacer.slowest_recovery(), run.load_ms), (Duration::from_secs(8), 15_000));
+}
+
+#[test]
+fn unavailable_system_gets_no_faults_and_no_extra_time() {
+    let run =
+        simulate(kills(&[(1000, 800), (3000, 800)]), 5, false, System { first_success_ms: 6000, ..INSTANT });
+    assert_eq!((starts(&run), run.load_ms), (vec![], 5000));
+    assert_eq!((run.pacer.waiting(), run.pacer.never_begun().len()), (Some(Wait::FirstSuccess), 1));
+}
+
+#[test]
+fn load_ends_at_the_recovery_limit() {
+    let run = simulate(kills(&[(1000, 800)]), 5, true, System { election_ms: 999_000, ..INSTANT });
+    assert_eq!(run.load_ms, 1800 + 20_000);
+}
+
+#[test]
+fn steps_beyond_the_time_limit_do_not_extend_the_load() {
+    for (times, began) in [((1000, 600_000), vec![1000]), ((9000, 100), vec![])] {
+        let run = simulate(kills(&[times]), 5, false, INSTANT);
+        assert_eq!((starts(&run), run.load_ms), (began, 5000));
+    }
+}
+
+#[test]
+fn profiles_inject_every_class_and_keep_half_uptime() {
+    let system = System { first_success_ms: 100, restart_ms: 400, election_ms: 800 };
+    for profile in [Profile::Gentle, Profile::Default, Profile::Brutal, Profile::Clock, Profile::Disk] {
+        for (seed, (seconds, interval_ms)) in (0..8).zip([(5, 1250), (30, 5000)].into_iter().cycle()) {
+            let interval = Duration::from_millis(interval_ms).div_f64(profile.frequency_factor());
+            let run = simulate(drawn(profile.specs(), seconds, interval, seed), seconds, true, system);
+            let case = format!("{profile:?}, seed {seed}: {} of {} ms", run.served_ms, run.load_ms);
+            assert!(2 * run.served_ms >= run.load_ms, "{case}");
+            assert_eq!(run.pacer.pacing.required, BTreeSet::new(), "{case}");
+            for (change, from, to) in
+                run.steps.iter().filter(|(s, ..)| s.fault.class() == FaultClass::Membership)
+            {
+                let mut others = run.steps.iter().filter(|(step, ..)| step.id != change.id);
+                assert!(others.all(|(_, began, healed)| healed <= from || to <= began), "{case}");
+            }
+        }
+    }
+}
+
+fn pause(at_ms: u64, aim: NodeSelector, after: Option<Trigger>) -> Step {
+    Step { id: 9, at_ms, for_ms: 500, after, delay_ms: 0, fault: Fault::Pause { aim, nodes: None } }
+}
+
+#[test]
+fn triggered_fault_does_not_wait_for_recovery() {
+    let slow = System { first_success_ms: 0, restart_ms: 3000, election_ms: 1000 };
+    for step in [
+        pause(2000, NodeSelector::Recovering, None),
+        pause(2000, NodeSelector::One, Some(Trigger::NewPrimary)),
+    ] {
+        for limits_downtime in [false, true] {
+            let steps = [kills(&[(1000, 800)]), vec![step.clone()]].concat();
+            assert_eq!(starts(&simulate(steps, 15, limits_downtime, slow)), [1000, 2000]);
+        }
+    }
+}
+
+#[test]
+fn keeps_kill_that_a_required_fault_depends_on() {
+    let steps =
+        [kills(&[(1000, 800), (3000, 800)]), vec![pause(3500, NodeSelector::Recovering, None)]].concat();
+    assert_eq!(simulate(steps, 5, false, System { restart_ms: 7000, ..INSTANT }).steps.len(), 3);
+}

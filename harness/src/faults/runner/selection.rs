@@ -1,0 +1,145 @@
+//! Resolves the parts of a fault that depend on the state of the cluster at injection.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use machines::nodes::Cluster;
+use network::Partition;
+use rand::SeedableRng;
+use rand::seq::SliceRandom;
+use rand_chacha::ChaCha8Rng;
+
+use crate::faults::fault::Fault;
+use crate::faults::kinds::network::has_only_clients;
+use crate::faults::selector::NodeSelector;
+use crate::faults::shape::PartitionKind;
+
+/// How often the cluster is polled for a new primary.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// A server counts as recovering for this long after its start.
+const RECOVERY_WINDOW: Duration = Duration::from_secs(2);
+
+/// A node's claim to be primary. The latest term sorts first, because an isolated primary may still
+/// claim an older one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Claim {
+    term: std::cmp::Reverse<Option<u64>>,
+    name: String,
+}
+
+/// Returns the current claims, latest term first.
+pub(super) async fn claims(cluster: &Cluster) -> BTreeSet<Claim> {
+    let statuses = cluster.statuses().await.into_iter();
+    let claims = statuses.filter_map(|(name, status)| {
+        let status = status.ok().filter(|status| status.primary)?;
+        Some(Claim { term: std::cmp::Reverse(status.term), name })
+    });
+    claims.collect()
+}
+
+/// Waits for a claim that is not in `before` and returns the node's name.
+pub(super) async fn new_primary(cluster: &Cluster, before: &BTreeSet<Claim>) -> String {
+    loop {
+        if let Some(claim) = claims(cluster).await.difference(before).next() {
+            return claim.name.clone();
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Fills in the nodes or links of a fault. They are empty if no node matches.
+pub(super) async fn resolve(cluster: &Cluster, id: u64, fault: Fault) -> Fault {
+    match fault {
+        Fault::Partition { kind, grudge: None } => {
+            let partition = partition_around(&primaries(cluster).await, cluster.names(), &kind, id, &[]);
+            Fault::Partition { kind, grudge: Some(partition) }
+        }
+        fault => match (fault.selector(), fault.nodes()) {
+            (Some(selector), None) => fault.on(select(cluster, selector).await),
+            (Some(selector), Some(clients))
+                if selector.is_resolved_at_injection() && has_only_clients(clients) =>
+            {
+                let mut ends = select(cluster, selector).await;
+                if !ends.is_empty() {
+                    ends.extend_from_slice(clients);
+                }
+                fault.on(ends)
+            }
+            _ => fault,
+        },
+    }
+}
+
+/// Returns the nodes for a selector that is resolved at injection.
+pub(super) async fn select(cluster: &Cluster, selector: NodeSelector) -> Vec<String> {
+    match selector {
+        NodeSelector::Recovering => cluster.just_started(RECOVERY_WINDOW),
+        _ => selected(selector, primaries(cluster).await, cluster.names()),
+    }
+}
+
+async fn primaries(cluster: &Cluster) -> Vec<String> {
+    claims(cluster).await.into_iter().map(|claim| claim.name).collect()
+}
+
+fn selected(selector: NodeSelector, primaries: Vec<String>, names: &[String]) -> Vec<String> {
+    match selector {
+        // Without a known primary, any unresponsive node could be the primary.
+        NodeSelector::Followers if primaries.is_empty() => Vec::new(),
+        NodeSelector::Followers => names.iter().filter(|name| !primaries.contains(name)).cloned().collect(),
+        _ => primaries,
+    }
+}
+
+/// Builds a partition around the primaries. `turn` seeds the choice of the other nodes in the minority,
+/// and nodes in `spared` are chosen last.
+pub(super) fn partition_around(
+    primaries: &[String],
+    names: &[String],
+    kind: &str,
+    turn: u64,
+    spared: &[String],
+) -> Partition {
+    match PartitionKind::named(kind) {
+        Some(PartitionKind::PrimaryMinority | PartitionKind::Rolling) => {
+            let mut order = names.to_vec();
+            // `turn` derives from the step id, so a replay chooses the same nodes.
+            order.shuffle(&mut ChaCha8Rng::seed_from_u64(turn));
+            order.sort_by_key(|name| spared.contains(name));
+            // Only the latest primary counts. Primaries of older terms are treated as ordinary nodes.
+            Partition::minority_around(primaries.get(..1).unwrap_or_default(), &order)
+        }
+        _ => Partition::isolate(primaries, names),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(names: &[&str]) -> Vec<String> {
+        names.iter().map(|name| (*name).to_owned()).collect()
+    }
+
+    #[test]
+    fn selects_no_followers_without_a_primary() {
+        let all = names(&["n1", "n2", "n3"]);
+        assert!(selected(NodeSelector::Followers, Vec::new(), &all).is_empty());
+        assert_eq!(selected(NodeSelector::Followers, names(&["n2"]), &all), ["n1", "n3"]);
+        assert_eq!(selected(NodeSelector::Primaries, names(&["n2"]), &all), ["n2"]);
+    }
+
+    #[test]
+    fn minority_has_latest_primary_and_avoids_spared_nodes() {
+        let all = names(&["n1", "n2", "n3", "n4", "n5"]);
+        for turn in 0..20 {
+            let partition =
+                partition_around(&names(&["n3", "n1"]), &all, "rolling", turn, &names(&["n1", "n2"]));
+            let side = partition.smaller_side();
+            assert_eq!(side.len(), 2);
+            assert!(side.contains(&"n3".to_owned()), "{side:?}");
+            assert!(!side.contains(&"n1".to_owned()) && !side.contains(&"n2".to_owned()), "{side:?}");
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! Runs one step: waits for its trigger, then injects, holds and heals its fault.
+
+use std::sync::PoisonError;
+use std::time::Duration;
+
+use results::nemesis::events::{Action, EventOutcome, FaultEvent};
+use results::nemesis::{CONFIRMED_AFTER, NO_EFFECT};
+use serde_json::{Value as Json, json};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::events::{describe, narrow_to_affected};
+use super::outcome::Injection;
+use super::{FaultRunner, selection, triggers};
+use crate::faults::fault::Fault;
+use crate::faults::mechanism::Mechanism;
+use crate::faults::schedule::Step;
+use crate::faults::simulated;
+
+/// The pause before a skipped injection is retried.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+impl FaultRunner {
+    /// Injects a fault, holds it for its duration and heals it. Returns whether it took effect.
+    pub(super) async fn run_step(
+        &self,
+        step: Step,
+        waited: Duration,
+        mut stop: watch::Receiver<bool>,
+    ) -> bool {
+        // Waiting for a trigger does not move the end, so a step never overlaps the next one of its
+        // class.
+        let mut end = Instant::now() + Duration::from_millis(step.for_ms);
+        let mut seen_at = None;
+        if let Some(trigger) = &step.after {
+            let triggered = async {
+                triggers::wait_for(&self.cluster, trigger).await;
+                seen_at = Some(Instant::now());
+                if step.delay_ms > 0 {
+                    tokio::time::sleep(Duration::from_millis(step.delay_ms)).await;
+                }
+            };
+            let seen = tokio::select! {
+                biased;
+                seen = tokio::time::timeout_at(end, triggered) => seen.is_ok(),
+                _ = stop.wait_for(|stop| *stop) => false,
+            };
+            if !seen {
+                let reason = format!("the trigger `{trigger}` did not occur during this step");
+                self.report_install(&step, &step.fault, Injection::Skipped(reason), None);
+                return false;
+            }
+        }
+        // A drill or a command acts long before its effect is confirmed.
+        self.show_change(
+            &step,
+            Some(if matches!(step.fault, Fault::Rolling(_)) { "in progress" } else { "starting" }),
+        );
+        let half = end - Duration::from_millis(step.for_ms / 2);
+        let (fault, mut injection, began) = self.inject_with_retries(half, &step, &stop).await;
+        if let (Some(seen_at), Injection::Installed(Json::Object(evidence))) = (seen_at, &mut injection) {
+            let took_ms = seen_at.elapsed().as_secs_f64() * 1000.0;
+            evidence.insert("in_force_ms_after_trigger".to_owned(), json!(took_ms));
+        }
+        if let (false, Injection::Installed(Json::Object(evidence))) = (waited.is_zero(), &mut injection) {
+            evidence.insert("waited_for_system_ms".to_owned(), json!(waited.as_millis() as u64));
+        }
+        if let (Some(began), Injection::Installed(Json::Object(evidence))) = (began, &mut injection) {
+            // These three disturb the system from their start. The others are certain only once confirmed.
+            let acts_at_once = matches!(fault, Fault::Command(_) | Fault::Drill(_) | Fault::Rolling(_));
+            let name = if acts_at_once { "seen_after_ms" } else { CONFIRMED_AFTER };
+            evidence.insert(name.to_owned(), json!(self.recorder.now().saturating_sub(began) / 1_000_000));
+        }
+        if step.after.is_none() {
+            // A slow injection must not use up the time in which clients are exposed to the fault.
+            end = end.max(Instant::now() + Duration::from_millis(step.for_ms / 2));
+        }
+        let is_installed = matches!(injection, Injection::Installed(_));
+        let mut again = 0;
+        let is_skipped = injection.is_skipped();
+        if !is_skipped {
+            let label = format!("{} {}", fault.class(), fault.kind());
+            self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).insert(step.id, label);
+        }
+        self.show_change(&step, None);
+        self.report_install(&step, &fault, injection, began);
+        if is_skipped {
+            return false;
+        }
+        tokio::select! {
+            biased;
+            () = self.hold(end, &step, &fault, &mut again) => {}
+            _ = stop.wait_for(|stop| *stop) => {}
+        }
+        self.show_change(&step, Some("healing"));
+        let healing_began = self.recorder.now();
+        let mut healing = self.heal(step.id, &fault).await;
+        if again > 0 {
+            healing.evidence["killed_again"] = json!(again);
+        }
+        self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).remove(&step.id);
+        self.show_change(&step, None);
+        let took_effect = is_installed && healing.evidence[NO_EFFECT].is_null();
+        let (outcome, evidence) = healing.into_record();
+        let event = FaultEvent { began: Some(healing_began), ..describe(step.id, Action::Heal, &fault) };
+        self.note(fault.class().name(), &event, outcome, evidence);
+        took_effect
+    }
+
+    fn show_change(&self, Step { id, fault, .. }: &Step, change: Option<&str>) {
+        let mut changing = self.changing_faults.lock().unwrap_or_else(PoisonError::into_inner);
+        match change {
+            Some(change) => changing.insert(*id, format!("{} {} ({change})", fault.class(), fault.kind())),
+            None => changing.remove(id),
+        };
+    }
+
+    /// Injects the fault, retrying until `deadline` while it is skipped. The cause is often temporary,
+    /// such as an election or servers that another fault keeps down. Also returns the time at which the
+    /// injection began.
+    async fn inject_with_retries(
+        &self,
+        deadline: Instant,
+        step: &Step,
+        stop: &watch::Receiver<bool>,
+    ) -> (Fault, Injection, Option<u64>) {
+        loop {
+            let (mut fault, mut began) = (step.fault.clone(), None);
+            let injection = self.resolve_and_inject(step, &mut fault, &mut began, deadline, stop).await;
+            if !matches!(injection, Injection::Skipped(_)) || *stop.borrow() || Instant::now() >= deadline {
+                return (fault, injection, began);
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Resolves the nodes of `fault` and injects it.
+    async fn resolve_and_inject(
+        &self,
+        step: &Step,
+        fault: &mut Fault,
+        began: &mut Option<u64>,
+        deadline: Instant,
+        stop: &watch::Receiver<bool>,
+    ) -> Injection {
+        if let Some(reason) = simulated::refusal(fault).filter(|_| serving::simulator::is_active()) {
+            return Injection::Refused(reason.to_owned());
+        }
+        if let Fault::Command(named) | Fault::Drill(named) = fault {
+            // A second fault could take down what is left of the user's cluster.
+            if self.commands.has_unhealed() {
+                return Injection::Refused("an earlier command fault was not healed".to_owned());
+            }
+            if let (Some(aim), None) = (named.aim, &named.nodes)
+                && named.nodes.insert(selection::select(&self.cluster, aim).await).is_empty()
+            {
+                return Injection::Skipped(format!("no node matches `{aim}`"));
+            }
+        }
+        if fault.is_standard() {
+            *fault = selection::resolve(&self.cluster, step.id, fault.clone()).await;
+        }
+        let mut now = self.recorder.now();
+        if let Fault::Process(process) = fault
+            && process.nodes.is_none()
+        {
+            process.nodes = Some(selection::select(&self.cluster, process.aim).await);
+        }
+        let injection = self.inject(step, fault, &mut now, deadline, stop).await;
+        // An armed failpoint does nothing until the server reaches it, and a fault for a client may wait for an
+        // operation to interrupt.
+        let acts_later = matches!(
+            fault.mechanism(),
+            Mechanism::Failpoint(_) | Mechanism::PauseClient(_) | Mechanism::KillClient(_)
+        );
+        *began = (!acts_later).then_some(now);
+        injection
+    }
+
+    async fn hold(&self, end: Instant, step: &Step, fault: &Fault, again: &mut u64) {
+        match fault {
+            // The duration is compared with leases and timeouts, so a slow injection must not shorten it.
+            Fault::Command(_) | Fault::PauseClient(_) | Fault::Process(_) => {
+                tokio::time::sleep(Duration::from_millis(step.for_ms)).await
+            }
+            Fault::Drill(_) | Fault::KillClient(_) => tokio::time::sleep_until(end).await,
+            Fault::Rolling(_) => {}
+            _ => self.hold_until(end, step, fault, again).await,
+        }
+    }
+
+    pub(super) fn report_install(
+        &self,
+        step: &Step,
+        fault: &Fault,
+        injection: Injection,
+        began: Option<u64>,
+    ) {
+        let (outcome, evidence) = injection.into_record();
+        let mut event = FaultEvent { began, ..describe(step.id, Action::Install, fault) };
+        if outcome == EventOutcome::Installed && (fault.is_standard() || matches!(fault, Fault::Process(_))) {
+            narrow_to_affected(&mut event, &evidence);
+        }
+        self.note(fault.class().name(), &event, outcome, evidence);
+    }
+}

@@ -1,0 +1,184 @@
+//! Fault schedules: when each fault starts and how long it lasts.
+//!
+//! A schedule is a pure function of its options and the seed (`draw`). It is stored with the run, and
+//! `--schedule` replays it (`read`).
+
+mod draw;
+mod numbers;
+pub(crate) mod read;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::class::FaultClass;
+use super::fault::Fault;
+use super::kinds::membership::Change;
+use super::spec::FaultSpec;
+
+/// The version of `schedule.json` that this program writes.
+pub const FORMAT: u32 = 1;
+/// The maximum number of steps. A longer schedule is almost certainly a mistake.
+const MAX_STEPS: usize = 100_000;
+/// Large enough for a stored schedule with [`MAX_STEPS`] steps.
+pub(crate) const MAX_FILE_MIB: u64 = 64;
+
+/// The faults of a run and their timing: the contents of `schedule.json`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a schedule")]
+pub(crate) struct Schedule {
+    /// The version of the file format; see [`FORMAT`].
+    pub(crate) format: u32,
+    /// The steps, ordered by start time.
+    pub(crate) steps: Vec<Step>,
+}
+
+/// One fault, from injection to healing.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a step")]
+pub(crate) struct Step {
+    /// Identifies the fault in the history.
+    pub(crate) id: u64,
+    /// The start time, relative to the start of the load.
+    pub(crate) at_ms: u64,
+    /// The duration of the fault.
+    pub(crate) for_ms: u64,
+    /// An event to wait for, starting at `at_ms`. The step is skipped if the event does not occur within
+    /// `for_ms`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) after: Option<Trigger>,
+    /// The time from the trigger to the injection.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) delay_ms: u64,
+    /// The fault to inject.
+    pub(crate) fault: Fault,
+}
+
+fn is_zero(ms: &u64) -> bool {
+    *ms == 0
+}
+
+impl Step {
+    /// Creates a step that waits for no trigger.
+    pub(crate) fn new(id: u64, at_ms: u64, for_ms: u64, fault: Fault) -> Self {
+        Step { id, at_ms, for_ms, after: None, delay_ms: 0, fault }
+    }
+
+    /// Returns the seed for the choices made while the step runs, which a replay repeats.
+    pub(crate) fn seed(&self) -> u64 {
+        // The step's times depend on the run's seed. Its id alone would be the same in all runs.
+        self.id ^ (self.at_ms << 20) ^ (self.for_ms << 42)
+    }
+}
+
+/// A cluster event that a step waits for before it injects its fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Trigger {
+    /// A node becomes primary, or reports a new term as primary, after the step begins to wait.
+    NewPrimary,
+    /// A server that was down is started.
+    Recovery,
+    /// A server writes this text to its log.
+    Logged(String),
+}
+
+/// Parses `election`, `recovery` or `log:TEXT`.
+impl std::str::FromStr for Trigger {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.split_once(':') {
+            None if text == "election" => Ok(Trigger::NewPrimary),
+            None if text == "recovery" => Ok(Trigger::Recovery),
+            Some(("log", wanted)) if !wanted.is_empty() => Ok(Trigger::Logged(wanted.to_owned())),
+            _ => Err(format!(
+                "unknown trigger `{text}`; use `election`, `recovery`, or `log:TEXT` to wait for TEXT \
+                 in a server log"
+            )),
+        }
+    }
+}
+
+impl std::fmt::Display for Trigger {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Trigger::NewPrimary => f.write_str("election"),
+            Trigger::Recovery => f.write_str("recovery"),
+            Trigger::Logged(text) => write!(f, "log:{text}"),
+        }
+    }
+}
+
+/// The inputs to [`Schedule::draw`].
+#[derive(Clone, Debug)]
+pub(crate) struct ScheduleOptions {
+    /// The faults to draw from.
+    pub(crate) faults: Vec<FaultSpec>,
+    /// The time scale. On average, faults of one class start about 1.3 intervals apart.
+    pub(crate) interval: Duration,
+    /// The duration of the load. Every fault ends within it.
+    pub(crate) time_limit: Duration,
+    /// An event that faults wait for after their start time.
+    pub(crate) after: Option<Trigger>,
+    /// The maximum number of concurrent faults.
+    pub(crate) most_at_once: Option<usize>,
+    /// The names of the target's failpoints.
+    pub(crate) failpoints: Vec<String>,
+    /// The number of clients, from which `partition:one-client` chooses.
+    pub(crate) clients: u32,
+    /// Whether the system reports its primaries. If not, faults that depend on primaries are drawn only
+    /// when requested by name.
+    pub(crate) has_primaries: bool,
+    /// Unsupported varieties, which are drawn only when requested by name.
+    pub(crate) impossible: Vec<(FaultClass, &'static str)>,
+}
+
+impl Schedule {
+    pub(crate) fn new(steps: Vec<Step>) -> Self {
+        Schedule { format: FORMAT, steps }
+    }
+
+    /// Puts the steps in the order of a drawn schedule. Those from a file can be in any order.
+    pub(crate) fn sort(&mut self) {
+        self.steps.sort_by_key(|step| (step.at_ms, !step.fault.is_standard()));
+    }
+
+    /// Returns the fault of each step.
+    pub(crate) fn faults(&self) -> impl Iterator<Item = &Fault> {
+        self.steps.iter().map(|step| &step.fault)
+    }
+
+    /// Returns the distinct classes of the standard faults, sorted.
+    pub(crate) fn standard_classes(&self) -> Vec<FaultClass> {
+        let occurs =
+            |class: &FaultClass| self.faults().any(|fault| fault.is_standard() && fault.class() == *class);
+        FaultClass::standard().filter(occurs).collect()
+    }
+
+    /// Returns the clients that are partitioned individually, or `None` if no partition involves
+    /// clients.
+    pub(crate) fn lone_clients(&self) -> Option<BTreeSet<u32>> {
+        let cut_off = self.steps.iter().filter_map(|step| match &step.fault {
+            Fault::Partition { grudge: Some(partition), .. } => partition.lone_clients(),
+            _ => None,
+        });
+        cut_off.reduce(|all, more| &all | &more)
+    }
+
+    /// Returns the node that starts outside the cluster, if the schedule adds one.
+    pub(crate) fn left_out(&self) -> Option<&str> {
+        self.steps.iter().find_map(|step| match &step.fault {
+            Fault::Membership { change: Change::Add, nodes, .. } => {
+                nodes.as_ref()?.first().map(String::as_str)
+            }
+            _ => None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod pinned;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,222 @@
+//! Draws a schedule from a seed.
+//!
+//! The faults are spread over tracks. Faults of one track do not overlap, and each track has its own random
+//! stream.
+
+use std::collections::BTreeSet;
+
+use rand::seq::{IndexedRandom, SliceRandom};
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::{MAX_STEPS, Schedule, ScheduleOptions, Step, Trigger};
+use crate::faults::class::FaultClass;
+use crate::faults::fault::Fault;
+use crate::faults::kinds::variety::current_name;
+use crate::faults::selector::NodeSelector;
+use crate::faults::spec::{FaultSpec, NamedSpec, Pattern};
+
+/// The number of attempts to draw a fault that the system supports.
+const REDRAWS: usize = 100;
+
+/// The random stream for patterns. The classes use the streams from 1 up.
+const PATTERN_STREAM: u64 = 50;
+/// The random stream for replacing selected nodes that are down.
+const RESELECTION_STREAM: u64 = 51;
+/// The time from a pattern's partition to its kill.
+const PATTERN_KILLS_AFTER_MS: u64 = 30;
+/// The time for which a pattern keeps the killed servers down.
+const PATTERN_DOWN_MS: u64 = 100;
+
+impl Schedule {
+    /// Draws a schedule. Different classes can overlap, but a class never overlaps itself.
+    pub(crate) fn draw(options: &ScheduleOptions, nodes: &[String], seed: u64) -> Self {
+        let mut steps = draw_standard_tracks(options, nodes, seed);
+        let named = options.faults.iter().filter_map(|spec| match spec {
+            FaultSpec::Named(spec) => Some(spec),
+            _ => None,
+        });
+        for track in named.clone().map(named_track).collect::<BTreeSet<u64>>() {
+            let mut rng = ChaCha8Rng::seed_from_u64(seed);
+            rng.set_stream(track);
+            let specs = named.clone().filter(|spec| named_track(spec) == track).collect();
+            draw_named_track(options, specs, nodes, &mut rng, &mut steps);
+        }
+        // Faults that stop servers cause the recovery, so they cannot wait for one. A healthy cluster
+        // holds no elections either, so they must not wait if other faults do.
+        let outages_wait = match options.after {
+            Some(Trigger::Recovery) => false,
+            Some(Trigger::NewPrimary) => steps.iter().all(|step| step.fault.brings_down()),
+            Some(Trigger::Logged(_)) | None => true,
+        };
+        for step in steps.iter_mut().filter(|step| outages_wait || !step.fault.brings_down()) {
+            step.after.clone_from(&options.after);
+        }
+        steps.sort_by_key(|step| step.at_ms);
+        if let Some(max) = options.most_at_once {
+            steps = limit_concurrency(steps, max);
+        }
+        // A cluster is upgraded once. The first step that is left does it.
+        let mut is_upgraded = false;
+        steps.retain(|step| !(step.fault.is_upgrade() && std::mem::replace(&mut is_upgraded, true)));
+        for (id, step) in steps.iter_mut().enumerate() {
+            step.id = id as u64;
+        }
+        Schedule::new(steps)
+    }
+}
+
+/// Returns the steps of the standard faults in order, without ids and triggers.
+fn draw_standard_tracks(options: &ScheduleOptions, nodes: &[String], seed: u64) -> Vec<Step> {
+    let mut steps = Vec::new();
+    let limit = options.time_limit.as_millis() as u64;
+    let interval = (options.interval.as_millis() as u64).max(10);
+    let failpoints: Vec<&str> = options.failpoints.iter().map(String::as_str).collect();
+    for (track, specs) in tracks(&options.faults) {
+        // Each track has its own stream, so that adding kills does not change the partitions.
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        rng.set_stream(track);
+        let mut at = rng.random_range(interval / 5..=interval);
+        let mut deck: Vec<&FaultSpec> = Vec::new();
+        let mut points: Vec<&str> = Vec::new();
+        loop {
+            // Use every requested spec once before repeating any.
+            if deck.is_empty() {
+                deck = specs.clone();
+                deck.shuffle(&mut rng);
+            }
+            let Some(spec) = deck.pop() else { break };
+            let hold = rng.random_range(interval * 2 / 5..=interval * 6 / 5).max(1);
+            // Shorten the last fault of a run instead of dropping it.
+            let hold = hold.min(limit.saturating_sub(at));
+            if hold < interval / 5 || steps.len() >= MAX_STEPS {
+                break;
+            }
+            // Servers reach some failpoints rarely, so use each once before repeating any.
+            if points.is_empty() {
+                points.clone_from(&failpoints);
+            }
+            let mut draw = || spec.draw(nodes, options.clients, &points, &mut rng);
+            let fault = (0..REDRAWS).map(|_| draw()).find(|fault| {
+                let is_unsupported = options.impossible.iter().any(|&(class, kind)| {
+                    class == fault.class() && current_name(kind) == current_name(&fault.kind())
+                });
+                !is_unsupported && (options.has_primaries || !fault.depends_on_primaries())
+            });
+            let fault = fault.unwrap_or_else(draw);
+            points.retain(|point| *point != fault.kind());
+            let kill =
+                if let FaultSpec::Pattern(pattern) = spec { pattern_kill(*pattern, &fault) } else { None };
+            steps.push(Step::new(0, at, hold, fault));
+            steps.extend(kill.map(|kill| Step::new(0, at + PATTERN_KILLS_AFTER_MS, PATTERN_DOWN_MS, kill)));
+            at += hold + rng.random_range(interval / 5..=interval * 4 / 5);
+        }
+    }
+    steps.sort_by_key(|step| step.at_ms);
+    avoid_down_nodes(&mut steps, nodes, seed);
+    steps
+}
+
+/// Groups the standard specs into tracks, each with its random stream: one per class and one for all patterns.
+fn tracks(faults: &[FaultSpec]) -> Vec<(u64, Vec<&FaultSpec>)> {
+    let is_pattern = |spec: &&FaultSpec| matches!(spec, FaultSpec::Pattern(_));
+    let mut tracks: Vec<(u64, Vec<&FaultSpec>)> = FaultClass::standard()
+        .map(|class| {
+            let specs = faults.iter().filter(|spec| !is_pattern(spec) && spec.classes() == [class]);
+            (1 + class as u64, specs.collect())
+        })
+        .collect();
+    tracks.push((PATTERN_STREAM, faults.iter().filter(is_pattern).collect()));
+    tracks
+}
+
+/// Returns the kill that follows the partition `cut` in a pattern.
+fn pattern_kill(pattern: Pattern, cut: &Fault) -> Option<Fault> {
+    match (pattern, cut) {
+        (Pattern::Coup, _) => Some(Fault::Kill { aim: NodeSelector::Followers, nodes: None }),
+        (Pattern::HalfOpen, Fault::Partition { grudge: Some(partition), .. }) => {
+            Some(Fault::Kill { aim: NodeSelector::One, nodes: Some(partition.smaller_side()) })
+        }
+        (Pattern::HalfOpen, _) => None,
+    }
+}
+
+/// Moves a fault to other nodes if earlier faults keep all of its servers down, because it would have no
+/// effect.
+fn avoid_down_nodes(steps: &mut [Step], nodes: &[String], seed: u64) {
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
+    rng.set_stream(RESELECTION_STREAM);
+    let mut running: Vec<usize> = Vec::new();
+    for at in 0..steps.len() {
+        let (before, now) = steps.split_at_mut(at);
+        let Some(step) = now.first_mut() else { return };
+        running.extend(at.checked_sub(1));
+        running.retain(|other| before[*other].at_ms + before[*other].for_ms > step.at_ms);
+        let Some(selected) = step.fault.nodes().filter(|_| step.fault.needs_servers()) else { continue };
+        let still = running.iter().map(|other| &before[*other]);
+        let down: Vec<&String> = still
+            .filter(|other| other.fault.brings_down())
+            .flat_map(|other| other.fault.nodes().unwrap_or_default())
+            .collect();
+        if selected.iter().any(|node| !down.contains(&node)) {
+            continue;
+        }
+        let up: Vec<&String> = nodes.iter().filter(|node| !down.contains(node)).collect();
+        let mut others: Vec<String> =
+            up.choose_multiple(&mut rng, selected.len()).map(|&node| node.clone()).collect();
+        if !others.is_empty() {
+            others.sort();
+            step.fault = step.fault.clone().on(others);
+        }
+    }
+}
+
+/// Returns the random stream of the track for a fault that is requested by name.
+fn named_track(spec: &NamedSpec) -> u64 {
+    match &spec.fault {
+        Fault::PauseClient(_) => 61,
+        Fault::KillClient(_) => 62,
+        Fault::Process(fault) => 63 + fault.class as u64,
+        // Commands, drills and rolling restarts share a track, because one could be credited with the effect of
+        // another.
+        _ => 60,
+    }
+}
+
+fn draw_named_track(
+    options: &ScheduleOptions,
+    specs: Vec<&NamedSpec>,
+    nodes: &[String],
+    rng: &mut ChaCha8Rng,
+    steps: &mut Vec<Step>,
+) {
+    let limit = options.time_limit.as_millis() as u64;
+    let interval = (options.interval.as_millis() as u64).max(10);
+    let mut at_ms = rng.random_range(interval / 5..=interval);
+    let mut deck = Vec::new();
+    while steps.len() < MAX_STEPS {
+        if deck.is_empty() {
+            deck.clone_from(&specs);
+            deck.shuffle(rng);
+        }
+        let Some(spec) = deck.pop() else { break };
+        let for_ms = spec.for_ms.unwrap_or_else(|| rng.random_range(interval * 2 / 5..=interval * 6 / 5));
+        if at_ms + for_ms > limit {
+            break;
+        }
+        steps.push(Step::new(0, at_ms, for_ms, spec.draw(nodes, rng)));
+        at_ms += for_ms + rng.random_range(interval / 5..=interval * 4 / 5);
+    }
+}
+
+/// Drops the steps that would start while `max` faults are active.
+fn limit_concurrency(mut steps: Vec<Step>, max: usize) -> Vec<Step> {
+    let mut ends: Vec<u64> = Vec::new();
+    steps.retain(|step| {
+        ends.retain(|end| *end > step.at_ms);
+        let has_room = ends.len() < max;
+        ends.extend(has_room.then_some(step.at_ms + step.for_ms));
+        has_room
+    });
+    steps
+}
