@@ -3,10 +3,11 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::encoding::ValueRef;
-use crate::history::{History, Operation};
-use crate::initial::state::State;
+use crate::event::Event;
+use crate::history::{History, HistoryError, Operation};
 use crate::mismatch::Mismatch;
 use crate::model::{DecodeError, Footprint};
+use crate::state::State;
 use crate::verdict::CheckResult;
 
 pub use crate::budget::Budget;
@@ -92,4 +93,39 @@ pub fn check_guarded(checker: &dyn Checker, history: &History, budget: &Budget<'
             .unwrap_or_else(|| "no message".to_owned());
         CheckResult::unknown("none", format!("the checker `{}` itself failed: {message}", checker.name()))
     })
+}
+
+impl History {
+    /// Merges events that threads timed with one monotonic clock into a history for `checker`.
+    ///
+    /// The events of each process must be in order. A process continues under an unused number after an
+    /// `info`. Operations of different processes that touch at an equal time are concurrent.
+    ///
+    /// No sequence of events can express that if several processes each end an operation and start another
+    /// at the same time. All but one of them then continue under unused numbers, with a
+    /// [warning](Self::warnings). Do not use such a history with another checker, or with a model of your
+    /// own that reads process numbers.
+    ///
+    /// ```
+    /// use checkers::EventType::{Invoke, Ok};
+    /// use checkers::{Budget, Checker, Event, History, Linearizability, Process, models::Register};
+    ///
+    /// let [a, b] = [0, 1].map(|number| Process::client(number).unwrap());
+    /// let writer = [Event::new(0, a, Invoke, "write", 1), Event::new(10, a, Ok, "write", 1)];
+    /// let reader = [Event::new(10, b, Invoke, "read", ()), Event::new(20, b, Ok, "read", ())];
+    /// let checker = Linearizability::new(Register);
+    /// let history = History::merge([writer, reader].concat(), &checker).unwrap();
+    /// checker.check(&history, &Budget::default()).assert_valid();
+    /// ```
+    ///
+    /// # Errors
+    /// Fails, with a position in `events`, if the log of a process is malformed. Fails with
+    /// [`CoarseTimes`](crate::HistoryProblem::CoarseTimes) instead of renumbering if `checker`
+    /// [depends on processes](Checker::knows_processes) or the clock never advanced.
+    pub fn merge(
+        events: impl IntoIterator<Item = Event>,
+        checker: &dyn Checker,
+    ) -> Result<Self, HistoryError> {
+        Self::merge_logs(events, checker.knows_processes())
+    }
 }

@@ -55,6 +55,7 @@ mod abbreviate;
 pub mod answers;
 pub mod availability;
 mod budget;
+mod call;
 pub mod checker;
 mod cold;
 mod compat;
@@ -96,6 +97,7 @@ pub mod sequential;
 pub mod sessions;
 #[cfg(feature = "sequential")]
 pub mod staleness;
+mod state;
 pub mod stats;
 #[cfg(any(feature = "formats", feature = "jsonl"))]
 mod syntax;

@@ -21,6 +21,7 @@ use crate::fast_linearizability::SpecialResult;
 use crate::history::{History, OpStatus, Operation};
 use crate::value::Value;
 
+pub use crate::call::Call;
 pub use footprint::{Footprint, Item};
 pub use spec::Spec;
 
@@ -413,20 +414,6 @@ impl fmt::Display for DecodeError {
     }
 }
 impl std::error::Error for DecodeError {}
-
-/// A typed operation on one object. `a` comes before `b` in real time if `a.ret < b.call`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Call<I, O> {
-    /// Position of the invocation, which also identifies the operation.
-    pub call: usize,
-    /// Position by which the operation had taken effect. If `None`, it may take effect at any time after
-    /// `call`, or never.
-    pub ret: Option<usize>,
-    /// The operation and its arguments.
-    pub input: I,
-    /// The result, or `None` if it is unknown.
-    pub output: Option<O>,
-}
 
 /// A list of calls with the input and output types of model `M`.
 pub type Calls<M> = Vec<Call<<M as Model>::Input, <M as Model>::Output>>;

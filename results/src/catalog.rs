@@ -1,6 +1,5 @@
 //! Lists all runs under a directory with their parameters, start times and results.
 
-pub mod control;
 mod copies;
 mod row;
 mod suites;
@@ -20,6 +19,11 @@ use crate::run_results::RunResults;
 use crate::store::file;
 use crate::suite::Shard;
 use crate::text::{shorten, visible};
+
+/// The file through which a run shows that it is in progress and receives a request to stop.
+pub mod control {
+    pub use crate::control::{Control, FILE, is_stop_requested};
+}
 
 /// The maximum search depth below the root, and again below a suite directory.
 const MAX_DEPTH: usize = 5;
@@ -211,7 +215,7 @@ pub fn find(root: &Path, dir: &Path) -> Option<Row> {
 /// Returns whether the run in `dir` is in progress.
 pub fn is_running(dir: &Path) -> bool {
     let is_recent = |at: SystemTime| at.elapsed().is_ok_and(|since| since < ACTIVITY_TIMEOUT);
-    control::is_locked(dir)
+    crate::control::is_locked(dir)
         || results_time(dir).is_none() && modified(dir, file::HISTORY).is_some_and(is_recent)
 }
 

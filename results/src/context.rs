@@ -5,8 +5,9 @@ mod frequency;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+use crate::expectation::Expectation;
 use crate::run_results::RunResults;
-use crate::suite::{Expectation, SuiteRun};
+use crate::suite_run::SuiteRun;
 pub use frequency::{Frequency, Tally};
 
 /// The field of `plan.json` that holds the [`Context`].

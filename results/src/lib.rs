@@ -59,16 +59,20 @@
 //! ```
 
 mod addresses;
+mod brief;
 pub mod catalog;
 mod check_results;
 mod compat;
 pub mod compose;
 pub mod context;
+mod control;
 pub mod coverage;
 mod evidence;
+mod expectation;
 pub mod explanation;
 pub mod headline;
 pub mod impact;
+mod issue;
 mod lanes;
 pub mod low_service;
 pub mod nemesis;
@@ -82,6 +86,7 @@ pub mod start_failure;
 pub mod stats;
 pub mod store;
 pub mod suite;
+mod suite_run;
 pub mod summary;
 pub mod text;
 

@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::compose::exit_code;
 use crate::run_results::RunResults;
 use crate::service::{LOCK_SECONDS, SERVICE, is_contention};
-use crate::suite::SuiteRun;
+use crate::suite_run::SuiteRun;
 
 const TITLE: &str = "No violation found, but the system served almost nothing";
 /// The share of operations, and of the time, below which a run is flagged.

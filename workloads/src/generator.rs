@@ -11,6 +11,7 @@
 //! | [`choice`] | [`mix`], [`any`], [`flip_flop`] |
 //! | [`sequence`] | [`concat()`], [`phases`], [`cycle`], barriers |
 //! | [`bound`], [`until`] | stopping after a count, a time or an outcome |
+//! | `awaited` | waiting for the completions of a generator |
 //! | [`pace`] | rate limits: `stagger` and `delay` |
 //! | [`on`], [`reserve`](mod@reserve), [`each`] | assigning generators to threads |
 //! | [`adapt`] | `map`, `filter`, `inspect` |
@@ -32,6 +33,7 @@
 //! ```
 
 pub mod adapt;
+pub(crate) mod awaited;
 pub mod bound;
 mod by_thread;
 pub mod choice;

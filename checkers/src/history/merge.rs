@@ -3,48 +3,21 @@
 use std::collections::{HashMap, HashSet};
 
 use super::{History, HistoryBuilder, HistoryError, HistoryProblem, Rules};
-use crate::checker::Checker;
 use crate::event::{Event, EventType, Process};
 use crate::hash::FastHash;
 
 impl History {
-    /// Merges events that threads timed with one monotonic clock into a history for `checker`.
-    ///
-    /// The events of each process must be in order. A process continues under an unused number after an
-    /// `info`. Operations of different processes that touch at an equal time are concurrent.
-    ///
-    /// No sequence of events can express that if several processes each end an operation and start another
-    /// at the same time. All but one of them then continue under unused numbers, with a
-    /// [warning](Self::warnings). Do not use such a history with another checker, or with a model of your
-    /// own that reads process numbers.
-    ///
-    /// ```
-    /// use checkers::EventType::{Invoke, Ok};
-    /// use checkers::{Budget, Checker, Event, History, Linearizability, Process, models::Register};
-    ///
-    /// let [a, b] = [0, 1].map(|number| Process::client(number).unwrap());
-    /// let writer = [Event::new(0, a, Invoke, "write", 1), Event::new(10, a, Ok, "write", 1)];
-    /// let reader = [Event::new(10, b, Invoke, "read", ()), Event::new(20, b, Ok, "read", ())];
-    /// let checker = Linearizability::new(Register);
-    /// let history = History::merge([writer, reader].concat(), &checker).unwrap();
-    /// checker.check(&history, &Budget::default()).assert_valid();
-    /// ```
-    ///
-    /// # Errors
-    /// Fails, with a position in `events`, if the log of a process is malformed. Fails with
-    /// [`HistoryProblem::CoarseTimes`] instead of renumbering if `checker`
-    /// [depends on processes](Checker::knows_processes) or the clock never advanced.
-    pub fn merge(
+    /// Does the work of [`History::merge`]. `knows_processes` says whether the checker depends on processes.
+    pub(crate) fn merge_logs(
         events: impl IntoIterator<Item = Event>,
-        checker: &dyn Checker,
+        knows_processes: bool,
     ) -> Result<Self, HistoryError> {
         let mut events: Vec<(usize, Event)> = events.into_iter().enumerate().collect();
         let used = validate(&events)?;
         let mut unused = (0..).map_while(Process::client).filter(|process| !used.contains(process));
         let mut new_process = || unused.next().expect("there are fewer events than process numbers");
         events.sort_by_key(|(_, event)| event.time);
-        let may_renumber =
-            !checker.knows_processes() && events.iter().any(|(_, event)| event.time != events[0].1.time);
+        let may_renumber = !knows_processes && events.iter().any(|(_, event)| event.time != events[0].1.time);
 
         // Each log's current process, and the time of that process's last `ok` or `fail`.
         let mut logs: HashMap<Process, (Process, Option<u64>), FastHash> = HashMap::default();

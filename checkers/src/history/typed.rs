@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::log::Log;
 use super::{History, HistoryError};
+use crate::call::Call;
 use crate::event::{Event, EventType, Name, Process};
-use crate::model::Call;
 use crate::text::truncated;
 
 /// The function name of every typed operation in a [`History`].

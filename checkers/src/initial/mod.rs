@@ -44,10 +44,9 @@ use crate::verdict::CheckResult;
 mod prepared;
 mod reads;
 mod setup;
-pub(crate) mod state;
 
+pub use crate::state::State;
 pub use prepared::Prepared;
-pub use state::State;
 
 /// A hint to append to messages about a value that no operation wrote.
 pub(crate) const HINT: &str = "; if it was there at the start, say so with --initial";

@@ -9,9 +9,11 @@
 //! # Ok::<(), stormglass_test::Error>(())
 //! ```
 
+mod error;
 mod outcome;
 mod run;
 
 pub use checkers::{self, Evidence, History, Verdict};
+pub use error::Error;
 pub use outcome::Outcome;
-pub use run::{Error, Run};
+pub use run::Run;

@@ -11,7 +11,7 @@ use super::FIELD;
 use crate::compose::exit_code;
 use crate::run_results::RunResults;
 use crate::store::{file, read_file};
-use crate::suite::SuiteRun;
+use crate::suite_run::SuiteRun;
 
 /// The number of recent runs to compare, and the number of bytes to read from them.
 const MAX_SIBLINGS: usize = 100;

@@ -3,11 +3,9 @@
 //! Start at [`Explanation::of`]. An explanation follows from the stored results and the history, and
 //! never affects the verdict.
 
-mod brief;
 mod case;
 mod faults;
 mod groups;
-mod issue;
 mod leaders;
 mod outcomes;
 mod record;
@@ -19,9 +17,9 @@ pub(crate) mod words;
 
 use checkers::{History, Verdict};
 
+pub use crate::brief::{BriefFormat, brief_of_suite};
 use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
-pub use brief::{BriefFormat, brief_of_suite};
 use record::Record;
 pub use titles::anomaly_title;
 pub use types::{

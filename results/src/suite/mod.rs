@@ -6,7 +6,6 @@
 
 pub mod campaign;
 mod category;
-mod expectation;
 mod finding;
 mod heading;
 mod junit;
@@ -15,7 +14,6 @@ mod markdown;
 mod merge;
 mod page;
 mod plain;
-mod run;
 mod trend;
 mod view;
 
@@ -25,10 +23,10 @@ use checkers::internal::cold;
 use checkers::registry::{anomaly_matches, anomaly_name};
 use serde::{Deserialize, Serialize};
 
-pub use expectation::Expectation;
+pub use crate::expectation::Expectation;
+pub use crate::suite_run::{SuiteRun, reported_anomalies};
 pub use known::KnownIssue;
 pub use merge::MergeError;
-pub use run::{SuiteRun, reported_anomalies};
 pub use trend::Trend;
 
 use crate::compose::exit_code;

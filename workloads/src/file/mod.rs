@@ -37,5 +37,4 @@ pub use field::FileError;
 pub use field::paste_hint;
 #[doc(hidden)]
 pub use field::{MAX_MIB, syntax_reason};
-pub(crate) use generate::awaited;
 pub use workload::{Definition, FileWorkload};

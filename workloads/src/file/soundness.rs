@@ -13,8 +13,9 @@ use super::check::{Check, Origin};
 use super::compile::{Compiled, Sample};
 use super::field::{Location, Parsed};
 use super::generate::Run;
-use super::step::{Body, Phase, Until};
+use super::step::{Body, Phase};
 use crate::client::CRASH;
+use crate::generator::awaited::Until;
 use crate::generator::simulate::{End, Response, Simulation};
 use crate::{Op, WorkloadOptions};
 

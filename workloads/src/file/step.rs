@@ -9,6 +9,7 @@ use super::clients::Clients;
 use super::field::{Field, Location, Parsed};
 use super::options::Options;
 use super::template::{ForEach, Template, Templates};
+use crate::generator::awaited::Until;
 
 const KINDS: [&str; 7] = ["f", "mix", "any", "alternate", "sequence", "sleep", "inherit"];
 const MODIFIERS: [&str; 8] =
@@ -53,13 +54,6 @@ pub(super) enum Repeat {
     Forever,
     /// Once, with retries after failures.
     UntilServed,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Until {
-    Ok,
-    Fail,
-    Empty,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -8,7 +8,7 @@ use checkers::{Budget, CheckResult, Checker, History, Name, Verdict};
 
 use super::{Behavior, Request, Store};
 use crate::client::CRASH;
-use crate::file::awaited;
+use crate::generator::awaited::awaited;
 use crate::generator::simulate::{End, Response, Simulation};
 use crate::generator::{Generator, GeneratorExt, nothing, phases};
 use crate::{Workload, WorkloadOptions};

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 
 use super::protocol::{CHUNK_BYTES, Listing};
-use crate::nodes::local::{DATA, LOG};
+use crate::nodes::node::{DATA, LOG};
 
 /// Listings are truncated to this many files.
 const MAX_FILES: usize = 100_000;

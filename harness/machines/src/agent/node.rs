@@ -22,12 +22,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::files::is_safe_relative_path;
 use super::protocol::{
-    AgentMessage, ControllerMessage, Hello, Lines, Listing, Notification, Outcome, Read, Report, Request,
-    RequestBody,
+    AgentMessage, CHUNK_BYTES, ControllerMessage, Hello, Lines, Listing, Notification, Outcome, Read, Report,
+    Request, RequestBody, VERSION, heartbeat_interval, line, timeout_in_slices,
 };
-use super::protocol::{CHUNK_BYTES, VERSION, heartbeat_interval, line, timeout_in_slices};
-use crate::nodes::local::LOG;
-use crate::nodes::node::ProcessAction;
+use crate::nodes::node::{LOG, ProcessAction};
 use crate::nodes::{Answer, Node, NodeError, NodeLoss, OnCrash, Task, UnexpectedExit};
 
 /// The timeout for the agent's first message.

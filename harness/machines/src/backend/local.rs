@@ -16,7 +16,7 @@ use targets::NodeAddress;
 use self::counters::{CONDITION_COUNTERS, LinkCounters, PARTITION_COUNTERS};
 use super::{Environment, LinkCheck, LinkConditions, LinkError, Links, Teardown};
 use crate::nodes::cluster::NodeHandle;
-use crate::nodes::local::{DATA, LOG};
+use crate::nodes::node::{DATA, LOG};
 use crate::nodes::{DiskOptions, LocalNode, LocalNodeConfig, OnCrash, host_names};
 
 /// The options of the local backend.

@@ -10,19 +10,17 @@ mod archive;
 pub mod cache;
 pub(super) mod fingerprint;
 
-use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use targets::{Target, TargetOptions};
 
 use super::disk::NodeDisk;
+use super::keep_task::{Action, KeepTask};
 use super::proc_scan::ProcessId;
-pub(crate) use archive::Contents;
 
 /// The use that one run makes of a kept cluster.
 #[derive(Debug)]
@@ -55,26 +53,6 @@ impl Keeping {
     pub fn known_ranges(&self) -> Option<&Path> {
         self.known_ranges.get().map(PathBuf::as_path)
     }
-}
-
-/// The work that a node does for a kept cluster. Its content is private to the harness.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct KeepTask(pub(crate) Action);
-
-/// Relative paths start at the node's directory.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Action {
-    /// Returns a digest of the programs and files that these words name.
-    Fingerprint(BTreeSet<String>),
-    /// Writes the data and the state files to an archive, and returns its [`Contents`].
-    Pack { state_files: BTreeSet<String>, archive: PathBuf },
-    /// Removes the data and the state files.
-    Clear { state_files: BTreeSet<String> },
-    /// Fills a cleared node from an archive.
-    Unpack { archive: PathBuf, contents: Contents },
-    /// Fails if the server has a file open in the directory that the data came from.
-    CheckMoved { origin: PathBuf },
 }
 
 impl KeepTask {

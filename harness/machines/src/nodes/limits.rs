@@ -6,9 +6,7 @@ use std::io;
 use serde_json::{Value as Json, json};
 
 use super::node::{Answer, Limits};
-use super::proc_scan::ProcessId;
-
-type Resource = libc::__rlimit_resource_t;
+use super::proc_scan::{ProcessId, Resource, prlimit};
 
 /// A resource's name in the evidence, its rlimit, and a function that returns a process's current usage.
 type Limited = (&'static str, Resource, fn(i32) -> io::Result<u64>);
@@ -114,14 +112,6 @@ fn exchange(pid: i32, resource: Resource, new: Option<libc::rlimit>) -> io::Resu
         }
         exchanged => exchanged,
     }
-}
-
-pub(super) fn prlimit(pid: i32, resource: Resource, new: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
-    let mut old = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    let new = new.as_ref().map_or(std::ptr::null(), std::ptr::from_ref);
-    // SAFETY: each pointer is null or points to an rlimit that outlives the call.
-    let answer = unsafe { libc::prlimit(pid, resource, new, &raw mut old) };
-    if answer == 0 { Ok(old) } else { Err(io::Error::last_os_error()) }
 }
 
 fn address_space(pid: i32) -> io::Result<u64> {

@@ -17,14 +17,10 @@ use tokio::sync::{Mutex, watch};
 use self::group::Group;
 use self::supervised::Outcome;
 use super::disk::{DiskOptions, NO_DISK, NodeDisk};
-use super::kept::{Action, KeepTask};
+use super::keep_task::{Action, KeepTask};
 use super::node::{Answer, Node, NodeError, Task};
+pub use super::node::{DATA, LOG};
 use super::process::{UnexpectedExit, log_tail, read_log};
-
-/// The name of the data directory within a node's directory.
-pub const DATA: &str = "data";
-/// The name of the server's log file within a node's directory.
-pub const LOG: &str = "server.log";
 
 /// The reason for skipping a task that needs a running server.
 pub const NO_SERVER: &str = "the server is not running";

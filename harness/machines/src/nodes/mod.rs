@@ -6,7 +6,7 @@
 //! | [`links`] | the interface for changing the network between nodes |
 //! | [`local`] | a node on this machine |
 //! | [`cluster`] | all nodes of a run, with the system that runs on them |
-//! | `kept` | copies of new clusters, for later runs |
+//! | `kept`, `keep_task` | copies of new clusters, for later runs |
 //! | [`process`] | starts, signals and inspects a server process |
 //! | `host_names`, `user`, `log_relay` | the host name, the user and the log lines of a process |
 //! | `process_tree` | finds all processes of a server |
@@ -21,6 +21,7 @@ mod disk;
 #[cfg(test)]
 pub(crate) mod fake;
 pub mod host_names;
+pub(crate) mod keep_task;
 pub mod kept;
 mod limits;
 pub mod links;

@@ -14,7 +14,12 @@ use targets::ProcessSpec;
 use targets::target::Launch;
 use thiserror::Error;
 
-use super::kept::KeepTask;
+use super::keep_task::KeepTask;
+
+/// The name of the data directory within a node's directory.
+pub const DATA: &str = "data";
+/// The name of the server's log file within a node's directory.
+pub const LOG: &str = "server.log";
 
 /// A machine that runs one server and injects faults into it.
 ///

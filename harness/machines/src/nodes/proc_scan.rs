@@ -1,5 +1,7 @@
 //! Reads processes from `/proc`, with their parent, process group and session.
 
+use std::io;
+
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getpgid};
 use serde::{Deserialize, Serialize};
@@ -64,6 +66,17 @@ impl ProcessId {
     pub(crate) fn is_in_group_of(self, first: i32) -> bool {
         getpgid(Some(Pid::from_raw(self.pid))) == Ok(Pid::from_raw(first))
     }
+}
+
+pub(super) type Resource = libc::__rlimit_resource_t;
+
+/// Returns a limit of the process, and replaces it with `new` if that is given.
+pub(super) fn prlimit(pid: i32, resource: Resource, new: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
+    let mut old = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    let new = new.as_ref().map_or(std::ptr::null(), std::ptr::from_ref);
+    // SAFETY: each pointer is null or points to an rlimit that outlives the call.
+    let answer = unsafe { libc::prlimit(pid, resource, new, &raw mut old) };
+    if answer == 0 { Ok(old) } else { Err(io::Error::last_os_error()) }
 }
 
 #[cfg(test)]

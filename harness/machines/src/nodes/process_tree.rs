@@ -46,7 +46,7 @@ impl Tag {
     }
 
     fn is_on(self, pid: i32) -> bool {
-        match super::limits::prlimit(pid, libc::RLIMIT_LOCKS, None) {
+        match super::proc_scan::prlimit(pid, libc::RLIMIT_LOCKS, None) {
             Ok(limit) => limit.rlim_cur == self.0,
             // The file is slower, but readable for the processes of other users.
             Err(_) => std::fs::read_to_string(format!("/proc/{pid}/limits"))

@@ -17,9 +17,9 @@ use serde::{Deserialize, Serialize};
 use super::folders::{run_results, subdirectories};
 use super::json::{Header, bytes, parse};
 use super::{Attempt, Campaign, CampaignError, Plan, RunKey, RunRecord, file};
-use crate::catalog::control::is_stop_requested;
 use crate::compose::exit_code;
 use crate::context::Context;
+use crate::control::is_stop_requested;
 use crate::run_results::FORMAT;
 use crate::store::{stamp, write_atomic};
 

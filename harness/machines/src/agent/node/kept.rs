@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use super::AgentNode;
 use crate::agent::protocol::RequestBody;
-use crate::nodes::kept::{Action, KeepTask};
+use crate::nodes::keep_task::{Action, KeepTask};
 use crate::nodes::{Answer, Task};
 
 impl AgentNode {

@@ -40,9 +40,6 @@ use async_trait::async_trait;
 use bollard::Docker;
 use targets::NodeAddress;
 
-pub use cleanup::CleanupProcess;
-pub use engine::DockerError;
-
 use self::bundle::AgentBundle;
 use self::container::{ContainerTemplate, NODE_DIR};
 use self::node::ContainerNode;
@@ -52,8 +49,10 @@ use super::{AgentHost, AgentLinks, Environment, Teardown, TeardownError};
 use crate::agent::{AgentNode, Pipe};
 use crate::nodes::OnCrash;
 use crate::nodes::cluster::{NodeHandle, futures_all};
-use crate::nodes::local::{DATA, LOG};
+use crate::nodes::node::{DATA, LOG};
 use crate::nodes::process::log_tail;
+pub use cleanup::CleanupProcess;
+pub use engine::DockerError;
 
 /// The file for the agent's standard error, in the node's local directory.
 const AGENT_LOG: &str = "agent.log";

@@ -11,8 +11,8 @@ use russh::{MethodKind, MethodSet};
 use targets::user_file::{self, CONFIG_MIB};
 
 use super::error::SshError;
+use super::handshake::{HostKeyCheck, LoginError};
 use super::host::SshHost;
-use super::session::{HostKeyCheck, LoginError};
 use super::user_config::HostConfig;
 
 /// The environment variable for the login password.

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`host`] | the syntax of `--node` |
 //! | [`error`] | errors and their remedies |
-//! | `known_hosts`, `login` | host key verification and authentication |
+//! | `known_hosts`, `handshake`, `login` | host key verification and authentication |
 //! | `user_config` | `~/.ssh/config` |
 //! | `transport`, `session` | connects, and runs remote commands |
 //! | `install` | uploads the agent |
@@ -14,6 +14,7 @@
 mod clean;
 pub mod error;
 mod examine;
+mod handshake;
 pub mod host;
 mod install;
 mod known_hosts;
@@ -31,19 +32,18 @@ use std::time::Duration;
 use async_trait::async_trait;
 use targets::NodeAddress;
 
-pub use clean::{CleanScope, clean};
-pub use error::SshError;
-pub use examine::examine;
-pub use examine::examine_all;
-pub use host::{HostError, SshHost};
-
 use super::agents::{AgentHandle, Agents};
 use super::{AgentHost, AgentLinks, Environment, Teardown, TeardownError};
 use crate::agent::prober::PORT_TAKEN;
 use crate::agent::{AgentNode, HostClockUse};
 use crate::nodes::cluster::{NodeHandle, futures_all};
-use crate::nodes::local::{DATA, LOG};
+use crate::nodes::node::{DATA, LOG};
 use crate::nodes::{Answer, Node, OnCrash, Task};
+pub use clean::{CleanScope, clean};
+pub use error::SshError;
+pub use examine::examine;
+pub use examine::examine_all;
+pub use host::{HostError, SshHost};
 use install::{Installed, Package, install};
 use known_hosts::KnownHosts;
 use login::Credentials;

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use russh::client::{self, Handle};
-use russh::keys::PublicKeyOrCertificate;
 use russh::{Channel, ChannelMsg, Preferred};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Child;
 use tokio::time::timeout;
 
 use super::error::SshError;
+use super::handshake::{HostKeyCheck, LoginError};
 use super::host::SshHost;
 use super::known_hosts::KnownHosts;
 use super::login::{Credentials, log_in};
@@ -214,42 +214,6 @@ fn append(text: &mut String, data: &[u8]) {
 /// Quotes `word` so that a shell treats it literally.
 fn quote(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
-}
-
-/// Verifies the server's host key during the handshake.
-pub(super) struct HostKeyCheck {
-    host: SshHost,
-    known: KnownHosts,
-}
-
-/// An error during the handshake or authentication.
-#[derive(Debug)]
-pub(super) enum LoginError {
-    /// The SSH protocol or the connection failed.
-    Protocol(russh::Error),
-    /// The host key or the credentials were rejected.
-    Rejected(SshError),
-}
-
-impl From<russh::Error> for LoginError {
-    fn from(error: russh::Error) -> Self {
-        LoginError::Protocol(error)
-    }
-}
-
-impl client::Handler for HostKeyCheck {
-    type Error = LoginError;
-
-    async fn check_server_key(&mut self, key: &PublicKeyOrCertificate) -> Result<bool, LoginError> {
-        match key {
-            PublicKeyOrCertificate::PublicKey { key, .. } => {
-                self.known.check(&self.host, key).map_err(LoginError::Rejected)?;
-                Ok(true)
-            }
-            // Certificates are not requested, and no certificate authority is trusted.
-            PublicKeyOrCertificate::Certificate(_) => Ok(false),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -10,8 +10,9 @@ use targets::formation::{Formation, Keep, StartOrder};
 
 use super::deploy::{DeployEvent, DeployOptions, apart};
 use super::{Cluster, ClusterError, futures_all};
+use crate::nodes::keep_task::{Action, KeepTask};
 use crate::nodes::kept::cache::{Cache, Entry, Manifest};
-use crate::nodes::kept::{Action, KeepTask, fingerprint};
+use crate::nodes::kept::fingerprint;
 use crate::nodes::process::describe_signal;
 use crate::nodes::{Answer, NodeError, Task};
 

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use serde::{Deserialize, Serialize};
 
-use crate::nodes::local::DATA;
+use crate::nodes::keep_task::Contents;
+use crate::nodes::node::DATA;
 
 const MAX_FILES: usize = 100_000;
 const MAX_DATA_GIB: u64 = 4;
@@ -19,16 +19,6 @@ const MAX_ARCHIVE_MIB: u64 = 256;
 /// A larger file is not searched for paths.
 const MAX_TEXT_BYTES: u64 = 1 << 20;
 const BUFFER_BYTES: usize = 256 << 10;
-
-/// What unpacking needs to know about an archive.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Contents {
-    /// The node's directory in the run that made the archive.
-    pub(crate) origin: PathBuf,
-    /// The text files and symbolic links that contain `origin`, each with the spelling that it uses.
-    with_origin: Vec<(PathBuf, String)>,
-    has_other_owners: bool,
-}
 
 /// Returns the paths to store, relative to the node's directory.
 fn roots(state_files: &BTreeSet<String>) -> impl Iterator<Item = PathBuf> {

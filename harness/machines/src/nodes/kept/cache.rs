@@ -12,8 +12,8 @@ use std::time::SystemTime;
 use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
 
-use super::Contents;
 use super::fingerprint::digest;
+use crate::nodes::keep_task::Contents;
 
 const VARIABLE: &str = "STORMGLASS_CACHE";
 const MANIFEST: &str = "manifest.json";

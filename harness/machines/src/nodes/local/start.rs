@@ -8,10 +8,10 @@ use serde_json::json;
 use targets::target::Launch;
 
 use super::supervised::{Outcome, Pause, Supervised};
-use super::{DATA, LocalNode, State};
+use super::{LocalNode, State};
 use crate::nodes::clocks::ServerClock;
 use crate::nodes::limits::OriginalLimits;
-use crate::nodes::node::{Answer, exit_of};
+use crate::nodes::node::{Answer, DATA, exit_of};
 use crate::nodes::process::{ServerProcess, SpawnOptions, UnexpectedExit, log_tail};
 use crate::nodes::throttle::Throttle;
 use crate::nodes::user::{self, User};

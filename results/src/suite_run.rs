@@ -6,8 +6,8 @@ use checkers::Verdict;
 use checkers::registry::anomaly_matches;
 use serde::{Deserialize, Serialize};
 
-use super::Expectation;
 use crate::compose::exit_code;
+use crate::expectation::Expectation;
 use crate::headline::{IMPLIED, NOT_LINEARIZABLE, SYMPTOMS, anomaly, quoted};
 use crate::run_results::RunResults;
 use crate::start_failure::StartFailure;
@@ -114,14 +114,14 @@ impl SuiteRun {
     }
 
     /// Makes a violation count, although the run was interrupted or the harness failed afterwards.
-    pub(super) fn keep_violation(&mut self) {
+    pub(crate) fn keep_violation(&mut self) {
         if self.exit_code > exit_code::NOT_RECOVERED && !self.anomalies.is_empty() {
             self.exit_code = exit_code::INVALID;
         }
     }
 
     /// Returns whether the run has the anomaly with this name or alias.
-    pub(super) fn shows(&self, anomaly: &str) -> bool {
+    pub(crate) fn shows(&self, anomaly: &str) -> bool {
         self.anomalies.iter().any(|reported| anomaly_matches(anomaly, reported))
     }
 

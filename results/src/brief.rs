@@ -5,12 +5,12 @@ use std::path::Path;
 use checkers::internal::cold;
 use serde_json::{Value as Json, json};
 
-use super::words::{clean, counted};
-use super::{Explanation, KeyOperation, Role};
 use crate::compose::exit_code;
+use crate::explanation::words::{clean, counted};
+use crate::explanation::{Explanation, KeyOperation, Role};
 use crate::run_results::{FORMAT, RunResults};
-use crate::suite::SuiteRun;
 use crate::suite::campaign::CampaignResults;
+use crate::suite_run::SuiteRun;
 use crate::text::{visible, visible_command, wrap};
 
 /// Leaves room for the final line break.

@@ -1,7 +1,7 @@
 //! The kinds of state that checkers have.
 
 /// The kind of state that a checker models, which determines the meaning of an [initial
-/// value](super::Initial). Null always means empty.
+/// value](crate::initial::Initial). Null always means empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum State {
@@ -72,7 +72,7 @@ impl State {
     }
 
     /// Returns the state of a single object, without `PerKey` wrappers.
-    pub(super) fn innermost(&self) -> &State {
+    pub(crate) fn innermost(&self) -> &State {
         match self {
             State::PerKey(inner) => inner.innermost(),
             other => other,

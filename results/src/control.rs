@@ -47,7 +47,7 @@ pub fn is_stop_requested(dir: &Path) -> bool {
     length(dir).is_some_and(|length| length > 0)
 }
 
-pub(super) fn is_locked(dir: &Path) -> bool {
+pub(crate) fn is_locked(dir: &Path) -> bool {
     let is_busy = |file: File| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock));
     length(dir).is_some() && File::open(dir.join(FILE)).is_ok_and(is_busy)
 }

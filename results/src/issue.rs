@@ -1,8 +1,8 @@
 //! Renders an explanation as the Markdown of an issue.
 
-use super::words::{duration, moment};
-use super::{Explanation, KeyOperation, Role};
 use crate::context::Context;
+use crate::explanation::words::{duration, moment};
+use crate::explanation::{Explanation, KeyOperation, Role};
 use crate::run_results::RunResults;
 use crate::summary::markdown::{fenced, markdown};
 use crate::text::visible_command;
@@ -19,12 +19,12 @@ fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]
 }
 
 impl KeyOperation {
-    pub(super) fn when(&self) -> String {
+    pub(crate) fn when(&self) -> String {
         self.to.or(self.from).map_or_else(|| format!("event {}", self.call), moment)
     }
 
     /// Returns what to show after the text.
-    pub(super) fn remark(&self) -> &'static str {
+    pub(crate) fn remark(&self) -> &'static str {
         match (self.status.as_str(), self.role) {
             ("fail", _) => " (failed)",
             ("info", _) => " (unknown outcome)",
