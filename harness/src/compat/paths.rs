@@ -217,7 +217,6 @@ pub mod run {
 pub mod suite {
     #[doc(hidden)]
     pub use crate::compat::commands::suite::*;
-    pub use crate::compat::nemesis;
     pub use crate::drivers::suite::{
         Case, Keep, Runner, Suite, SuiteError, SuiteEvent, file, matrix, progress,
     };
@@ -226,7 +225,6 @@ pub mod suite {
     pub mod order {
         #[doc(hidden)]
         pub use crate::compat::commands::order::*;
-        pub use crate::compat::nemesis;
         pub use crate::drivers::suite::order::{Job, by_case, by_priority, keep_shard};
     }
 
@@ -234,7 +232,6 @@ pub mod suite {
     pub mod runner {
         #[doc(hidden)]
         pub use crate::compat::commands::suite::*;
-        pub use crate::compat::nemesis;
         pub use crate::drivers::suite::runner::{Keep, Runner, SuiteEvent, Watcher};
     }
 
@@ -242,8 +239,6 @@ pub mod suite {
     pub mod stored {
         #[doc(hidden)]
         pub use crate::compat::commands::stored::*;
-        pub use crate::compat::nemesis;
-        pub use crate::compat::nemesis;
         pub use crate::drivers::suite::reports::write_results as write;
         pub use crate::drivers::suite::stored::{
             Finished, FinishedRuns, StoredError, begin, finished, read, result_dir, resumable_runs, times,
