@@ -1,6 +1,7 @@
 //! Builds the checkers that the flags of `check` select.
 
 use checkers::history::Operation;
+use checkers::internal::{Facts, Keys};
 use checkers::model::DecodeError;
 use checkers::{Checker, History};
 use serde_json::Value as Json;
@@ -16,7 +17,6 @@ use crate::engine::plan::workload_option;
 
 pub(super) type Checkers = Vec<Box<dyn Checker>>;
 
-const PER_KEY: &str = "per-key-";
 const ISOLATION: &str = "isolation";
 
 /// The selected checkers.
@@ -133,7 +133,7 @@ pub(super) fn choose(
             return Err(PlanError::Bad(format!("{flag} 0: the minimum is 1")));
         }
     }
-    let keyed = args.model.as_ref().is_some_and(|model| model.starts_with(PER_KEY) || model == "kv");
+    let keyed = args.model.as_ref().is_some_and(|model| Facts::of_model(model).keys == Keys::Pairs);
     let is_workload = choice.taken.contains(&Group::Workload);
     Ok(Chosen { name, checkers, keyed, is_workload, left_out: choice.left_out, ignored })
 }

@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
+use checkers::internal::{Facts, Standing, UndoneBy};
 use checkers::{CheckResult, History, Verdict};
 use results::headline::anomaly;
 use results::nemesis::NemesisLog;
 use results::nemesis::events::{HarnessFailureEvent, NodeLostEvent};
 use results::run_results::{CheckerResult, CheckerResults};
-
-/// Checkers that allow an element to be missing for a while. Only final reads can prove it `lost`.
-const NEED_FINAL_READS: [&str; 7] =
-    ["bank", "convergence", "durability", "monotonic", "set", "set-full", "total-queue"];
 
 /// Returns the harness failure recorded in the history, if any.
 pub(super) fn recorded_failure(log: &NemesisLog) -> Option<String> {
@@ -30,13 +27,10 @@ pub(super) fn before_loss(history: &History, log: &NemesisLog) -> Option<History
 /// Downgrades a violation to `unknown` if the missing final reads could have refuted it.
 pub(super) fn retract_unproven(checker_results: &mut CheckerResults) {
     for (name, result) in &mut checker_results.0 {
-        if result.verdict != Verdict::Invalid
-            || !NEED_FINAL_READS.contains(&name.trim_start_matches("per-key-"))
-        {
+        if result.verdict != Verdict::Invalid || Facts::by_name(name).undone_by != UndoneBy::FinalReads {
             continue;
         }
-        let is_proven =
-            |anomaly: &str| !matches!(anomaly, "lost" | "stale" | "diverged" | "wrong-final-balance");
+        let is_proven = |anomaly: &str| !Standing::of(anomaly).needs_final_reads;
         result.evidence.retain(|evidence| is_proven(anomaly(evidence)));
         if let Some(serde_json::Value::Object(totals)) = result.details.get_mut(checkers::violations::DETAIL)
         {

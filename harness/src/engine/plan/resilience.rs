@@ -1,5 +1,6 @@
 //! Refuses client options that a run cannot honor.
 
+use checkers::internal::{Clients, Facts};
 use targets::{Target, TargetOptions};
 use workloads::{Capability, Workload};
 
@@ -17,11 +18,11 @@ pub(super) fn validate(
     let bad = |message: &str| Err(PlanError::Bad(message.to_owned()));
     let has_state =
         || workload.operations().iter().any(|it| ["acquire", "watch", "poll"].contains(&it.name()));
-    let has_checker = |names: &[&str]| workload.checkers().iter().any(|it| names.contains(&it.name()));
-    let needs_home = || {
-        workload.requires().contains(&Capability::ReplicaReads)
-            || has_checker(&["read-your-writes", "causal-order", "commit-termination"])
-    };
+    let clients = || workload.checkers().into_iter().map(|checker| Facts::of(checker.as_ref()).clients);
+    let needs_home =
+        || workload.requires().contains(&Capability::ReplicaReads) || clients().any(|it| it != Clients::Free);
+    let harm_of_retries =
+        || clients().find_map(|it| if let Clients::OnceAtEveryNode(harm) = it { Some(harm) } else { None });
     if !resilience.is_used() {
         Ok(None)
     } else if has_programs {
@@ -32,8 +33,8 @@ pub(super) fn validate(
         )
     } else if resilience.hedge.is_some() && needs_home() {
         bad("this workload judges each client's own node, and a hedged read goes to another; remove --hedge")
-    } else if resilience.retries.is_some() && has_checker(&["commit-termination"]) {
-        bad("a retry of `commit` would start a second transaction with the same id; remove --retries")
+    } else if let Some(harm) = resilience.retries.and_then(|_| harm_of_retries()) {
+        bad(&format!("{harm}; remove --retries"))
     } else if resilience.backoff.is_some() && resilience.retries.is_none() {
         bad("--backoff is the pause before a retry; add --retries N")
     } else if resilience.idempotency_keys && !target.deduplicates(options) {

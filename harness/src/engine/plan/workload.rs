@@ -1,6 +1,7 @@
 //! Chooses the workload of a run, and verifies that the run's clients can perform it.
 
 use checkers::Checker;
+use checkers::internal::{Clients, Facts};
 use results::nemesis::events::OperationsEvent;
 use results::service::ProgressRules;
 use serde_json::Value as Json;
@@ -14,11 +15,14 @@ use crate::engine::flags::RunArgs;
 use crate::engine::lookup::{PlanError, workload_by_name};
 use crate::engine::workload_file::{Custom, RunFacts};
 
-/// Refuses a run in which `atomic-commit` would never ask some node, because a client asks only its own.
+/// Refuses a run in which a checker would never hear from some node, because a client asks only its own.
 pub(super) fn check_clients(workload: &dyn Workload, clients: u32, nodes: usize) -> Result<(), PlanError> {
-    if (clients as usize) < nodes && workload.checkers().iter().any(|it| it.name() == "commit-termination") {
+    let needs_every_node =
+        |checker: &dyn Checker| matches!(Facts::of(checker).clients, Clients::OnceAtEveryNode(_));
+    if (clients as usize) < nodes && workload.checkers().iter().any(|it| needs_every_node(it.as_ref())) {
         return Err(PlanError::Bad(format!(
-            "atomic-commit needs a client at every node; use --concurrency {nodes} or more"
+            "{} needs a client at every node; use --concurrency {nodes} or more",
+            workload.name()
         )));
     }
     Ok(())

@@ -7,7 +7,7 @@ mod round;
 
 use std::time::Duration;
 
-use checkers::registry::anomaly_matches;
+use checkers::internal::{Facts, Stake, Standing};
 use checkers::{Budget, Checker};
 use machines::interrupt::Interrupt;
 use results::headline::anomaly;
@@ -32,37 +32,6 @@ const MAX_PAUSE: Duration = Duration::from_secs(4);
 const AGREEMENT_DIVISOR: u32 = 4;
 /// Shorter waits are not reported.
 const ANNOUNCE_AFTER: Duration = Duration::from_secs(1);
-/// The anomalies that a node shows while it catches up.
-const SIGNS_OF_LAG: [&str; 8] = [
-    "lost",
-    "diverged",
-    "stuck-transaction",
-    "below-lower-bound",
-    "wrong-total",
-    "wrong-final-balance",
-    "nil-balance",
-    "negative-value",
-];
-
-/// What another round can change about a checker's result.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Stake {
-    /// A stale read is a violation too, but it is no loss.
-    Name,
-    Verdict,
-}
-
-/// Returns `None` for a checker that does not judge the last read of each node.
-fn stake(checker: &dyn Checker) -> Option<Stake> {
-    match checker.name().trim_start_matches("per-key-") {
-        "set" | "set-full" | "monotonic" | "durability" | "convergence" | "commit-termination" | "bank" => {
-            Some(Stake::Verdict)
-        }
-        "counter" if checker.needs_the_end() => Some(Stake::Verdict),
-        "set-full-per-element" | "set-full-linearizable" => Some(Stake::Name),
-        _ => None,
-    }
-}
 
 /// The last phase of a run.
 pub(super) struct FinalPhase<'a> {
@@ -81,7 +50,7 @@ pub(super) struct FinalPhase<'a> {
 impl FinalPhase<'_> {
     pub(super) async fn run(&self, load: &mut Load, operations: Box<dyn Generator>) -> Result<(), LoadError> {
         let mut checkers = self.plan.workload.checkers();
-        checkers.retain(|checker| stake(checker.as_ref()).is_some());
+        checkers.retain(|checker| Facts::of(checker.as_ref()).stake().is_some());
         if checkers.is_empty() {
             return self.perform(load, operations).await;
         }
@@ -138,7 +107,7 @@ impl FinalPhase<'_> {
                 None => break,
                 Some(_) if !agree => limit,
                 Some(Stake::Name) => break,
-                Some(Stake::Verdict) => limit.min(changed_at.saturating_add(limit / AGREEMENT_DIVISOR)),
+                Some(_) => limit.min(changed_at.saturating_add(limit / AGREEMENT_DIVISOR)),
             };
             if read_at >= end {
                 break;
@@ -176,9 +145,9 @@ impl FinalPhase<'_> {
         let budget = Budget { threads: 1, stop: Some(&stop), ..Budget::default() };
         let lags = |checker: &dyn Checker| {
             let evidence = self.plan.initial.check(checker, &history, &budget).evidence;
-            evidence.iter().any(|it| SIGNS_OF_LAG.iter().any(|sign| anomaly_matches(sign, anomaly(it))))
+            evidence.iter().any(|it| Standing::of(anomaly(it)).may_be_lag)
         };
-        checkers.iter().filter(|it| lags(it.as_ref())).filter_map(|it| stake(it.as_ref())).max()
+        checkers.iter().filter(|it| lags(it.as_ref())).filter_map(|it| Facts::of(it.as_ref()).stake()).max()
     }
 
     /// Returns the nodes with or without damaged files that left a read of the latest round unanswered.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use checkers::History;
 use checkers::initial::Initial;
+use checkers::internal::{Facts, Standing, UndoneBy};
 use checkers::jsonl::{self, TruncatedTail};
 use checkers::registry::anomaly_matches;
 use machines::interrupt::Interrupt;
@@ -33,32 +34,6 @@ const MAX_BYTES: u64 = 64 << 20;
 /// Servers that take longer are frozen without their status.
 const STATUS_LIMIT: Duration = Duration::from_millis(100);
 const FREEZE_LIMIT: Duration = Duration::from_secs(2);
-
-/// The anomalies that no later event can undo, besides the transaction cycles `G0` to `G2`. Others, such as
-/// `lost`, `lost-write`, `deadlock` and `nil-balance`, depend on what the rest of the run shows.
-const FINAL: &[&str] = &[
-    "stale-read",
-    "lost-update",
-    "aborted-read",
-    "non-monotonic-read",
-    "not-linearizable",
-    "unwritten-value",
-    "duplicated",
-    "above-upper-bound",
-    "below-lower-bound",
-    "incompatible-order",
-    "duplicate-elements",
-    "internal",
-    "long-fork",
-    "write-skew",
-    "wrong-total",
-    "two-holders",
-    "stale-token-accepted",
-    "two-leaders",
-    "split-decision",
-    "decision-changed",
-    "broken-link",
-];
 
 /// Watches a history until it is dropped.
 pub(super) struct Prover {
@@ -121,16 +96,14 @@ fn read(path: &Path) -> Option<History> {
 
 /// Returns the anomalies that this beginning of a history proves. Its open operations may or may not take effect.
 pub(crate) fn proven(prefix: History, workload: &dyn Workload, initial: &Initial) -> Vec<String> {
-    // This checker calls a message lost if no poll has returned it so far.
-    if workload.checkers().iter().any(|checker| checker.name() == "kafka") {
-        return Vec::new();
-    }
+    let mut checkers = workload.checkers();
+    checkers.retain(|checker| Facts::of(checker.as_ref()).undone_by != UndoneBy::Anything);
     let history = Arc::new(prefix);
     let (shared, initial) = (Some(Arc::clone(&history)), initial.clone());
     let options = Options { shared, initial, detail: Detail::Summary, is_inline: true };
-    let input = CheckInput::of_history(&history, workload.checkers(), CHECK_LIMIT).recorded_by_run(true);
+    let input = CheckInput::of_history(&history, checkers, CHECK_LIMIT).recorded_by_run(true);
     let mut names = SuiteRun::from(&check_history_with(&options, input).results).anomalies;
-    names.retain(|name| name.starts_with('G') || FINAL.iter().any(|known| anomaly_matches(known, name)));
+    names.retain(|name| Standing::of(name).is_final);
     names
 }
 

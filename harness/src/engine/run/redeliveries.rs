@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use checkers::internal::{Facts, FinalReads, Keys};
 use workloads::queue::await_redeliveries;
 use workloads::{Capability, Generator};
 
@@ -17,7 +18,8 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(30);
 pub(super) fn dequeues(plan: &Plan, recorder: &Recorder) -> Option<(Box<dyn Generator>, Duration)> {
     let checkers = plan.workload.checkers();
     let has_dequeue = plan.workload.requires().contains(&Capability::Queue);
-    let checker = checkers.iter().find(|checker| has_dequeue && checker.name() == "total-queue")?;
+    let drains_one_queue = |facts: Facts| facts.final_reads == FinalReads::Drain && facts.keys == Keys::One;
+    let checker = checkers.iter().find(|it| has_dequeue && drains_one_queue(Facts::of(it.as_ref())))?;
     let history = recorder.history()?;
     let prepared = plan.initial.prepare(checker.as_ref(), &history).ok()?;
     let dequeues = await_redeliveries(prepared.history(), &plan.workload_options(), plan.recovery_limit)?;

@@ -6,9 +6,6 @@ use crate::commands::cli::args::CheckArgs;
 use crate::engine::lookup::workload_by_name;
 use crate::engine::workload_file::Custom;
 
-/// Workloads whose values are `[key, value]`.
-const KEYED_WORKLOADS: &[&str] = &["register", "counter", "convergence", "locks"];
-
 /// Adapts a history with a `key` field to the chosen checker. For a checker of one object, a single
 /// key is removed and several keys are an error.
 pub(crate) fn fit_keys(history: History, args: &CheckArgs) -> Result<History, String> {
@@ -37,9 +34,11 @@ fn per_key_alternative(args: &CheckArgs) -> Option<String> {
     if let Ok(Some(custom)) = Custom::named(name, None) {
         return custom.workload.checks_one_object().then(|| format!("a `per-key-` check in {name}"));
     }
-    if args.workload.is_some() && workload_by_name(name).is_ok() {
+    if args.workload.is_some()
+        && let Ok(workload) = workload_by_name(name)
+    {
         let advice = "`--checker per-key-NAME` (see `stormglass list checkers`)";
-        return (!KEYED_WORKLOADS.contains(&name)).then(|| advice.to_owned());
+        return (!workloads::internal::is_keyed(workload.as_ref())).then(|| advice.to_owned());
     }
     if registry::accepts_keys(name) || args.consistency == ["staleness"] {
         return None;
