@@ -1,7 +1,8 @@
 //! Names that earlier releases exported. See `docs/about/compatibility.md`.
 //!
 //! Each inner module holds the former items of one module, which re-exports them with a glob. `paths` keeps
-//! the released paths of the modules that now belong to a layer. Product code imports neither.
+//! the released paths of the modules that now belong to a layer, and `nemesis` those of `faults`. Product code
+//! imports none of them.
 #![allow(deprecated, missing_docs)]
 
 pub(crate) mod agent;

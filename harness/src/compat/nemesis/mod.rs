@@ -140,14 +140,3 @@ pub mod shape {
         }
     }
 }
-
-// For `engine/run/proof.rs`, until it uses the names of `faults`.
-pub(crate) mod any {
-    pub(crate) use crate::faults::Fault as AnyFault;
-
-    impl crate::engine::plan::Plan {
-        pub(crate) fn timeline(&self) -> &crate::faults::Schedule {
-            &self.schedule
-        }
-    }
-}

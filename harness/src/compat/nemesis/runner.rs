@@ -6,7 +6,6 @@ use tokio::sync::watch;
 use tokio::task::JoinError;
 
 use super::schedule::Schedule;
-pub(crate) use crate::faults::runner::record_event;
 pub use crate::faults::runner::{FaultRunner, Unhealed, record};
 #[doc(hidden)]
 #[deprecated(note = "use `expected_crashes`")]

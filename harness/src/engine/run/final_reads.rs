@@ -18,7 +18,7 @@ use super::load::{Load, LoadError};
 use super::progress::Progress;
 use super::rate::Rate;
 use crate::engine::plan::Plan;
-use crate::nemesis::runner::record_event;
+use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 use round::Readers;
 

@@ -21,8 +21,7 @@ use workloads::Workload;
 
 use crate::engine::check::{CheckInput, Detail, Options, check_history_with};
 use crate::engine::plan::Plan;
-use crate::nemesis::any::AnyFault;
-use crate::nemesis::{FaultRunner, runner};
+use crate::faults::{Fault, FaultRunner, runner};
 use crate::recorder::Recorder;
 
 const MIN_PAUSE: Duration = Duration::from_millis(200);
@@ -116,7 +115,7 @@ pub(super) async fn conclude(
     anomaly: String,
 ) -> bool {
     // A command may have changed something outside the nodes.
-    let can_freeze = !plan.timeline().steps.iter().any(|step| matches!(step.fault, AnyFault::Command(_)));
+    let can_freeze = !plan.schedule.faults().any(|fault| matches!(fault, Fault::Command(_)));
     let mut evidence = None;
     if can_freeze {
         runner.frozen.raise();
