@@ -3,9 +3,27 @@
 //! Each inner module holds the former items of one module, which re-exports them with a glob.
 #![allow(deprecated, missing_docs)]
 
+use std::sync::{Mutex, PoisonError};
+
 use crate::clients::stream::{Stream, TlsConfig};
 use crate::clients::web::WebConnection;
 use crate::clients::{ClientError, Request};
+
+type FixedSettings = &'static [(&'static str, &'static str)];
+
+/// Converts settings to the type that two methods of `Target` return. Each distinct list is leaked once.
+pub(crate) fn fixed_settings(settings: Vec<(String, String)>) -> FixedSettings {
+    static LEAKED: Mutex<Vec<FixedSettings>> = Mutex::new(Vec::new());
+    let mut leaked = LEAKED.lock().unwrap_or_else(PoisonError::into_inner);
+    let wanted: Vec<_> = settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+    if let Some(&known) = leaked.iter().find(|known| known[..] == wanted[..]) {
+        return known;
+    }
+    let new: Vec<_> = settings.into_iter().map(|(name, value)| (&*name.leak(), &*value.leak())).collect();
+    let new: FixedSettings = new.leak();
+    leaked.push(new);
+    new
+}
 
 pub(crate) mod root {
     #[deprecated(note = "use `in_repo`")]
@@ -32,8 +50,20 @@ pub(crate) mod file {
 }
 
 pub(crate) mod in_repo {
+    use serving::Core;
+
+    use crate::in_repo::{ask, expect_obeyed};
+    use crate::types::NodeAddress;
+
+    pub async fn send_control<C: Core>(node: &NodeAddress, request: C::Request) -> Result<(), String>
+    where
+        C::Response: PartialEq,
+    {
+        expect_obeyed::<C>(&ask::<C>(node, request).await?)
+    }
+
     #[deprecated(note = "use `send_control`")]
-    pub use crate::in_repo::send_control as order;
+    pub use send_control as order;
 }
 
 pub(crate) mod in_repo_members {
@@ -60,7 +90,7 @@ pub(crate) mod stream {
 
 pub(crate) mod target {
     #[deprecated(note = "use `resolve_program`")]
-    pub use crate::target::resolve_program as as_at_a_shell;
+    pub use crate::types::resolve_program as as_at_a_shell;
 }
 
 pub(crate) mod web {

@@ -6,7 +6,8 @@ use async_trait::async_trait;
 use checkers::Value;
 use workloads::{Client, Op, Outcome};
 
-use crate::target::{NodeAddress, NodeStatus, Target};
+use crate::target::Target;
+use crate::types::{NodeAddress, NodeStatus};
 
 /// A client that polls the status of one node.
 pub struct ElectionClient {

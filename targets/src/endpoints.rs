@@ -9,13 +9,13 @@
 //! | `system` | the servers that are known so far |
 //! | `failover` | the clients of a dead etcd member |
 //! | `access` | what a client program is told |
-//! | `footprint` | the keys of a run, their removal, and warnings about the servers |
+//! | `footprint` | what a run leaves on the servers: the list of its keys, their removal, and warnings |
 
 mod access;
 mod contact;
 mod drills;
 mod failover;
-mod footprint;
+pub(crate) mod footprint;
 mod login;
 mod options;
 mod probe_etcd;
@@ -37,18 +37,22 @@ use checkers::Process;
 use workloads::{Capability, Client};
 
 pub use self::url::redact;
+use crate::adapter::{
+    About, Adapter, Capabilities, Drills, ExistingServers, Guarantees, Inspection, Lifecycle, UserPrograms,
+    WorkloadDefault,
+};
 use crate::clients::driver::Driver;
-use crate::clients::redis::usage::Usage;
 use crate::clients::store_client::{Route, StoreClient};
 use crate::clients::{etcd, redis};
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::fault_command::CommandContext;
 use crate::locks::StoreAndLock;
+use crate::redis::own_client_defaults;
 use crate::redis_lock::{self, RedisLock, RedlockClients};
-pub use crate::target::options::Kind;
-use crate::target::{
-    Access, Bug, Contact, NodeAddress, NodeStatus, OptionError, ProcessSpec, ServerInfo, Target,
-    TargetOption, TargetOptions,
+pub use crate::types::Kind;
+use crate::types::{
+    Access, Contact, NodeAddress, NodeStatus, OptionError, ProcessSpec, ServerInfo, TargetOption,
+    TargetOptions,
 };
 pub use footprint::{Footprint, Memory, Record};
 pub(crate) use report::Role;
@@ -115,7 +119,7 @@ impl Endpoints {
     /// Makes this the target `redis-lock`, whose clients take a lock on a majority of the servers.
     #[must_use]
     pub fn with_redlock(self) -> Self {
-        let workloads = RedisLock::default().workloads().to_vec();
+        let workloads = RedisLock::default().about().workloads.to_vec();
         Endpoints { workloads, redlock: Some(RedlockClients::default()), ..self.independent() }
     }
 
@@ -154,55 +158,17 @@ impl Endpoints {
 }
 
 #[async_trait]
-impl Target for Endpoints {
-    fn name(&self) -> &str {
-        if self.redlock.is_some() { redis_lock::NAME } else { driver(self.kind).name }
-    }
-
-    fn summary(&self) -> &str {
-        "existing servers"
-    }
-
-    fn workloads(&self) -> &[&'static str] {
-        &self.workloads
-    }
-
-    fn bugs(&self) -> Vec<Bug> {
-        Vec::new()
-    }
-
-    fn options(&self) -> Vec<TargetOption<'_>> {
-        if self.redlock.is_some() { options::for_redlock() } else { options::all(self.kind) }
-    }
-
-    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        let servers = self.resolve(options)?.addresses.len();
-        if self.redlock.is_some() { RedlockClients::validate(servers, options) } else { Ok(()) }
-    }
-
-    fn implied_settings(
-        &self,
-        workload: &str,
-        options: &TargetOptions,
-    ) -> &'static [(&'static str, &'static str)] {
-        Usage::read(options).unwrap_or_default().implied_settings(workload)
-    }
-
-    fn has_independent_servers(&self) -> bool {
-        self.arguments.independent
-    }
-
-    fn refers_to_secrets(&self) -> bool {
-        true
-    }
-
-    fn tells_leaders(&self) -> bool {
-        false
-    }
-
-    /// The primary may be dead, or hidden behind a load balancer.
-    fn elects_primary(&self) -> bool {
-        false
+impl Adapter for Endpoints {
+    fn about(&self) -> About<'_> {
+        let name = if self.redlock.is_some() { redis_lock::NAME } else { driver(self.kind).name };
+        About {
+            // The primary may be dead, or hidden behind a load balancer.
+            elects_primary: false,
+            tells_leaders: false,
+            has_independent_servers: self.arguments.independent,
+            refers_to_secrets: true,
+            ..About::new(name, "existing servers", &self.workloads)
+        }
     }
 
     fn process(
@@ -215,72 +181,12 @@ impl Target for Endpoints {
         reject(format!("cannot start {}: servers given by --endpoint are managed externally", node.name))
     }
 
-    async fn connect(&self, options: &TargetOptions) -> Result<Option<Contact>, OptionError> {
-        let system = self.system(options)?;
-        system.connect().await?;
-        if let Some((redis, contact)) = system.redis().zip(system.contact()) {
-            let (up, all) = (contact.addresses.len(), system.servers().len());
-            if self.redlock.is_some() && up <= all / 2 {
-                return reject(format!(
-                    "Redlock needs a majority, but only {up} of {all} servers answer; start the others or \
-                     correct --endpoint"
-                ));
-            }
-            let checked = redis.usage.acknowledgements.check_servers(&redis.dialer, &contact.addresses);
-            checked.await.or_else(reject)?;
-        }
-        Ok(system.contact().cloned())
-    }
-
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
         match self.known_system() {
             Some(system) => system.status(&self.address(node)?).await.map_err(|error| error.reason),
             // The credentials are not known yet. `try_client` tests the connection instead.
             None => Ok(NodeStatus { primary: false, term: None, leader: None, applied: None }),
         }
-    }
-
-    fn endpoint(&self, node: &NodeAddress) -> Option<String> {
-        self.known_system()?.address(node.name.as_str())
-    }
-
-    fn resolve_announced(&self, address: &str) -> String {
-        self.known_system().map_or_else(|| address.to_owned(), |system| system.resolve(address))
-    }
-
-    async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
-        self.known_system()?.protocol().describe(&self.endpoint(node)?).await
-    }
-
-    fn drills(&self, options: &TargetOptions) -> Vec<Drill> {
-        self.system(options).map(|system| system.drills().to_vec()).unwrap_or_default()
-    }
-
-    async fn drill(
-        &self,
-        request: &DrillRequest,
-        _: &[NodeAddress],
-        options: &TargetOptions,
-    ) -> DrillOutcome {
-        match self.system(options) {
-            Ok(system) => {
-                system.drill(request, &self.footprint_on(Arc::clone(&system), options).sample()).await
-            }
-            Err(error) => DrillOutcome::Refused(error.reason),
-        }
-    }
-
-    fn command_context(&self, _: &[NodeAddress], options: &TargetOptions) -> CommandContext {
-        self.system(options).map(|system| system.command_context()).unwrap_or_default()
-    }
-
-    async fn settled(&self, _nodes: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
-        self.system(options).map_err(|error| error.reason)?.settled().await
-    }
-
-    fn access(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<Access, String> {
-        let system = self.system(options).map_err(|error| error.reason)?;
-        Ok(access::of(&system, cluster))
     }
 
     async fn open(
@@ -332,17 +238,118 @@ impl Target for Endpoints {
         Ok(footprint.track(client))
     }
 
-    async fn try_client(&self, _cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
-        self.connect(options).await.map(drop).map_err(|error| error.reason)
+    fn options(&self) -> Vec<TargetOption<'_>> {
+        if self.redlock.is_some() { options::for_redlock() } else { options::all(self.kind) }
+    }
+
+    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
+        let servers = self.resolve(options)?.addresses.len();
+        if self.redlock.is_some() { RedlockClients::validate(servers, options) } else { Ok(()) }
+    }
+
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            existing_servers: Some(self),
+            guarantees: Some(self),
+            lifecycle: Some(self),
+            inspection: Some(self),
+            user_programs: Some(self),
+            drills: Some(self),
+            ..Capabilities::default()
+        }
+    }
+}
+
+#[async_trait]
+impl ExistingServers for Endpoints {
+    async fn connect(&self, options: &TargetOptions) -> Result<Option<Contact>, OptionError> {
+        let system = self.system(options)?;
+        system.connect().await?;
+        if let Some((redis, contact)) = system.redis().zip(system.contact()) {
+            let (up, all) = (contact.addresses.len(), system.servers().len());
+            if self.redlock.is_some() && up <= all / 2 {
+                return reject(format!(
+                    "Redlock needs a majority, but only {up} of {all} servers answer; start the others or \
+                     correct --endpoint"
+                ));
+            }
+            let checked = redis.usage.acknowledgements.check_servers(&redis.dialer, &contact.addresses);
+            checked.await.or_else(reject)?;
+        }
+        Ok(system.contact().cloned())
+    }
+
+    fn endpoint(&self, node: &NodeAddress) -> Option<String> {
+        self.known_system()?.address(node.name.as_str())
+    }
+
+    fn resolve_announced(&self, address: &str) -> String {
+        self.known_system().map_or_else(|| address.to_owned(), |system| system.resolve(address))
+    }
+
+    fn footprint(&self, options: &TargetOptions) -> Option<Arc<Footprint>> {
+        Some(self.footprint_on(self.system(options).ok()?, options))
     }
 
     async fn leave(&self, options: &TargetOptions) -> Result<(), String> {
         let system = self.system(options).map_err(|error| error.reason)?;
         self.footprint_on(system, options).leave().await
     }
+}
 
-    fn footprint(&self, options: &TargetOptions) -> Option<Arc<Footprint>> {
-        Some(self.footprint_on(self.system(options).ok()?, options))
+impl Guarantees for Endpoints {
+    fn workload_defaults(&self, workload: &str, options: &TargetOptions) -> Vec<WorkloadDefault> {
+        own_client_defaults(workload, options)
+    }
+}
+
+#[async_trait]
+impl Lifecycle for Endpoints {
+    async fn try_client(&self, _cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
+        self.connect(options).await.map(drop).map_err(|error| error.reason)
+    }
+
+    async fn settled(&self, _nodes: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
+        self.system(options).map_err(|error| error.reason)?.settled().await
+    }
+}
+
+#[async_trait]
+impl Inspection for Endpoints {
+    async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
+        self.known_system()?.protocol().describe(&self.endpoint(node)?).await
+    }
+}
+
+impl UserPrograms for Endpoints {
+    fn access(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<Access, String> {
+        let system = self.system(options).map_err(|error| error.reason)?;
+        Ok(access::of(&system, cluster))
+    }
+
+    fn command_context(&self, _: &[NodeAddress], options: &TargetOptions) -> CommandContext {
+        self.system(options).map(|system| system.command_context()).unwrap_or_default()
+    }
+}
+
+#[async_trait]
+impl Drills for Endpoints {
+    fn drills(&self, options: &TargetOptions) -> Vec<Drill> {
+        self.system(options).map(|system| system.drills().to_vec()).unwrap_or_default()
+    }
+
+    async fn drill(
+        &self,
+        request: &DrillRequest,
+        _: &[NodeAddress],
+        options: &TargetOptions,
+    ) -> DrillOutcome {
+        match self.system(options) {
+            Ok(system) => {
+                system.drill(request, &self.footprint_on(Arc::clone(&system), options).sample()).await
+            }
+            Err(error) => DrillOutcome::Refused(error.reason),
+        }
     }
 }
 

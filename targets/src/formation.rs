@@ -1,4 +1,5 @@
-//! How running servers become a cluster: the start order, the one-time setup and the barrier.
+//! How new servers become a cluster: the order in which they start, a one-time setup, and the wait until the
+//! cluster is complete. The `[cluster]` table of a target file describes these steps.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -6,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::target::{NodeAddress, TargetOptions};
+use crate::types::{NodeAddress, TargetOptions};
 
 /// The order in which the servers of a new cluster start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

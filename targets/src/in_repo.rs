@@ -1,7 +1,18 @@
-//! Shared code for starting and querying the servers that are compiled into the binary.
+//! What the adapters share whose servers are compiled into the binary and run as `stormglass node NAME`.
+//!
+//! These are the three stores of this repository, the textbook systems, and a user's own
+//! [`serving::simple::Server`]. This file builds their command lines and sends them single requests.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `servers` | status, failpoints, simulation and access for client programs |
+//! | [`members`] | membership changes |
+//! | `kv` | the client of a key-value store |
+//! | `simple` | the whole adapter of a `serving::simple::Server` |
 
 pub(crate) mod kv;
 pub mod members;
+pub(crate) mod servers;
 pub(crate) mod simple;
 
 use std::path::Path;
@@ -11,7 +22,7 @@ use clap::Parser;
 use serving::{Connection, Core};
 use tokio::time::timeout;
 
-use crate::target::{Bug, Failpoint, NodeAddress, OptionError, ProcessSpec, Program, TargetOptions};
+use crate::types::{Bug, Failpoint, NodeAddress, OptionError, ProcessSpec, Program, TargetOptions};
 
 #[doc(hidden)]
 pub use crate::compat::in_repo::*;
@@ -127,24 +138,17 @@ pub async fn ask<C: Core>(node: &NodeAddress, request: C::Request) -> Result<C::
     ask_within::<C>(node, request, ATTEMPT_LIMIT).await
 }
 
-/// Sends a control request to a server process, for example to arm a failpoint.
-///
-/// # Errors
-/// Fails if the server rejects the request or does not respond.
-pub async fn send_control<C: Core>(node: &NodeAddress, request: C::Request) -> Result<(), String>
-where
-    C::Response: PartialEq,
-{
-    let answer = ask::<C>(node, request).await?;
-    if answer == C::obeyed() { Ok(()) } else { Err(unexpected(&answer)) }
-}
-
 /// Sends a status request. The timeout is short, because servers answer it immediately.
 ///
 /// # Errors
 /// Fails if the server does not respond.
 pub async fn ask_status<C: Core>(node: &NodeAddress, request: C::Request) -> Result<C::Response, String> {
     ask_within::<C>(node, request, STATUS_TIMEOUT).await
+}
+
+/// Accepts only the response to a successful failpoint command.
+pub(crate) fn expect_obeyed<C: Core<Response: PartialEq>>(response: &C::Response) -> Result<(), String> {
+    if *response == C::obeyed() { Ok(()) } else { Err(unexpected(response)) }
 }
 
 /// Describes a response that does not match its request.

@@ -1,12 +1,15 @@
 //! Systems under test: how to start their servers and how to connect to them.
 //!
-//! Start at [`Target`]. [`all`] returns the built-in targets, and [`file::load`] reads one from a file.
+//! Start at [`adapter`], which has an example. [`all`] returns the built-in targets, and [`file::load`] reads one from a file.
 //!
 //! | Module | Contents |
 //! |---|---|
-//! | [`target`], [`formation`], [`membership`] | the interface between a system and the harness |
+//! | [`adapter`] | what the author of a target implements: a small core, and optional capabilities |
+//! | [`target`], `types` | how the harness calls any adapter, and the values that they exchange |
+//! | [`formation`], [`membership`] | how started servers become a cluster, and how its members change |
 //! | [`drill`], [`fault_command`] | what a system offers for drills and command faults |
-//! | [`raft_kv`], [`quorum_kv`], [`primary_backup`] | the in-repo stores, with shared code in [`in_repo`] |
+//! | [`raft_kv`], [`quorum_kv`], [`primary_backup`] | the stores of this repository |
+//! | [`in_repo`] | what the adapters of all servers in this binary share, and the adapter of the textbook systems |
 //! | [`redis`] | Redis and Valkey: standalone, with replicas, with Sentinel, or as a cluster |
 //! | [`redis_lock`], [`locks`] | locks on independent Redis servers, and the client for all locks |
 //! | `reference` | the store that is broken or awkward on request, to test workloads |
@@ -18,6 +21,7 @@
 //! | [`helpers`] | the files that implement the client protocol in other languages |
 //! | [`user_file`] | reading user-supplied files with size limits |
 
+pub mod adapter;
 pub mod clients;
 mod compat;
 pub mod drill;
@@ -39,6 +43,7 @@ pub mod redis_lock;
 mod reference;
 mod subprocess;
 pub mod target;
+mod types;
 pub mod user_file;
 
 use std::sync::{Arc, Mutex, PoisonError};

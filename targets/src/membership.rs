@@ -6,15 +6,14 @@ use std::path::Path;
 use async_trait::async_trait;
 use checkers::Name;
 
-use crate::target::node::{NodeAddress, ProcessSpec};
-use crate::target::options::{OptionError, TargetOptions};
+use crate::types::{NodeAddress, OptionError, ProcessSpec, TargetOptions};
 
 /// Adds and removes cluster members.
 ///
 /// A node that has lost its data must not rejoin under its old identity: it has forgotten its votes and
 /// acknowledgements, and a majority may depend on them. The harness therefore removes it, starts it with
 /// [`Membership::joining_process`] and adds it again. Later restarts use
-/// [`Target::process`](crate::Target::process).
+/// [`Adapter::process`](crate::adapter::Adapter::process).
 #[async_trait]
 pub trait Membership: Send + Sync {
     /// Returns the voting members in the system's committed configuration.
@@ -41,7 +40,7 @@ pub trait Membership: Send + Sync {
     /// `cluster` lists all nodes, including non-members.
     ///
     /// # Errors
-    /// Fails like [`Target::process`](crate::Target::process), or if the current members are needed and
+    /// Fails like [`Adapter::process`](crate::adapter::Adapter::process), or if the current members are needed and
     /// cannot be determined.
     async fn joining_process(
         &self,

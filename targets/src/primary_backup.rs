@@ -9,18 +9,16 @@ use primary_backup::Node;
 use primary_backup::api::{Failure, Request, Response};
 use primary_backup::server::Args;
 use serving::failpoints::FailpointCommand;
-use serving::simulator::World;
 use workloads::{Capability, Client};
 
-use crate::clients::definite::{ClientError, ErrorClass};
+use crate::adapter::{About, Adapter, Capabilities};
+use crate::clients::definite::ClientError;
 use crate::clients::store::from_text;
 use crate::clients::store_client::Route;
 use crate::in_repo::kv::{self, KvApi};
+use crate::in_repo::servers::{ControlApi, Servers};
 use crate::in_repo::{self, unexpected};
-use crate::target::{
-    Access, Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption,
-    TargetOptions,
-};
+use crate::types::{Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, TargetOption, TargetOptions};
 
 /// The target `primary-backup`.
 pub struct PrimaryBackup;
@@ -62,37 +60,10 @@ const OPTIONS: &[TargetOption] = &[
 ];
 
 #[async_trait]
-impl Target for PrimaryBackup {
-    fn name(&self) -> &'static str {
-        "primary-backup"
-    }
-
-    fn summary(&self) -> &'static str {
-        "built-in store with one primary and backups; linearizable by default"
-    }
-
-    fn workloads(&self) -> &'static [&'static str] {
-        &WORKLOADS
-    }
-
-    fn bugs(&self) -> Vec<Bug> {
-        in_repo::bugs::<primary_backup::bugs::Bug>()
-    }
-
-    fn options(&self) -> Vec<TargetOption<'_>> {
-        OPTIONS.to_vec()
-    }
-
-    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        in_repo::validate::<Args>(self.name(), options)?;
-        let witness = options.options.iter().find(|(name, _)| name == "witness").map(|(_, node)| node);
-        match witness {
-            Some(node) if !(1..=options.nodes).any(|n| *node == format!("n{n}")) => {
-                let reason = format!("--opt witness={node}: expected a node from n1 to n{}", options.nodes);
-                Err(OptionError { reason })
-            }
-            _ => Ok(()),
-        }
+impl Adapter for PrimaryBackup {
+    fn about(&self) -> About<'_> {
+        let summary = "built-in store with one primary and backups; linearizable by default";
+        About::new("primary-backup", summary, &WORKLOADS)
     }
 
     fn process(
@@ -102,19 +73,11 @@ impl Target for PrimaryBackup {
         data_dir: &Path,
         options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError> {
-        Ok(in_repo::process(self.name(), node, cluster, data_dir, options))
-    }
-
-    fn world(&self, options: &TargetOptions) -> Option<World> {
-        Some(World::new::<Node>(options.seed, options.nodes))
+        Ok(in_repo::process(self.about().name, node, cluster, data_dir, options))
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        kv::status::<Node>(node).await
-    }
-
-    fn access(&self, cluster: &[NodeAddress], _options: &TargetOptions) -> Result<Access, String> {
-        Ok(Access::new(cluster.iter().map(in_repo::client_address)))
+        Servers::<Node>::status(node).await
     }
 
     async fn open(
@@ -127,22 +90,50 @@ impl Target for PrimaryBackup {
         Ok(kv::client::<Node>(cluster, home, Route::Anywhere, options))
     }
 
-    fn failpoints(&self) -> Vec<Failpoint> {
-        in_repo::failpoints()
+    fn options(&self) -> Vec<TargetOption<'_>> {
+        OPTIONS.to_vec()
     }
 
-    async fn arm(&self, node: &NodeAddress, failpoint: &str) -> Result<(), String> {
-        in_repo::send_control::<Node>(node, Request::Order(FailpointCommand::Arm(failpoint.to_owned()))).await
+    fn bugs(&self) -> Vec<Bug> {
+        in_repo::bugs::<primary_backup::bugs::Bug>()
     }
 
-    async fn disarm(&self, node: &NodeAddress) -> Result<(), String> {
-        in_repo::send_control::<Node>(node, Request::Order(FailpointCommand::Disarm)).await
+    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
+        in_repo::validate::<Args>(self.about().name, options)?;
+        let witness = options.options.iter().find(|(name, _)| name == "witness").map(|(_, node)| node);
+        match witness {
+            Some(node) if !(1..=options.nodes).any(|n| *node == format!("n{n}")) => {
+                let reason = format!("--opt witness={node}: expected a node from n1 to n{}", options.nodes);
+                Err(OptionError { reason })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn capabilities(&self) -> Capabilities<'_> {
+        Servers::<Node>::capabilities()
+    }
+}
+
+impl ControlApi for Node {
+    const STATUS: Request = Request::Status;
+
+    fn parse_status(response: Response) -> Result<NodeStatus, String> {
+        let Response::Status(status) = response else { return Err(unexpected(&response)) };
+        Ok(NodeStatus {
+            primary: status.is_primary,
+            term: Some(status.epoch),
+            leader: status.primary.map(|primary| primary.name().to_owned()),
+            applied: Some(status.changes),
+        })
+    }
+
+    fn failpoint_request(command: FailpointCommand) -> Request {
+        Request::Order(command)
     }
 }
 
 impl KvApi for Node {
-    const STATUS: Request = Request::Status;
-
     fn read_request(key: String) -> Request {
         Request::Read { key }
     }
@@ -159,34 +150,16 @@ impl KvApi for Node {
         Request::Scan { prefix }
     }
 
-    fn parse_status(response: Response) -> Result<NodeStatus, String> {
-        let Response::Status(status) = response else { return Err(unexpected(&response)) };
-        Ok(NodeStatus {
-            primary: status.is_primary,
-            term: Some(status.epoch),
-            leader: status.primary.map(|primary| primary.name().to_owned()),
-            applied: Some(status.changes),
-        })
-    }
-
     fn parse_result(response: Response) -> Result<Value, ClientError> {
         match response {
             Response::Written => Ok(Value::Nil),
             Response::Found(found) => Ok(found.map(|text| from_text(&text)).unwrap_or_default()),
             Response::Scanned(found) => Ok(Value::list(found.iter().map(|(_, text)| from_text(text)))),
-            Response::Failed(failure) => Err(client_error(&failure)),
+            Response::Failed(failure @ Failure::Unavailable(_)) => Err(kv::unavailable(&failure)),
+            Response::Failed(failure) => Err(kv::failed(&failure, failure.is_definite())),
             other => Err(ClientError::unanswered(unexpected(&other))),
         }
     }
-}
-
-fn client_error(failure: &Failure) -> ClientError {
-    let meaning = match failure {
-        Failure::Unavailable(_) => ErrorClass::NotHere,
-        _ if failure.is_definite() => ErrorClass::Refused,
-        _ => ErrorClass::Doubtful,
-    };
-    ClientError { meaning, reason: failure.to_string() }
 }
 
 #[cfg(test)]

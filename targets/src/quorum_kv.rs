@@ -11,20 +11,17 @@ use quorum_kv::bugs::Bug as SeededBug;
 use quorum_kv::server::Args;
 use serving::NodeId;
 use serving::failpoints::FailpointCommand;
-use serving::simulator::World;
 use workloads::{Capability, Client};
 
-use crate::clients::definite::{ClientError, ErrorClass};
+use crate::adapter::{About, Adapter, Basis, Capabilities, Guarantees, WorkloadDefault};
+use crate::clients::definite::ClientError;
 use crate::clients::store::from_text;
 use crate::clients::store_client::Route;
 use crate::in_repo::kv::{self, KvApi};
 use crate::in_repo::members::{ChangesMembers, MembershipReply, Reconfigurable};
+use crate::in_repo::servers::{ControlApi, Servers};
 use crate::in_repo::{self, unexpected};
-use crate::membership::Membership;
-use crate::target::{
-    Access, Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption,
-    TargetOptions,
-};
+use crate::types::{Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, TargetOption, TargetOptions};
 
 /// The target `quorum-kv`.
 pub struct QuorumKv;
@@ -50,43 +47,10 @@ const OPTIONS: &[TargetOption] = &[
 ];
 
 #[async_trait]
-impl Target for QuorumKv {
-    fn name(&self) -> &'static str {
-        "quorum-kv"
-    }
-
-    fn summary(&self) -> &'static str {
-        "built-in leaderless quorum store; linearizable with the preset `strong`"
-    }
-
-    fn workloads(&self) -> &'static [&'static str] {
-        &WORKLOADS
-    }
-
-    fn bugs(&self) -> Vec<Bug> {
-        in_repo::bugs::<SeededBug>()
-    }
-
-    fn options(&self) -> Vec<TargetOption<'_>> {
-        OPTIONS.to_vec()
-    }
-
-    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        in_repo::validate::<Args>(self.name(), options)
-    }
-
-    fn elects_primary(&self) -> bool {
-        false
-    }
-
-    /// Each set element is a separate key, and a read does not fetch the keys atomically.
-    fn settings(&self, workload: &str) -> &'static [(&'static str, &'static str)] {
-        if workload == "set" { &[("promise", "per-element")] } else { &[] }
-    }
-
-    /// Quorums alone cannot implement compare-and-set, so only a seeded bug offers it.
-    fn compares_and_sets(&self, options: &TargetOptions) -> bool {
-        options.bugs.iter().any(|bug| bug == "quorum.cas-by-read-then-write")
+impl Adapter for QuorumKv {
+    fn about(&self) -> About<'_> {
+        let summary = "built-in leaderless quorum store; linearizable with the preset `strong`";
+        About { elects_primary: false, ..About::new("quorum-kv", summary, &WORKLOADS) }
     }
 
     fn process(
@@ -96,19 +60,11 @@ impl Target for QuorumKv {
         data_dir: &Path,
         options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError> {
-        Ok(in_repo::process(self.name(), node, cluster, data_dir, options))
-    }
-
-    fn world(&self, options: &TargetOptions) -> Option<World> {
-        Some(World::new::<Node>(options.seed, options.nodes))
+        Ok(in_repo::process(self.about().name, node, cluster, data_dir, options))
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        kv::status::<Node>(node).await
-    }
-
-    fn access(&self, cluster: &[NodeAddress], _options: &TargetOptions) -> Result<Access, String> {
-        Ok(Access::new(cluster.iter().map(in_repo::client_address)))
+        Servers::<Node>::status(node).await
     }
 
     async fn open(
@@ -121,20 +77,35 @@ impl Target for QuorumKv {
         Ok(kv::client::<Node>(cluster, home, Route::Home, options))
     }
 
-    fn failpoints(&self) -> Vec<Failpoint> {
-        in_repo::failpoints()
+    fn options(&self) -> Vec<TargetOption<'_>> {
+        OPTIONS.to_vec()
     }
 
-    async fn arm(&self, node: &NodeAddress, failpoint: &str) -> Result<(), String> {
-        in_repo::send_control::<Node>(node, Request::Order(FailpointCommand::Arm(failpoint.to_owned()))).await
+    fn bugs(&self) -> Vec<Bug> {
+        in_repo::bugs::<SeededBug>()
     }
 
-    async fn disarm(&self, node: &NodeAddress) -> Result<(), String> {
-        in_repo::send_control::<Node>(node, Request::Order(FailpointCommand::Disarm)).await
+    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
+        in_repo::validate::<Args>(self.about().name, options)
     }
 
-    fn membership(&self) -> Option<&dyn Membership> {
-        Some(self)
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities { guarantees: Some(self), membership: Some(self), ..Servers::<Node>::capabilities() }
+    }
+}
+
+impl Guarantees for QuorumKv {
+    /// Each set element is a separate key, and a read does not fetch the keys atomically.
+    fn workload_defaults(&self, workload: &str, _options: &TargetOptions) -> Vec<WorkloadDefault> {
+        match workload {
+            "set" => vec![WorkloadDefault::new("promise", "per-element", Basis::Design)],
+            _ => Vec::new(),
+        }
+    }
+
+    /// Quorums alone cannot implement compare-and-set, so only a seeded bug offers it.
+    fn compares_and_sets(&self, options: &TargetOptions) -> bool {
+        options.bugs.iter().any(|bug| bug == "quorum.cas-by-read-then-write")
     }
 }
 
@@ -169,9 +140,20 @@ impl ChangesMembers for Node {
     }
 }
 
-impl KvApi for Node {
+impl ControlApi for Node {
     const STATUS: Request = Request::Status;
 
+    fn parse_status(response: Response) -> Result<NodeStatus, String> {
+        let Response::Status(status) = response else { return Err(unexpected(&response)) };
+        Ok(NodeStatus { primary: false, term: Some(status.epoch), leader: None, applied: None })
+    }
+
+    fn failpoint_request(command: FailpointCommand) -> Request {
+        Request::Order(command)
+    }
+}
+
+impl KvApi for Node {
     fn read_request(key: String) -> Request {
         Request::Read { key, quorum: None }
     }
@@ -188,11 +170,6 @@ impl KvApi for Node {
         Request::Scan { prefix }
     }
 
-    fn parse_status(response: Response) -> Result<NodeStatus, String> {
-        let Response::Status(status) = response else { return Err(unexpected(&response)) };
-        Ok(NodeStatus { primary: false, term: Some(status.epoch), leader: None, applied: None })
-    }
-
     fn parse_result(response: Response) -> Result<Value, ClientError> {
         match response {
             Response::Written => Ok(Value::Nil),
@@ -203,19 +180,11 @@ impl KvApi for Node {
             Response::Scanned(found) => {
                 Ok(Value::list(found.iter().filter_map(|(_, values)| Some(from_text(values.last()?)))))
             }
-            Response::Failed(failure) => Err(client_error(&failure)),
+            Response::Failed(failure @ Failure::Unavailable(_)) => Err(kv::unavailable(&failure)),
+            Response::Failed(failure) => Err(kv::failed(&failure, failure.is_definite())),
             other => Err(ClientError::unanswered(unexpected(&other))),
         }
     }
-}
-
-fn client_error(failure: &Failure) -> ClientError {
-    let meaning = match failure {
-        Failure::Unavailable(_) => ErrorClass::NotHere,
-        _ if failure.is_definite() => ErrorClass::Refused,
-        _ => ErrorClass::Doubtful,
-    };
-    ClientError { meaning, reason: failure.to_string() }
 }
 
 #[cfg(test)]

@@ -14,18 +14,19 @@ use raft_kv::failpoints;
 use raft_kv::server::{Options, RaftServer, ServerError};
 use serving::NodeId;
 use serving::bugs::Bug as _;
+use serving::failpoints::FailpointCommand;
 use serving::simulator::World;
 use workloads::{Capability, Client};
 
+use crate::adapter::{About, Adapter, Capabilities, Drills, Embedded};
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::in_repo::members::{ChangesMembers, MembershipReply, Reconfigurable};
+use crate::in_repo::servers::{ControlApi, Servers};
 use crate::in_repo::{self, unexpected};
 use crate::locks::register::RegisterLock;
 use crate::locks::{LockClient, StoreAndLock};
-use crate::membership::Membership;
-use crate::target::{
-    Access, Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption,
-    TargetOptions,
+use crate::types::{
+    Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, TargetOption, TargetOptions,
 };
 
 use client::RaftClient;
@@ -62,29 +63,9 @@ fn as_flags(options: &TargetOptions) -> TargetOptions {
 }
 
 #[async_trait]
-impl Target for RaftKv {
-    fn name(&self) -> &'static str {
-        "raft-kv"
-    }
-
-    fn summary(&self) -> &'static str {
-        "built-in Raft key-value store; linearizable by default"
-    }
-
-    fn workloads(&self) -> &'static [&'static str] {
-        &WORKLOADS
-    }
-
-    fn bugs(&self) -> Vec<Bug> {
-        [in_repo::bugs::<raft_kv::bugs::Bug>(), in_repo::bugs::<MembershipBug>()].concat()
-    }
-
-    fn options(&self) -> Vec<TargetOption<'_>> {
-        OPTIONS.to_vec()
-    }
-
-    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        in_repo::validate::<Options>(self.name(), &as_flags(options))
+impl Adapter for RaftKv {
+    fn about(&self) -> About<'_> {
+        About::new("raft-kv", "built-in Raft key-value store; linearizable by default", &WORKLOADS)
     }
 
     fn process(
@@ -94,31 +75,11 @@ impl Target for RaftKv {
         data_dir: &Path,
         options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError> {
-        Ok(in_repo::process(self.name(), node, cluster, data_dir, &as_flags(options)))
-    }
-
-    fn serve(&self, words: &[String]) -> Option<Result<(), ServerError>> {
-        Some(in_repo::parse(words).map_err(ServerError::Setup).and_then(raft_kv::server::run_with))
-    }
-
-    fn world(&self, options: &TargetOptions) -> Option<World> {
-        Some(World::new::<RaftServer>(options.seed, options.nodes))
+        Ok(in_repo::process(self.about().name, node, cluster, data_dir, &as_flags(options)))
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        match in_repo::ask_status::<RaftServer>(node, Request::Status).await? {
-            Response::Status(status) => Ok(NodeStatus {
-                primary: status.role == RoleName::Leader,
-                term: Some(status.term),
-                leader: status.leader.map(|leader| leader.name().to_owned()),
-                applied: Some(status.applied),
-            }),
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    fn access(&self, cluster: &[NodeAddress], _options: &TargetOptions) -> Result<Access, String> {
-        Ok(Access::new(cluster.iter().map(in_repo::client_address)))
+        Servers::<RaftServer>::status(node).await
     }
 
     async fn open(
@@ -146,19 +107,40 @@ impl Target for RaftKv {
         Ok(Box::new(StoreAndLock::new(store, Box::new(make))))
     }
 
-    fn failpoints(&self) -> Vec<Failpoint> {
-        let catalogue = failpoints::CATALOGUE.iter();
-        catalogue.map(|info| Failpoint { name: info.name, summary: info.summary }).collect()
+    fn options(&self) -> Vec<TargetOption<'_>> {
+        OPTIONS.to_vec()
     }
 
-    async fn arm(&self, node: &NodeAddress, failpoint: &str) -> Result<(), String> {
-        done(in_repo::ask::<RaftServer>(node, Request::Arm { failpoint: failpoint.to_owned() }).await?)
+    fn bugs(&self) -> Vec<Bug> {
+        [in_repo::bugs::<raft_kv::bugs::Bug>(), in_repo::bugs::<MembershipBug>()].concat()
     }
 
-    async fn disarm(&self, node: &NodeAddress) -> Result<(), String> {
-        done(in_repo::ask::<RaftServer>(node, Request::Disarm).await?)
+    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
+        in_repo::validate::<Options>(self.about().name, &as_flags(options))
     }
 
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            embedded: Some(self),
+            drills: Some(self),
+            membership: Some(self),
+            ..Servers::<RaftServer>::capabilities()
+        }
+    }
+}
+
+impl Embedded for RaftKv {
+    fn world(&self, options: &TargetOptions) -> World {
+        Servers::<RaftServer>::ALL.world(options)
+    }
+
+    fn serve(&self, words: &[String]) -> Option<Result<(), ServerError>> {
+        Some(in_repo::parse(words).map_err(ServerError::Setup).and_then(Options::run))
+    }
+}
+
+#[async_trait]
+impl Drills for RaftKv {
     fn drills(&self, _options: &TargetOptions) -> Vec<Drill> {
         vec![resize::DRILL]
     }
@@ -174,9 +156,39 @@ impl Target for RaftKv {
         }
         resize::perform(cluster, request.choice).await
     }
+}
 
-    fn membership(&self) -> Option<&dyn Membership> {
-        Some(self)
+impl ControlApi for RaftServer {
+    const STATUS: Request = Request::Status;
+
+    fn parse_status(response: Response) -> Result<NodeStatus, String> {
+        let Response::Status(status) = response else { return Err(unexpected(&response)) };
+        Ok(NodeStatus {
+            primary: status.role == RoleName::Leader,
+            term: Some(status.term),
+            leader: status.leader.map(|leader| leader.name().to_owned()),
+            applied: Some(status.applied),
+        })
+    }
+
+    fn failpoint_request(command: FailpointCommand) -> Request {
+        match command {
+            FailpointCommand::Arm(failpoint) => Request::Arm { failpoint },
+            FailpointCommand::Disarm => Request::Disarm,
+        }
+    }
+
+    fn parse_failpoint_response(response: Response) -> Result<(), String> {
+        match response {
+            Response::Value(_) => Ok(()),
+            Response::Failed(failure) => Err(failure.to_string()),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    fn failpoints() -> Vec<Failpoint> {
+        let catalogue = failpoints::CATALOGUE.iter();
+        catalogue.map(|info| Failpoint { name: info.name, summary: info.summary }).collect()
     }
 }
 
@@ -208,14 +220,6 @@ impl ChangesMembers for RaftServer {
             Response::Failed(failure) => MembershipReply::No(failure.to_string()),
             other => MembershipReply::No(unexpected(&other)),
         }
-    }
-}
-
-fn done(response: Response) -> Result<(), String> {
-    match response {
-        Response::Value(_) => Ok(()),
-        Response::Failed(failure) => Err(failure.to_string()),
-        other => Err(unexpected(&other)),
     }
 }
 

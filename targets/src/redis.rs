@@ -19,18 +19,20 @@ use checkers::Process;
 use tokio::time::timeout;
 use workloads::{Capability, Client};
 
+use crate::adapter::{
+    About, Adapter, Basis, Capabilities, Drills, Guarantees, Inspection, Installation, Lifecycle,
+    UserPrograms, WorkloadDefault,
+};
 use crate::clients::redis::usage::{self, Usage};
 use crate::clients::redis::{DRIVER, RedisProtocol};
 use crate::clients::store::Protocol;
 use crate::clients::store_client::{Route, StoreClient};
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
-use crate::endpoints::Kind;
 use crate::fault_command::CommandContext;
 use crate::locks::StoreAndLock;
-use crate::target::access::SentinelAccess;
-use crate::target::{
-    Access, Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, ServerInfo, Target,
-    TargetOption, TargetOptions,
+use crate::types::{
+    Access, ChangedSetting, Kind, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, SentinelAccess,
+    ServerInfo, TargetOption, TargetOptions,
 };
 pub(crate) use config::DEFAULT_SAVE;
 use config::{Reads, Settings, Topology};
@@ -92,65 +94,29 @@ const OPTIONS: &[TargetOption] = &[
     ),
 ];
 
+/// Returns the workload settings that check what Redis guarantees when the built-in client has these options.
+pub(crate) fn own_client_defaults(workload: &str, options: &TargetOptions) -> Vec<WorkloadDefault> {
+    let settings = Usage::read(options).unwrap_or_default().implied_settings(workload);
+    settings.iter().map(|(name, value)| WorkloadDefault::new(name, value, Basis::OwnClients)).collect()
+}
+
 fn client_address(node: &NodeAddress) -> String {
     format!("{}:{PORT}", node.client)
 }
 
 #[async_trait]
-impl Target for Redis {
-    fn name(&self) -> &'static str {
-        if self.is_valkey { "valkey" } else { "redis" }
-    }
-
-    fn summary(&self) -> &'static str {
-        match self.is_valkey {
-            true => "Valkey: standalone, with replicas, with Sentinel, or as a cluster",
-            false => "Redis: standalone, with replicas, with Sentinel, or as a cluster",
+impl Adapter for Redis {
+    fn about(&self) -> About<'_> {
+        let (name, summary) = match self.is_valkey {
+            true => ("valkey", "Valkey: standalone, with replicas, with Sentinel, or as a cluster"),
+            false => ("redis", "Redis: standalone, with replicas, with Sentinel, or as a cluster"),
+        };
+        About {
+            // Redis rejects an append-only file with a hole until an operator runs `redis-check-aof`.
+            restarts_after_fsync_error: false,
+            endpoint_kind: Some(Kind::Redis),
+            ..About::new(name, summary, &WORKLOADS)
         }
-    }
-
-    fn workloads(&self) -> &'static [&'static str] {
-        &WORKLOADS
-    }
-
-    /// Redis rejects an append-only file with a hole until an operator runs `redis-check-aof`.
-    fn restarts_after_fsync_error(&self) -> bool {
-        false
-    }
-
-    fn bugs(&self) -> Vec<Bug> {
-        Vec::new()
-    }
-
-    fn elsewhere(&self) -> Option<Kind> {
-        Some(Kind::Redis)
-    }
-
-    fn options(&self) -> Vec<TargetOption<'_>> {
-        let binary = if self.is_valkey { binary::VALKEY_OPTION } else { binary::OPTION };
-        [OPTIONS, &[binary], usage::OPTIONS].concat()
-    }
-
-    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        Settings::read(options).map(drop)
-    }
-
-    fn changed_settings(&self, options: &TargetOptions) -> Vec<crate::target::ChangedSetting> {
-        Settings::read(options).map(|settings| config::changed(&settings, options.nodes)).unwrap_or_default()
-    }
-
-    fn missing(&self, options: &TargetOptions) -> Option<String> {
-        let (usage, binary) = (Settings::read(options).ok()?.usage, self.binary(options));
-        binary::missing(&binary, self.package())
-            .or_else(|| usage.acknowledgements.needs_fsync().then(|| binary::lacks_waitaof(&binary))?)
-    }
-
-    fn implied_settings(
-        &self,
-        workload: &str,
-        options: &TargetOptions,
-    ) -> &'static [(&'static str, &'static str)] {
-        Usage::read(options).unwrap_or_default().implied_settings(workload)
     }
 
     fn process(
@@ -187,49 +153,6 @@ impl Target for Redis {
         status.map_err(|error: crate::clients::ClientError| error.reason)
     }
 
-    async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
-        login::protocol(node).describe(&client_address(node)).await
-    }
-
-    async fn assemble(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
-        let topology = Settings::read(options).map_err(|error| error.reason)?.topology;
-        assembly::assemble(topology, cluster).await
-    }
-
-    fn drills(&self, options: &TargetOptions) -> Vec<Drill> {
-        drills::offered(options).to_vec()
-    }
-
-    async fn drill(
-        &self,
-        request: &DrillRequest,
-        cluster: &[NodeAddress],
-        _: &TargetOptions,
-    ) -> DrillOutcome {
-        drills::perform(request, cluster).await
-    }
-
-    fn command_context(&self, cluster: &[NodeAddress], _: &TargetOptions) -> CommandContext {
-        drills::command_context(cluster)
-    }
-
-    async fn settled(&self, nodes: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
-        settled::check(Settings::read(options).map_err(|error| error.reason)?.topology, nodes).await
-    }
-
-    fn access(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<Access, String> {
-        let topology = Settings::read(options).map_err(|error| error.reason)?.topology;
-        let access = login::access(cluster, client_address);
-        let sentinel = (topology == Topology::Sentinel).then(|| SentinelAccess {
-            name: config::PRIMARY.to_owned(),
-            addresses: cluster.iter().map(|node| format!("{}:{SENTINEL_PORT}", node.client)).collect(),
-            user: None,
-            password: access.password.clone(),
-        });
-        let is_sharded = topology == Topology::Cluster;
-        Ok(Access { primary: (!is_sharded).then_some(0), is_sharded, sentinel, ..access })
-    }
-
     async fn open(
         &self,
         cluster: &[NodeAddress],
@@ -254,10 +177,103 @@ impl Target for Redis {
         Ok(Box::new(StoreAndLock::with_redis_locks(store, protocol, process, options.op_timeout)))
     }
 
+    fn options(&self) -> Vec<TargetOption<'_>> {
+        let binary = if self.is_valkey { binary::VALKEY_OPTION } else { binary::OPTION };
+        [OPTIONS, &[binary], usage::OPTIONS].concat()
+    }
+
+    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
+        Settings::read(options).map(drop)
+    }
+
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            guarantees: Some(self),
+            installation: Some(self),
+            lifecycle: Some(self),
+            inspection: Some(self),
+            user_programs: Some(self),
+            drills: Some(self),
+            ..Capabilities::default()
+        }
+    }
+}
+
+impl Guarantees for Redis {
+    fn workload_defaults(&self, workload: &str, options: &TargetOptions) -> Vec<WorkloadDefault> {
+        own_client_defaults(workload, options)
+    }
+}
+
+impl Installation for Redis {
+    fn missing(&self, options: &TargetOptions) -> Option<String> {
+        let (usage, binary) = (Settings::read(options).ok()?.usage, self.binary(options));
+        binary::missing(&binary, self.package())
+            .or_else(|| usage.acknowledgements.needs_fsync().then(|| binary::lacks_waitaof(&binary))?)
+    }
+
+    fn changed_settings(&self, options: &TargetOptions) -> Vec<ChangedSetting> {
+        Settings::read(options).map(|settings| config::changed(&settings, options.nodes)).unwrap_or_default()
+    }
+}
+
+#[async_trait]
+impl Lifecycle for Redis {
+    async fn assemble(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
+        let topology = Settings::read(options).map_err(|error| error.reason)?.topology;
+        assembly::assemble(topology, cluster).await
+    }
+
     async fn try_client(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
         let Some(first) = cluster.first() else { return Ok(()) };
         let usage = Usage::read(options).map_err(|error| error.reason)?;
         let addresses: Vec<_> = cluster.iter().map(client_address).collect();
         usage.acknowledgements.check_servers(&login::protocol(first).protocol().dialer, &addresses).await
+    }
+
+    async fn settled(&self, nodes: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
+        settled::check(Settings::read(options).map_err(|error| error.reason)?.topology, nodes).await
+    }
+}
+
+#[async_trait]
+impl Inspection for Redis {
+    async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
+        login::protocol(node).describe(&client_address(node)).await
+    }
+}
+
+impl UserPrograms for Redis {
+    fn access(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<Access, String> {
+        let topology = Settings::read(options).map_err(|error| error.reason)?.topology;
+        let access = login::access(cluster, client_address);
+        let sentinel = (topology == Topology::Sentinel).then(|| SentinelAccess {
+            name: config::PRIMARY.to_owned(),
+            addresses: cluster.iter().map(|node| format!("{}:{SENTINEL_PORT}", node.client)).collect(),
+            user: None,
+            password: access.password.clone(),
+        });
+        let is_sharded = topology == Topology::Cluster;
+        Ok(Access { primary: (!is_sharded).then_some(0), is_sharded, sentinel, ..access })
+    }
+
+    fn command_context(&self, cluster: &[NodeAddress], _: &TargetOptions) -> CommandContext {
+        drills::command_context(cluster)
+    }
+}
+
+#[async_trait]
+impl Drills for Redis {
+    fn drills(&self, options: &TargetOptions) -> Vec<Drill> {
+        drills::offered(options).to_vec()
+    }
+
+    async fn drill(
+        &self,
+        request: &DrillRequest,
+        cluster: &[NodeAddress],
+        _: &TargetOptions,
+    ) -> DrillOutcome {
+        drills::perform(request, cluster).await
     }
 }

@@ -14,19 +14,20 @@ use async_trait::async_trait;
 use checkers::Process;
 use serving::bugs::Bug as _;
 use serving::server::parse_duration;
-use serving::simple::System;
+use serving::simple::{Node, System};
 use serving::simulator::{self, World};
 use tokio::time::timeout;
 use workloads::{Capability, Client};
 
+use crate::adapter::{About, Adapter, Capabilities, Embedded, Inspection, Installation, UserPrograms};
 use crate::clients::store::Protocol;
 use crate::fault_command::CommandContext;
 use crate::in_repo;
+use crate::in_repo::servers::Servers;
 use crate::redis::{binary, drills, login};
-use crate::target::options::Kind;
-use crate::target::{
-    Access, Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, ServerInfo, Target,
-    TargetOption, TargetOptions,
+use crate::types::{
+    Access, Bug, ChangedSetting, Kind, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program,
+    ServerInfo, TargetOption, TargetOptions,
 };
 use bugs::LockBug;
 pub(crate) use clients::RedlockClients;
@@ -131,62 +132,16 @@ fn client_address(node: &NodeAddress) -> String {
 }
 
 #[async_trait]
-impl Target for RedisLock {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn summary(&self) -> &'static str {
-        "Redlock or a single-server lock on independent Redis servers, with a fenced resource"
-    }
-
-    fn workloads(&self) -> &'static [&'static str] {
-        &WORKLOADS
-    }
-
-    fn bugs(&self) -> Vec<Bug> {
-        in_repo::bugs::<LockBug>()
-    }
-
-    fn options(&self) -> Vec<TargetOption<'_>> {
-        [CLIENT_OPTIONS, SERVER_OPTIONS].concat()
-    }
-
-    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        if Settings::read(options)?.restart_delay > MAX_RESTART_DELAY {
-            let most = MAX_RESTART_DELAY.as_secs();
-            let reason = format!("--opt restart-delay exceeds {most} s; lower it, or use a ttl below 8 s");
-            return Err(OptionError { reason });
+impl Adapter for RedisLock {
+    fn about(&self) -> About<'_> {
+        let summary = "Redlock or a single-server lock on independent Redis servers, with a fenced resource";
+        About {
+            elects_primary: false,
+            has_independent_servers: true,
+            uses_disk: false,
+            endpoint_kind: Some(Kind::Redis),
+            ..About::new(NAME, summary, &WORKLOADS)
         }
-        Ok(())
-    }
-
-    fn elsewhere(&self) -> Option<Kind> {
-        Some(Kind::Redis)
-    }
-
-    fn missing(&self, options: &TargetOptions) -> Option<String> {
-        binary::missing(&binary::chosen(options, binary::REDIS), binary::REDIS)
-    }
-
-    fn has_independent_servers(&self) -> bool {
-        true
-    }
-
-    fn command_context(&self, cluster: &[NodeAddress], _: &TargetOptions) -> CommandContext {
-        drills::command_context(cluster)
-    }
-
-    fn uses_disk(&self) -> bool {
-        false
-    }
-
-    fn elects_primary(&self) -> bool {
-        false
-    }
-
-    fn changed_settings(&self, _options: &TargetOptions) -> Vec<crate::target::ChangedSetting> {
-        crate::target::ChangedSetting::new("save", "\"\"", crate::redis::DEFAULT_SAVE).into_iter().collect()
     }
 
     fn process(
@@ -216,13 +171,9 @@ impl Target for RedisLock {
         Ok(ProcessSpec { files: vec![config], ..ProcessSpec::new(Program::Path("sh".into()), args) })
     }
 
-    fn world(&self, options: &TargetOptions) -> Option<World> {
-        Some(System::of::<model::RedisModel>().world(options.seed, options.nodes))
-    }
-
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
         if simulator::is_active() {
-            return in_repo::simple::status(node).await;
+            return Servers::<Node>::status(node).await;
         }
         let redis = login::protocol(node);
         let status = timeout(STATUS_TIMEOUT, redis.status(&client_address(node))).await;
@@ -231,18 +182,6 @@ impl Target for RedisLock {
             Ok(_) => Ok(NodeStatus { primary: false, term: None, leader: None, applied: None }),
             Err(error) => Err(error.reason),
         }
-    }
-
-    async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
-        if simulator::is_active() {
-            return None;
-        }
-        let server = login::protocol(node).describe(&client_address(node)).await?;
-        Some(ServerInfo { role: None, ..server })
-    }
-
-    fn access(&self, cluster: &[NodeAddress], _options: &TargetOptions) -> Result<Access, String> {
-        Ok(login::access(cluster, client_address))
     }
 
     async fn open(
@@ -254,6 +193,70 @@ impl Target for RedisLock {
     ) -> Result<Box<dyn Client>, String> {
         let protocol = login::protocol(cluster.first().ok_or("the cluster has no nodes")?).protocol();
         self.clients.open(cluster.iter().map(client_address).collect(), &protocol, process, options)
+    }
+
+    fn options(&self) -> Vec<TargetOption<'_>> {
+        [CLIENT_OPTIONS, SERVER_OPTIONS].concat()
+    }
+
+    fn bugs(&self) -> Vec<Bug> {
+        in_repo::bugs::<LockBug>()
+    }
+
+    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
+        if Settings::read(options)?.restart_delay > MAX_RESTART_DELAY {
+            let most = MAX_RESTART_DELAY.as_secs();
+            let reason = format!("--opt restart-delay exceeds {most} s; lower it, or use a ttl below 8 s");
+            return Err(OptionError { reason });
+        }
+        Ok(())
+    }
+
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            installation: Some(self),
+            embedded: Some(self),
+            inspection: Some(self),
+            user_programs: Some(self),
+            ..Capabilities::default()
+        }
+    }
+}
+
+impl Installation for RedisLock {
+    fn missing(&self, options: &TargetOptions) -> Option<String> {
+        binary::missing(&binary::chosen(options, binary::REDIS), binary::REDIS)
+    }
+
+    fn changed_settings(&self, _options: &TargetOptions) -> Vec<ChangedSetting> {
+        ChangedSetting::new("save", "\"\"", crate::redis::DEFAULT_SAVE).into_iter().collect()
+    }
+}
+
+impl Embedded for RedisLock {
+    fn world(&self, options: &TargetOptions) -> World {
+        System::of::<model::RedisModel>().world(options.seed, options.nodes)
+    }
+}
+
+#[async_trait]
+impl Inspection for RedisLock {
+    async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
+        if simulator::is_active() {
+            return None;
+        }
+        let server = login::protocol(node).describe(&client_address(node)).await?;
+        Some(ServerInfo { role: None, ..server })
+    }
+}
+
+impl UserPrograms for RedisLock {
+    fn access(&self, cluster: &[NodeAddress], _options: &TargetOptions) -> Result<Access, String> {
+        Ok(login::access(cluster, client_address))
+    }
+
+    fn command_context(&self, cluster: &[NodeAddress], _: &TargetOptions) -> CommandContext {
+        drills::command_context(cluster)
     }
 }
 

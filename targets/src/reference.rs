@@ -6,21 +6,18 @@
 mod client;
 mod server;
 
-use std::ops::RangeInclusive;
 use std::path::Path;
 
 use async_trait::async_trait;
 use checkers::Process;
-use serving::server::ServerError;
-use serving::simple::{Server, System};
-use serving::simulator::World;
+use serving::simple::System;
 use workloads::Client;
 
+use crate::adapter::{About, Adapter, Capabilities};
 use crate::in_repo::client_address;
+use crate::in_repo::servers::ClientPorts;
 use crate::in_repo::simple::SimpleTarget;
-use crate::target::{
-    Access, Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
-};
+use crate::types::{NodeAddress, NodeStatus, OptionError, ProcessSpec, TargetOption, TargetOptions};
 use server::ReferenceServer;
 
 static SERVERS: SimpleTarget = SimpleTarget(System::of::<ReferenceServer>());
@@ -29,46 +26,15 @@ static SERVERS: SimpleTarget = SimpleTarget(System::of::<ReferenceServer>());
 pub(crate) struct Reference;
 
 #[async_trait]
-impl Target for Reference {
-    fn name(&self) -> &str {
-        SERVERS.name()
-    }
-
-    fn summary(&self) -> &str {
-        SERVERS.summary()
-    }
-
-    fn workloads(&self) -> &[&'static str] {
-        SERVERS.workloads()
-    }
-
-    fn bugs(&self) -> Vec<Bug> {
-        Vec::new()
-    }
-
-    fn options(&self) -> Vec<TargetOption<'_>> {
-        SERVERS.options()
-    }
-
-    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        SERVERS.validate(options)
-    }
-
-    fn nodes(&self) -> RangeInclusive<usize> {
-        ReferenceServer::ABOUT.nodes
-    }
-
-    fn default_nodes(&self) -> Option<usize> {
-        Some(3)
-    }
-
-    fn elects_primary(&self) -> bool {
-        false
-    }
-
-    /// The store answers `leader` like any other operation.
-    fn tells_leaders(&self) -> bool {
-        false
+impl Adapter for Reference {
+    fn about(&self) -> About<'_> {
+        About {
+            default_nodes: Some(3),
+            elects_primary: false,
+            // The store answers `leader` like any other operation.
+            tells_leaders: false,
+            ..SERVERS.about()
+        }
     }
 
     fn process(
@@ -81,20 +47,8 @@ impl Target for Reference {
         SERVERS.process(node, cluster, data_dir, options)
     }
 
-    fn serve(&self, words: &[String]) -> Option<Result<(), ServerError>> {
-        SERVERS.serve(words)
-    }
-
-    fn world(&self, options: &TargetOptions) -> Option<World> {
-        SERVERS.world(options)
-    }
-
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
         SERVERS.status(node).await
-    }
-
-    fn access(&self, cluster: &[NodeAddress], _options: &TargetOptions) -> Result<Access, String> {
-        Ok(Access::new(cluster.iter().map(client_address)))
     }
 
     async fn open(
@@ -106,5 +60,21 @@ impl Target for Reference {
     ) -> Result<Box<dyn Client>, String> {
         let node = cluster.get(home).ok_or("the cluster has no such node")?;
         Ok(Box::new(client::ReferenceClient::new(client_address(node), process, options.op_timeout)))
+    }
+
+    fn options(&self) -> Vec<TargetOption<'_>> {
+        SERVERS.options()
+    }
+
+    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
+        SERVERS.validate(options)
+    }
+
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            embedded: Some(&SERVERS),
+            user_programs: Some(&ClientPorts),
+            ..Capabilities::default()
+        }
     }
 }

@@ -355,7 +355,8 @@ impl Plan {
             "versions": {"stormglass": env!("CARGO_PKG_VERSION")},
             "backend": self.backend.kind().name(),
         });
-        let changed = self.target.changed_settings(&self.options);
+        let installation = self.target.adapter().and_then(|adapter| adapter.capabilities().installation);
+        let changed = installation.map(|it| it.changed_settings(&self.options)).unwrap_or_default();
         if !changed.is_empty() && self.backend.kind() != BackendKind::Simulated {
             record["changed_settings"] = json!(changed);
         }

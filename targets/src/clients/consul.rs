@@ -12,7 +12,7 @@ use super::definite::{CONSUL, ClientError};
 use super::driver::{ANY_OR_PRIMARY, Driver, one_of};
 use super::store::{Connection, Protocol, Request, from_text, plain, to_text};
 use super::web::{HttpRequest, WebConnection};
-use crate::target::{NodeStatus, ServerInfo};
+use crate::types::{NodeStatus, ServerInfo};
 
 pub(crate) const DRIVER: Driver = Driver {
     name: "consul",

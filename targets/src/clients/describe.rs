@@ -1,7 +1,7 @@
 //! Reads the product and version from the answers of servers.
 
 use super::redis::{Dialer, field};
-use crate::target::ServerInfo;
+use crate::types::ServerInfo;
 
 /// The `INFO` field of each product. Redis is last, because the others also report the version of Redis
 /// that they imitate.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use workloads::Capability;
 
 use super::store::Protocol;
-use crate::target::options::Kind;
+use crate::types::Kind;
 
 /// The read modes of a protocol whose only choice is which node to read from.
 pub(crate) const ANY_OR_PRIMARY: [&str; 2] = ["any", "primary"];

@@ -28,7 +28,7 @@ use workloads::{Client, Op, Outcome};
 use super::lock_service::lock_lost;
 use super::store::Request;
 use crate::endpoints::Footprint;
-use crate::target::NodeAddress;
+use crate::types::NodeAddress;
 use greeting::Greeting;
 use handle::Cause;
 pub use handle::ProgramHandle;

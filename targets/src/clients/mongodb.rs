@@ -14,7 +14,7 @@ use super::driver::{Driver, one_of};
 use super::interactive::{self, Interactive, Session};
 use super::socket::Socket;
 use super::store::{Connection, Protocol};
-use crate::target::{NodeStatus, ServerInfo};
+use crate::types::{NodeStatus, ServerInfo};
 use session::MongoSession;
 use wire::{checked, exchange, number};
 

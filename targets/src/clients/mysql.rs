@@ -13,7 +13,7 @@ use super::driver::{ANY_OR_PRIMARY, Driver};
 use super::interactive::{self, Interactive};
 use super::sql::{self, Dialect, Sql, SqlError, SqlSession};
 use super::store::{Connection, Protocol};
-use crate::target::{NodeStatus, ServerInfo};
+use crate::types::{NodeStatus, ServerInfo};
 
 pub(crate) const DRIVER: Driver = Driver {
     name: "mysql",

@@ -18,7 +18,7 @@ use workloads::{Action, Capability, Op};
 use super::definite::{ClientError, ErrorClass, NATS};
 use super::driver::{Driver, one_of};
 use super::store::{Connection, Protocol, Request, from_text, plain, to_text};
-use crate::target::{NodeStatus, ServerInfo};
+use crate::types::{NodeStatus, ServerInfo};
 use wire::Wire;
 
 pub(crate) const DRIVER: Driver = Driver {

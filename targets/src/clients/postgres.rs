@@ -18,7 +18,7 @@ use super::interactive::{self, Interactive};
 use super::sql::{self, Dialect, Sql, SqlError, SqlSession};
 use super::store::{Connection, Protocol};
 use crate::clients::lock_service::LockService;
-use crate::target::{NodeStatus, ServerInfo};
+use crate::types::{NodeStatus, ServerInfo};
 use lock::RowLock;
 
 pub(crate) const DRIVER: Driver = Driver {

@@ -11,7 +11,7 @@ use workloads::Capability;
 use super::definite::ClientError;
 use super::driver::{ANY_OR_PRIMARY, Driver, one_of};
 use super::store::{Connection, Protocol, Request, from_text, to_text};
-use crate::target::{NodeStatus, ServerInfo};
+use crate::types::{NodeStatus, ServerInfo};
 use wire::{Arguments, Channel, Method};
 
 pub(crate) const DRIVER: Driver = Driver {

@@ -7,7 +7,7 @@ use workloads::Op;
 use super::definite::ClientError;
 use crate::clients::lock_service::LockService;
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
-use crate::target::{NodeStatus, ServerInfo};
+use crate::types::{NodeStatus, ServerInfo};
 
 #[doc(hidden)]
 pub use crate::compat::store::*;

@@ -387,7 +387,7 @@ mod tests {
     use std::sync::Mutex;
 
     use super::*;
-    use crate::target::NodeStatus;
+    use crate::types::NodeStatus;
 
     /// Returns a scripted response for each address and records the addresses used.
     struct FakeProtocol {

@@ -18,7 +18,7 @@ use super::definite::{ClientError, ErrorClass};
 use super::driver::Driver;
 use super::store::{Connection, Protocol, Request, from_text, to_text};
 use crate::clients::lock_service::LockService;
-use crate::target::{NodeStatus, ServerInfo};
+use crate::types::{NodeStatus, ServerInfo};
 use lock::ZooKeeperLock;
 use wire::{Code, CreateMode, Node, Session};
 

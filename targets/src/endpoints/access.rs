@@ -1,8 +1,7 @@
 //! Describes existing servers to a client program.
 
 use super::{Role, System, Topology};
-use crate::target::NodeAddress;
-use crate::target::access::{Access, SentinelAccess, TlsFiles};
+use crate::types::{Access, NodeAddress, SentinelAccess, TlsFiles};
 
 pub(super) fn of(system: &System, cluster: &[NodeAddress]) -> Access {
     let known = system.servers();

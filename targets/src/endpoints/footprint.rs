@@ -1,4 +1,5 @@
-//! Lists the keys that a run writes to existing servers, and removes them without a scan.
+//! A run's footprint is the set of keys that it writes to existing servers. This module lists them, so that they
+//! can be removed without a scan.
 //!
 //! Every key contains the run's unique prefix, so it is never a user's key. Data keys have no time to
 //! live, because an expired key would look like a lost write. Instead, a [`Record`] lists each key before

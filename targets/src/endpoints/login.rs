@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use super::url::{Given, USER_OR_PASSWORD};
 use crate::clients::redis::Dialer;
 use crate::clients::stream::TlsConfig;
-use crate::target::TargetOptions;
-use crate::target::options::Kind;
+use crate::types::{Kind, TargetOptions};
 use crate::user_file::{self, CONFIG_MIB};
 
 /// How clients log in to the servers.

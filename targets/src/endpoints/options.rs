@@ -4,8 +4,7 @@ use super::login::Login;
 use crate::clients::etcd::{self, Etcd, EtcdClient, Modes};
 use crate::clients::redis::RedisProtocol;
 use crate::clients::redis::usage::{self, Usage};
-use crate::target::options::Kind;
-use crate::target::{TargetOption, TargetOptions};
+use crate::types::{Kind, TargetOption, TargetOptions};
 
 const OPTIONS: &[TargetOption] = &[
     TargetOption::new("user", "user name"),

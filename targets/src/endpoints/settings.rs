@@ -7,8 +7,7 @@ use super::options::{self, Store};
 use super::sentinel::{self, Sentinels};
 use super::survey::MAX_SERVERS;
 use super::url::{Given, redact};
-use crate::target::TargetOptions;
-use crate::target::options::Kind;
+use crate::types::{Kind, TargetOptions};
 
 /// The value of `--endpoint` that selects the usual variable of the protocol.
 pub const FROM_ENVIRONMENT: &str = "env:";

@@ -22,8 +22,7 @@ use crate::clients::etcd::EtcdClient;
 use crate::clients::redis::RedisProtocol;
 use crate::clients::store::Protocol;
 use crate::clients::store_client::Directory;
-use crate::target::options::Kind;
-use crate::target::{Contact, NodeStatus, OptionError};
+use crate::types::{Contact, Kind, NodeStatus, OptionError};
 
 /// The pause between two discoveries that failing clients ask for.
 const REFRESH_PAUSE: Duration = Duration::from_secs(1);

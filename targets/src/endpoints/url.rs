@@ -8,7 +8,7 @@ use std::ops::Range;
 use percent_encoding::percent_decode_str;
 
 use crate::clients::address;
-use crate::target::options::Kind;
+use crate::types::Kind;
 
 /// The limit for one value, in bytes.
 const MAX_LENGTH: usize = 64 << 10;

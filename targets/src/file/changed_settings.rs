@@ -2,7 +2,7 @@
 
 use super::fields::{FileError, Table, Text};
 use super::template::{Scope, Templates};
-use crate::target::ChangedSetting;
+use crate::types::ChangedSetting;
 
 #[derive(Debug)]
 struct Entry {

@@ -13,7 +13,7 @@ use crate::clients::driver::{ANY_OR_PRIMARY, Driver, Settings};
 use crate::clients::store::Protocol;
 use crate::clients::store_client::Route;
 use crate::endpoints;
-use crate::target::Access;
+use crate::types::Access;
 
 /// The parsed `[client]` table.
 #[derive(Debug)]

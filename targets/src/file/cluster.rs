@@ -19,7 +19,7 @@ use super::probes::ReadyProbe;
 use super::step::{Step, StepContext, StepKind};
 use super::template::Scope;
 use crate::formation::{Formation, Keep, StartOrder};
-use crate::target::{NodeAddress, TargetOptions};
+use crate::types::{NodeAddress, TargetOptions};
 
 const MAX_STEPS: usize = 100;
 const PREPARE_WITHIN: Duration = Duration::from_secs(60);

@@ -17,7 +17,7 @@ use super::node::{NodeDefinition, node_name};
 use super::probes::Primary;
 use super::template::Peers;
 use super::workload_defaults::WorkloadDefaults;
-use crate::target::OwnWorkloads;
+use crate::types::OwnWorkloads;
 
 const MAX_NODES: i64 = 1000;
 const MAX_NAME_BYTES: usize = 40;

@@ -13,7 +13,7 @@ use super::client::Transport;
 use super::fields::{Field, FileError, Source, Table};
 use crate::clients::store::Protocol;
 use crate::fault_command::FaultCommand;
-use crate::target::{NodeAddress, TargetOptions};
+use crate::types::{NodeAddress, TargetOptions};
 
 const FIELDS: &[&str] = &["aim", "begin", "end", "seen", "timeout", "seen_within"];
 const AIMS: [&str; 6] = ["one", "minority", "majority", "primaries", "followers", "all"];

@@ -1,6 +1,6 @@
 //! Finds the host names of nodes in a target file.
 
-use crate::target::NodeAddress;
+use crate::types::NodeAddress;
 
 /// Returns whether a value in the file contains a literal node name such as `n2`.
 pub(super) fn names_a_node(source: &str) -> bool {

@@ -18,7 +18,7 @@ use crate::clients::definite::ClientError;
 use crate::clients::external::Programs;
 use crate::clients::store::{Connection, Protocol, Request, from_text};
 use crate::clients::web::{BodyEnd, HttpRequest, HttpResponse, WebConnection};
-use crate::target::NodeStatus;
+use crate::types::NodeStatus;
 
 /// The status of a request that the server has not finished, and may never finish.
 const ACCEPTED: u16 = 202;

@@ -8,7 +8,7 @@ use super::fields::{Field, FileError, Source, Text};
 use super::node::Content;
 use super::probes::{Ready, ReadyProbe};
 use crate::formation::Keep;
-use crate::target::{NodeAddress, TargetOptions};
+use crate::types::{NodeAddress, TargetOptions};
 
 const STOP_WITHIN: Duration = Duration::from_secs(60);
 /// A longer word is not a path.

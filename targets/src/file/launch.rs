@@ -12,7 +12,8 @@ use super::node::{Content, NodeDefinition};
 use super::probes::LogWatch;
 use super::template::Scope;
 use super::{FileError, FileTarget, Started};
-use crate::target::{FileContent, NodeAddress, NodeFile, ProcessSpec, Program, Target, TargetOptions};
+use crate::adapter::Processes;
+use crate::types::{FileContent, NodeAddress, NodeFile, ProcessSpec, Program, TargetOptions};
 
 impl FileTarget {
     pub(super) fn spec(&self, node: &NodeDefinition, scope: &Scope) -> Result<ProcessSpec, FileError> {
@@ -77,25 +78,26 @@ impl FileTarget {
     ) -> Result<ProcessSpec, FileError> {
         let definition = self.node(&node.name);
         definition.ready.as_ref().map_or(Ok(()), |ready| ready.check_log(node.log.is_some()))?;
-        // The node's own view of its address may differ from the harness's view.
-        let own: Vec<NodeAddress> =
+        // Commands use the node's own view of its address, and probes the harness's view in `cluster`.
+        let seen_by_node: Vec<NodeAddress> =
             cluster.iter().map(|other| if other.name == node.name { node } else { other }).cloned().collect();
         let common = self.scope(options);
-        let own = self.scope_of(node, &own, data_dir, &common, members)?;
-        let mut spec = self.spec(&definition, &own)?;
-        let scope = self.scope_of(node, cluster, data_dir, &common, members)?;
-        let mut started = self.started(&definition, scope, node.log.as_deref())?;
+        let command_scope = self.scope_of(node, &seen_by_node, data_dir, &common, members)?;
+        let mut spec = self.spec(&definition, &command_scope)?;
+        let probe_scope = self.scope_of(node, cluster, data_dir, &common, members)?;
+        let mut started = self.started(&definition, probe_scope, node.log.as_deref())?;
         started.address = super::host_names::resolve(
             started.address,
             cluster.iter().find(|it| it.name == node.name).unwrap_or(node),
         );
         if definition.has_stages() || !self.process_names(&node.name).is_empty() {
-            let stages = self.render_stages(&definition, &own, &started.scope)?;
+            let stages = self.render_stages(&definition, &command_scope, &started.scope)?;
             spec = super::stages::standalone(spec, &stages, data_dir);
             started.stages = Some(stages.into());
-            let [own, outside] =
-                [&own, &started.scope].map(|scope| scope.with([("bootstrap", false.into())]));
-            started.later_stages = Some(self.render_stages(&definition, &own, &outside)?.into());
+            let later = |scope: &Scope| scope.with([("bootstrap", false.into())]);
+            let later_stages =
+                self.render_stages(&definition, &later(&command_scope), &later(&started.scope))?;
+            started.later_stages = Some(later_stages.into());
         }
         let mut all = self.started.lock().unwrap_or_else(PoisonError::into_inner);
         // The server may still be running, in which case it will not log the readiness line again.

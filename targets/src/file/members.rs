@@ -10,7 +10,7 @@ use super::{FileTarget, option_error};
 use crate::clients::etcd::EtcdClient;
 use crate::clients::etcd::members::{Member, MembershipGoal, reconcile_with};
 use crate::membership::{JoiningOrder, Membership};
-use crate::target::{NodeAddress, OptionError, ProcessSpec, TargetOptions};
+use crate::types::{NodeAddress, OptionError, ProcessSpec, TargetOptions};
 
 struct MemberAddress<'a> {
     name: &'a Name,

@@ -9,7 +9,7 @@
 //! | `definition`, `node` | the parsed file |
 //! | `template` | template rendering and variables |
 //! | `validate` | the checks before a run |
-//! | `target` | the interface to the harness |
+//! | `adapter` | the interface to the harness |
 //! | `launch`, `stages` | the processes of a node |
 //! | `host_names` | node names that serve as host names |
 //! | `probes`, `command` | readiness and primary probes |
@@ -20,6 +20,7 @@
 //! | `changed_settings` | how the servers differ from their defaults |
 //! | `members` | membership changes |
 
+mod adapter;
 mod changed_settings;
 mod client;
 mod cluster;
@@ -37,9 +38,8 @@ mod open;
 mod own_workloads;
 mod primary_client;
 mod probes;
-mod stages;
+pub(crate) mod stages;
 mod step;
-mod target;
 mod template;
 mod validate;
 mod workload_defaults;
@@ -51,7 +51,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use checkers::Name;
 
-use crate::target::{NodeAddress, OptionError, TargetOptions};
+use crate::types::{NodeAddress, OptionError, TargetOptions};
 use crate::user_file::{self, CONFIG_MIB};
 use client::Transport;
 use definition::Definition;
@@ -194,11 +194,11 @@ fn option_error(error: FileError) -> OptionError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::target::Target;
+    use crate::adapter::Adapter;
 
     #[test]
     fn built_in_files_are_valid() {
-        let names: Vec<String> = built_in().map(|target| format!("{}.toml", target.name())).collect();
+        let names: Vec<String> = built_in().map(|target| format!("{}.toml", target.about().name)).collect();
         assert_eq!(names, BUILT_IN.iter().map(|(name, _)| *name).collect::<Vec<_>>());
         for target in built_in() {
             let nodes = *target.definition.nodes.start();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::fields::{Field, FileError, Table, Text};
 use super::probes::Ready;
-use crate::target::{Launch, RESERVED, StopSignal};
+use crate::types::{Launch, RESERVED, StopSignal};
 
 /// The size limit for `copy`. Files are copied before every start, possibly over a network.
 const MAX_COPIED_BYTES: u64 = 256 << 20;

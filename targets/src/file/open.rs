@@ -12,7 +12,7 @@ use super::http::HttpClient;
 use crate::clients::external::{self, ExternalClient, Hello};
 use crate::clients::store_client::StoreClient;
 use crate::locks::StoreAndLock;
-use crate::target::{NodeAddress, TargetOptions};
+use crate::types::{NodeAddress, TargetOptions};
 
 pub(super) enum FileClient {
     Store(Box<dyn Client>),

@@ -5,7 +5,7 @@ use std::path::Path;
 use workloads::file::Definition;
 
 use super::fields::{FileError, Location, Source, Table};
-use crate::target::OwnWorkloads;
+use crate::types::OwnWorkloads;
 
 impl OwnWorkloads {
     pub(super) fn read(

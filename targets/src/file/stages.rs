@@ -7,7 +7,7 @@ use super::node::NodeDefinition;
 use super::probes::ReadyProbe;
 use super::template::Scope;
 use super::{FileError, FileTarget};
-use crate::target::{Launch, ProcessSpec, Program, READY_WITHIN, is_installed};
+use crate::types::{Launch, ProcessSpec, Program, READY_WITHIN, is_installed};
 
 /// One command of a node's start.
 #[derive(Debug)]
@@ -53,14 +53,14 @@ impl Stage {
 }
 
 impl FileTarget {
-    /// Renders the commands with the node's `own` view of its address, and the probes with `outside`.
+    /// Renders the commands with the node's own view of its address, and the probes with the harness's view.
     pub(super) fn render_stages(
         &self,
         node: &NodeDefinition,
-        own: &Scope,
-        outside: &Scope,
+        command_scope: &Scope,
+        probe_scope: &Scope,
     ) -> Result<Vec<Stage>, FileError> {
-        let path = self.templates.render_all(node.path.as_deref().unwrap_or_default(), own)?;
+        let path = self.templates.render_all(node.path.as_deref().unwrap_or_default(), command_scope)?;
         let path = path.iter().filter(|dir| !dir.is_empty());
         let path: Vec<String> = path.map(|dir| self.base_dir.join(dir).display().to_string()).collect();
         let shared = NodeDefinition {
@@ -74,7 +74,7 @@ impl FileTarget {
             Ok(Stage {
                 launch: Launch {
                     name: name.to_owned(),
-                    spec: self.spec(&process.merged_with(&shared), own)?,
+                    spec: self.spec(&process.merged_with(&shared), command_scope)?,
                     path: path.clone(),
                     inherit_env: node.inherit_env.unwrap_or(true),
                     non_root: node.non_root.unwrap_or(false),
@@ -83,7 +83,7 @@ impl FileTarget {
                 ready: process
                     .ready
                     .as_ref()
-                    .map(|ready| ready.render(&self.templates, outside))
+                    .map(|ready| ready.render(&self.templates, probe_scope))
                     .transpose()?,
                 base_dir: self.base_dir.clone(),
             })

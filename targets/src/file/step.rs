@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::fields::{Field, FileError, Location};
 use super::probes::{Attempt, COMMAND_TIMEOUT, Ready, ReadyProbe};
-use crate::target::NodeAddress;
+use crate::types::NodeAddress;
 
 const DEFAULT_WITHIN: Duration = Duration::from_secs(60);
 const MIN_PAUSE: Duration = Duration::from_millis(20);

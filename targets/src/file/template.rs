@@ -10,7 +10,7 @@ use minijinja::syntax::SyntaxConfig;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
 
 use super::fields::{FileError, Text};
-use crate::target::NodeAddress;
+use crate::types::NodeAddress;
 
 /// The work limit for one template. It allows many loops over all pairs of 100 nodes.
 const FUEL: u64 = 1_000_000;

@@ -10,7 +10,7 @@ use super::definition::Definition;
 use super::node::NodeDefinition;
 use super::template::Scope;
 use super::{FileError, FileTarget};
-use crate::target::{NodeAddress, TargetOptions};
+use crate::types::{NodeAddress, TargetOptions};
 
 impl FileTarget {
     /// Renders and validates every template for every node of a cluster of the requested size.

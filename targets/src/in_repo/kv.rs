@@ -1,5 +1,6 @@
 //! The client for in-repo key-value servers. Each register and each set element is a key.
 
+use std::fmt::Display;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
@@ -8,29 +9,34 @@ use checkers::Value;
 use serving::Core;
 use workloads::Client;
 
-use super::{CONNECT_LIMIT, ask_status, client_address};
-use crate::clients::definite::ClientError;
+use super::servers::ControlApi;
+use super::{CONNECT_LIMIT, client_address};
+use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::store::{Connection, Protocol, Request, to_text};
 use crate::clients::store_client::{Route, StoreClient};
-use crate::target::{NodeAddress, NodeStatus, TargetOptions};
+use crate::types::{NodeAddress, NodeStatus, TargetOptions};
 
 /// The key prefix of set elements.
 const SET_PREFIX: &str = "set/";
 
 /// Builds the requests of a key-value server and interprets its responses.
-pub(crate) trait KvApi: Core {
-    const STATUS: Self::Request;
-
+pub(crate) trait KvApi: ControlApi {
     fn read_request(key: String) -> Self::Request;
     fn write_request(key: String, value: String) -> Self::Request;
     fn cas_request(key: String, from: String, to: String) -> Self::Request;
     fn scan_request(prefix: String) -> Self::Request;
-    fn parse_status(response: Self::Response) -> Result<NodeStatus, String>;
     fn parse_result(response: Self::Response) -> Result<Value, ClientError>;
 }
 
-pub(crate) async fn status<C: KvApi>(node: &NodeAddress) -> Result<NodeStatus, String> {
-    C::parse_status(ask_status::<C>(node, C::STATUS).await?)
+/// Returns the error for a server that cannot serve a request now, but another server may.
+pub(crate) fn unavailable(failure: &dyn Display) -> ClientError {
+    ClientError { meaning: ErrorClass::NotHere, reason: failure.to_string() }
+}
+
+/// Returns the error for any other failure. `is_definite` says that the request had no effect.
+pub(crate) fn failed(failure: &dyn Display, is_definite: bool) -> ClientError {
+    let meaning = if is_definite { ErrorClass::Refused } else { ErrorClass::Doubtful };
+    ClientError { meaning, reason: failure.to_string() }
 }
 
 /// Creates a client whose home node is `cluster[home]`.
@@ -49,7 +55,7 @@ struct KvProtocol<C>(PhantomData<fn() -> C>);
 
 struct KvConnection<C: Core>(serving::Connection<C>);
 
-async fn connect<C: Core>(address: &str) -> Result<serving::Connection<C>, ClientError> {
+pub(super) async fn connect<C: Core>(address: &str) -> Result<serving::Connection<C>, ClientError> {
     serving::Connection::connect(address, CONNECT_LIMIT).await.map_err(ClientError::unsent)
 }
 

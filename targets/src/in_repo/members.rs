@@ -10,8 +10,9 @@ use serving::{Core, Members, NodeId};
 use tokio::time::{sleep, timeout};
 
 use super::{ask, peer_address};
+use crate::adapter::Adapter;
 use crate::membership::Membership;
-use crate::target::{NodeAddress, OptionError, ProcessSpec, Target, TargetOptions};
+use crate::types::{NodeAddress, OptionError, ProcessSpec, TargetOptions};
 
 #[doc(hidden)]
 pub use crate::compat::in_repo_members::*;
@@ -47,7 +48,7 @@ pub enum MembershipReply {
 }
 
 /// An in-repo target that supports membership changes.
-pub(crate) trait Reconfigurable: Target {
+pub(crate) trait Reconfigurable: Adapter {
     type Server: ChangesMembers;
 }
 
@@ -220,12 +221,12 @@ mod tests {
         Ok(names.iter().map(|name| Name::from(*name)).collect())
     }
 
-    async fn assert_node_rejoins_after_data_loss(target: impl Target) {
+    async fn assert_node_rejoins_after_data_loss(target: impl Adapter) {
         let dir = tempfile::tempdir().expect("temp dir");
         let data = |node: &NodeAddress| -> PathBuf { dir.path().join(node.name.as_str()) };
         let options = TargetOptions { op_timeout: Duration::from_secs(10), ..TargetOptions::default() };
         let cluster = nodes(3);
-        let membership = target.membership().expect("membership support");
+        let membership = target.capabilities().membership.expect("membership support");
         let process = |node| target.process(node, &cluster, &data(node), &options).unwrap();
         let mut running: Vec<Running> = cluster.iter().map(|node| Running::start(&process(node))).collect();
         assert_eq!(membership.members(&cluster).await, names(&["n1", "n2", "n3"]));

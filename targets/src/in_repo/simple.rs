@@ -1,9 +1,8 @@
-//! The target for any [`serving::simple::Server`].
+//! The adapter for any [`serving::simple::Server`].
 
 mod client;
 mod translate;
 
-use std::ops::RangeInclusive;
 use std::path::Path;
 
 use async_trait::async_trait;
@@ -14,10 +13,10 @@ use serving::simple::{Call, Node, Reply, System};
 use serving::simulator::World;
 use workloads::Client;
 
-use super::{ask_status, send_control, unexpected};
-use crate::target::{
-    Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
-};
+use super::servers::{ControlApi, Servers};
+use super::unexpected;
+use crate::adapter::{About, Adapter, Basis, Capabilities, Embedded, Guarantees, WorkloadDefault};
+use crate::types::{Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, TargetOption, TargetOptions};
 
 pub(crate) struct SimpleTarget(pub(crate) System);
 
@@ -39,43 +38,51 @@ pub(crate) fn process(
     )
 }
 
-pub(crate) async fn status(node: &NodeAddress) -> Result<NodeStatus, String> {
-    match ask_status::<Node>(node, Call::Status).await? {
-        Reply::Status(status) if status.is_starting => Err("the server is starting".to_owned()),
-        Reply::Status(status) => Ok(NodeStatus {
-            primary: status.leads,
-            term: Some(status.term),
-            leader: None,
-            applied: Some(status.applied),
-        }),
-        other => Err(unexpected(&other)),
-    }
-}
-
 #[async_trait]
-impl Target for SimpleTarget {
-    fn name(&self) -> &str {
-        self.0.about.name
+impl Adapter for SimpleTarget {
+    fn about(&self) -> About<'_> {
+        let about = &self.0.about;
+        About {
+            nodes: about.nodes.clone(),
+            elects_primary: about.has_leader,
+            ..About::new(about.name, about.summary, about.workloads)
+        }
     }
 
-    fn summary(&self) -> &str {
-        self.0.about.summary
+    fn process(
+        &self,
+        node: &NodeAddress,
+        cluster: &[NodeAddress],
+        data_dir: &Path,
+        options: &TargetOptions,
+    ) -> Result<ProcessSpec, OptionError> {
+        Ok(process(self.0.about.name, node, cluster, data_dir, options))
     }
 
-    fn workloads(&self) -> &[&'static str] {
-        self.0.about.workloads
+    async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
+        Servers::<Node>::status(node).await
     }
 
-    fn bugs(&self) -> Vec<Bug> {
-        self.0.about.bugs.iter().map(super::bug).collect()
+    async fn open(
+        &self,
+        cluster: &[NodeAddress],
+        home: usize,
+        process: Process,
+        options: &TargetOptions,
+    ) -> Result<Box<dyn Client>, String> {
+        Ok(client::open(self.0.about.routing, cluster, home, process, options))
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {
         self.0.about.settings.iter().map(|setting| TargetOption::new(setting.name, setting.summary)).collect()
     }
 
+    fn bugs(&self) -> Vec<Bug> {
+        self.0.about.bugs.iter().map(super::bug).collect()
+    }
+
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        let (name, sizes, nodes) = (self.name(), self.nodes(), options.nodes);
+        let (About { name, nodes: sizes, .. }, nodes) = (self.about(), options.nodes);
         if !sizes.contains(&nodes) {
             let (least, most) = sizes.into_inner();
             let range = if least == most { least.to_string() } else { format!("{least} to {most}") };
@@ -93,6 +100,26 @@ impl Target for SimpleTarget {
             .map_err(|reason| OptionError { reason: format!("--bug {reason}") })
     }
 
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            guarantees: Some(self),
+            embedded: Some(self),
+            failpoints: Some(Servers::<Node>::ALL),
+            ..Capabilities::default()
+        }
+    }
+}
+
+impl Guarantees for SimpleTarget {
+    fn workload_defaults(&self, workload: &str, options: &TargetOptions) -> Vec<WorkloadDefault> {
+        let about = &self.0.about;
+        let promise = (about.promise)(workload, &|name| about.value(name, &options.options).to_owned());
+        promise
+            .into_iter()
+            .map(|(name, value)| WorkloadDefault::new(name, &value, Basis::Configuration))
+            .collect()
+    }
+
     fn validate_workload(&self, workload: &str, options: &TargetOptions) -> Result<(), OptionError> {
         let about = &self.0.about;
         let mut own = options.options.clone();
@@ -104,65 +131,38 @@ impl Target for SimpleTarget {
             .map_err(|reason| OptionError { reason: format!("--workload {reason}") })
     }
 
-    fn nodes(&self) -> RangeInclusive<usize> {
-        self.0.about.nodes.clone()
-    }
-
-    fn elects_primary(&self) -> bool {
-        self.0.about.has_leader
-    }
-
     fn deduplicates(&self, options: &TargetOptions) -> bool {
         (self.0.about.deduplicates)(&|name| self.0.about.value(name, &options.options).to_owned())
     }
+}
 
-    fn workload_defaults(&self, workload: &str, options: &TargetOptions) -> Vec<(String, String)> {
-        let about = &self.0.about;
-        let promise = (about.promise)(workload, &|name| about.value(name, &options.options).to_owned());
-        promise.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
-    }
-
-    fn process(
-        &self,
-        node: &NodeAddress,
-        cluster: &[NodeAddress],
-        data_dir: &Path,
-        options: &TargetOptions,
-    ) -> Result<ProcessSpec, OptionError> {
-        Ok(process(self.name(), node, cluster, data_dir, options))
+impl Embedded for SimpleTarget {
+    fn world(&self, options: &TargetOptions) -> World {
+        self.0.world(options.seed, options.nodes)
     }
 
     fn serve(&self, words: &[String]) -> Option<Result<(), ServerError>> {
         Some(self.0.serve(words))
     }
+}
 
-    fn world(&self, options: &TargetOptions) -> Option<World> {
-        Some(self.0.world(options.seed, options.nodes))
+impl ControlApi for Node {
+    const STATUS: Call = Call::Status;
+
+    fn parse_status(reply: Reply) -> Result<NodeStatus, String> {
+        match reply {
+            Reply::Status(status) if status.is_starting => Err("the server is starting".to_owned()),
+            Reply::Status(status) => Ok(NodeStatus {
+                primary: status.leads,
+                term: Some(status.term),
+                leader: None,
+                applied: Some(status.applied),
+            }),
+            other => Err(unexpected(&other)),
+        }
     }
 
-    async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        status(node).await
-    }
-
-    async fn open(
-        &self,
-        cluster: &[NodeAddress],
-        home: usize,
-        process: Process,
-        options: &TargetOptions,
-    ) -> Result<Box<dyn Client>, String> {
-        Ok(client::open(self.0.about.routing, cluster, home, process, options))
-    }
-
-    fn failpoints(&self) -> Vec<Failpoint> {
-        super::failpoints()
-    }
-
-    async fn arm(&self, node: &NodeAddress, failpoint: &str) -> Result<(), String> {
-        send_control::<Node>(node, Call::Order(FailpointCommand::Arm(failpoint.to_owned()))).await
-    }
-
-    async fn disarm(&self, node: &NodeAddress) -> Result<(), String> {
-        send_control::<Node>(node, Call::Order(FailpointCommand::Disarm)).await
+    fn failpoint_request(command: FailpointCommand) -> Call {
+        Call::Order(command)
     }
 }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 use workloads::{Client, Op, Outcome};
 
 use crate::in_repo::{ATTEMPT_LIMIT, CONNECT_LIMIT, client_address, unexpected};
-use crate::target::NodeAddress;
+use crate::types::NodeAddress;
 
 /// The pause before a retry while there is no leader.
 const NO_LEADER_PAUSE: Duration = Duration::from_millis(50);

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::drill::{Drill, DrillOutcome};
 use crate::in_repo::{self, members};
-use crate::target::NodeAddress;
+use crate::types::NodeAddress;
 
 pub(super) const DRILL: Drill =
     Drill::new("resize", "asks every leader for 3 s to remove a member and to add it again, without a pause");

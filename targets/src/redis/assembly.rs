@@ -9,7 +9,7 @@ use super::{PORT, SENTINEL_PORT, client_address, login};
 use crate::clients::definite::ClientError;
 use crate::clients::redis::{RespConnection, unexpected};
 use crate::clients::resp::Reply;
-use crate::target::NodeAddress;
+use crate::types::NodeAddress;
 
 /// The timeout for servers to discover each other.
 const LIMIT: Duration = Duration::from_secs(30);

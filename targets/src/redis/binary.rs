@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use crate::target::{TargetOption, TargetOptions, is_installed, resolve_program};
+use crate::types::{TargetOption, TargetOptions, is_installed, resolve_program};
 
 pub(crate) const OPTION: TargetOption =
     TargetOption::new("binary", "server program to run, such as valkey-server (default: redis-server)");

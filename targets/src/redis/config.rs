@@ -8,7 +8,7 @@ use serving::server::parse_duration;
 
 use super::{PORT, SENTINEL_PORT, login};
 use crate::clients::redis::usage::Usage;
-use crate::target::{ChangedSetting, NodeAddress, NodeFile, OptionError, TargetOptions};
+use crate::types::{ChangedSetting, NodeAddress, NodeFile, OptionError, TargetOptions};
 
 /// The name by which sentinels know the primary.
 pub(super) const PRIMARY: &str = "main";

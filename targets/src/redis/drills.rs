@@ -6,7 +6,7 @@ use crate::clients::redis::Dialer;
 use crate::clients::redis::drills::{self, Deployment};
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::fault_command::CommandContext;
-use crate::target::{NodeAddress, TargetOptions};
+use crate::types::{NodeAddress, TargetOptions};
 
 /// Without a cluster size, as in listings, this returns the drills of all topologies.
 pub(super) fn offered(options: &TargetOptions) -> &'static [Drill] {

@@ -7,9 +7,7 @@ use std::io::{self, Read};
 use std::sync::LazyLock;
 
 use crate::clients::redis::Redis;
-use crate::target::node::PRIVATE_DIR;
-use crate::target::options::Kind;
-use crate::target::{Access, FileContent, NodeAddress, NodeFile, OptionError};
+use crate::types::{Access, FileContent, Kind, NodeAddress, NodeFile, OptionError, PRIVATE_DIR};
 
 /// One process performs one run. The seed is published with the results, so it cannot be the source.
 static PASSWORD: LazyLock<io::Result<String>> = LazyLock::new(|| {

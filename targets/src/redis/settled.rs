@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::assembly::{ask, connect, node_error, sentinel_view};
 use super::config::Topology;
 use crate::clients::resp::Reply;
-use crate::target::NodeAddress;
+use crate::types::NodeAddress;
 
 /// Queries each node once. The error says what is still in progress.
 pub(super) async fn check(topology: Topology, nodes: &[NodeAddress]) -> Result<(), String> {

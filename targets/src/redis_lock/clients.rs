@@ -10,7 +10,7 @@ use super::resource::Resource;
 use super::service::RedisLockService;
 use crate::clients::redis::RedisProtocol;
 use crate::locks::LockClient;
-use crate::target::{OptionError, TargetOptions};
+use crate::types::{OptionError, TargetOptions};
 
 /// What the clients of one run share.
 #[derive(Default)]

@@ -90,7 +90,8 @@ async fn run(
                     false => generated::ask(subject, &subjects[..at], &options, logs, &mut section).await,
                 };
                 section.detects = Some(Detects::of(detections(plan)));
-                if plan.target.has_sent_unmarked_body() {
+                let inspection = plan.target.adapter().and_then(|adapter| adapter.capabilities().inspection);
+                if inspection.is_some_and(|it| it.has_sent_unmarked_body()) {
                     section.find(&problem::UNMARKED_BODY, "");
                 }
                 // Under faults, a workload that is already wrong would only repeat its findings.

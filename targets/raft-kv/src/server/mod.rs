@@ -26,20 +26,15 @@ use crate::machine::Value;
 use crate::storage::{Storage, StorageError, StorageFaults};
 use crate::types::{Identity, Members, NodeId};
 
+#[doc(hidden)]
+pub use crate::compat::server::*;
+
 /// Runs a server until it fails. See [`server::run`].
 ///
 /// # Errors
 /// Fails if the server cannot start.
 pub fn run(args: Args) -> Result<(), ServerError> {
-    run_with(args.into())
-}
-
-/// Like [`run`], with all options.
-///
-/// # Errors
-/// Fails if the server cannot start.
-pub fn run_with(options: Options) -> Result<(), ServerError> {
-    server::run(|| serve_with(options, std::future::pending()))
+    Options::from(args).run()
 }
 
 /// Runs a server on the current runtime until `shutdown` is ready.
@@ -47,16 +42,27 @@ pub fn run_with(options: Options) -> Result<(), ServerError> {
 /// # Errors
 /// Fails if the server cannot start or its storage fails.
 pub async fn serve(args: Args, shutdown: impl Future<Output = ()>) -> Result<(), ServerError> {
-    serve_with(args.into(), shutdown).await
+    Options::from(args).serve(shutdown).await
 }
 
-async fn serve_with(options: Options, shutdown: impl Future<Output = ()>) -> Result<(), ServerError> {
-    let (args, failpoints) = (&options.args, Failpoints::default());
-    let faults = StorageFaults { bugs: args.bug.iter().copied().collect(), failpoints: failpoints.clone() };
-    let (disk, durable) = Storage::open(&args.place.data, args.place.initial_identity()?, faults)?;
-    let id = disk.identity().id;
-    let core = RaftServer::new(&options, disk.identity(), durable, args.place.seed_of_node(), failpoints)?;
-    server::serve(&args.place, Ready { id, core, disk, failpoints: Default::default() }, shutdown).await
+impl Options {
+    /// Runs a server with these options until it fails.
+    ///
+    /// # Errors
+    /// Fails if the server cannot start.
+    pub fn run(self) -> Result<(), ServerError> {
+        server::run(|| self.serve(std::future::pending()))
+    }
+
+    async fn serve(self, shutdown: impl Future<Output = ()>) -> Result<(), ServerError> {
+        let (args, failpoints) = (&self.args, Failpoints::default());
+        let faults =
+            StorageFaults { bugs: args.bug.iter().copied().collect(), failpoints: failpoints.clone() };
+        let (disk, durable) = Storage::open(&args.place.data, args.place.initial_identity()?, faults)?;
+        let id = disk.identity().id;
+        let core = RaftServer::new(&self, disk.identity(), durable, args.place.seed_of_node(), failpoints)?;
+        server::serve(&args.place, Ready { id, core, disk, failpoints: Default::default() }, shutdown).await
+    }
 }
 
 /// Adapts [`Raft`] to the [`Core`] trait.

@@ -1,6 +1,6 @@
 //! The choice of etcd's interface and of the lock implementation.
 
-use crate::target::TargetOption;
+use crate::types::TargetOption;
 
 /// The options that [`Modes::parse`] reads.
 pub(crate) const OPTIONS: &[TargetOption] = &[

@@ -6,8 +6,8 @@ use serde_json::json;
 use super::greeting::url_encode;
 use super::{ExternalClient, Hello, PROTOCOL, Program, Server};
 use crate::proxy;
-use crate::target::options::Kind;
-use crate::target::{Access, NodeAddress, Target, TargetOptions};
+use crate::target::Target;
+use crate::types::{Access, Kind, NodeAddress, TargetOptions};
 
 impl ExternalClient {
     /// Creates a client that runs `program` against `target`, with the home node `cluster[home]`.

@@ -4,7 +4,7 @@ use checkers::Value;
 use serde_json::{Value as Json, json};
 
 use super::Hello;
-use crate::target::NodeAddress;
+use crate::types::NodeAddress;
 
 /// A [`Hello`] with the fields that the target and the run add.
 #[derive(Clone)]

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use super::{Dialer, Info, RespConnection, field, is_withheld, unexpected};
 use crate::clients::definite::ClientError;
 use crate::clients::resp::Reply;
-use crate::target::{OptionError, TargetOptions};
+use crate::types::{OptionError, TargetOptions};
 
 /// The part of `--op-timeout` for which the server waits. It answers before the client gives up, and by
 /// default after the next fsync of `appendfsync everysec`.

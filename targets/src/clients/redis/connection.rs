@@ -7,7 +7,7 @@ use crate::clients::definite::ClientError;
 use crate::clients::resp::{self, Reply};
 use crate::clients::socket::Socket;
 use crate::clients::stream::TlsConfig;
-use crate::target::NodeStatus;
+use crate::types::NodeStatus;
 
 /// The settings of a connection.
 #[derive(Clone, Default)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serving::server::parse_duration;
 
 use super::acknowledgements::Acknowledgements;
-use crate::target::{OptionError, TargetOption, TargetOptions};
+use crate::types::{OptionError, TargetOption, TargetOptions};
 
 pub(crate) const OPTIONS: &[TargetOption] = &[
     TargetOption::new("wait", "number of replicas that must acknowledge each write, by WAIT (default: 0)"),

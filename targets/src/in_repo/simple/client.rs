@@ -16,8 +16,9 @@ use crate::clients::definite::ClientError;
 use crate::clients::request_number;
 use crate::clients::store::{self, Connection, Protocol};
 use crate::clients::store_client::{Route, StoreClient};
-use crate::in_repo::{CONNECT_LIMIT, client_address, unexpected};
-use crate::target::{NodeAddress, NodeStatus, TargetOptions};
+use crate::in_repo::kv::connect;
+use crate::in_repo::{client_address, unexpected};
+use crate::types::{NodeAddress, NodeStatus, TargetOptions};
 
 /// How long a server may take to answer the previous request before its connection is replaced.
 const LATE_ANSWER: Duration = Duration::from_millis(50);
@@ -66,7 +67,7 @@ impl Protocol for SimpleProtocol {
             |address: &str, connection| Server { address: address.to_owned(), connection, unfinished: None };
         let servers = match &self.voters {
             Some(all) => all.iter().map(|address| server(address, None)).collect(),
-            None => vec![server(address, Some(connect(address).await?))],
+            None => vec![server(address, Some(connect::<Node>(address).await?))],
         };
         Ok(Box::new(Servers { ids: Arc::clone(&self.ids), servers }))
     }
@@ -78,10 +79,6 @@ impl Protocol for SimpleProtocol {
     fn supports_custom(&self, _op: &Op) -> bool {
         true
     }
-}
-
-async fn connect(address: &str) -> Result<serving::Connection<Node>, ClientError> {
-    serving::Connection::connect(address, CONNECT_LIMIT).await.map_err(ClientError::unsent)
 }
 
 type Exchange = BoxFuture<'static, Result<(serving::Connection<Node>, Reply), ClientError>>;
@@ -103,8 +100,11 @@ impl Server {
         let (connection, address) =
             (self.connection.take().filter(serving::Connection::is_open), self.address.clone());
         let exchange = self.unfinished.insert(Box::pin(async move {
-            let mut connection =
-                if let Some(connection) = connection { connection } else { connect(&address).await? };
+            let mut connection = if let Some(connection) = connection {
+                connection
+            } else {
+                connect::<Node>(&address).await?
+            };
             let reply = connection.request(call).await.map_err(ClientError::unanswered)?;
             Ok((connection, reply))
         }));

@@ -1,4 +1,14 @@
-//! What a running server reports about itself.
+//! What running servers report about themselves.
+
+/// The result of the first contact with existing servers.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Contact {
+    /// The addresses of the nodes `n1`, `n2` and so on. All of them answered.
+    pub addresses: Vec<String>,
+    /// What the user should know, such as members that did not answer.
+    pub warnings: Vec<String>,
+}
 
 /// The product, version and role of a server, for the summary and the report.
 #[derive(Clone, Debug, PartialEq, Eq)]

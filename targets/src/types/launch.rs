@@ -2,11 +2,12 @@
 
 use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ProcessSpec, Program};
+use super::installed::matches;
+use super::node::{ProcessSpec, Program};
 
 /// The search path if the environment has none.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -82,24 +83,6 @@ impl Launch {
         }
         Ok(spec)
     }
-}
-
-/// Returns the existing paths that match, highest version first. One name in `pattern` may end in `*`.
-pub(super) fn matches(pattern: &str) -> Vec<PathBuf> {
-    let parts = pattern.split_once("*/").or_else(|| Some((pattern.strip_suffix('*')?, "")));
-    let Some(((parent, start), rest)) = parts.and_then(|(front, rest)| Some((front.rsplit_once('/')?, rest)))
-    else {
-        return Vec::from_iter(Path::new(pattern).exists().then(|| pattern.into()));
-    };
-    let entries = std::fs::read_dir(format!("{parent}/")).into_iter().flatten().flatten();
-    let entries = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(start));
-    let mut found: Vec<PathBuf> =
-        entries.map(|entry| entry.path().join(rest)).filter(|it| it.exists()).collect();
-    let version = |path: &Path| -> Vec<u64> {
-        path.to_string_lossy().split(|c: char| !c.is_ascii_digit()).filter_map(|it| it.parse().ok()).collect()
-    };
-    found.sort_by(|a, b| (version(b), b).cmp(&(version(a), a)));
-    found
 }
 
 #[cfg(test)]

@@ -1,0 +1,35 @@
+//! The plain values that adapters, clients and the harness exchange. [`crate::target`] exports them.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `options` | the configuration of a run |
+//! | `node`, `launch` | the addresses, processes and status of a node |
+//! | `server`, `changed_setting` | what the results say about the servers |
+//! | `catalogue` | seeded bugs and failpoints |
+//! | `access` | what a client program needs to connect |
+//! | `own_workloads` | the workloads of a target file |
+//! | `installed` | finding programs on this machine |
+
+mod access;
+mod catalogue;
+mod changed_setting;
+mod installed;
+mod launch;
+mod node;
+mod options;
+mod own_workloads;
+mod server;
+
+pub use access::Access;
+pub(crate) use access::{SentinelAccess, TlsFiles};
+pub use catalogue::{Bug, Failpoint};
+pub use changed_setting::ChangedSetting;
+pub use installed::{is_installed, resolve_program};
+pub use launch::Launch;
+pub(crate) use node::PRIVATE_DIR;
+pub use node::{
+    FileContent, NodeAddress, NodeFile, NodeStatus, ProcessSpec, Program, READY_WITHIN, RESERVED, StopSignal,
+};
+pub use options::{Kind, OptionError, TargetOption, TargetOptions};
+pub use own_workloads::OwnWorkloads;
+pub use server::{Contact, ServerInfo};
