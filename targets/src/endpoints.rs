@@ -239,7 +239,11 @@ impl Adapter for Endpoints {
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {
-        if self.redlock.is_some() { options::for_redlock() } else { options::all(self.kind) }
+        if self.redlock.is_some() {
+            options::for_redlock(redis_lock::CLIENT_OPTIONS)
+        } else {
+            options::all(self.kind)
+        }
     }
 
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {

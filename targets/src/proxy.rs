@@ -37,6 +37,8 @@ pub use listener::{Announcements, expose};
 use rule::ActiveRule;
 pub use rule::{Action, Direction, Effects, Link, Message, Rule};
 
+/// The address of the listeners for client programs.
+const HOST: &str = "127.0.0.1";
 /// How long healing waits for servers to take the requests that a fault held back.
 const DELIVERY_LIMIT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);

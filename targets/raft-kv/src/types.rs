@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 pub use serving::identity::{BadNodeName, Identity, Members, NodeId};
 
-use crate::machine::SessionCommand;
+use crate::machine::command::SessionCommand;
 
 /// A Raft term (§5.1): a logical clock that numbers elections. Term 0 is "before any election".
 pub type Term = u64;

@@ -14,15 +14,6 @@ use crate::core::Core;
 use crate::simulator::{self, Channel};
 use crate::wire::{self, Encodable, FrameError, MAX_CLIENT_FRAME};
 
-/// Appends a request or response frame. Both carry the client's request number, because responses may
-/// arrive in any order.
-pub(crate) fn put_numbered(number: u64, body: &impl Encodable, out: &mut Vec<u8>) {
-    wire::put_frame(out, |out| {
-        number.put(out);
-        body.put(out);
-    });
-}
-
 /// A connection that sends one request at a time.
 ///
 /// Dropping a request's future, for example on a timeout, makes the connection unusable. Its late
@@ -142,7 +133,7 @@ impl Socket {
         self.last_number += 1;
         let number = self.last_number;
         let mut bytes = Vec::with_capacity(128);
-        put_numbered(number, &request, &mut bytes);
+        wire::put_numbered(number, &request, &mut bytes);
         self.stream.write_all(&bytes).await?;
         loop {
             while let Some(body) = wire::next_frame(&mut self.received, MAX_CLIENT_FRAME)? {

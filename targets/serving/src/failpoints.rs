@@ -116,7 +116,7 @@ impl<P: FailpointId> Failpoints<P> {
     pub fn hit(&self, failpoint: P) {
         if self.armed.load(Relaxed) & (1 << failpoint.position()) != 0 {
             warn!(%failpoint, "crashing at an armed failpoint");
-            if crate::simulator::crash_here() {
+            if crate::this_thread::crash_here() {
                 return;
             }
             let _ = kill(Pid::this(), Signal::SIGKILL);

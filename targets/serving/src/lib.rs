@@ -15,6 +15,7 @@
 //! | [`connection`] | a client's connection to one server |
 //! | [`wire`] | framing and encoding |
 //! | [`simulator`] | runs cores in virtual time, with simulated links and disks |
+//! | `this_thread` | tells failpoints and connections that they are in a simulation |
 //! | [`simple`] | a smaller trait than [`Core`], for servers with a fixed membership |
 
 pub mod bugs;
@@ -30,6 +31,7 @@ pub mod sim;
 pub mod simple;
 pub mod simulator;
 pub mod store;
+mod this_thread;
 pub mod wire;
 
 pub use connection::Connection;

@@ -137,6 +137,15 @@ pub fn next_frame(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, 
     Ok(Some(buffer.split_to(length - 1).freeze()))
 }
 
+/// Appends a request or response frame. Both carry the client's request number, because responses may
+/// arrive in any order.
+pub(crate) fn put_numbered(number: u64, body: &impl Encodable, out: &mut Vec<u8>) {
+    put_frame(out, |out| {
+        number.put(out);
+        body.put(out);
+    });
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,6 +1,5 @@
 //! Reads the product and version from the answers of servers.
 
-use super::redis::{Dialer, field};
 use crate::types::ServerInfo;
 
 /// The `INFO` field of each product. Redis is last, because the others also report the version of Redis
@@ -13,27 +12,15 @@ const REDIS_PRODUCTS: [(&str, &str); 5] = [
     ("redis_version", "Redis"),
 ];
 
-/// Asks with `INFO`, or else with `HELLO`, which needs no permission.
-pub(super) async fn redis(dialer: &Dialer, address: &str) -> Option<ServerInfo> {
-    let mut connection = dialer.dial(address).await.ok()?;
-    let info = connection.info("server").await.ok();
-    let server = match info.and_then(|info| redis_info(|name| info.get(name))) {
-        Some(server) => server,
-        None => {
-            let hello = connection.call(&["HELLO", "2"]).await.ok()?;
-            let name = field(&hello, "server")?;
-            let mut products = REDIS_PRODUCTS.into_iter().map(|(_, product)| product);
-            ServerInfo::new(products.find(|product| product.eq_ignore_ascii_case(name)).unwrap_or(name))
-                .with_version(field(&hello, "version")?)
-        }
-    };
-    Some(match connection.role().await {
-        Ok(status) => server.with_role(if status.primary { "primary" } else { "replica" }),
-        Err(_) => server,
-    })
+/// Reads the fields `server` and `version` of the answer to `HELLO`.
+pub(super) fn redis_hello(name: &str, version: &str) -> ServerInfo {
+    let mut products = REDIS_PRODUCTS.into_iter().map(|(_, product)| product);
+    ServerInfo::new(products.find(|product| product.eq_ignore_ascii_case(name)).unwrap_or(name))
+        .with_version(version)
 }
 
-fn redis_info<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Option<ServerInfo> {
+/// Reads the fields of `INFO server`.
+pub(super) fn redis_info<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Option<ServerInfo> {
     let (version, product) =
         REDIS_PRODUCTS.into_iter().find_map(|(name, product)| Some((get(name)?, product)))?;
     Some(ServerInfo::new(product).with_version(version.trim_start_matches("df-v")))

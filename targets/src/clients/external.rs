@@ -4,6 +4,7 @@
 //! Each client process in the history has at most one operation in flight. It is one OS process, unless
 //! the program offers to serve several clients.
 
+mod answer;
 mod attach;
 mod completion;
 mod greeting;
@@ -27,13 +28,14 @@ use workloads::{Client, Op, Outcome};
 
 use super::lock_service::lock_lost;
 use super::store::Request;
-use crate::endpoints::Footprint;
+use crate::endpoints::footprint::Footprint;
 use crate::types::NodeAddress;
+use answer::{Answer, Kind};
 use greeting::Greeting;
 use handle::Cause;
 pub use handle::ProgramHandle;
 use offer::Offer;
-use process::{Answer, ClientProcess, Kind};
+use process::ClientProcess;
 pub use programs::{Hit, ProgramFault, Programs};
 use shared::Session;
 

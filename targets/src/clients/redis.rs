@@ -4,6 +4,7 @@ mod acknowledgements;
 mod actions;
 mod cleanup;
 mod connection;
+mod consumer;
 mod data;
 pub(crate) mod drills;
 pub(crate) mod keys;
@@ -19,6 +20,7 @@ use async_trait::async_trait;
 use workloads::{Action, Capability, Op};
 
 use super::definite::ClientError;
+use super::describe::{redis_hello, redis_info};
 use super::driver::{ANY_OR_PRIMARY, Driver};
 use super::resp::Reply;
 use super::store::{Connection, Protocol};
@@ -158,8 +160,21 @@ impl Protocol for RedisProtocol {
         op.f == *data::EVAL || Action::of(op).is_some()
     }
 
+    /// Asks with `INFO`, or else with `HELLO`, which needs no permission.
     async fn describe(&self, address: &str) -> Option<ServerInfo> {
-        super::describe::redis(&self.dialer, address).await
+        let mut connection = self.dialer.dial(address).await.ok()?;
+        let info = connection.info("server").await.ok();
+        let server = match info.and_then(|info| redis_info(|name| info.get(name))) {
+            Some(server) => server,
+            None => {
+                let hello = connection.call(&["HELLO", "2"]).await.ok()?;
+                redis_hello(field(&hello, "server")?, field(&hello, "version")?)
+            }
+        };
+        Some(match connection.role().await {
+            Ok(status) => server.with_role(if status.primary { "primary" } else { "replica" }),
+            Err(_) => server,
+        })
     }
 
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {

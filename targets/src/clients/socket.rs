@@ -9,10 +9,10 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::{Error as TlsError, InvalidMessage};
+use tokio_rustls::rustls::Error as TlsError;
 
 use super::definite::ClientError;
-use super::stream::TlsConfig;
+use super::stream::{TlsConfig, handshake_error, lacks_tls, tls_error};
 use super::transport::{self, Transport, Unread};
 use crate::proxy;
 
@@ -46,21 +46,6 @@ impl Socket {
             Socket::Secure(stream) => stream.get_ref().0.unread() != Unread::Closed,
         }
     }
-}
-
-fn tls_error(error: &io::Error) -> Option<&TlsError> {
-    error.get_ref()?.downcast_ref()
-}
-
-pub(super) fn handshake_error(address: &str, error: &io::Error) -> ClientError {
-    ClientError::unsent(match tls_error(error) {
-        Some(TlsError::InvalidMessage(InvalidMessage::InvalidContentType)) => lacks_tls(address),
-        _ => format!("TLS handshake with {address} failed: {error}"),
-    })
-}
-
-fn lacks_tls(address: &str) -> String {
-    format!("{address} does not use TLS: it answers in plain text; connect without TLS, or to its TLS port")
 }
 
 /// Explains a failed first contact if only one side uses TLS. That takes a second connection, because

@@ -13,10 +13,9 @@ use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::WantsClientCert;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore};
+use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, Error as TlsError, InvalidMessage, RootCertStore};
 
 use super::definite::ClientError;
-use super::socket::handshake_error;
 use super::transport::{Transport, Unread, connect_tcp, unix_path};
 use crate::user_file::{self, CONFIG_MIB};
 
@@ -115,6 +114,21 @@ fn pem(file: &Path) -> Result<Vec<u8>, String> {
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let read = CertificateDer::pem_slice_iter(&pem(file)?).collect::<Result<Vec<_>, _>>();
     read.map_err(|error| format!("{}: {error}", file.display()))
+}
+
+pub(super) fn tls_error(error: &io::Error) -> Option<&TlsError> {
+    error.get_ref()?.downcast_ref()
+}
+
+pub(super) fn handshake_error(address: &str, error: &io::Error) -> ClientError {
+    ClientError::unsent(match tls_error(error) {
+        Some(TlsError::InvalidMessage(InvalidMessage::InvalidContentType)) => lacks_tls(address),
+        _ => format!("TLS handshake with {address} failed: {error}"),
+    })
+}
+
+pub(super) fn lacks_tls(address: &str) -> String {
+    format!("{address} does not use TLS: it answers in plain text; connect without TLS, or to its TLS port")
 }
 
 /// A direct TCP connection to a server, which the proxy does not affect.

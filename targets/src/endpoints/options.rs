@@ -48,8 +48,8 @@ pub(super) fn all(kind: Kind) -> Vec<TargetOption<'static>> {
 }
 
 /// Returns the options for Redlock, whose servers have no replicas or Sentinels to find.
-pub(super) fn for_redlock() -> Vec<TargetOption<'static>> {
-    let mut all = [OPTIONS, REDIS_OPTIONS, crate::redis_lock::CLIENT_OPTIONS].concat();
+pub(super) fn for_redlock(of_clients: &[TargetOption<'static>]) -> Vec<TargetOption<'static>> {
+    let mut all = [OPTIONS, REDIS_OPTIONS, of_clients].concat();
     all.retain(|option| {
         !["reads", "discover"].contains(&option.name) && !option.name.starts_with("sentinel")
     });

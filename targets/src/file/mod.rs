@@ -13,7 +13,7 @@
 //! | `launch`, `stages` | the processes of a node |
 //! | `host_names` | node names that serve as host names |
 //! | `probes`, `command` | readiness and primary probes |
-//! | `cluster`, `step`, `keep` | the `[cluster]` table |
+//! | `cluster`, `step`, `keep`, `formation` | the `[cluster]` table, and performing its steps |
 //! | `client`, `http`, `open`, `primary_client` | the `[client]` table and its clients |
 //! | `faults` | the `[fault.NAME]` tables |
 //! | `own_workloads`, `workload_defaults` | the file's workloads, and what the system guarantees |
@@ -28,6 +28,7 @@ mod command;
 mod definition;
 mod faults;
 mod fields;
+mod formation;
 mod host_names;
 mod http;
 mod keep;

@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 use std::io;
 
+use super::HOST;
 use super::frames::{Frame, Frames};
-use super::listener::HOST;
 
 /// Returns the port of the listener for an address.
 type PortFor<'a> = &'a dyn Fn(&str) -> io::Result<u16>;

@@ -11,10 +11,9 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::announced::Rewriter;
 use super::connection::MAX_MESSAGE;
-use super::{Caller, lock};
+use super::{Caller, HOST, lock};
 use crate::clients::transport::Transport;
 
-pub(super) const HOST: &str = "127.0.0.1";
 /// Servers decide how many addresses they announce, and each takes a port for each client.
 const MAX_LISTENERS: usize = 10_000;
 /// The pause after a failed `accept`, which usually means that the process is out of files.

@@ -3,7 +3,7 @@
 //! The machine is deterministic: the same entries produce the same state on every server. `value`
 //! defines the values, `command` the operations, and `sessions` deduplicates retries.
 
-mod command;
+pub(crate) mod command;
 mod sessions;
 mod value;
 

@@ -10,7 +10,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::{Event, accept_connections, no_delay};
-use crate::connection::put_numbered;
 use crate::core::Core;
 use crate::wire::{self, Encodable, MAX_CLIENT_FRAME, next_frame};
 
@@ -97,7 +96,7 @@ async fn write_answers<R: Encodable>(
     let mut bytes = Vec::new();
     while outbox.recv_many(&mut answers, 64).await > 0 {
         for answer in &answers {
-            put_numbered(answer.number, &answer.response, &mut bytes);
+            wire::put_numbered(answer.number, &answer.response, &mut bytes);
         }
         if write.write_all(&bytes).await.is_err() {
             return;

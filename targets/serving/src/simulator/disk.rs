@@ -3,9 +3,10 @@
 use std::ops::Range;
 
 use super::heap::Micros;
-use super::model::{Simulated, Stage, take_crash};
+use super::model::{Simulated, Stage};
 use super::stream::Stream;
 use crate::failpoints::{Failpoint, Failpoints};
+use crate::this_thread::take_crash;
 
 const FSYNC: Range<Micros> = 100..2_000;
 

@@ -13,13 +13,14 @@ use super::disk::{Disk, DiskFault, Loss, Stop};
 use super::heap::{Heap, Micros};
 use super::host::{Exit, Host, capture_log};
 use super::links::{LinkFault, Links, Party};
-use super::model::{Simulated, take_crash};
+use super::model::Simulated;
 use super::stream::Stream;
 use super::trace::Tracer;
 use crate::core::{Envelope, Input, Now, Outputs, Token};
 use crate::failpoints::{Failpoint, FailpointCommand, Failpoints};
 use crate::identity::{Identity, Members};
 use crate::server::EXIT_DISK_FAILED;
+use crate::this_thread::take_crash;
 use crate::wire::Encodable;
 
 const CLIENT_LATENCY: Range<Micros> = 50..400;

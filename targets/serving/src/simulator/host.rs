@@ -9,8 +9,9 @@ use std::time::Duration;
 use tracing::Dispatch;
 
 use super::heap::Micros;
-use super::world::EPOCH;
 
+/// The wall-clock time at which every simulation starts, since the Unix epoch.
+pub const EPOCH: Duration = Duration::from_secs(1_700_000_000);
 /// A throttled server runs at the start of each such period.
 const THROTTLE_PERIOD: Micros = 100_000;
 /// Later lines are dropped.

@@ -23,12 +23,12 @@ mod stream;
 mod trace;
 mod world;
 
+pub use crate::this_thread::is_active;
 pub use disk::{DiskFault, Loss};
-pub use host::{Exit, Process};
+pub use host::{EPOCH, Exit, Process};
 pub use links::{Jitter, LinkFault, Party};
-pub(crate) use model::crash_here;
 pub use model::{Fact, Observation, Simulated, Stage};
 pub use stream::{Digest, Stream};
 pub use trace::Trace;
 pub(crate) use world::Channel;
-pub use world::{EPOCH, Entered, World, is_active};
+pub use world::{Entered, World};

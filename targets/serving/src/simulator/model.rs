@@ -1,7 +1,5 @@
 //! What the simulator needs to know about a server, beyond its [`Core`].
 
-use std::cell::Cell;
-
 use crate::core::Core;
 use crate::identity::Identity;
 use crate::server::NodeArgs;
@@ -89,20 +87,4 @@ pub struct Fact {
     pub key: u64,
     /// A hash of what the server believes.
     pub value: u64,
-}
-
-thread_local! {
-    static HAS_CRASHED: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Crashes the server that is being simulated. Returns `false` outside a simulation.
-pub(crate) fn crash_here() -> bool {
-    let is_simulated = super::is_active();
-    HAS_CRASHED.set(is_simulated);
-    is_simulated
-}
-
-/// Returns whether the core has hit an armed failpoint. The engine then discards its outputs.
-pub(super) fn take_crash() -> bool {
-    HAS_CRASHED.replace(false)
 }

@@ -23,19 +23,12 @@ use super::links::{LinkFault, Party};
 use super::model::Simulated;
 use super::trace::Trace;
 use crate::core::Core;
-
-/// The wall-clock time at which every simulation starts, since the Unix epoch.
-pub const EPOCH: Duration = Duration::from_secs(1_700_000_000);
+use crate::this_thread;
 
 type OnCrash = Box<dyn Fn(usize, &Process, &str) + Send>;
 
 thread_local! {
     static CURRENT: RefCell<Option<World>> = const { RefCell::new(None) };
-}
-
-/// Returns whether this thread has [entered](World::enter) a world.
-pub fn is_active() -> bool {
-    CURRENT.with_borrow(Option::is_some)
 }
 
 /// A simulated cluster. Servers are identified by their index. Clones refer to the same cluster.
@@ -57,6 +50,7 @@ pub struct Entered(std::marker::PhantomData<*const ()>);
 
 impl Drop for Entered {
     fn drop(&mut self) {
+        this_thread::set_simulated(false);
         CURRENT.take();
     }
 }
@@ -108,6 +102,7 @@ impl World {
     /// them.
     pub fn enter(&self) -> Entered {
         CURRENT.set(Some(self.clone()));
+        this_thread::set_simulated(true);
         tokio::spawn(self.clone().follow_clock());
         Entered(std::marker::PhantomData)
     }

@@ -2,7 +2,7 @@
 
 use checkers::Value;
 
-use super::process::{Answer, Kind};
+use super::answer::{Answer, Kind};
 
 /// The value of a successful answer to `hello`.
 pub(super) struct Offer {

@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use workloads::Op;
 use workloads::lock::{STALL_MS, duration_ms};
 
+use super::answer::{Answer, Kind};
 use super::greeting::{Greeting, Secrets};
 use super::handle::{Cause, ProgramHandle};
 use super::{Program, Programs};
@@ -39,31 +40,6 @@ struct Request<'a, V> {
     id: u64,
     f: &'a str,
     value: V,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Answer {
-    pub(super) id: u64,
-    #[serde(rename = "type")]
-    pub(super) kind: Kind,
-    #[serde(default, deserialize_with = "present")]
-    pub(super) value: Option<Value>,
-    pub(super) error: Option<Value>,
-    pub(super) node: Option<String>,
-}
-
-/// Distinguishes `null` from a missing field.
-fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Error> {
-    Value::deserialize(field).map(Some)
-}
-
-#[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Kind {
-    Ok,
-    Fail,
-    Info,
 }
 
 /// A line that a program may write at any time.

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use checkers::Value;
 use workloads::{Action, Op};
 
-use super::queue::Consumer;
+use super::consumer::Consumer;
 use super::usage::Usage;
 use super::{RedisProtocol, RespConnection, keys, unexpected};
 use crate::clients::definite::ClientError;

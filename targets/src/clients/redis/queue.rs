@@ -5,8 +5,6 @@
 //! history lacks. A consumer that finds no new element takes over a pending one, so the queue is reported
 //! as empty only when every element has been acknowledged.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-
 use checkers::Value;
 
 use super::data::{RedisConnection, value};
@@ -21,20 +19,6 @@ const GROUP: &str = "consumers";
 const ELEMENT: &str = "element";
 /// How many pending entries a dequeue tries to claim. Their consumers may acknowledge them first.
 const MAX_CLAIMS: usize = 8;
-
-/// The state of the consumer on one connection.
-pub(super) struct Consumer {
-    name: String,
-    /// The list element or the ID of the stream entry that was delivered last.
-    unacknowledged: Option<String>,
-}
-
-impl Consumer {
-    pub(super) fn new() -> Self {
-        static CREATED: AtomicU64 = AtomicU64::new(0);
-        Consumer { name: format!("c{}", CREATED.fetch_add(1, Ordering::Relaxed)), unacknowledged: None }
-    }
-}
 
 impl RedisConnection {
     pub(super) async fn enqueue(&mut self, element: &str) -> Result<(), ClientError> {

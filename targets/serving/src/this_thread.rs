@@ -1,0 +1,29 @@
+//! Whether this thread runs a simulation, and whether the simulated server has just crashed.
+
+use std::cell::Cell;
+
+thread_local! {
+    static IS_SIMULATED: Cell<bool> = const { Cell::new(false) };
+    static HAS_CRASHED: Cell<bool> = const { Cell::new(false) };
+}
+
+pub(crate) fn set_simulated(is_simulated: bool) {
+    IS_SIMULATED.set(is_simulated);
+}
+
+/// Returns whether this thread has [entered](crate::simulator::World::enter) a world.
+pub fn is_active() -> bool {
+    IS_SIMULATED.get()
+}
+
+/// Crashes the server that is being simulated. Returns `false` outside a simulation.
+pub(crate) fn crash_here() -> bool {
+    let is_simulated = is_active();
+    HAS_CRASHED.set(is_simulated);
+    is_simulated
+}
+
+/// Returns whether the core has hit an armed failpoint. The engine then discards its outputs.
+pub(crate) fn take_crash() -> bool {
+    HAS_CRASHED.replace(false)
+}
