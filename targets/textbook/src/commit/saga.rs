@@ -23,6 +23,7 @@ pub(super) struct Transfer {
     pub(super) overdraft: bool,
 }
 
+/// What a saga does next.
 #[derive(Clone, Serialize, Deserialize)]
 enum Step {
     Debit,
@@ -31,9 +32,15 @@ enum Step {
     Answer(Response),
 }
 
-/// The saga, and the position of a message within it.
-type EventId = (TxnId, u8);
+/// Identifies an event, so that its receiver recognizes a repetition.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct EventId {
+    saga: TxnId,
+    /// The number of earlier events of this saga.
+    position: u8,
+}
 
+/// Orders a step, or reports to the orchestrator which step is next.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Event {
     id: EventId,
@@ -52,15 +59,21 @@ pub(crate) enum Message {
 pub(super) struct Sagas {
     /// Each unacknowledged event, with the time at which to send it again.
     outbox: BTreeMap<EventId, (Event, Duration)>,
+    /// The events that this server has already handled.
     handled: BTreeMap<EventId, ()>,
+    /// The client that waits for each saga of this server, and since when.
     callers: BTreeMap<TxnId, (Caller, Duration)>,
 }
 
+/// Sends a step to the shard that has its account. Reports and the answer go to the server that began the saga.
 fn send(io: &mut Io<'_>, event: &Event) {
-    let to = match event.step {
-        Step::Debit | Step::Refund if !event.is_report => shard_of(io, &event.transfer.from),
-        Step::Credit if !event.is_report => shard_of(io, &event.transfer.to),
-        _ => event.id.0.coordinator,
+    let Event { id, transfer, step, is_report } = event;
+    let orchestrator = id.saga.coordinator;
+    let to = match step {
+        _ if *is_report => orchestrator,
+        Step::Debit | Step::Refund => shard_of(io, &transfer.from),
+        Step::Credit => shard_of(io, &transfer.to),
+        Step::Answer(_) => orchestrator,
     };
     io.send(to, &super::Message::Saga(Message::Event(event.clone())));
 }
@@ -71,11 +84,13 @@ impl Sagas {
         Sagas { outbox, handled: io.load("handled"), callers: BTreeMap::new() }
     }
 
-    pub(super) fn begin(&mut self, io: &mut Io<'_>, id: TxnId, caller: Caller, transfer: Transfer) {
-        self.callers.insert(id, (caller, io.now()));
-        self.publish(io, Event { id: (id, 0), transfer, step: Step::Debit, is_report: false });
+    pub(super) fn begin(&mut self, io: &mut Io<'_>, saga: TxnId, caller: Caller, transfer: Transfer) {
+        self.callers.insert(saga, (caller, io.now()));
+        let id = EventId { saga, position: 0 };
+        self.publish(io, Event { id, transfer, step: Step::Debit, is_report: false });
     }
 
+    /// Stores an event in the outbox and sends it. [`Sagas::tick`] repeats it until it is acknowledged.
     fn publish(&mut self, io: &mut Io<'_>, event: Event) {
         io.put("outbox", &event.id, &event);
         send(io, &event);
@@ -108,6 +123,7 @@ impl Sagas {
         }
     }
 
+    /// Performs the step of an event and publishes the next event.
     fn handle(
         &mut self,
         io: &mut Io<'_>,
@@ -121,18 +137,23 @@ impl Sagas {
         };
         let next = match step {
             Step::Answer(response) => {
-                return self
-                    .callers
-                    .remove(&id.0)
-                    .into_iter()
-                    .for_each(|(caller, _)| io.respond(caller, response.clone()));
+                // The client is gone after a timeout or a restart.
+                if let Some((caller, _)) = self.callers.remove(&id.saga) {
+                    io.respond(caller, response);
+                }
+                return;
             }
+            // The orchestrator turns a report into the order for the same step.
             step if is_report => step,
-            Step::Debit => add(&transfer.from, -transfer.amount).map_or_else(Step::Answer, |()| Step::Credit),
+            Step::Debit => match add(&transfer.from, -transfer.amount) {
+                Ok(()) => Step::Credit,
+                Err(refusal) => Step::Answer(refusal),
+            },
             Step::Credit if is_refused => Step::Refund,
-            Step::Credit => {
-                add(&transfer.to, transfer.amount).map_or(Step::Refund, |()| Step::Answer(Response::Done))
-            }
+            Step::Credit => match add(&transfer.to, transfer.amount) {
+                Ok(()) => Step::Answer(Response::Done),
+                Err(_) => Step::Refund,
+            },
             Step::Refund => {
                 let refunded = Response::Failed(
                     "conflict: the credit was refused, and the debit is refunded".to_owned(),
@@ -140,8 +161,10 @@ impl Sagas {
                 Step::Answer(add(&transfer.from, transfer.amount).err().unwrap_or(refunded))
             }
         };
+        // With an orchestrator, orders and reports alternate. In `saga-events`, each step orders the next.
         let is_report = !is_report && io.setting("protocol") == "saga";
-        self.publish(io, Event { id: (id.0, id.1 + 1), transfer, step: next, is_report });
+        let id = EventId { position: id.position + 1, ..id };
+        self.publish(io, Event { id, transfer, step: next, is_report });
     }
 
     pub(super) fn tick(&mut self, io: &mut Io<'_>) {
