@@ -38,10 +38,17 @@ pub(crate) mod definite {
 }
 
 pub(crate) mod etcd_members {
+    use crate::clients::etcd::Etcd;
+    use crate::clients::etcd::members::{Member, MembershipGoal, change_members};
+
+    pub async fn reconcile(addresses: &[String], goal: MembershipGoal<'_>) -> Result<Vec<Member>, String> {
+        change_members(&Etcd::default().gateway_client(), addresses, goal).await
+    }
+
     #[deprecated(note = "use `MembershipGoal`")]
     pub use crate::clients::etcd::members::MembershipGoal as Wish;
     #[deprecated(note = "use `reconcile`")]
-    pub use crate::clients::etcd::members::reconcile as agree;
+    pub use reconcile as agree;
 }
 
 pub(crate) mod file {

@@ -26,14 +26,14 @@ pub mod failpoints;
 pub mod identity;
 mod named;
 pub mod server;
-#[doc(hidden)]
-pub mod sim;
 pub mod simple;
 pub mod simulator;
 pub mod store;
 mod this_thread;
 pub mod wire;
 
+#[doc(hidden)]
+pub use compat::sim;
 pub use connection::Connection;
 pub use core::{Core, Envelope, Input, Now, Outputs, Token};
 pub use identity::{Identity, Members, NodeId};

@@ -197,7 +197,7 @@ impl Protocol for EtcdClient {
 }
 
 impl Etcd {
-    fn gateway_client(&self) -> EtcdClient {
+    pub(crate) fn gateway_client(&self) -> EtcdClient {
         EtcdClient::new(self.clone(), Modes::GATEWAY)
     }
 }

@@ -8,7 +8,7 @@ use checkers::Name;
 
 use super::{FileTarget, option_error};
 use crate::clients::etcd::EtcdClient;
-use crate::clients::etcd::members::{Member, MembershipGoal, reconcile_with};
+use crate::clients::etcd::members::{Member, MembershipGoal, change_members};
 use crate::membership::{JoiningOrder, Membership};
 use crate::types::{NodeAddress, OptionError, ProcessSpec, TargetOptions};
 
@@ -86,7 +86,7 @@ async fn ask(
     let client = &addresses.first().ok_or("the cluster has no nodes")?.client;
     let others = addresses.iter().filter(|entry| about.is_none_or(|node| node.name != *entry.name));
     let addresses: Vec<String> = others.map(|entry| entry.address.clone()).collect();
-    reconcile_with(client, &addresses, goal).await
+    change_members(client, &addresses, goal).await
 }
 
 fn peer_url<'a>(addresses: &'a [MemberAddress<'_>], node: &NodeAddress) -> Result<&'a str, String> {

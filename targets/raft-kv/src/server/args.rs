@@ -38,7 +38,7 @@ pub struct Args {
 #[derive(Debug, Clone, clap::Args)]
 #[non_exhaustive]
 pub struct Options {
-    /// The options of the first release.
+    /// The node, its timing, its read mode and its seeded bugs.
     #[command(flatten)]
     pub args: Args,
 

@@ -29,7 +29,7 @@ const TICK: Duration = Duration::from_millis(20);
 pub struct System {
     /// The description of the system.
     pub about: About,
-    start: fn(&mut Surroundings) -> Box<dyn AnyServer>,
+    start: fn(&mut Surroundings) -> Box<dyn DynServer>,
 }
 
 impl System {
@@ -83,14 +83,15 @@ pub struct Args {
     system: Option<System>,
 }
 
-trait AnyServer: Send {
+/// A [`Server`] without the type of its messages, so that one [`Node`] runs every system.
+trait DynServer: Send {
     fn request(&mut self, around: &mut Surroundings, caller: Caller, request: Request);
     fn message(&mut self, around: &mut Surroundings, from: usize, bytes: &[u8]);
     fn tick(&mut self, around: &mut Surroundings);
     fn status(&self) -> Status;
 }
 
-impl<S: Server> AnyServer for S {
+impl<S: Server> DynServer for S {
     fn request(&mut self, around: &mut Surroundings, caller: Caller, request: Request) {
         Server::request(self, &mut Io(around, PhantomData), caller, request);
     }
@@ -135,7 +136,7 @@ pub enum Reply {
 
 /// The [`Core`] of every [`Server`].
 pub struct Node {
-    server: Box<dyn AnyServer>,
+    server: Box<dyn DynServer>,
     around: Surroundings,
     members: Members,
     /// The members, by their index.

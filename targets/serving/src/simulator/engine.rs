@@ -52,7 +52,7 @@ pub(super) struct Common {
 }
 
 /// A simulation of any kind of server.
-pub(super) trait AnyEngine: Send {
+pub(super) trait DynEngine: Send {
     fn common(&mut self) -> &mut Common;
     fn advance(&mut self, to: Micros);
     fn next_time(&self) -> Option<Micros>;
@@ -429,7 +429,7 @@ impl<C: Simulated> Engine<C> {
     }
 }
 
-impl<C: Simulated> AnyEngine for Engine<C> {
+impl<C: Simulated> DynEngine for Engine<C> {
     fn common(&mut self) -> &mut Common {
         &mut self.common
     }

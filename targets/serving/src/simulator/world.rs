@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::disk::{DiskFault, Loss};
-use super::engine::{AnyEngine, Engine};
+use super::engine::{DynEngine, Engine};
 use super::heap::Micros;
 use super::host::Process;
 use super::links::{LinkFault, Party};
@@ -36,7 +36,7 @@ thread_local! {
 pub struct World(Arc<Mutex<State>>);
 
 struct State {
-    engine: Box<dyn AnyEngine>,
+    engine: Box<dyn DynEngine>,
     began: Instant,
     on_crash: OnCrash,
     /// The task that follows the clock, and the millisecond at which it wakes by itself.

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
+use super::EtcdClient;
 use super::api::{self, ADD_MEMBER, MEMBERS, MemberAdd, MemberId, PROMOTE_MEMBER, RANGE, REMOVE_MEMBER};
-use super::{Etcd, EtcdClient};
 use crate::clients::definite::ClientError;
 
 #[doc(hidden)]
@@ -35,7 +35,7 @@ pub struct Member {
     started: bool,
 }
 
-/// The state that [`reconcile`] brings a cluster to.
+/// The state that a membership change brings a cluster to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MembershipGoal<'a> {
     /// Leave the membership unchanged.
@@ -57,12 +57,7 @@ enum Change<'a> {
 ///
 /// # Errors
 /// Fails on timeout. The change may still take effect later.
-pub async fn reconcile(addresses: &[String], goal: MembershipGoal<'_>) -> Result<Vec<Member>, String> {
-    reconcile_with(&Etcd::default().gateway_client(), addresses, goal).await
-}
-
-/// Like [`reconcile`], through the interface of `client`.
-pub(crate) async fn reconcile_with(
+pub(crate) async fn change_members(
     client: &EtcdClient,
     addresses: &[String],
     goal: MembershipGoal<'_>,

@@ -21,7 +21,7 @@ use disk::Disk;
 pub use queue::EventQueue;
 
 #[doc(hidden)]
-pub use crate::compat::sim::*;
+pub use crate::compat::sim_names::*;
 
 /// The wall-clock time at which a simulation starts, since the Unix epoch.
 const EPOCH: Duration = Duration::from_secs(1_700_000_000);

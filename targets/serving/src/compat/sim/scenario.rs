@@ -16,7 +16,7 @@ use crate::identity::{Members, NodeId};
 use crate::store::{Syncing, Write};
 
 #[doc(hidden)]
-pub use crate::compat::scenario::*;
+pub use crate::compat::scenario_names::*;
 
 const OP_TIMEOUT: Duration = Duration::from_millis(1500);
 
