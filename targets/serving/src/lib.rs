@@ -24,6 +24,8 @@ pub mod connection;
 pub mod core;
 pub mod failpoints;
 pub mod identity;
+#[doc(hidden)]
+pub mod internal;
 mod named;
 pub mod server;
 pub mod simple;

@@ -15,6 +15,7 @@ mod peers;
 
 use std::future::Future;
 use std::io;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -127,10 +128,14 @@ pub fn run<F>(serving: impl FnOnce() -> F) -> Result<(), ServerError>
 where
     F: Future<Output = Result<(), ServerError>>,
 {
+    run_future(pin!(async { serving().await }))
+}
+
+fn run_future(serving: Pin<&mut dyn Future<Output = Result<(), ServerError>>>) -> Result<(), ServerError> {
     log_to_stderr();
     abort_on_panic();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let ended = runtime.block_on(async { serving().await });
+    let ended = runtime.block_on(serving);
     if let Err(reason) = &ended
         && let Some(exit_code) = reason.exit_code()
     {
@@ -172,8 +177,8 @@ where
     let disk_thread = disk::spawn(disk, writes, events.clone(), failpoints.clone())?;
     // Aborted when this function returns, together with every connection they own.
     let mut tasks = JoinSet::new();
-    tasks.spawn(peers::accept(peer_listener, id, events.clone()));
-    tasks.spawn(clients::accept(client_listener, events.clone()));
+    spawn_acceptor(&mut tasks, peer_listener, "peer", peers::handler(id, events.clone()));
+    spawn_acceptor(&mut tasks, client_listener, "client", clients::handler(events.clone()));
     let mut addresses = args.peers();
     // A joined server's ID differs from its command-line name. Remove the name so that it does not dial
     // itself.
@@ -190,11 +195,15 @@ async fn listen(address: &str) -> Result<TcpListener, ServerError> {
     listener.map_err(|source| ServerError::Listen { address: address.to_owned(), source })
 }
 
+/// Serves one connection. It is boxed so that the tasks are compiled once, and not for each core.
+type Handler = Box<dyn Fn(TcpStream) -> Pin<Box<dyn Future<Output = io::Result<()>> + Send>> + Send>;
+
+fn spawn_acceptor(tasks: &mut JoinSet<()>, listener: TcpListener, kind: &'static str, handle: Handler) {
+    tasks.spawn(accept_connections(listener, kind, handle));
+}
+
 /// Handles each incoming connection in a task. Dropping the future aborts all of them.
-async fn accept_connections<F>(listener: TcpListener, kind: &'static str, handle: impl Fn(TcpStream) -> F)
-where
-    F: Future<Output = io::Result<()>> + Send + 'static,
-{
+async fn accept_connections(listener: TcpListener, kind: &'static str, handle: Handler) {
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}

@@ -1,5 +1,7 @@
 //! Drills and command faults on existing servers.
 
+use serving::internal::CollectTree;
+
 use super::system::{System, Topology};
 use crate::clients::redis::drills::{self, Deployment};
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
@@ -41,7 +43,10 @@ impl System {
         ];
         CommandContext {
             addresses: self.servers().into_iter().map(|server| (server.name, server.address)).collect(),
-            options: login.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect(),
+            options: login
+                .into_iter()
+                .filter_map(|(name, value)| Some((name.to_owned(), value?)))
+                .collect_map(),
         }
     }
 }

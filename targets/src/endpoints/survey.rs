@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
+use serving::internal::CollectTree;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
@@ -170,7 +171,7 @@ impl<'a> Survey<'a> {
     /// Returns every address by which a member is known, with the dialled one.
     pub(super) fn all_aliases(&self) -> BTreeMap<String, String> {
         let alias = |peer: &Peer| Some((peer.address.clone(), self.member(peer)?.address.clone()));
-        self.aliases.clone().into_iter().chain(self.announced().filter_map(alias)).collect()
+        self.aliases.clone().into_iter().chain(self.announced().filter_map(alias)).collect_map()
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use checkers::Name;
 use futures_util::future::join_all;
+use serving::internal::CollectTree;
 use tokio::sync::OnceCell;
 
 use super::contact::{self, Found};
@@ -94,7 +95,7 @@ impl Known {
 
     /// Takes in the result of a survey, and returns its members.
     fn update(&mut self, survey: &Survey<'_>) -> Vec<Server> {
-        self.answering = survey.members.iter().map(|member| member.address.clone()).collect();
+        self.answering = survey.members.iter().map(|member| member.address.clone()).collect_set();
         self.aliases.extend(survey.all_aliases());
         for (peer, problem) in &survey.problems {
             if matches!(problem, Problem::Refused(_)) {

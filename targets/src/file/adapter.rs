@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::{Name, Process};
+use serving::internal::CollectTree;
 use workloads::Client;
 
 use super::client::Transport;
@@ -275,7 +276,7 @@ impl Inspection for FileTarget {
         let Transport::Store(protocol) = &started.first()?.transport else { return None };
         let addresses: Vec<String> = started.iter().map(|started| started.address.clone()).collect();
         let digests = protocol.digests(&addresses).await?;
-        Some(cluster.iter().map(|node| node.name.clone()).zip(digests).collect())
+        Some(cluster.iter().map(|node| node.name.clone()).zip(digests).collect_map())
     }
 
     fn has_sent_unmarked_body(&self) -> bool {

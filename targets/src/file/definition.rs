@@ -128,10 +128,10 @@ impl Definition {
             independent_servers: independent_servers(source, &top, &client)?,
             uses_host_names: host_names::are_used(source.text),
             packages: top.each("packages", |name, field| Ok((name.to_owned(), field.text()?)))?,
-            ports: top.each("ports", port)?,
+            ports: top.map_of("ports", port)?,
             options: top.each("options", option)?,
             peers: top.field("peers").map(|field| peers(&field)).transpose()?,
-            overrides: top.each("nodes", |name, field| {
+            overrides: top.map_of("nodes", |name, field| {
                 Ok((node_name(name, field)?, NodeDefinition::read(field, base_dir, &node)?))
             })?,
             node,

@@ -1,10 +1,12 @@
 //! Typed access to a TOML file. Each error names the line, the field and what was expected.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::{Range, RangeInclusive};
 use std::path::Path;
 use std::sync::Arc;
 
+use serving::internal::CollectTree;
 use thiserror::Error;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -119,13 +121,30 @@ impl<'d> Table<'d> {
     }
 
     /// Applies `read` to each field of the subtable `name`. A missing subtable counts as empty.
-    pub fn each<T, C: FromIterator<T>>(
+    pub fn each<T>(
         &self,
         name: &str,
         read: impl Fn(&str, &Field<'d>) -> Result<T, FileError>,
-    ) -> Result<C, FileError> {
-        let table = self.field(name).map(|field| field.table()).transpose()?;
-        table.iter().flat_map(Table::fields).map(|(name, field)| read(name, &field)).collect()
+    ) -> Result<Vec<T>, FileError> {
+        let mut all = Vec::new();
+        for (name, field) in self.subfields(name)? {
+            all.push(read(name, &field)?);
+        }
+        Ok(all)
+    }
+
+    /// Like [`Table::each`], for a `read` that returns a key and a value.
+    pub fn map_of<T>(
+        &self,
+        name: &str,
+        read: impl Fn(&str, &Field<'d>) -> Result<(String, T), FileError>,
+    ) -> Result<BTreeMap<String, T>, FileError> {
+        Ok(self.each(name, read)?.into_iter().collect_map())
+    }
+
+    fn subfields(&self, name: &str) -> Result<Vec<(&'d str, Field<'d>)>, FileError> {
+        let Some(field) = self.field(name) else { return Ok(Vec::new()) };
+        Ok(field.table()?.fields().collect())
     }
 
     /// Returns an optional string field.

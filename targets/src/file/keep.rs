@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use serving::internal::CollectTree;
+
 use super::FileTarget;
 use super::fields::{Field, FileError, Source, Text};
 use super::node::Content;
@@ -59,7 +61,7 @@ impl KeepDefinition {
         let mut keep = Keep {
             texts: vec![self.source.clone()],
             dir: base_dir.clone(),
-            files: self.files.iter().cloned().collect(),
+            files: self.files.iter().cloned().collect_set(),
             stop_within: self.stop_within,
             ..Keep::default()
         };

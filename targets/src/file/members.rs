@@ -107,5 +107,9 @@ fn names(
             format!("no node has the peer URL {urls}; correct `peer` in [membership]")
         })
     };
-    members.iter().filter(|member| counts(member)).map(name).collect()
+    let mut names = BTreeSet::new();
+    for member in members.iter().filter(|member| counts(member)) {
+        names.insert(name(member)?);
+    }
+    Ok(names)
 }

@@ -51,6 +51,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use checkers::Name;
+use serving::internal::CollectTree;
 
 use crate::types::{NodeAddress, OptionError, TargetOptions};
 use crate::user_file::{self, CONFIG_MIB};
@@ -154,7 +155,7 @@ impl FileTarget {
             let option = self.definition.options.iter().find(|option| option.name == *name);
             (name, option.and_then(|option| option.listed(value)).unwrap_or(value))
         });
-        defaults.chain(given).map(|(name, value)| (name.clone(), value.clone())).collect()
+        defaults.chain(given).map(|(name, value)| (name.clone(), value.clone())).collect_map()
     }
 
     /// Returns the template variables that all nodes share.

@@ -5,6 +5,8 @@ use std::fs::File;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
+use serving::internal::CollectTree;
+
 use super::fields::{Field, FileError, Table, Text};
 use super::probes::Ready;
 use crate::types::{Launch, RESERVED, StopSignal};
@@ -93,9 +95,9 @@ impl NodeDefinition {
         Ok(NodeDefinition {
             command: table.text("command")?,
             args: table.texts("args")?,
-            env: table.each("env", |name, field| Ok((name.to_owned(), field.text()?)))?,
+            env: table.map_of("env", |name, field| Ok((name.to_owned(), field.text()?)))?,
             files: table
-                .each("files", |path, field| Ok((relative_path(path, field)?, file(field, base_dir)?)))?,
+                .map_of("files", |path, field| Ok((relative_path(path, field)?, file(field, base_dir)?)))?,
             logs: table.field("logs").map(|field| logs(&field)).transpose()?,
             ready: table.field("ready").map(|field| Ready::read(&field)).transpose()?,
             ready_within: table.field("ready").map(|field| Ready::within(&field)).transpose()?.flatten(),
@@ -157,7 +159,7 @@ impl NodeDefinition {
             common: &BTreeMap<String, T>,
             overrides: &BTreeMap<String, T>,
         ) -> BTreeMap<String, T> {
-            common.iter().chain(overrides).map(|(name, value)| (name.clone(), value.clone())).collect()
+            common.iter().chain(overrides).map(|(name, value)| (name.clone(), value.clone())).collect_map()
         }
         let inherited = common.processes.iter().map(|(name, process)| {
             (name.clone(), self.process(name).map_or_else(|| process.clone(), |own| own.merged_with(process)))

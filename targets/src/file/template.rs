@@ -130,6 +130,13 @@ pub struct Peers {
 #[derive(Clone, Debug)]
 pub struct Scope(Value);
 
+/// Like [`Value::from_pairs`], which is compiled again, with a sort algorithm, for each type of iterator.
+fn object(pairs: impl IntoIterator<Item = (impl Into<Value>, impl Into<Value>)>) -> Value {
+    Value::from_pairs(
+        pairs.into_iter().map(|(name, value)| (name.into(), value.into())).collect::<Vec<(Value, Value)>>(),
+    )
+}
+
 impl Scope {
     /// Returns the variables that all nodes share.
     pub fn common(
@@ -141,12 +148,12 @@ impl Scope {
         // Skip environment variables that are not valid UTF-8.
         let environment = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-        Scope(Value::from_pairs([
+        Scope(object([
             ("here", Value::from(base_dir.display().to_string())),
             ("seed", Value::from(seed)),
-            ("ports", Value::from_pairs(ports.clone())),
-            ("opt", Value::from_pairs(option_values.clone())),
-            ("env", Value::from_pairs(environment)),
+            ("ports", object(ports.clone())),
+            ("opt", object(option_values.clone())),
+            ("env", object(environment)),
         ]))
     }
 
@@ -160,7 +167,7 @@ impl Scope {
         let keys = self.0.try_iter().into_iter().flatten();
         let variables = keys.filter_map(|key| Some((key.as_str()?.to_owned(), self.0.get_item(&key).ok()?)));
         let added = names.into_iter().map(|(name, value)| (name.to_owned(), value));
-        Scope(Value::from_pairs(variables.chain(added)))
+        Scope(object(variables.chain(added)))
     }
 
     /// Adds the variables of one node. If the node joins a running cluster, its peers are `members`.
@@ -177,7 +184,7 @@ impl Scope {
         members: Option<&BTreeSet<Name>>,
     ) -> Result<Self, FileError> {
         let names = |(at, node): (usize, &NodeAddress)| {
-            Value::from_pairs([
+            object([
                 ("name", Value::from(node.name.as_str())),
                 ("index", Value::from(at + 1)),
                 ("ip", Value::from(node.peer.to_string())),

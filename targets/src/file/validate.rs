@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
 use checkers::Name;
+use serving::internal::CollectTree;
 
 use super::definition::Definition;
 use super::node::NodeDefinition;
@@ -50,7 +51,7 @@ impl FileTarget {
             let definition = self.node(&node.name);
             if membership.is_some() {
                 let others = cluster.iter().filter(|other| other.name != node.name);
-                let members = others.map(|other| other.name.clone()).collect();
+                let members = others.map(|other| other.name.clone()).collect_set();
                 let scope = self.scope_of(node, &cluster, Path::new("data"), &common, Some(&members))?;
                 self.render_stages(&definition, &scope, &scope)?;
             }

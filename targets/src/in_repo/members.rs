@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::Name;
+use serving::internal::CollectTree;
 use serving::{Core, Members, NodeId};
 use tokio::time::{sleep, timeout};
 
@@ -83,7 +84,7 @@ impl<T: Reconfigurable> Membership for T {
 /// Fails if no node returns the configuration in time.
 pub async fn members<C: ChangesMembers>(cluster: &[NodeAddress]) -> Result<BTreeSet<Name>, String> {
     let members = request_until_done::<C>(cluster, C::members).await?;
-    Ok(members.keys().map(|id| Name::from(id.name())).collect())
+    Ok(members.keys().map(|id| Name::from(id.name())).collect_set())
 }
 
 /// Adds a running node, replacing any earlier member with the same name.

@@ -1,5 +1,7 @@
 //! Drills and command faults on the Redis servers that Stormglass starts.
 
+use serving::internal::CollectTree;
+
 use super::config::{PRIMARY, Settings, Topology};
 use super::{SENTINEL_PORT, client_address, login};
 use crate::clients::redis::Dialer;
@@ -38,7 +40,10 @@ pub(super) async fn perform(request: &DrillRequest, cluster: &[NodeAddress]) -> 
 pub(crate) fn command_context(cluster: &[NodeAddress]) -> CommandContext {
     CommandContext {
         addresses: cluster.iter().map(|node| (node.name.clone(), client_address(node))).collect(),
-        options: password(cluster).map(|password| ("password".to_owned(), password)).into_iter().collect(),
+        options: password(cluster)
+            .map(|password| ("password".to_owned(), password))
+            .into_iter()
+            .collect_map(),
     }
 }
 

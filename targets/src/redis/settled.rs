@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use serving::internal::CollectTree;
+
 use super::assembly::{ask, connect, node_error, sentinel_view};
 use super::config::Topology;
 use crate::clients::resp::Reply;
@@ -71,9 +73,7 @@ async fn slots(nodes: &[NodeAddress]) -> Result<(), String> {
             let mut fields = line.splitn(9, ' ');
             Some((fields.next()?.to_owned(), fields.nth(7)?.to_owned()))
         };
-        views.insert(
-            text(node, &["CLUSTER", "NODES"]).await?.lines().filter_map(owner).collect::<BTreeSet<_>>(),
-        );
+        views.insert(text(node, &["CLUSTER", "NODES"]).await?.lines().filter_map(owner).collect_set());
     }
     if views.len() > 1 { Err("the nodes disagree on the owners of slots".to_owned()) } else { Ok(()) }
 }

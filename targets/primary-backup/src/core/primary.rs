@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serving::internal::CollectTree;
 use serving::{Envelope, NodeId, Token};
 
 use super::{Message, Node};
@@ -67,7 +68,7 @@ impl PrimaryState {
     pub(super) fn new(members: impl Iterator<Item = NodeId>, sent: Position, now: Duration) -> Self {
         let member = Member { has: 0, round: 0, sent, heard_at: now, copied_at: None };
         PrimaryState {
-            members: members.map(|id| (id, member.clone())).collect(),
+            members: members.map(|id| (id, member.clone())).collect_map(),
             round: 0,
             is_round_due: true,
             heartbeat_at: now,

@@ -9,6 +9,7 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use serving::NodeId;
+use serving::internal::CollectTree;
 
 use super::layout::{Views, is_quorum};
 use super::replica::next_batch;
@@ -51,7 +52,7 @@ impl Node {
         {
             let me = self.config.id;
             self.changes.transfer = Transfer {
-                from: before.members.keys().filter(|id| **id != me).map(|id| (*id, None)).collect(),
+                from: before.members.keys().filter(|id| **id != me).map(|id| (*id, None)).collect_map(),
                 done: before.members.keys().copied().filter(|id| *id == me).collect(),
                 sets: self.layout.previous_sets(),
                 state: State::Fetching,

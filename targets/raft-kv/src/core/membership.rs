@@ -20,6 +20,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use serving::internal::CollectTree;
+
 use super::{Event, Log, Raft, Role, Token};
 use crate::api::Failure;
 use crate::bugs::MembershipBug;
@@ -40,7 +42,7 @@ impl MemberHistory {
             Payload::Members(members) => Some((entry.index, members.clone())),
             _ => None,
         });
-        MemberHistory { changes: changes.collect(), base: Arc::new(meta.members.clone()) }
+        MemberHistory { changes: changes.collect_map(), base: Arc::new(meta.members.clone()) }
     }
 
     pub(super) fn current(&self) -> &Members {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use super::{Event, accept_connections, no_delay};
+use super::{Event, Handler, no_delay};
 use crate::core::Core;
 use crate::wire::{self, Encodable, MAX_CLIENT_FRAME, next_frame};
 
@@ -40,9 +40,8 @@ struct Answer<R> {
     _permit: OwnedSemaphorePermit,
 }
 
-/// Serves clients until the future is dropped.
-pub(super) async fn accept<C: Core>(listener: TcpListener, events: mpsc::Sender<Event<C>>) {
-    accept_connections(listener, "client", move |stream| serve(stream, events.clone())).await;
+pub(super) fn handler<C: Core>(events: mpsc::Sender<Event<C>>) -> Handler {
+    Box::new(move |stream| Box::pin(serve(stream, events.clone())))
 }
 
 async fn serve<C: Core>(stream: TcpStream, events: mpsc::Sender<Event<C>>) -> io::Result<()> {

@@ -25,7 +25,12 @@ pub(super) fn spawn<C: Core>(
     events: mpsc::Sender<Event<C>>,
     failpoints: Failpoints<Failpoint>,
 ) -> io::Result<JoinHandle<()>> {
-    thread::Builder::new().name("disk".to_owned()).spawn(move || work(disk, &inbox, &events, &failpoints))
+    spawn_thread(Box::new(move || work(disk, &inbox, &events, &failpoints)))
+}
+
+/// Takes a box, so that the start of a thread is compiled once and not for each core.
+fn spawn_thread(work: Box<dyn FnOnce() + Send>) -> io::Result<JoinHandle<()>> {
+    thread::Builder::new().name("disk".to_owned()).spawn(work)
 }
 
 fn work<C: Core>(

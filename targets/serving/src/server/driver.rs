@@ -56,7 +56,7 @@ pub(super) struct Driver<C: Core> {
     hello: Hello,
     /// Peer addresses from the command line, the core and handshakes.
     addresses: Addresses,
-    links: BTreeMap<NodeId, Link<C::Message>>,
+    links: BTreeMap<NodeId, Link>,
     open: HashMap<Token, ReplyTo<C::Response>>,
     last_token: u64,
     /// The last token before the current iteration. Requests up to it have waited for the disk or for

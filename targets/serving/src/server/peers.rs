@@ -14,12 +14,12 @@ use std::time::Duration;
 use bytes::BytesMut;
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info};
 
-use super::{Event, Hello, accept_connections, no_delay};
+use super::{Event, Handler, Hello, no_delay};
 use crate::core::Core;
 use crate::identity::NodeId;
 use crate::wire::{self, Encodable, MAX_PEER_FRAME, Malformed, next_frame, put_frame};
@@ -76,14 +76,17 @@ impl<M: Encodable> PeerFrame<M> {
     }
 }
 
+/// Appends the frame of a queued message. It hides the message's type, so that links are compiled once.
+type Queued = Box<dyn FnOnce(&mut Vec<u8>) + Send>;
+
 /// The outgoing link to one peer. Dropping it closes the connection.
 #[derive(Debug)]
-pub(super) struct Link<M> {
+pub(super) struct Link {
     address: String,
-    queue: mpsc::Sender<M>,
+    queue: mpsc::Sender<Queued>,
 }
 
-impl<M: Encodable> Link<M> {
+impl Link {
     /// Starts connecting in the background.
     pub(super) fn dial(address: String, hello: Hello) -> Self {
         let (queue, messages) = mpsc::channel(QUEUE);
@@ -97,12 +100,12 @@ impl<M: Encodable> Link<M> {
     }
 
     /// Queues a message, or drops it if the queue is full. Cores tolerate loss.
-    pub(super) fn send(&self, message: M) {
-        let _ = self.queue.try_send(message);
+    pub(super) fn send(&self, message: impl Encodable) {
+        let _ = self.queue.try_send(Box::new(move |out: &mut Vec<u8>| PeerFrame::Message(message).put(out)));
     }
 }
 
-async fn keep_connected<M: Encodable>(address: String, hello: Hello, mut messages: mpsc::Receiver<M>) {
+async fn keep_connected(address: String, hello: Hello, mut messages: mpsc::Receiver<Queued>) {
     let peer = hello.to;
     while !messages.is_closed() {
         match timeout(CONNECT_LIMIT, TcpStream::connect(&address)).await {
@@ -121,18 +124,18 @@ async fn keep_connected<M: Encodable>(address: String, hello: Hello, mut message
 }
 
 /// Sends messages until the connection breaks, the link is dropped or the peer has been replaced.
-async fn send_messages<M: Encodable>(
+async fn send_messages(
     mut stream: TcpStream,
     hello: &Hello,
-    messages: &mut mpsc::Receiver<M>,
+    messages: &mut mpsc::Receiver<Queued>,
 ) -> io::Result<()> {
     prepare(&stream)?;
     // Messages queued while disconnected are out of date.
     while messages.try_recv().is_ok() {}
     let (mut read, mut write) = stream.split();
     let mut bytes = Vec::new();
-    PeerFrame::<M>::Hello(hello.clone()).put(&mut bytes);
-    let mut batch = Vec::new();
+    PeerFrame::<()>::Hello(hello.clone()).put(&mut bytes);
+    let mut batch: Vec<Queued> = Vec::new();
     let mut acks = BytesMut::new();
     let (mut sent, mut acked) = (0u64, 0u64);
     let mut unacked_since = None;
@@ -166,8 +169,8 @@ async fn send_messages<M: Encodable>(
                 if count == 0 {
                     return Ok(());
                 }
-                for message in batch.drain(..) {
-                    PeerFrame::Message(message).put(&mut bytes);
+                for put in batch.drain(..) {
+                    put(&mut bytes);
                 }
             }
             () = sleep_until(ack_deadline), if unacked_since.is_some() => {
@@ -177,9 +180,9 @@ async fn send_messages<M: Encodable>(
     }
 }
 
-/// Accepts peer connections addressed to `me` until the future is dropped.
-pub(super) async fn accept<C: Core>(listener: TcpListener, me: NodeId, events: mpsc::Sender<Event<C>>) {
-    accept_connections(listener, "peer", move |stream| listen(stream, me, events.clone())).await;
+/// Accepts the peer connections that are addressed to `me`.
+pub(super) fn handler<C: Core>(me: NodeId, events: mpsc::Sender<Event<C>>) -> Handler {
+    Box::new(move |stream| Box::pin(listen(stream, me, events.clone())))
 }
 
 async fn listen<C: Core>(

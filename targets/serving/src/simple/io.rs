@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use super::about::About;
 use super::api::{Caller, Response};
 use crate::core::{Now, Token};
+use crate::internal::CollectTree;
 use crate::server::parse_duration;
 use crate::simulator::{Digest, Fact, Stream};
 use crate::store::{Stored, Write};
@@ -119,18 +120,23 @@ impl<M: Serialize> Io<'_, M> {
     /// # Panics
     /// Panics if the table was stored with other types.
     pub fn load<K: DeserializeOwned + Ord, V: DeserializeOwned>(&self, table: &str) -> BTreeMap<K, V> {
+        self.rows(table).map(|(key, value)| (decode_row(table, key), decode_row(table, value))).collect_map()
+    }
+
+    /// Returns the encoded keys and values of a table.
+    fn rows(&self, table: &str) -> impl Iterator<Item = (&[u8], &[u8])> {
         let prefix = wire::encode(&table);
-        let rows = self.0.stored.range(prefix.clone()..).map_while(|(key, value)| {
-            let key = wire::decode(key.strip_prefix(prefix.as_slice())?);
-            Some(key.and_then(|key| Ok((key, wire::decode(value)?))))
-        });
-        rows.collect::<Result<_, _>>()
-            .unwrap_or_else(|error| panic!("cannot read the table `{table}`: {error}"))
+        let rest = self.0.stored.range(prefix.clone()..);
+        rest.map_while(move |(key, value)| Some((key.strip_prefix(prefix.as_slice())?, value.as_slice())))
     }
 
     /// Returns the value that was stored under the key `()`, or else the default.
     pub fn load_one<V: DeserializeOwned + Default>(&self, table: &str) -> V {
-        self.load::<(), V>(table).remove(&()).unwrap_or_default()
+        let decode = |(key, value)| {
+            decode_row::<()>(table, key);
+            decode_row(table, value)
+        };
+        self.rows(table).map(decode).last().unwrap_or_default()
     }
 
     /// States something on which all servers must agree for ever, as in `agree("instance", 7, value)`. A
@@ -140,4 +146,8 @@ impl<M: Serialize> Io<'_, M> {
             facts.push(Fact { subject, key, value: Digest::of(value) });
         }
     }
+}
+
+fn decode_row<T: DeserializeOwned>(table: &str, bytes: &[u8]) -> T {
+    wire::decode(bytes).unwrap_or_else(|error| panic!("cannot read the table `{table}`: {error}"))
 }

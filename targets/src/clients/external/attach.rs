@@ -2,6 +2,7 @@
 
 use checkers::Process;
 use serde_json::json;
+use serving::internal::CollectTree;
 
 use super::greeting::url_encode;
 use super::{ExternalClient, Hello, PROTOCOL, Program, Server};
@@ -48,7 +49,7 @@ impl ExternalClient {
             home: home_node.name.to_string(),
             address: access.addresses[home].clone(),
             nodes: cluster.iter().zip(&access.addresses).map(server).collect(),
-            options: options.options.iter().cloned().collect(),
+            options: options.options.iter().cloned().collect_map(),
             seed: options.seed,
             op_timeout_ms: u64::try_from(options.op_timeout.as_millis()).unwrap_or(u64::MAX),
         };

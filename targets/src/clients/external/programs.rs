@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use checkers::{Name, Process};
 use serde_json::{Value as Json, json};
+use serving::internal::CollectTree;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -121,7 +122,7 @@ impl Programs {
         seed: u64,
         record: impl Fn(Json) + Send + Sync + 'static,
     ) -> Self {
-        let settings: BTreeMap<_, _> = settings.iter().filter_map(|text| text.split_once('=')).collect();
+        let settings: BTreeMap<_, _> = settings.iter().filter_map(|text| text.split_once('=')).collect_map();
         let greeting = json!({"workload": workload, "workload_options": settings});
         Programs { greeting, seed, events: Some(Arc::new(record)), ..Programs::default() }
     }

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::internal::CollectTree;
 use serving::simple::{About, Caller, Request, Response, Routing, SeededBug, Server, Setting};
 
 use store::Store;
@@ -151,7 +152,7 @@ impl Server for Cache {
             entries: BTreeMap::new(),
             floors: BTreeMap::new(),
             fills: BTreeMap::new(),
-            queue: io.load("queue").into_iter().map(queued).collect(),
+            queue: io.load("queue").into_iter().map(queued).collect_map(),
             last: (start, 0),
             flush_at: Duration::ZERO,
         }

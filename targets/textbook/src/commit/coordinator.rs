@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use serving::internal::CollectTree;
 use serving::simple::{Caller, Request, Response};
 
 use super::decision::Decisions;
@@ -58,7 +59,13 @@ impl Coordinator {
         }
         self.active.insert(
             id,
-            Active { caller, missing: members.iter().copied().collect(), members, found, began: io.now() },
+            Active {
+                caller,
+                missing: members.iter().copied().collect_set(),
+                members,
+                found,
+                began: io.now(),
+            },
         );
     }
 

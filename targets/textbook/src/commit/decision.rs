@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use serving::internal::CollectTree;
 
 use super::{Io, TxnId};
 
@@ -134,7 +135,8 @@ impl Decisions {
             (Message::Accepted(ballot), Some(commits))
                 if ballot == round.ballot && round.has_quorum_with(io, from) =>
             {
-                let told: BTreeSet<usize> = round.members.iter().copied().chain([id.coordinator]).collect();
+                let told: BTreeSet<usize> =
+                    round.members.iter().copied().chain([id.coordinator]).collect_set();
                 told.into_iter().for_each(|to| io.send(to, &super::Message::Decided(id, commits)));
                 self.rounds.remove(&id);
             }

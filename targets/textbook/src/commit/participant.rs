@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::internal::CollectTree;
 use serving::simple::Response;
 
 use super::{Io, Message, TIMEOUT, TxnId};
@@ -60,8 +61,8 @@ impl Participant {
         let ended =
             finished.values().filter_map(|(label, has_committed)| Some(((*label)?, state(*has_committed))));
         let states =
-            ended.chain(prepared.values().filter_map(|work| Some((work.label?, "prepared")))).collect();
-        let prepared = prepared.into_iter().map(|(id, work)| (id, (work, TIMEOUT))).collect();
+            ended.chain(prepared.values().filter_map(|work| Some((work.label?, "prepared")))).collect_map();
+        let prepared = prepared.into_iter().map(|(id, work)| (id, (work, TIMEOUT))).collect_map();
         Participant { balances: io.load("balances"), prepared, finished, states }
     }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::internal::CollectTree;
 use serving::simple::{Caller, Response};
 
 use super::participant::{Access, Participant};
@@ -80,7 +81,8 @@ fn send(io: &mut Io<'_>, event: &Event) {
 
 impl Sagas {
     pub(super) fn start(io: &Io<'_>) -> Self {
-        let outbox = io.load("outbox").into_iter().map(|(id, event)| (id, (event, Duration::ZERO))).collect();
+        let outbox =
+            io.load("outbox").into_iter().map(|(id, event)| (id, (event, Duration::ZERO))).collect_map();
         Sagas { outbox, handled: io.load("handled"), callers: BTreeMap::new() }
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::internal::CollectTree;
 use serving::simple::{Caller, Request, RequestId, Response};
 
 use super::{ACCEPTS_LOWER, Ballot, Io, PROMISE_NOT_PERSISTED, REQUEST_LIMIT, RESEND, Votes};
@@ -192,7 +193,7 @@ impl Log {
                     self.phase = Phase::Leading {
                         ballot: promised,
                         next_slot,
-                        open: (known..next_slot).map(inherit).collect(),
+                        open: (known..next_slot).map(inherit).collect_map(),
                     };
                     // The machine skips a request that ends up in two slots.
                     self.waiting.iter_mut().for_each(|waiting| waiting.is_proposed = false);

@@ -3,10 +3,10 @@
 //! A signature here is a hash of the signer and the content. It is not cryptography: it stands for a real signature
 //! because the liar never computes one for another replica.
 
-use std::collections::BTreeSet;
 use std::hash::Hash;
 
 use serde::{Deserialize, Serialize};
+use serving::internal::CollectTree;
 use serving::simple::{Request, RequestId};
 use serving::simulator::Digest;
 
@@ -47,11 +47,7 @@ impl<T: Hash> Signed<T> {
 
 /// Counts the replicas that have signed something that satisfies `test`.
 pub(super) fn signers<T: Hash>(io: &Io<'_>, all: &[Signed<T>], test: impl Fn(&T) -> bool) -> usize {
-    all.iter()
-        .filter(|it| test(&it.content) && it.is_authentic(io))
-        .map(|it| it.signer)
-        .collect::<BTreeSet<_>>()
-        .len()
+    all.iter().filter(|it| test(&it.content) && it.is_authentic(io)).map(|it| it.signer).collect_set().len()
 }
 
 /// Returns how many votes prepare or commit a request.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serving::internal::CollectTree;
 use serving::simple::{Caller, Request, RequestId, Response};
 
 use super::owner::{Range, row_of};
@@ -28,7 +29,10 @@ pub(super) struct Router {
 
 impl Router {
     pub(super) fn new(initial: &[Range]) -> Self {
-        Router { table: initial.iter().map(|range| (range.start, *range)).collect(), routed: BTreeMap::new() }
+        Router {
+            table: initial.iter().map(|range| (range.start, *range)).collect_map(),
+            routed: BTreeMap::new(),
+        }
     }
 
     pub(super) fn learn(&mut self, ranges: impl IntoIterator<Item = Range>) {
