@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serving::simple::{About, Caller, Io, Request, Response, Routing, Server, Setting};
+use workloads::internal::WORKLOAD_NAMES;
 use workloads::reference::{self, Behavior, Store};
 use workloads::{Op, Outcome};
 
@@ -14,27 +15,6 @@ use crate::clients::store::{from_text, to_text};
 const HOLDER: usize = 0;
 const LOG: &str = "requests";
 const ODD_NODES: &[&str] = &["n2", "n1", "n3"];
-
-const WORKLOADS: &[&str] = &[
-    "register",
-    "set",
-    "counter",
-    "queue",
-    "append",
-    "watch",
-    "convergence",
-    "lock",
-    "locks",
-    "election",
-    "rw-register",
-    "long-fork",
-    "write-skew",
-    "bank",
-    "monotonic",
-    "unique-ids",
-    "kafka",
-    "atomic-commit",
-];
 
 const SETTINGS: &[Setting] = &[
     Setting::choice(
@@ -89,7 +69,7 @@ impl Server for ReferenceServer {
     const ABOUT: About = About::new(
         "reference",
         "a store that is broken or awkward on request, to test a workload",
-        WORKLOADS,
+        WORKLOAD_NAMES,
     )
     .settings(SETTINGS)
     .routing(Routing::Home);

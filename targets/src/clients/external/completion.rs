@@ -3,7 +3,6 @@
 //! A checker must not blame the system for an answer that has the wrong shape, so each operation of
 //! `docs/own/clients.md` has a rule here. The runner then compares the content with the request.
 
-mod actions;
 mod rules;
 mod types;
 

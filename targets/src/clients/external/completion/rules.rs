@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use checkers::{Name, Value};
 use workloads::action::Action;
+use workloads::internal::recorded_answer;
 use workloads::{Capability, Op, Outcome, Workload};
 
-use super::actions::of_action;
 use super::types::StoredTypes;
 use crate::clients::store::Request;
 
@@ -96,7 +96,7 @@ impl Rules {
     /// operation waited for the program to start.
     pub(crate) fn of_success(&self, op: &Op, answer: Option<&Value>, startup: Duration) -> Outcome {
         let value = match (self.action(op), answer) {
-            (Some(action), _) => of_action(op, action, answer),
+            (Some(action), _) => recorded_answer(op, action, answer),
             _ if self.knows(op) => return self.with_stored_types(op, super::of_success(op, answer, startup)),
             (None, Some(states)) if self.has_outcomes && op.f == *"outcome" && has_foreign_id(states) => {
                 Err(r#"a list of {"txn": integer, "outcome": state}"#)
