@@ -6,6 +6,7 @@
 //!
 //! The modules, from the bottom up:
 //!
+//! - `codec`: the byte encoding of basic values, which [`wire::codec`] exports.
 //! - [`types`]: terms, entries, snapshots and members.
 //! - [`machine`]: the state machine, with its commands and client sessions.
 //! - [`api`]: requests, responses, and which failures guarantee that the request had no effect.
@@ -18,6 +19,7 @@
 
 pub mod api;
 pub mod bugs;
+mod codec;
 mod compat;
 pub mod core;
 pub mod failpoints;

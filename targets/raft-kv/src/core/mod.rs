@@ -30,9 +30,9 @@ pub use log::Log;
 
 use crate::api::{Failure, Request, Response, RoleName, Status};
 use crate::bugs::{Bug, MembershipBug};
+use crate::codec::WireError;
 use crate::machine::Machine;
 use crate::types::{HardState, Index, Members, NodeId, Snapshot, SnapshotMeta, Term};
-use crate::wire::codec::WireError;
 use leader::Leader;
 use membership::MemberHistory;
 use snapshot::Incoming;

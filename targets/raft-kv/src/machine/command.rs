@@ -1,7 +1,7 @@
 //! State machine commands and their results.
 
+use crate::codec::{Reader, Wire, WireError};
 use crate::machine::Value;
-use crate::wire::codec::{Reader, Wire, WireError};
 
 /// The ID of a client session. It is the log index of the entry that opened the session, which makes it
 /// unique.

@@ -15,8 +15,8 @@ pub use sessions::{Admission, MAX_SESSIONS, Sessions};
 pub use value::Value;
 
 use crate::bugs::{Bug, Bugs};
+use crate::codec::{self, Reader, Wire, WireError};
 use crate::types::{Entry, Payload};
-use crate::wire::codec::{self, Reader, Wire, WireError};
 
 /// The state that results from applying the log.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::codec::{Reader, Wire, WireError};
 use crate::machine::{Applied, Rejection, SessionId, Value};
 use crate::types::Index;
-use crate::wire::codec::{Reader, Wire, WireError};
 
 /// The maximum number of sessions. Opening another evicts the least recently used one.
 pub const MAX_SESSIONS: usize = 4096;

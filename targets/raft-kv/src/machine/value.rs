@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::wire::codec::{Reader, Wire, WireError};
+use crate::codec::{Reader, Wire, WireError};
 
 /// A value: a subset of JSON, so that the harness can turn its operations into values directly.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

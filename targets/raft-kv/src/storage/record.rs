@@ -4,8 +4,8 @@
 //! covers the record's position, so a copy elsewhere is invalid. Such copies can come from blocks of an
 //! old log after a power failure, or from a client's value.
 
+use crate::codec::{Reader, Wire, WireError};
 use crate::types::{Entry, HardState, Identity, Index, Term};
-use crate::wire::codec::{Reader, Wire, WireError};
 
 const HEADER: usize = 8;
 

@@ -5,9 +5,9 @@ use tracing::warn;
 use super::StorageError;
 use super::files::Files;
 use super::record::{self, Item, RecordPosition, Scan};
+use crate::codec::{self, Reader, Wire};
 use crate::core::{Durable, Log};
 use crate::types::{HardState, Identity, Snapshot, SnapshotMeta};
-use crate::wire::codec::{self, Reader, Wire};
 
 pub(super) struct Recovered {
     pub(super) identity: Identity,

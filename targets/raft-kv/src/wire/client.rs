@@ -1,7 +1,7 @@
 //! Encodes client requests and responses.
 
-use super::codec::{Reader, Wire, WireError};
 use crate::api::{Failure, Request, Response, RoleName, Status};
+use crate::codec::{Reader, Wire, WireError};
 
 impl Wire for Request {
     fn put(&self, out: &mut Vec<u8>) {

@@ -4,13 +4,17 @@
 //! responses. [`serving::wire`] provides the framing.
 
 mod client;
-pub mod codec;
 mod peer;
 
 use serving::wire::{Encodable, Malformed};
 
 use crate::api::{Request, Response};
 use crate::core::Message;
+
+/// The encoding of basic values, which the network and the disk share.
+pub mod codec {
+    pub use crate::codec::{MAX_DEPTH, Reader, Wire, WireError, decode, encode};
+}
 
 /// Implements [`Encodable`] with this crate's codec, which limits the nesting depth.
 macro_rules! impl_encodable {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::codec::{Reader, Wire, WireError};
+use crate::codec::{Reader, Wire, WireError};
 use crate::core::{AppendResult, Message};
 use crate::types::{Entry, HardState, Payload, SnapshotMeta};
 
