@@ -5,7 +5,7 @@ use machines::exit::Exit;
 use machines::output::{self, print_error};
 use network::ExemptConnection;
 
-use crate::commands::cli::args::{AgentArgs, AgentCommand, AgentStartArgs};
+use crate::commands::cli::{AgentArgs, AgentCommand, AgentStartArgs};
 
 /// Runs the agent until the controller disconnects, or cleans up after an agent that was killed.
 ///

@@ -22,7 +22,7 @@ use workloads::noop::NoopClient;
 use workloads::{Client, Op, Outcome, Workload, WorkloadOptions};
 
 use crate::commands::bench_network;
-use crate::commands::cli::args::{Bench, BenchArgs};
+use crate::commands::cli::{Bench, BenchArgs};
 use crate::engine::run::load::{Load, LoadOptions, OpenClient};
 use crate::recorder::Recorder;
 

@@ -10,17 +10,12 @@ use machines::backend::docker::owner::ControllerState;
 use machines::exit::Exit;
 use machines::output::{self, print_error};
 
-use crate::commands::cli::args::CleanArgs;
-use crate::commands::cli::options::CleanOptions;
+use crate::commands::cli::CleanArgs;
+pub use crate::compat::cli::functions::{clean, clean_with};
 
 /// Removes leftover resources and prints the outcome for each run and image.
-pub fn clean(args: &CleanArgs) -> Exit {
-    clean_with(args, &CleanOptions::default())
-}
-
-/// Like [`clean`], with the additional flags.
-pub fn clean_with(args: &CleanArgs, options: &CleanOptions) -> Exit {
-    if options.kept {
+pub(crate) fn command(args: &CleanArgs) -> Exit {
+    if args.kept {
         return kept::clean(args);
     }
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
@@ -29,11 +24,11 @@ pub fn clean_with(args: &CleanArgs, options: &CleanOptions) -> Exit {
             return print_error(Exit::HarnessFailure, &format_args!("cannot start the runtime: {error}"));
         }
     };
-    if !options.endpoint.is_empty() || options.opt_file.is_some() {
-        return runtime.block_on(endpoints::clean(args, options));
+    if !args.endpoint.is_empty() || args.opt_file.is_some() {
+        return runtime.block_on(endpoints::clean(args));
     }
-    if !options.hosts.is_empty() {
-        return runtime.block_on(hosts::clean(args, options));
+    if !args.hosts.is_empty() {
+        return runtime.block_on(hosts::clean(args));
     }
     match runtime.block_on(remove_leftovers(args)) {
         Ok(exit) => exit,

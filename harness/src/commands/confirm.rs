@@ -12,7 +12,7 @@ use results::store::file::REPORT;
 use results::suite::Expectation;
 use results::text::visible;
 
-use crate::commands::cli::options::ConfirmArgs;
+use crate::commands::cli::ConfirmArgs;
 use crate::drivers::failure_search::pool;
 use crate::drivers::failure_search::sample::{self, Sample, store_simulated};
 use crate::drivers::failure_search::scenario::Scenario;

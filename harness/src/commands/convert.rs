@@ -10,7 +10,7 @@ use machines::exit::Exit;
 use machines::output::print_error;
 
 use crate::commands::check::file::{self, Input};
-use crate::commands::cli::args::{ConvertArgs, OutputFormat};
+use crate::commands::cli::{ConvertArgs, OutputFormat};
 use crate::engine::result_files::write_lines;
 
 /// Converts the history and writes it to a file or to standard output.

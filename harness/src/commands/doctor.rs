@@ -8,7 +8,7 @@ use machines::nodes::cluster::futures_all;
 use machines::output::{self, print_error, print_json};
 use serde_json::{Value as Json, json};
 
-use crate::commands::cli::args::DoctorArgs;
+use crate::commands::cli::DoctorArgs;
 use crate::engine::doctor;
 use crate::faults::FaultClass;
 

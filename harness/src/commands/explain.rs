@@ -11,7 +11,7 @@ use results::store::{RunDir, file, read_file};
 use results::suite::campaign::CampaignResults;
 
 use super::report::{Loaded, load};
-use crate::commands::cli::options::ExplainArgs;
+use crate::commands::cli::ExplainArgs;
 
 /// Prints the explanation. Like `report`, it succeeds whatever the verdict was.
 pub fn explain(args: &ExplainArgs) -> Exit {

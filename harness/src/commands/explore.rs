@@ -13,8 +13,9 @@ use results::store::file::REPORT;
 use results::text::visible;
 use serde_json::json;
 
-use crate::commands::cli::options::ExploreArgs;
-use crate::commands::run::run_with;
+use crate::commands::cli::{self, Command, ExploreArgs};
+use crate::commands::run;
+pub use crate::compat::cli::functions::explore;
 use crate::drivers::failure_search::explore::{self, Exploration, RECENT_SEEDS, Settings};
 use crate::drivers::failure_search::pool;
 use crate::drivers::failure_search::sample::store_simulated;
@@ -28,9 +29,9 @@ const DEFAULT_SEEDS: u64 = 1000;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Explores, prints the result, and returns the worst exit code.
-pub fn explore(args: &ExploreArgs) -> ExitCode {
+pub(crate) fn command(args: &ExploreArgs) -> ExitCode {
     if let Some(seed) = args.replay {
-        return run_with(&RunArgs { seed: Some(seed), ..args.run.clone() }, &args.options);
+        return run::command(&RunArgs { seed: Some(seed), ..args.run.clone() });
     }
     let interrupt = Interrupt::default();
     if let Err(error) = interrupt.listen(|| output::note("interrupted: storing the failures so far")) {
@@ -55,8 +56,8 @@ pub fn explore(args: &ExploreArgs) -> ExitCode {
 pub fn explore_quietly(words: &[String]) -> (u8, String) {
     let line =
         ["stormglass", "explore", "--quiet"].map(str::to_owned).into_iter().chain(words.iter().cloned());
-    let found = match crate::commands::cli::Invocation::try_parse_from(line) {
-        Ok(crate::commands::cli::Invocation::Explore(mut args)) => {
+    let found = match cli::parse(line) {
+        Ok(Command::Explore(mut args)) => {
             if let Some(seed) = args.replay {
                 (args.run.seed, args.seeds) = (Some(seed), Some(1));
             }
@@ -71,8 +72,11 @@ pub fn explore_quietly(words: &[String]) -> (u8, String) {
 }
 
 fn search(args: &ExploreArgs, interrupt: &Interrupt) -> Result<Exploration, (Exit, String)> {
-    let base = Scenario { args: args.run.clone(), options: args.options.clone() };
+    let base = Scenario { args: args.run.clone() };
     let plan = base.plan().map_err(|error| (Exit::BadInput, error.to_string()))?;
+    if let Some(reason) = &plan.refusal {
+        return Err((Exit::BadInput, reason.clone()));
+    }
     if let Some(name) = args.first.iter().flatten().find(|name| !explore::is_failure(name)) {
         let message =
             format!("--first: unknown anomaly `{}`; see `stormglass list anomalies`", visible(name));

@@ -1,5 +1,7 @@
 //! `stormglass list`: prints the available targets, workloads, faults and checkers.
 
+mod entry;
+
 use checkers::registry::{
     ANOMALIES, CHECKERS, FORMATS, Listed, MODELS, OBJECT_CONSISTENCY, TRANSACTION_CONSISTENCY,
     anomaly_aliases, anomaly_summary,
@@ -8,17 +10,22 @@ use checkers::transactions::consistency::{Anomaly, ConsistencyModel};
 use machines::exit::Exit;
 use machines::output::{self, print_error, print_json};
 use results::text::visible;
-use serde_json::{Map, Value as Json, json};
+use serde_json::{Map, Value as Json};
+use targets::{Target, TargetOptions};
 use workloads::Workload;
+use workloads::nearest::did_you_mean;
 
-use crate::commands::cli::args::{ListArgs, Listing};
-use crate::commands::cli::options::ListOptions;
+use crate::commands::cli::{ListArgs, Listing};
+pub use crate::compat::cli::functions::{list, list_with};
 use crate::engine::doctor::kinds_on_endpoints;
+use crate::engine::flags::defaults::default_nodes;
+use crate::engine::lookup::{PlanError, is_file_name, target_by_name};
 use crate::engine::workload_file::Custom;
 use crate::faults::kinds::network::ONLY_ON_ENDPOINTS;
 use crate::faults::kinds::process::ProcessClass;
 use crate::faults::kinds::variety::former_name;
 use crate::faults::{FaultClass, NodeSelector, PartitionKind, Pattern};
+use entry::Entry;
 
 /// All topics, in the order in which they are printed.
 const ALL: [Listing; 9] = [
@@ -33,84 +40,81 @@ const ALL: [Listing; 9] = [
     Listing::Formats,
 ];
 
-/// One item of a list. `more` holds details as (label, text).
-struct Entry {
-    name: String,
-    summary: String,
-    more: Vec<(&'static str, String)>,
+/// Prints the entries of all topics or of one, or the details of one entry.
+pub(crate) fn command(args: &ListArgs) -> Exit {
+    let lists = match (args.what, &args.name) {
+        (Some(topic), Some(name)) => match named(topic, name) {
+            Ok(entries) => vec![(topic, entries)],
+            Err(error) => return print_error(Exit::BadInput, &error),
+        },
+        (Some(topic), None) => vec![(topic, entries(topic))],
+        (None, _) => ALL.iter().map(|&topic| (topic, entries(topic))).collect(),
+    };
+    if args.json {
+        let json = |(topic, entries): &(Listing, Vec<Entry>)| {
+            (title(*topic).to_owned(), entries.iter().map(Entry::to_json).collect::<Json>())
+        };
+        return print_json(&lists.iter().map(json).collect::<Map<String, Json>>());
+    }
+    for (i, (topic, entries)) in lists.iter().enumerate() {
+        if lists.len() > 1 {
+            output::out(format_args!("{}{}", if i > 0 { "\n" } else { "" }, title(*topic).to_uppercase()));
+        }
+        if args.name.is_none() && matches!(topic, Listing::Targets | Listing::Bugs) {
+            output::out(entry::table(entries));
+            output::note(&format!("`stormglass list {} NAME` shows the details", title(*topic)));
+        } else {
+            entries.iter().for_each(|entry| output::out(entry.details().trim_end()));
+        }
+    }
+    Exit::Valid
 }
 
-impl Entry {
-    fn new(name: &str, summary: &str) -> Self {
-        Entry { name: name.to_owned(), summary: summary.to_owned(), more: Vec::new() }
+/// Returns the entry that has this name, or the contents of the file or target that has it.
+fn named(topic: Listing, name: &str) -> Result<Vec<Entry>, PlanError> {
+    if topic == Listing::Targets {
+        return Ok(vec![target(target_by_name(name)?.as_ref())]);
     }
-    fn render(&self) -> String {
-        let mut lines = format!("{}\n{}", self.name, output::wrap("    ", 4, &self.summary));
-        for (key, text) in &self.more {
-            // The keys are part of the JSON output and cannot change.
-            lines += &match *key {
-                "run" => output::wrap_command("    run: ", 8, text),
-                "aims" => output::wrap("    nodes: ", 8, text),
-                "endpoints" => output::wrap("    with --endpoint: ", 8, text),
-                "of" => output::wrap("    applies to: ", 8, text),
-                "option" => output::wrap("    --opt ", 8, text),
-                "variety" => output::wrap("    - ", 8, text),
-                key => output::wrap(&format!("    {key}: "), 8, text),
-            };
+    let mut all = entries(topic);
+    if let Some(place) = all.iter().position(|entry| entry.name == name) {
+        return Ok(vec![all.swap_remove(place)]);
+    }
+    if topic == Listing::Workloads && (is_file_name(name) || targets::by_name(name).is_some()) {
+        let defined = Custom::all_in(name)?;
+        if defined.is_empty() {
+            return Err(PlanError::Bad(format!("{name} has no [workload.NAME] table")));
         }
-        lines
+        return Ok(defined.iter().map(|it| workload(it.workload.name(), &it.workload)).collect());
     }
-
-    fn with(mut self, label: &'static str, text: impl Into<String>) -> Self {
-        let text = text.into();
-        if !text.is_empty() {
-            self.more.push((label, text));
-        }
-        self
-    }
+    let known: Vec<&str> = all.iter().map(|entry| entry.name.as_str()).collect();
+    let hint = did_you_mean(name, &known);
+    Err(PlanError::Bad(format!("unknown name `{name}`{hint}; see `stormglass list {}`", title(topic))))
 }
 
-/// Prints the names and descriptions for one topic or for all.
-pub fn list(args: &ListArgs) -> Exit {
-    print(args, entries)
+fn target(target: &dyn Target) -> Entry {
+    let mut entry = Entry::new(&visible(target.name()), &visible(target.summary()))
+        .with("workloads", visible(&target.workloads().join(", ")))
+        .with("processes", visible(&target.process_names("n1").join(", ")));
+    entry.missing =
+        target.missing(&TargetOptions { nodes: default_nodes(target), ..TargetOptions::default() });
+    if let Some(message) = &entry.missing {
+        entry.brief = format!("[needs {}] {}", package(message), entry.brief);
+    }
+    target.options().iter().fold(entry, |entry, option| {
+        entry.with("option", visible(&format!("{}: {}", option.name, option.summary)))
+    })
 }
 
-/// Like [`list`], with the additional arguments.
-pub fn list_with(args: &ListArgs, options: &ListOptions) -> Exit {
-    let Some(place) = &options.file else { return list(args) };
-    if args.what != Some(Listing::Workloads) {
-        return print_error(Exit::BadInput, &"only `list workloads` takes a file");
-    }
-    match Custom::all_in(place) {
-        Ok(all) if all.is_empty() => {
-            print_error(Exit::BadInput, &format!("{place} has no [workload.NAME] table"))
-        }
-        Ok(all) => print(args, |_| all.iter().map(|it| workload(it.workload.name(), &it.workload)).collect()),
-        Err(error) => print_error(Exit::BadInput, &error),
-    }
+/// Returns the package that a message of [`Target::missing`] names, with its channel.
+fn package(message: &str) -> String {
+    let named = message.split_once("install the package ").and_then(|(_, rest)| rest.split(',').next());
+    named.unwrap_or("a program").replace('`', "")
 }
 
 fn workload(name: &str, workload: &dyn Workload) -> Entry {
     workload.settings().iter().fold(Entry::new(name, &visible(workload.summary())), |entry, setting| {
         entry.with("option", visible(&format!("{}: {}", setting.name, setting.summary)))
     })
-}
-
-fn print(args: &ListArgs, entries: impl Fn(Listing) -> Vec<Entry>) -> Exit {
-    let what = args.what.map_or_else(|| ALL.to_vec(), |one| vec![one]);
-    if args.json {
-        let listings = what.iter().map(|listing| (title(*listing).to_owned(), as_json(&entries(*listing))));
-        return print_json(&listings.collect::<Map<String, Json>>());
-    }
-    for (i, listing) in what.iter().enumerate() {
-        if what.len() > 1 {
-            output::out(format_args!("{}{}", if i > 0 { "\n" } else { "" }, title(*listing).to_uppercase()));
-        }
-        for entry in entries(*listing) {
-            output::out(entry.render().trim_end());
-        }
-    }
-    Exit::Valid
 }
 
 fn title(listing: Listing) -> &'static str {
@@ -129,17 +133,7 @@ fn title(listing: Listing) -> &'static str {
 
 fn entries(listing: Listing) -> Vec<Entry> {
     match listing {
-        Listing::Targets => targets::all()
-            .iter()
-            .map(|target| {
-                let entry = Entry::new(target.name(), target.summary())
-                    .with("workloads", target.workloads().join(", "))
-                    .with("processes", target.process_names("n1").join(", "));
-                target.options().iter().fold(entry, |entry, option| {
-                    entry.with("option", format!("{}: {}", option.name, option.summary))
-                })
-            })
-            .collect(),
+        Listing::Targets => targets::all().iter().map(|it| target(it.as_ref())).collect(),
         Listing::Workloads => {
             let built_in =
                 workloads::all().iter().map(|entry| workload(entry.name, (entry.build)().as_ref()));
@@ -151,7 +145,9 @@ fn entries(listing: Listing) -> Vec<Entry> {
             .iter()
             .flat_map(|target| target.bugs().into_iter().map(|bug| (target.name(), bug)))
             .map(|(target, bug)| {
-                Entry::new(bug.name, bug.summary)
+                // Each of the anomalies reveals the bug. A detail may follow them after a colon.
+                let anomalies = bug.anomaly.split(':').next().unwrap_or_default().replace('|', ", ");
+                Entry { brief: format!("{target}: {anomalies}"), ..Entry::new(bug.name, bug.summary) }
                     .with("precedent", bug.precedent)
                     .with("workload", bug.workload)
                     .with("faults", bug.faults)
@@ -223,7 +219,7 @@ fn named_faults() -> [Entry; 3] {
         .with("amount", "command:NAME=… (the time until `end` runs, such as `5s`)");
     let mut drills = entry(FaultClass::Drill);
     for target in targets::all() {
-        for drill in target.drills(&targets::TargetOptions::default()) {
+        for drill in target.drills(&TargetOptions::default()) {
             let aim = if drill.takes_nodes { "@…" } else { "" };
             drills = drills
                 .with("variety", format!("drill:{}{aim} ({}): {}", drill.name, target.name(), drill.summary));
@@ -268,12 +264,4 @@ fn consistency() -> Vec<Entry> {
         .chain(of(TRANSACTION_CONSISTENCY, "transactions"))
         .chain(by_anomalies)
         .collect()
-}
-
-fn as_json(entries: &[Entry]) -> Json {
-    let one = |entry: &Entry| {
-        let more: Vec<Json> = entry.more.iter().map(|(label, text)| json!({*label: text})).collect();
-        json!({"name": entry.name, "summary": entry.summary, "more": more})
-    };
-    entries.iter().map(one).collect()
 }

@@ -2,19 +2,17 @@
 
 use std::path::Path;
 
-use clap::CommandFactory;
 use machines::exit::Exit;
 use machines::output::{self, print_error};
 
-use crate::commands::cli::CommandLine;
-use crate::commands::cli::args::{Manual, ManualArgs};
+use crate::commands::cli::{self, Manual, ManualArgs};
 
 /// Prints a completion script or writes the man pages.
 pub fn manual(args: &ManualArgs) -> Exit {
     match &args.part {
         Manual::Completions { shell } => {
             let mut script = Vec::new();
-            clap_complete::generate(*shell, &mut CommandLine::command(), "stormglass", &mut script);
+            clap_complete::generate(*shell, &mut cli::definition(), "stormglass", &mut script);
             output::out(String::from_utf8_lossy(&script).trim_end());
             Exit::Valid
         }
@@ -27,5 +25,5 @@ pub fn manual(args: &ManualArgs) -> Exit {
 
 fn pages(dir: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(dir)?;
-    clap_mangen::generate_to(CommandLine::command(), dir)
+    clap_mangen::generate_to(cli::definition(), dir)
 }

@@ -6,34 +6,16 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use clap::Args;
 use machines::exit::Exit;
 use machines::output::{self, print_error};
 use results::text::visible_lines;
 use targets::target::is_installed;
 
-use project::{Language, Pipeline};
+pub use crate::commands::cli::NewArgs;
+use crate::commands::cli::Pipeline;
 
 /// The name becomes part of the names of directories and containers.
 const MAX_NAME_LENGTH: usize = 40;
-
-/// Write a target file, a client, a suite and a pipeline for your system
-#[derive(Debug, Clone, Args)]
-#[non_exhaustive]
-#[command(after_help = "Examples:
-  stormglass new my-store
-  stormglass new tests/my-store --client go --ci gitlab")]
-pub struct NewArgs {
-    /// The directory to write to; its last part names the system
-    #[arg(value_name = "NAME")]
-    dir: PathBuf,
-    /// The language of the client
-    #[arg(long, value_name = "LANGUAGE", default_value = "python")]
-    client: Language,
-    /// The CI system of the pipeline
-    #[arg(long, value_name = "SYSTEM", default_value = "github")]
-    ci: Pipeline,
-}
 
 /// Writes a project and prints the next steps. It never replaces a file.
 pub fn new(args: &NewArgs) -> Exit {

@@ -3,7 +3,7 @@
 use machines::exit::Exit;
 use machines::output::print_error;
 
-use crate::commands::cli::args::{NodeArgs, Server};
+use crate::commands::cli::{NodeArgs, Server};
 
 /// Runs `stormglass node NAME` if the target of that name serves it. [`Server`] is exhaustive, so it lacks later
 /// servers and flags.

@@ -12,7 +12,7 @@ use results::store::RunDir;
 use results::store::file::{HISTORY, PLAN};
 use serde_json::Value as Json;
 
-use crate::commands::cli::args::ReportArgs;
+use crate::commands::cli::ReportArgs;
 use crate::engine::check::{CheckInput, check_history};
 use crate::engine::result_files::write_pages;
 

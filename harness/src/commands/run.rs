@@ -10,11 +10,12 @@ use results::store::RunDir;
 use results::summary::{Color, Summary};
 use results::text::visible;
 
+pub use crate::compat::cli::functions::{run, run_with};
 use crate::drivers::suite::job_summary::JobSummary;
 use crate::drivers::suite::junit::JunitFile;
+use crate::engine::flags::RunArgs;
 use crate::engine::flags::rerun::program;
 use crate::engine::flags::shell::shell_words;
-use crate::engine::flags::{RunArgs, RunOptions};
 use crate::engine::metrics::Exporter;
 use crate::engine::perform::directory::{self, Role, Stored};
 use crate::engine::perform::{exit_after, prepare};
@@ -26,29 +27,24 @@ use crate::engine::run::context;
 ///
 /// Must be called before the program has a second thread: the sandbox's user namespace can only
 /// be entered by a single-threaded process.
-pub fn run(args: &RunArgs) -> ExitCode {
-    run_with(args, &RunOptions::default())
-}
-
-/// Like [`run`], with the additional flags.
-pub fn run_with(args: &RunArgs, options: &RunOptions) -> ExitCode {
-    let junit = match JunitFile::begin(options.junit.as_deref(), "stormglass run") {
+pub(crate) fn command(args: &RunArgs) -> ExitCode {
+    let junit = match JunitFile::begin(args.junit.as_deref(), "stormglass run") {
         Ok(junit) => junit,
         Err(exit) => return exit.into(),
     };
-    let mut metrics = match Exporter::new(options.metrics_file.as_deref()) {
+    let mut metrics = match Exporter::new(args.metrics_file.as_deref()) {
         Ok(metrics) => metrics,
         Err(error) => return junit.error(Exit::BadInput, &error).into(),
     };
-    let exit = plan_and_run(args, options, &mut metrics, &junit);
+    let exit = plan_and_run(args, &mut metrics, &junit);
     metrics.finish(exit);
     exit.into()
 }
 
-fn plan_and_run(args: &RunArgs, options: &RunOptions, metrics: &mut Exporter, junit: &JunitFile) -> Exit {
+fn plan_and_run(args: &RunArgs, metrics: &mut Exporter, junit: &JunitFile) -> Exit {
     // A 32-bit seed is random enough and short enough to type.
     let drawn_seed = u64::from(rand::random::<u32>());
-    let mut plan = match Plan::build(args, options, &program(), drawn_seed, Servers::Contact) {
+    let mut plan = match Plan::build(args, &program(), drawn_seed, Servers::Contact) {
         Ok(plan) => plan,
         Err(error) => return junit.error(Exit::BadInput, &error),
     };

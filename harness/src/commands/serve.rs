@@ -1,27 +1,21 @@
 //! `stormglass serve`: a web interface for a directory of runs.
 
-use std::net::IpAddr;
 use std::process::ExitCode;
 
 use machines::exit::Exit;
 use machines::output::{self, print_error};
 use tokio::net::TcpListener;
 
-use crate::commands::cli::options::ServeOptions;
-use crate::drivers::flags::ServeArgs;
+use crate::commands::cli::ServeArgs;
+pub use crate::compat::cli::functions::{serve, serve_with};
 use crate::drivers::serve::guard::Guard;
 use crate::drivers::serve::{StopPolicy, serve_with as answer};
 
 /// The environment variable for the token. Unlike `--token`, it does not appear in process listings.
 const TOKEN: &str = "STORMGLASS_TOKEN";
 
-/// Serves requests, read-only, until Ctrl-C.
-pub fn serve(args: &ServeArgs) -> ExitCode {
-    serve_with(args, &ServeOptions { read_only: true, ..ServeOptions::default() })
-}
-
-/// Like [`serve`], with the additional flags.
-pub fn serve_with(args: &ServeArgs, options: &ServeOptions) -> ExitCode {
+/// Serves requests until Ctrl-C.
+pub(crate) fn command(args: &ServeArgs) -> ExitCode {
     let token = args.token.clone().or_else(|| std::env::var(TOKEN).ok()).filter(|token| !token.is_empty());
     let guard = match Guard::new(args.listen.ip(), token.clone()) {
         Ok(guard) => guard,
@@ -44,7 +38,7 @@ pub fn serve_with(args: &ServeArgs, options: &ServeOptions) -> ExitCode {
         // Print the bound address, because the system may have chosen the port.
         let query = if token.is_some() { "/?token=…" } else { "/" };
         output::out(format_args!("http://{address}{query}"));
-        answer(listener, &args.dir, guard, stop_policy(args.listen.ip(), options), async {
+        answer(listener, &args.dir, guard, stop_policy(args), async {
             let _ = tokio::signal::ctrl_c().await;
         })
         .await
@@ -57,10 +51,10 @@ pub fn serve_with(args: &ServeArgs, options: &ServeOptions) -> ExitCode {
     }
 }
 
-fn stop_policy(address: IpAddr, options: &ServeOptions) -> StopPolicy {
-    match options.allow_stop {
+fn stop_policy(args: &ServeArgs) -> StopPolicy {
+    match args.allow_stop {
         true => StopPolicy::Always,
-        false if address.is_loopback() && !options.read_only => StopPolicy::Local,
+        false if args.listen.ip().is_loopback() && !args.read_only => StopPolicy::Local,
         false => StopPolicy::Never,
     }
 }
@@ -71,7 +65,10 @@ mod tests {
 
     #[test]
     fn stopping_over_the_network_needs_the_flag() {
-        let policy = |allow_stop| stop_policy([0; 4].into(), &ServeOptions { allow_stop, read_only: false });
+        let policy = |allow_stop| {
+            let listen = std::net::SocketAddr::from(([0_u8; 4], 7878));
+            stop_policy(&ServeArgs { dir: "runs".into(), listen, token: None, allow_stop, read_only: false })
+        };
         assert!(matches!((policy(false), policy(true)), (StopPolicy::Never, StopPolicy::Always)));
     }
 }

@@ -14,7 +14,7 @@ use results::suite::SuiteRun;
 use results::text::visible;
 use serde_json::json;
 
-use crate::commands::cli::options::ShrinkArgs;
+use crate::commands::cli::ShrinkArgs;
 use crate::drivers::failure_search::pool;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::failure_search::shrink::{Shrinker, case};
@@ -127,7 +127,7 @@ fn load(args: &ShrinkArgs) -> Result<(RunDir, String, Vec<Scenario>), Box<dyn st
         .ok_or_else(|| format!("{shown} does not say how to repeat it; choose a run of `stormglass run`"))?;
     let mut base = Scenario::parse(&words[2..])?;
     jobs(None, &base)?;
-    base.options.keep_going = false;
+    base.args.keep_going = false;
     let plan = base.with_steps(Vec::new()).plan()?;
     // A cut of the nodes must not cut the clients too.
     base.args.concurrency = Concurrency::Clients(plan.concurrency);

@@ -9,8 +9,8 @@ use results::suite::Shard;
 use results::suite::campaign::CampaignResults;
 use results::text::visible;
 
-pub use super::merge::merge;
-use crate::drivers::flags::{SuiteArgs, SuiteOptions};
+pub use crate::compat::cli::functions::{merge, suite, suite_with};
+use crate::drivers::flags::SuiteArgs;
 use crate::drivers::suite::folder::{self, AttemptError};
 use crate::drivers::suite::junit::report_error;
 use crate::drivers::suite::plan::Planned;
@@ -19,20 +19,15 @@ use crate::drivers::suite::runner::Attempted;
 use crate::drivers::suite::{Runner, reports, signals};
 
 /// Runs the cases of a suite file and prints a table of the results.
-pub fn suite(args: &SuiteArgs) -> ExitCode {
-    suite_with(args, &SuiteOptions::default())
-}
-
-/// Like [`suite`], with the additional flags.
-pub fn suite_with(args: &SuiteArgs, options: &SuiteOptions) -> ExitCode {
+pub(crate) fn command(args: &SuiteArgs) -> ExitCode {
     // Process 1 would miss a signal that arrives during planning.
     if signals::is_init() {
         signals::listen();
     }
-    if options.kubernetes.on.is_some() {
-        return crate::drivers::kubernetes::run(args, options);
+    if args.kubernetes.on.is_some() {
+        return crate::drivers::kubernetes::run(args);
     }
-    let planned = match Planned::read(args, options) {
+    let planned = match Planned::read(args) {
         Ok(planned) => planned,
         Err(error) => return print_error(Exit::BadInput, &error).into(),
     };
@@ -40,7 +35,7 @@ pub fn suite_with(args: &SuiteArgs, options: &SuiteOptions) -> ExitCode {
         list(&planned, args.shard);
         return Exit::Valid.into();
     }
-    run_here(args, options, &planned)
+    run_here(args, &planned)
 }
 
 /// Prints the cases that have runs in the shard, and the shard's size on standard error.
@@ -62,11 +57,11 @@ fn list(planned: &Planned, shard: Option<Shard>) {
     output::err(format_args!("{total} runs with controls, about {seconds:.0} s with one job, plan {digest}"));
 }
 
-fn run_here(args: &SuiteArgs, options: &SuiteOptions, planned: &Planned) -> ExitCode {
+fn run_here(args: &SuiteArgs, planned: &Planned) -> ExitCode {
     signals::listen();
-    let previous = options.previous.as_deref().and_then(read_previous);
+    let previous = args.previous.as_deref().and_then(read_previous);
     let progress = SuiteProgress::start(args.jobs);
-    let out = folder::path(&args.out, &args.file, options.campaign.as_deref(), args.shard);
+    let out = folder::path(&args.out, &args.file, args.campaign.as_deref(), args.shard);
     let runner = Runner {
         program: std::env::current_exe().unwrap_or_else(|_| PathBuf::from("stormglass")),
         out: out.clone(),
@@ -86,7 +81,7 @@ fn run_here(args: &SuiteArgs, options: &SuiteOptions, planned: &Planned) -> Exit
             if let Some(previous) = &previous {
                 attempted.results.follow(previous);
             }
-            report(attempted, &out, args, options)
+            report(attempted, &out, args)
         }
         Err(AttemptError::Refused(reason)) => print_error(Exit::BadInput, &located(reason)).into(),
         Err(AttemptError::Storage(reason)) => {
@@ -101,11 +96,11 @@ fn read_previous(path: &Path) -> Option<CampaignResults> {
     CampaignResults::read(path).map_err(|error| note(error.to_string())).ok()
 }
 
-fn report(mut attempted: Attempted, out: &Path, args: &SuiteArgs, options: &SuiteOptions) -> ExitCode {
+fn report(mut attempted: Attempted, out: &Path, args: &SuiteArgs) -> ExitCode {
     if attempted.stopped.is_some() {
         attempted.results.problems.push("a signal stopped the suite; --resume continues it".to_owned());
     }
-    if let Some(previous) = &options.previous {
+    if let Some(previous) = &args.previous {
         reports::inherit_trend(previous, out);
     }
     if let Err(error) = reports::write(out, &attempted.results) {

@@ -9,7 +9,7 @@ use machines::nodes::local::DATA;
 use machines::output::{print_error, print_json};
 use results::text::visible;
 
-use crate::commands::cli::options::TryArgs;
+use crate::commands::cli::TryArgs;
 use crate::drivers::try_client::cluster::test_clients;
 use crate::drivers::try_client::report::Report;
 use crate::engine::flags::{RunArgs, rerun};
@@ -74,9 +74,9 @@ pub fn try_client(args: &TryArgs) -> Exit {
 fn plans(args: &TryArgs) -> Result<Vec<Plan>, PlanError> {
     let target = target_by_name(&args.target)?;
     let parsed = rerun::parse(["--faults", "none", "--", args.target.as_str()]);
-    let (defaults, mut options) = parsed.map_err(|error| PlanError::Bad(error.to_string()))?;
-    options.fresh = args.fresh;
-    options.client.clone_from(&args.client);
+    let mut defaults = parsed.map_err(|error| PlanError::Bad(error.to_string()))?;
+    defaults.fresh = args.fresh;
+    defaults.client.clone_from(&args.client);
     let mut names: Vec<Option<String>> = match (&args.workload[..], &args.client) {
         ([], None) => target.workloads().iter().map(|name| Some((*name).to_owned())).collect(),
         (named, _) => named.iter().cloned().map(Some).collect(),
@@ -99,7 +99,7 @@ fn plans(args: &TryArgs) -> Result<Vec<Plan>, PlanError> {
             ..defaults.clone()
         };
         let mut plan = loop {
-            let error = match Plan::with_options(&run, &options, "stormglass", SEED) {
+            let error = match Plan::without_contact(&run, "stormglass", SEED) {
                 Ok(plan) => break plan,
                 Err(error) => error,
             };

@@ -7,6 +7,7 @@
 
 pub(crate) mod agent;
 pub(crate) mod backend;
+pub mod cli;
 pub(crate) mod commands;
 pub(crate) mod faults;
 pub mod nemesis;

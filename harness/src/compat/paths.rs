@@ -5,16 +5,10 @@
 pub use machines::host_info;
 pub use {clock, disk, network as net};
 
+pub use crate::compat::cli;
 pub use crate::compat::nemesis;
 pub use crate::drivers::serve;
 pub use crate::engine::{check, doctor, memory};
-
-/// Command-line parsing and help.
-pub mod cli {
-    pub use crate::commands::cli::{CommandLine, Invocation, args, options};
-    #[doc(hidden)]
-    pub use crate::compat::commands::cli::*;
-}
 
 /// "Did you mean" suggestions for misspelled names.
 pub mod nearest {

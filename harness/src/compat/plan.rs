@@ -12,7 +12,9 @@ use tokio::runtime::Runtime;
 use workloads::{Workload, WorkloadOptions};
 
 use super::backend::Backend;
-use crate::engine::flags::{RunArgs, RunOptions};
+use super::cli::args::RunArgs;
+use super::cli::functions::run_args;
+use super::cli::options::RunOptions;
 use crate::engine::lookup::PlanError;
 use crate::engine::plan as engine;
 use crate::engine::plan::endpoints::Servers;
@@ -71,7 +73,12 @@ impl Plan {
     /// # Errors
     /// Fails if an argument is invalid or a required program is missing.
     pub fn new(args: &RunArgs, program: &str, drawn_seed: u64) -> Result<Self, PlanError> {
-        let plan = engine::Plan::build(args, &RunOptions::default(), program, drawn_seed, Servers::Assume)?;
+        let plan = engine::Plan::build(
+            &run_args(args, &RunOptions::default()),
+            program,
+            drawn_seed,
+            Servers::Assume,
+        )?;
         Ok(Plan {
             target: plan.target.clone(),
             workload: plan.workload.clone(),

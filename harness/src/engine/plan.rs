@@ -31,7 +31,7 @@ use crate::engine::backend::{Backend, BackendKind};
 use crate::engine::flags::defaults::{backend_kind, default_nodes};
 use crate::engine::flags::opt_file::OptFile;
 use crate::engine::flags::shell::{quote, shell_words};
-use crate::engine::flags::{Concurrency, RunArgs, RunOptions, rerun};
+use crate::engine::flags::{Concurrency, RunArgs, rerun};
 use crate::engine::secrets::mask_secret;
 use crate::engine::workload_file::Custom;
 use crate::faults::{FaultClass, Schedule};
@@ -94,6 +94,8 @@ pub(crate) struct Plan {
     pub(crate) out: PathBuf,
     /// The command that runs this plan again.
     pub(crate) rerun: String,
+    /// Why the run must not start: it needs a fault that is unavailable, or has no other.
+    pub(crate) refusal: Option<String>,
     /// The state of the system before the first operation.
     pub(crate) initial: Initial,
     /// The addresses of the nodes, if they are existing servers.
@@ -120,36 +122,28 @@ impl Plan {
     /// Builds the plan of `stormglass run` with these arguments, with the seed 1 unless they name one.
     #[cfg(test)]
     pub(crate) fn of_line(line: &str) -> Self {
-        let (args, options) = rerun::parse(line.split(' ')).expect("valid arguments");
-        Self::build(&args, &options, "stormglass", 1, Servers::Assume).expect("a valid plan")
+        let args = rerun::parse(line.split(' ')).expect("valid arguments");
+        Self::build(&args, "stormglass", 1, Servers::Assume).expect("a valid plan")
     }
 
     /// Validates the arguments and builds a plan. `drawn_seed` is used if `--seed` was not given. Faults may name
     /// servers that are yet to be discovered.
-    pub(crate) fn with_options(
-        args: &RunArgs,
-        run_options: &RunOptions,
-        program: &str,
-        drawn_seed: u64,
-    ) -> Result<Self, PlanError> {
-        let build = |servers| Self::build(args, run_options, program, drawn_seed, servers);
-        build(Servers::Assume).or_else(|error| {
-            match args.endpoint.is_empty() && run_options.opt_file.is_none() {
-                true => Err(error),
-                false => build(Servers::AssumeMany).map_err(|_| error),
-            }
+    pub(crate) fn without_contact(args: &RunArgs, program: &str, drawn_seed: u64) -> Result<Self, PlanError> {
+        let build = |servers| Self::build(args, program, drawn_seed, servers);
+        build(Servers::Assume).or_else(|error| match args.endpoint.is_empty() && args.opt_file.is_none() {
+            true => Err(error),
+            false => build(Servers::AssumeMany).map_err(|_| error),
         })
     }
 
-    /// Like [`Plan::with_options`], but can take the nodes from existing servers.
+    /// Validates the arguments and builds a plan. `drawn_seed` is used if `--seed` was not given.
     pub(crate) fn build(
         typed_args: &RunArgs,
-        typed_options: &RunOptions,
         program: &str,
         drawn_seed: u64,
         servers: Servers,
     ) -> Result<Self, PlanError> {
-        let (args, run_options) = &with_opt_file(typed_args, typed_options)?;
+        let args = &with_opt_file(typed_args)?;
         let bad = |message: String| Err(PlanError::Bad(message));
         let seed = args.seed.unwrap_or(drawn_seed);
         let target = target_by_name(&args.target)?;
@@ -158,7 +152,7 @@ impl Plan {
             target if args.endpoint.is_empty() => target,
             target => endpoints::target(target.as_ref(), &args.endpoint, seed)?,
         };
-        let client = run_options.client.as_deref().map(client::command).transpose()?;
+        let client = args.client.as_deref().map(client::command).transpose()?;
         let has_programs = client.is_some() || target.has_client_program();
         let mut workload = match custom {
             Some(custom) => Chosen::Custom(Box::new(custom)),
@@ -180,7 +174,7 @@ impl Plan {
             split_options(target.as_ref(), &mut workload, args, node_count, client.is_some())?;
         let new_binary = faults::take_new_binary(&mut options, args)?;
         let mut options = target_options(target.as_ref(), args, options, node_count, seed)?;
-        let connect_timeout = endpoints::connect_timeout(args, run_options)?;
+        let connect_timeout = endpoints::connect_timeout(args)?;
         let mut contact = Contact::default();
         if servers == Servers::Contact && !args.endpoint.is_empty() {
             contact = endpoints::contact(target.as_ref(), &options, connect_timeout)?;
@@ -210,7 +204,7 @@ impl Plan {
             ));
         }
         let seed = options.seed;
-        let backend_kind = backend_kind(args, run_options);
+        let backend_kind = backend_kind(args);
         if backend_kind == BackendKind::Simulated {
             simulated::validate(args, target.as_ref(), &options, workload.custom(), has_programs)?;
         } else if let Some(missing) = target.missing(&options).filter(|_| backend_kind == BackendKind::Local)
@@ -219,7 +213,7 @@ impl Plan {
         }
         let (workload, custom) = workload.validated(target.as_ref(), &options, concurrency, has_programs)?;
         workload::check_clients(workload.as_ref(), concurrency, nodes.len())?;
-        let resilience = run_options.resilience.clone();
+        let resilience = args.resilience.clone();
         let retry_warning =
             resilience::validate(&resilience, target.as_ref(), &options, workload.as_ref(), has_programs)?;
         let cluster = faults::ClusterInfo {
@@ -230,11 +224,12 @@ impl Plan {
             clients: concurrency,
             options: &options,
             new_binary: new_binary.as_deref(),
-            fault_files: &run_options.fault_file,
-            schedule: run_options.replayed.as_ref(),
+            fault_files: &args.fault_file,
+            schedule: args.replayed.as_ref(),
             seed,
         };
         let fault_plan = faults::plan(args, &cluster)?;
+        let refusal = faults::refusal::reason(&fault_plan, &cluster);
         target.expect_clients(concurrency);
         let partitioned_clients =
             faults::partitioned_clients(target.as_ref(), &fault_plan.classes, concurrency);
@@ -242,14 +237,14 @@ impl Plan {
             backend::configure(args, backend_kind, &target, &options, &fault_plan, partitioned_clients)?;
         let host_name_warning =
             host_names::warning(&backend, has_programs).filter(|_| target.uses_host_names());
-        let rerun = rerun_command(program, typed_args, typed_options, target.as_ref(), seed);
-        let initial = initial::for_run(args, &run_options.initial, workload.as_ref())?;
-        let may_stop = !run_options.keep_going && backend_kind.can_end_early();
+        let rerun = rerun_command(program, typed_args, target.as_ref(), seed);
+        let initial = initial::for_run(args, &args.initial, workload.as_ref())?;
+        let may_stop = !args.keep_going && backend_kind.can_end_early();
         let backoff = backoff::allowance(backend_kind, &fault_plan.classes, args.time_limit);
         Ok(Plan {
             resilience,
-            stop_at: may_stop.then(|| run_options.stop_at.clone()),
-            uses_proxy: proxy::is_used(backend_kind, run_options.no_proxy, &fault_plan)?,
+            stop_at: may_stop.then(|| args.stop_at.clone()),
+            uses_proxy: proxy::is_used(backend_kind, args.no_proxy, &fault_plan)?,
             backend,
             target,
             workload: Arc::from(workload),
@@ -259,13 +254,14 @@ impl Plan {
             concurrency,
             rate: args.rate,
             time_limit: args.time_limit,
-            min_operations: run_options.min_operations.unwrap_or(0),
+            min_operations: args.min_operations.unwrap_or(0),
             fault_classes: fault_plan.classes,
             named_fault_classes: fault_plan.named_classes,
             fault_kinds: fault_plan.kinds,
             schedule: fault_plan.schedule,
             fault_definitions: fault_plan.definitions,
             impossible: fault_plan.impossible,
+            refusal,
             seed,
             options,
             op_timeout: args.op_timeout,
@@ -278,7 +274,7 @@ impl Plan {
             endpoints: contact.addresses,
             warnings: contact.warnings.into_iter().chain(host_name_warning).chain(retry_warning).collect(),
             connect_timeout,
-            keeping: Keeping::new(run_options.fresh),
+            keeping: Keeping::new(args.fresh),
             faults_arg: args.faults.clone(),
             fault_timing: fault_plan.timing,
             partitioned_clients,
@@ -297,6 +293,10 @@ impl Plan {
         let known = std::mem::take(&mut self.impossible);
         let found = missing.iter().map(|(class, why)| faults::unavailable_message(class.name(), why));
         self.impossible = known.into_iter().chain(found).collect();
+        let is_missing = |name: &&str| missing.iter().any(|(class, _)| class.name() == *name);
+        if !missing.is_empty() && self.class_names().iter().all(is_missing) {
+            self.refusal = Some(faults::refusal::without_any_fault(&self.impossible));
+        }
         faults::require_available(&self.impossible, required)
     }
 
@@ -372,21 +372,21 @@ fn node_names(count: usize) -> Vec<String> {
 }
 
 /// Returns the arguments with the contents of `--opt-file` added.
-fn with_opt_file(args: &RunArgs, options: &RunOptions) -> Result<(RunArgs, RunOptions), PlanError> {
-    let (mut args, mut options) = (args.clone(), options.clone());
-    let Some(path) = options.opt_file.clone() else { return Ok((args, options)) };
+fn with_opt_file(args: &RunArgs) -> Result<RunArgs, PlanError> {
+    let mut args = args.clone();
+    let Some(path) = args.opt_file.clone() else { return Ok(args) };
     let file = OptFile::read(&path).map_err(PlanError::Bad)?;
     file.apply(&mut args.endpoint, &mut args.opt);
-    if file.has_faults && !options.fault_file.contains(&path) {
-        options.fault_file.push(path.clone());
+    if file.has_faults && !args.fault_file.contains(&path) {
+        args.fault_file.push(path.clone());
     }
     // Parsing again finds the flags that conflict with the file's endpoints.
-    if let Err(error) = rerun::parse(rerun::arguments(&args, &options).iter().map(String::as_str)) {
+    if let Err(error) = rerun::parse(rerun::arguments(&args).iter().map(String::as_str)) {
         let error = error.to_string();
         let cause = error.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
         return Err(PlanError::Bad(format!("--opt-file {}: {cause}", path.display())));
     }
-    Ok((args, options))
+    Ok(args)
 }
 
 fn target_options(
@@ -409,15 +409,9 @@ fn target_options(
 }
 
 /// Returns the shell command that repeats the run, with its seed and without secrets.
-fn rerun_command(
-    program: &str,
-    args: &RunArgs,
-    run_options: &RunOptions,
-    target: &dyn Target,
-    seed: u64,
-) -> String {
+fn rerun_command(program: &str, args: &RunArgs, target: &dyn Target, seed: u64) -> String {
     let opt = args.opt.iter().map(|option| mask_secret(target, option)).collect();
     let endpoint = args.endpoint.iter().map(|endpoint| redact(endpoint)).collect();
     let args = RunArgs { seed: Some(seed), opt, endpoint, ..args.clone() };
-    format!("{} run {}", quote(program), shell_words(&rerun::arguments(&args, run_options)))
+    format!("{} run {}", quote(program), shell_words(&rerun::arguments(&args)))
 }

@@ -92,6 +92,16 @@ fn invalid_value_names_the_flag_and_valid_values() {
 }
 
 #[test]
+fn a_run_without_any_available_fault_does_not_start() {
+    let remedy = "choose other --faults, or `none`";
+    assert_rejected(
+        &["raft-kv", "--backend", "simulated", "-f", "limit"],
+        &["the fault `limit` is unavailable", "use real nodes", remedy],
+    );
+    assert_rejected(&["cache", "-f", "membership"], &["cache does not support membership changes", remedy]);
+}
+
+#[test]
 fn invalid_schedule_names_the_file_and_reason() {
     let dir = TestDir::new();
     let step = |fault| schedule(&[json!({"id": 4, "at_ms": 1, "for_ms": 1, "fault": fault})]);

@@ -232,7 +232,7 @@ fn copy_survives_a_power_failure() {
     for _ in ["stored", "restored"] {
         let ended =
             run(&dir, 1, "--faults disk:lose-unsynced --max-faults 1 --fault-interval 100ms -t 400ms");
-        if dir.json("plan.json")["impossible"] != json!([]) {
+        if ended.stderr.contains("is unavailable") {
             return println!("skipped: disk faults are unavailable");
         }
         assert!(dir.history().iter().any(|event| is_installed(event, "disk")), "{}", ended.stdout);

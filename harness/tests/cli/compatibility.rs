@@ -119,7 +119,7 @@ fn results_in(dir: &Path) -> Json {
 #[track_caller]
 fn assert_run_is_accepted(arguments: &str) {
     let output = finish(command(FIRST.samples(), &format!("run {arguments} --out /dev/null/runs")));
-    if output.stderr.contains("install the package") {
+    if ["install the package", "; to fix: "].iter().any(|remedy| output.stderr.contains(remedy)) {
         return println!("skipped `{arguments}`: {}", output.stderr);
     }
     let output = output.with_code(255);

@@ -58,6 +58,39 @@ fn full_disk_is_a_harness_failure_that_names_the_path() {
 }
 
 #[test]
+fn disk_faults_without_fuse_are_refused_before_the_start() {
+    if !is_root() || !std::path::Path::new("/dev/fuse").exists() {
+        println!("skipped: only root can hide /dev/fuse");
+        return;
+    }
+    for faults in ["disk:lose-unsynced", "kill,disk"] {
+        let dir = TestDir::new();
+        let mut command = dir.raft(&["--faults", faults]);
+        // SAFETY: the closure only makes system calls.
+        unsafe {
+            command.pre_exec(|| {
+                let none = None::<&str>;
+                unshare(CloneFlags::CLONE_NEWNS)?;
+                mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)?;
+                mount(Some("/dev/null"), "/dev/fuse", none, MsFlags::MS_BIND, none)?;
+                // With `nodev`, not even root can open the device.
+                mount(
+                    none,
+                    "/dev/fuse",
+                    none,
+                    MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_NODEV,
+                    none,
+                )?;
+                Ok(())
+            })
+        };
+        let stderr = finish(command).with_code(254).stderr;
+        assert!(["/dev/fuse", "to fix: ", "--faults"].iter().all(|part| stderr.contains(part)), "{stderr}");
+        assert!(!dir.out().exists(), "{faults} started a run");
+    }
+}
+
+#[test]
 fn unusable_output_directory_is_a_harness_failure_that_names_the_path() {
     let dir = TestDir::new();
     fs::write(dir.out(), "a file").unwrap();

@@ -9,7 +9,7 @@
 //! | `check_options` | options of `check`, initial states, and what `check` stores |
 //! | `explain` | the explanation of a result, and the command that prints it |
 //! | `files` | file encodings and size limits |
-//! | `listings` | `list` and `doctor` |
+//! | `listings` | `list`, `doctor` and the help |
 //! | `suite` | scenarios shared by all backends |
 //! | `hostile` | escaping of untrusted text |
 //! | `run` | complete runs and their files |

@@ -76,6 +76,18 @@ fn progress_and_summary_fit_the_window() {
 }
 
 #[test]
+fn the_summary_of_a_valid_run_fits_one_screen() {
+    for run in ["raft-kv -r 100 -t 20s", "cache -r 50 -f all"] {
+        let dir = TestDir::new();
+        let mut command = dir.run(&format!("{run} --backend simulated --seed 1"));
+        command.env("COLUMNS", "80");
+        let text = finish(command).with_code(0).stdout;
+        assert!(text.starts_with("✓ VALID") && text.lines().count() < 24, "{text}");
+        assert_has(&text, &["coverage sufficient", "outages", "report.html", "run again"]);
+    }
+}
+
+#[test]
 fn a_fault_is_shown_while_it_starts() {
     let dir = TestDir::new();
     let faults = dir.file("f.toml", "[fault.slow]\nbegin = 'sleep 600'\nend = 'true'\nseen = 'false'\n");

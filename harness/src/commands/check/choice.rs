@@ -10,8 +10,7 @@ use workloads::checks::{CheckerOptions, Selection, SelectionError, is_checker, l
 
 use super::custom;
 use super::flags::{self, Group};
-use crate::commands::cli::args::CheckArgs;
-use crate::commands::cli::options::CheckOptions;
+use crate::commands::cli::CheckArgs;
 use crate::engine::lookup::{PlanError, workload_by_name};
 use crate::engine::plan::workload_option;
 
@@ -74,15 +73,9 @@ fn missing_key(history: &History, understood: bool) -> Option<DecodeError> {
 
 /// Builds the checkers that the flags select, defaulting to the workload in `plan`. `is_exported` says
 /// that the history is a file that a run recorded.
-pub(super) fn choose(
-    args: &CheckArgs,
-    options: &CheckOptions,
-    plan: &Json,
-    is_exported: bool,
-) -> Result<Chosen, PlanError> {
+pub(super) fn choose(args: &CheckArgs, plan: &Json, is_exported: bool) -> Result<Chosen, PlanError> {
     let mut choice = Choice {
         args,
-        options,
         taken: vec![Group::General],
         translated: Vec::new(),
         selection: Selection::new(checker_options(args)),
@@ -98,7 +91,7 @@ pub(super) fn choose(
         (Some(custom), ..) => {
             choice.taken.push(Group::Workload);
             let name = format!("workload `{}`", custom.workload.name());
-            let (checkers, left_out) = custom::checkers(custom, &options.opt, plan, is_exported)?;
+            let (checkers, left_out) = custom::checkers(custom, &args.opt, plan, is_exported)?;
             choice.left_out = left_out;
             (name, checkers)
         }
@@ -118,7 +111,7 @@ pub(super) fn choose(
         }
     };
     let mut ignored = Vec::new();
-    for flag in flags::given(args, options).iter().filter(|flag| !choice.uses(flag)) {
+    for flag in flags::given(args).iter().filter(|flag| !choice.uses(flag)) {
         let purpose = flag.group.purpose();
         let text = format!("{} does not apply to this check of the {name}; it is for {purpose}", flag.name);
         // The other flags were accepted with any checker in 0.1.0, so scripts may still pass them.
@@ -151,7 +144,6 @@ pub(super) fn for_origin(workload: &dyn Workload, is_recorded: bool) -> (Checker
 /// Builds checkers and records which flags they use.
 struct Choice<'a> {
     args: &'a CheckArgs,
-    options: &'a CheckOptions,
     taken: Vec<Group>,
     /// The flags that were turned into options of the workload.
     translated: Vec<&'static str>,
@@ -187,7 +179,7 @@ impl Choice<'_> {
             Err(_) if is_checker(name) => return self.of_checker(name),
             workload => workload?,
         };
-        let given = flags::given(self.args, self.options);
+        let given = flags::given(self.args);
         let has = |groups: &[Group]| given.iter().any(|flag| groups.contains(&flag.group));
         // For another tool's history, the flags of a checker select it over the workload of the same name.
         let is_checker_meant = match name {
@@ -233,7 +225,7 @@ impl Choice<'_> {
         let recorded = plan.and_then(|plan| plan["workload_options"].as_array()).into_iter().flatten();
         let recorded = recorded.filter_map(Json::as_str).map(|text| ("plan.json", text));
         let mut isolation = None;
-        for (origin, text) in recorded.chain(self.options.opt.iter().map(|text| ("--opt", text.as_str()))) {
+        for (origin, text) in recorded.chain(self.args.opt.iter().map(|text| ("--opt", text.as_str()))) {
             let bad = |reason| PlanError::Bad(format!("{origin}: {reason}"));
             let (name, value) =
                 text.split_once('=').ok_or_else(|| bad(format!("write name=value, not `{text}`")))?;
@@ -296,11 +288,9 @@ fn plan_error(error: SelectionError) -> PlanError {
 #[cfg(test)]
 mod tests {
     use checkers::registry::{CHECKERS, MODELS};
-    use clap::{CommandFactory, Parser};
 
     use super::*;
-    use crate::commands::cli::CommandLine;
-    use crate::commands::cli::args::Command;
+    use crate::commands::cli::{self, Command};
 
     const WITH_ISOLATION: &str = "append bank long-fork monotonic rw-register write-skew";
     /// Each flag and the checkers that use it.
@@ -321,9 +311,9 @@ mod tests {
 
     /// Returns the checkers, or `None` if a flag is refused or ignored.
     fn chosen(words: &str) -> Option<Chosen> {
-        let line = CommandLine::try_parse_from(format!("stormglass check file {words}").split(' ')).unwrap();
-        let Command::Check(args) = &line.command else { unreachable!() };
-        choose(args, &line.check, &Json::Null, false).ok().filter(|chosen| chosen.ignored.is_empty())
+        let line = cli::parse(format!("stormglass check file {words}").split(' ')).unwrap();
+        let Command::Check(args) = &line else { unreachable!() };
+        choose(args, &Json::Null, false).ok().filter(|chosen| chosen.ignored.is_empty())
     }
 
     #[test]
@@ -351,7 +341,7 @@ mod tests {
     fn no_flag_is_missing_from_the_table() {
         let general =
             "model workload checker format check-limit report counterexample json junit initial save out";
-        let program = CommandLine::command();
+        let program = cli::definition();
         for name in program.find_subcommand("check").unwrap().get_arguments().filter_map(clap::Arg::get_long)
         {
             let listed = FLAGS.iter().any(|(flag, _)| flag[2..].split('=').next() == Some(name));

@@ -4,7 +4,7 @@ use serde_json::Value as Json;
 use workloads::Workload;
 
 use super::choice::{Checkers, for_origin};
-use crate::commands::cli::args::CheckArgs;
+use crate::commands::cli::CheckArgs;
 use crate::engine::lookup::PlanError;
 use crate::engine::plan::workload_option;
 use crate::engine::workload_file::Custom;

@@ -10,7 +10,7 @@ use checkers::jsonl::ReadError;
 use machines::output;
 use results::store::file as stored;
 
-use crate::commands::cli::args::CheckArgs;
+use crate::commands::cli::CheckArgs;
 
 mod compressed;
 mod keys;

@@ -1,7 +1,6 @@
 //! The checker-specific flags of `check`. A flag that no selected checker uses gets a warning.
 
-use crate::commands::cli::args::CheckArgs;
-use crate::commands::cli::options::CheckOptions;
+use crate::commands::cli::CheckArgs;
 
 /// A set of flags that apply to the same checkers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,19 +51,17 @@ impl Flag {
 }
 
 /// Returns the given flags that affect what is checked.
-pub(super) fn given(args: &CheckArgs, options: &CheckOptions) -> Vec<Flag> {
+pub(super) fn given(args: &CheckArgs) -> Vec<Flag> {
     fn texts<T: ToString>(values: impl IntoIterator<Item = T>) -> Vec<String> {
         values.into_iter().map(|value| value.to_string()).collect()
     }
-    // Without `..`, so that a new flag cannot be forgotten here.
-    let CheckOptions { initial, opt, save: _, out: _, junit: _ } = options;
     let switch = |on: bool| texts(on.then_some(""));
     let all = [
         ("--model", Group::General, texts(&args.model)),
         ("--workload", Group::General, texts(&args.workload)),
         ("--checker", Group::General, texts(&args.checker)),
-        ("--initial", Group::General, texts(initial)),
-        ("--opt", Group::Workload, texts(opt)),
+        ("--initial", Group::General, texts(&args.initial)),
+        ("--opt", Group::Workload, texts(&args.opt)),
         ("--consistency", Group::Consistency, texts(&args.consistency)),
         ("--anomalies", Group::Anomalies, texts(&args.anomalies)),
         ("--prove", Group::Prove, switch(args.prove)),

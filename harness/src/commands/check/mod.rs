@@ -19,9 +19,9 @@ use results::store::RunDir;
 use results::text::visible;
 use serde_json::{Value as Json, json};
 
-use crate::commands::cli::args::CheckArgs;
-use crate::commands::cli::options::CheckOptions;
+use crate::commands::cli::CheckArgs;
 use crate::commands::run::print_results;
+pub use crate::compat::cli::functions::{check, check_with};
 use crate::drivers::suite::junit::JunitFile;
 use crate::engine::check::{CheckInput, CheckOutput, Detail, Options, check_history_with};
 use crate::engine::memory;
@@ -48,18 +48,13 @@ const LEFT_OUT_FIELD: &str = "left_out";
 const DEFAULT_LIMIT: Duration = Duration::from_secs(5 * 60);
 
 /// Checks the history, prints the result, and returns the exit code of the verdict.
-pub fn check(args: &CheckArgs) -> ExitCode {
-    check_with(args, &CheckOptions::default())
-}
-
-/// Like [`check`], with the additional flags.
-pub fn check_with(args: &CheckArgs, options: &CheckOptions) -> ExitCode {
-    let junit = match JunitFile::begin(options.junit.as_deref(), "stormglass check") {
+pub(crate) fn command(args: &CheckArgs) -> ExitCode {
+    let junit = match JunitFile::begin(args.junit.as_deref(), "stormglass check") {
         Ok(junit) => junit,
         Err(exit) => return exit.into(),
     };
     memory::guard(args.json);
-    match Subject::of(args, options).and_then(|subject| subject.check(args, options, &junit)) {
+    match Subject::of(args).and_then(|subject| subject.check(args, &junit)) {
         Ok(exit) => {
             memory::finish(exit.code());
             exit.into()
@@ -71,11 +66,12 @@ pub fn check_with(args: &CheckArgs, options: &CheckOptions) -> ExitCode {
 /// Returns the results of `stormglass check` with these arguments, without printing or storing them.
 #[cfg(test)]
 pub(crate) fn results_of(words: &[String]) -> Result<RunResults, AnyError> {
+    use crate::commands::cli;
+
     let line = ["stormglass", "check"].into_iter().chain(words.iter().map(String::as_str));
-    let line = <crate::commands::cli::CommandLine as clap::Parser>::try_parse_from(line)?;
-    let crate::commands::cli::args::Command::Check(args) = &line.command else { unreachable!() };
-    let mut subject = Subject::of(args, &line.check)?;
-    let initial = subject.validated_initial(&line.check)?;
+    let cli::Command::Check(args) = cli::parse(line)? else { unreachable!() };
+    let mut subject = Subject::of(&args)?;
+    let initial = subject.validated_initial(&args)?;
     let options = Options { detail: Detail::Summary, initial, is_inline: true, shared: None };
     Ok(subject.judge(args.check_limit, options).results)
 }
@@ -94,14 +90,14 @@ struct Subject {
 }
 
 impl Subject {
-    fn of(args: &CheckArgs, options: &CheckOptions) -> Result<Self, AnyError> {
+    fn of(args: &CheckArgs) -> Result<Self, AnyError> {
         match file::find(&args.path)? {
-            Input::Run => Self::of_run(args, options),
-            Input::File(path) => Self::of_file(args, options, path),
+            Input::Run => Self::of_run(args),
+            Input::File(path) => Self::of_file(args, path),
         }
     }
 
-    fn of_run(args: &CheckArgs, options: &CheckOptions) -> Result<Self, AnyError> {
+    fn of_run(args: &CheckArgs) -> Result<Self, AnyError> {
         if args.format.is_some_and(|format| format != Format::Jsonl) {
             return Err("--format is for history files; a run's history is always `jsonl`".into());
         }
@@ -113,31 +109,31 @@ impl Subject {
         }
         let history = stored.history.ok_or("this run has no history.jsonl, so there is nothing to check")?;
         let plan = stored.plan.unwrap_or_default();
-        let chosen = choose(args, options, &plan, false)?;
+        let chosen = choose(args, &plan, false)?;
         let (path, run) = (args.path.clone(), Some(run));
         Ok(Subject { path, history: history.into(), chosen, plan, run, is_run: true, stored: stored.results })
     }
 
-    fn of_file(args: &CheckArgs, options: &CheckOptions, path: PathBuf) -> Result<Self, AnyError> {
+    fn of_file(args: &CheckArgs, path: PathBuf) -> Result<Self, AnyError> {
         let history = file::fit_names(file::fit_keys(file::read(&path, args.format)?, args)?, args);
         let is_exported = NemesisLog::of(&history).phases.iter().any(|it| it.name == phase::LOAD);
         let mut plan = json!({"file": path.file_name().map(|name| name.to_string_lossy())});
         if !history.warnings().is_empty() {
             plan["warnings"] = json!(history.warnings());
         }
-        let chosen = choose(args, options, &plan, is_exported)?;
+        let chosen = choose(args, &plan, is_exported)?;
         let is_run = is_exported && chosen.is_workload;
         Ok(Subject { path, history: history.into(), chosen, plan, run: None, is_run, stored: None })
     }
 
     /// Returns the initial state from `--initial` or from the run, after verifying that the checkers
     /// accept both it and the history.
-    fn validated_initial(&self, options: &CheckOptions) -> Result<Initial, AnyError> {
+    fn validated_initial(&self, args: &CheckArgs) -> Result<Initial, AnyError> {
         let Chosen { name, checkers, .. } = &self.chosen;
-        let given = if options.initial.is_empty() {
+        let given = if args.initial.is_empty() {
             initial::recorded(&self.plan)?
         } else {
-            let typed = initial::parse(&options.initial)?;
+            let typed = initial::parse(&args.initial)?;
             initial::validate(&typed, checkers, name)?;
             typed
         };
@@ -173,13 +169,8 @@ impl Subject {
     }
 
     /// Runs the checkers, writes and prints the results, and returns the exit code.
-    fn check(
-        mut self,
-        args: &CheckArgs,
-        options: &CheckOptions,
-        junit: &JunitFile,
-    ) -> Result<Exit, AnyError> {
-        let initial = self.validated_initial(options)?;
+    fn check(mut self, args: &CheckArgs, junit: &JunitFile) -> Result<Exit, AnyError> {
+        let initial = self.validated_initial(args)?;
         let Subject { path, chosen, plan, run, .. } = &mut self;
         for warning in &chosen.ignored {
             output::err(format_args!("warning: {}", visible(warning)));
@@ -193,10 +184,10 @@ impl Subject {
                 plan.insert(LEFT_OUT_FIELD.to_owned(), json!(chosen.left_out));
             }
         }
-        let outputs = Outputs { args, options, run: run.as_ref() };
+        let outputs = Outputs { args, run: run.as_ref() };
         outputs.validate(path)?;
         let is_default = |flag: &flags::Flag| flag.name == "--workload" && plan["workload"] == flag.value;
-        let given = flags::given(args, options).into_iter().filter(|flag| !is_default(flag));
+        let given = flags::given(args).into_iter().filter(|flag| !is_default(flag));
         let check_flags: Vec<String> = given.map(|flag| flag.to_arg()).collect();
         let is_original_check =
             check_flags.is_empty() && args.check_limit >= DEFAULT_LIMIT && !outputs.has_dir();
@@ -205,7 +196,7 @@ impl Subject {
 
         let mut checked = self.judge(args.check_limit, Options { detail, initial, ..Options::default() });
         let Subject { history, run, stored, .. } = &self;
-        let outputs = Outputs { args, options, run: run.as_ref() };
+        let outputs = Outputs { args, run: run.as_ref() };
         if !is_original_check && let plan @ (Json::Null | Json::Object(_)) = &mut checked.results.plan {
             plan[CHECK_FLAGS_FIELD] = json!(check_flags);
         }

@@ -13,8 +13,7 @@ use results::store::{RunDir, file, write_atomic};
 use results::summary::Summary;
 
 use super::AnyError;
-use crate::commands::cli::args::CheckArgs;
-use crate::commands::cli::options::CheckOptions;
+use crate::commands::cli::CheckArgs;
 use crate::engine::check::CheckOutput;
 use crate::engine::result_files::{lines, results_json};
 
@@ -26,7 +25,6 @@ const RUN_FILES: [&str; 4] = [file::HISTORY, file::PLAN, file::SCHEDULE, "suite.
 /// The output files requested on the command line.
 pub(super) struct Outputs<'a> {
     pub(super) args: &'a CheckArgs,
-    pub(super) options: &'a CheckOptions,
     pub(super) run: Option<&'a RunDir>,
 }
 
@@ -42,7 +40,7 @@ fn same_file(one: &Path, other: &Path) -> bool {
 impl Outputs<'_> {
     /// Returns whether the results go to a separate directory.
     pub(super) fn has_dir(&self) -> bool {
-        self.options.save || self.options.out.is_some()
+        self.args.save || self.args.out.is_some()
     }
 
     /// Returns whether any file was requested.
@@ -52,14 +50,14 @@ impl Outputs<'_> {
 
     /// Rejects outputs that would overwrite `input` or the files of a run or suite.
     pub(super) fn validate(&self, input: &Path) -> Result<(), AnyError> {
-        if self.options.save && self.run.is_none() {
+        if self.args.save && self.run.is_none() {
             return Err(
                 "--save stores the result in a run's directory; for a history file use --out DIR".into()
             );
         }
         let mut written: Vec<PathBuf> =
             self.args.report.iter().chain(&self.args.counterexample).cloned().collect();
-        if let Some(out) = &self.options.out {
+        if let Some(out) = &self.args.out {
             if let Some(name) = RUN_FILES.iter().find(|name| out.join(name).exists()) {
                 let out = out.display();
                 return Err(format!(
@@ -131,9 +129,9 @@ impl Outputs<'_> {
         if let Some(path) = &self.args.report {
             fs::write(path, page(Vec::new())).map_err(|error| unwritable(path, &error))?;
         }
-        let dir = match self.run.filter(|_| self.options.save) {
+        let dir = match self.run.filter(|_| self.args.save) {
             Some(run) => Some(run.create_check(SystemTime::now())?),
-            None => self.options.out.clone(),
+            None => self.args.out.clone(),
         };
         if let Some(dir) = &dir {
             let counterexample = checked.counterexample.as_ref().map(|_| file::COUNTEREXAMPLE);

@@ -12,8 +12,7 @@ use results::text::visible;
 use targets::endpoints::{FROM_ENVIRONMENT, Footprint, Record};
 use targets::{Target, TargetOptions};
 
-use crate::commands::cli::args::CleanArgs;
-use crate::commands::cli::options::CleanOptions;
+use crate::commands::cli::CleanArgs;
 use crate::engine::flags::opt_file::OptFile;
 use crate::engine::lookup::{PlanError, target_by_name};
 use crate::engine::plan::endpoints;
@@ -24,10 +23,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const REDIS_ERRORS: [&str; 7] =
     ["NOAUTH", "WRONGPASS", "NOPERM", "ERR ", "Sentinel", "replica", "one system"];
 
-pub(super) async fn clean(args: &CleanArgs, options: &CleanOptions) -> Exit {
+pub(super) async fn clean(args: &CleanArgs) -> Exit {
     let found = async {
         let from_dir = args.run.as_deref().filter(|run| run.contains('/') || Path::new(run).is_dir());
-        Ok::<_, String>((from_dir.map(read_journal).transpose()?, connect(options).await?))
+        Ok::<_, String>((from_dir.map(read_journal).transpose()?, connect(args).await?))
     };
     let (footprint, records) = match found.await {
         Err(error) => return print_error(Exit::BadInput, &visible(&error)),
@@ -105,12 +104,12 @@ fn reason_to_keep(record: &Record) -> Option<String> {
 }
 
 /// Contacts the servers. Without a target, it tries each protocol that fits the arguments.
-async fn connect(options: &CleanOptions) -> Result<Arc<Footprint>, String> {
-    let (mut addresses, mut pairs) = (options.endpoint.clone(), options.opt.clone());
-    if let Some(path) = &options.opt_file {
+async fn connect(args: &CleanArgs) -> Result<Arc<Footprint>, String> {
+    let (mut addresses, mut pairs) = (args.endpoint.clone(), args.opt.clone());
+    if let Some(path) = &args.opt_file {
         OptFile::read(path)?.apply(&mut addresses, &mut pairs);
     }
-    let names = match options.target.as_deref() {
+    let names = match args.target.as_deref() {
         _ if addresses.is_empty() => return Err("--opt-file has no endpoint; add --endpoint".to_owned()),
         Some(name) => vec![name],
         None if addresses.iter().any(|address| address == FROM_ENVIRONMENT) => {
@@ -125,7 +124,7 @@ async fn connect(options: &CleanOptions) -> Result<Arc<Footprint>, String> {
     let settings = TargetOptions { options: pairs, op_timeout: REQUEST_TIMEOUT, ..TargetOptions::default() };
     let (mut unfit, mut errors) = (Vec::new(), Vec::new());
     for name in names {
-        match target(name, &addresses, &options.opt) {
+        match target(name, &addresses, &args.opt) {
             Err(error) => unfit.push((name, error.to_string())),
             Ok(target) => match target.connect(&settings).await {
                 Ok(_) => return target.footprint(&settings).ok_or(format!("{name} keeps no list of keys")),

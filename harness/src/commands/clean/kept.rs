@@ -7,7 +7,7 @@ use machines::nodes::kept::cache::{Cache, Entry, Manifest};
 use machines::output::{self, print_error};
 use results::text::visible;
 
-use crate::commands::cli::args::CleanArgs;
+use crate::commands::cli::CleanArgs;
 
 pub(super) fn clean(args: &CleanArgs) -> Exit {
     let copies = match Cache::locate() {

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use clap::ValueEnum;
 use serde_json::json;
 use targets::helpers;
+
+use crate::commands::cli::{Language, Pipeline};
 
 /// Embeds a file by its path in the repository.
 macro_rules! source {
@@ -15,21 +16,6 @@ macro_rules! source {
 
 /// A path in the project, and the file's content.
 type File = (&'static str, &'static str);
-
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub(super) enum Language {
-    Python,
-    Go,
-    Node,
-    Java,
-}
-
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub(super) enum Pipeline {
-    Github,
-    Gitlab,
-    None,
-}
 
 pub(super) struct Client {
     /// The file that the user edits.

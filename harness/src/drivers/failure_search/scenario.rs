@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::engine::flags::defaults::backend_kind;
-use crate::engine::flags::{RunArgs, RunOptions, rerun};
+use crate::engine::flags::{RunArgs, rerun};
 use crate::engine::lookup::PlanError;
 use crate::engine::plan::Plan;
 use crate::engine::plan::endpoints::Servers;
@@ -13,21 +13,20 @@ use crate::faults::{Schedule, Step};
 #[derive(Clone, Debug)]
 pub(crate) struct Scenario {
     pub(crate) args: RunArgs,
-    pub(crate) options: RunOptions,
 }
 
 impl Scenario {
     /// Parses the arguments that follow `stormglass run`.
     pub(crate) fn parse(words: &[String]) -> Result<Self, String> {
-        let (args, options) = rerun::parse(words.iter().map(String::as_str)).map_err(|error| {
+        let args = rerun::parse(words.iter().map(String::as_str)).map_err(|error| {
             error.to_string().lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned()
         })?;
-        Ok(Scenario { args, options })
+        Ok(Scenario { args })
     }
 
     /// Returns whether the same seed gives the same run, so that one sample is enough.
     pub(crate) fn repeats_exactly(&self) -> bool {
-        backend_kind(&self.args, &self.options).has_virtual_time()
+        backend_kind(&self.args).has_virtual_time()
     }
 
     pub(crate) fn seed(&self) -> u64 {
@@ -35,28 +34,28 @@ impl Scenario {
     }
 
     pub(crate) fn with_seed(&self, seed: u64) -> Self {
-        Scenario { args: RunArgs { seed: Some(seed), ..self.args.clone() }, options: self.options.clone() }
+        Scenario { args: RunArgs { seed: Some(seed), ..self.args.clone() } }
     }
 
     /// Replaces the faults that a seed would draw by these steps.
     pub(crate) fn with_steps(&self, mut steps: Vec<Step>) -> Self {
-        let Scenario { mut args, mut options } = self.clone();
+        let mut args = self.args.clone();
         (args.faults, args.profile, args.max_faults, args.when, args.schedule) = Default::default();
         (args.grudge, args.at_elections, args.fault_interval) = (Vec::new(), false, Duration::ZERO);
         steps.sort_by_key(|step| step.at_ms);
-        options.replayed = Some(Schedule::new(steps));
-        Scenario { args, options }
+        args.replayed = Some(Schedule::new(steps));
+        Scenario { args }
     }
 
     /// Returns the steps that [`with_steps`](Self::with_steps) has set.
     pub(crate) fn steps(&self) -> &[Step] {
-        self.options.replayed.as_ref().map_or(&[], |schedule| &schedule.steps)
+        self.args.replayed.as_ref().map_or(&[], |schedule| &schedule.steps)
     }
 
     /// Writes the steps to `file`, if there are any, and returns a scenario that a command line can express.
     pub(crate) fn spelled_out(&self, file: &Path) -> std::io::Result<Self> {
         let mut scenario = self.clone();
-        match scenario.options.replayed.take() {
+        match scenario.args.replayed.take() {
             Some(schedule) if schedule.steps.is_empty() => scenario.args.faults = Some("none".to_owned()),
             Some(schedule) => {
                 let (dir, name) = (file.parent().unwrap_or(file), file.file_name().unwrap_or_default());
@@ -72,16 +71,10 @@ impl Scenario {
 
     /// Returns the arguments of `stormglass run`, without `--seed` and `--out`.
     pub(crate) fn words(&self) -> Vec<String> {
-        rerun::arguments(&RunArgs { seed: None, out: "runs".into(), ..self.args.clone() }, &self.options)
+        rerun::arguments(&RunArgs { seed: None, out: "runs".into(), ..self.args.clone() })
     }
 
     pub(crate) fn plan(&self) -> Result<Plan, PlanError> {
-        Plan::build(
-            &self.args,
-            &self.options,
-            &crate::engine::flags::rerun::program(),
-            self.seed(),
-            Servers::Assume,
-        )
+        Plan::build(&self.args, &crate::engine::flags::rerun::program(), self.seed(), Servers::Assume)
     }
 }

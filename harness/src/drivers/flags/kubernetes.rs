@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, value_parser};
 
-use super::args::MAX_SHARDS;
+use super::shard::MAX_SHARDS;
 use crate::engine::flags::duration;
 
 /// The flags that describe the Job.

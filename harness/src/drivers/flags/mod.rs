@@ -1,10 +1,10 @@
-//! The flags of `suite`, `merge` and `serve`. The doc comments here are the help text.
+//! The flags of `suite` and `merge`. The doc comments here are the help text.
 
-pub(crate) mod args;
 pub(crate) mod kubernetes;
 mod merge;
+pub(crate) mod shard;
 mod suite;
 
-pub use args::{Keep, MergeArgs, ServeArgs, SuiteArgs, shard};
-pub use merge::MergeOptions;
-pub use suite::{BaseSeed, SuiteOptions};
+pub(crate) use merge::MergeArgs;
+pub(crate) use suite::SuiteArgs;
+pub use suite::{BaseSeed, Keep};

@@ -414,7 +414,7 @@ mod tests {
             assert!(escaped.split("$$").all(|part| !part.contains("$(")), "{text}");
             assert_eq!(escaped.replace("$$", "$"), text);
             let name = format!("stormglass-{}", slug(&text));
-            let last_index = crate::drivers::flags::args::MAX_SHARDS - 1;
+            let last_index = crate::drivers::flags::shard::MAX_SHARDS - 1;
             assert!(format!("stormglass-{}-29999999-{last_index}", cron_slug(&text)).len() <= 63, "{text}");
             assert!(name.len() <= 52 && !name.ends_with('-'), "{name}");
             assert!(name.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-')), "{name}");

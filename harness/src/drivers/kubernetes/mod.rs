@@ -36,7 +36,7 @@ use self::campaign::End;
 use self::files::Bundle;
 use self::kubectl::Kubectl;
 use self::manifest::{Manifest, cron_slug, slug};
-use crate::drivers::flags::{MergeOptions, SuiteArgs, SuiteOptions};
+use crate::drivers::flags::{MergeArgs, SuiteArgs};
 use crate::drivers::suite::junit::report_error;
 use crate::drivers::suite::merge::merge_into;
 use crate::drivers::suite::plan::Planned;
@@ -56,10 +56,10 @@ fn failure(error: String) -> Exit {
 }
 
 /// Runs a suite on the cluster, or prints its manifest.
-pub(crate) fn run(args: &SuiteArgs, options: &SuiteOptions) -> ExitCode {
-    let result = describe(args, options).map_err(bad_input).and_then(|(planned, manifest)| {
+pub(crate) fn run(args: &SuiteArgs) -> ExitCode {
+    let result = describe(args).map_err(bad_input).and_then(|(planned, manifest)| {
         if !manifest.options.print {
-            return submit(args, options, &planned, manifest);
+            return submit(args, &planned, manifest);
         }
         output::out(manifest.print());
         Ok(Exit::Valid.into())
@@ -67,18 +67,18 @@ pub(crate) fn run(args: &SuiteArgs, options: &SuiteOptions) -> ExitCode {
     result.unwrap_or_else(|exit| signals::stopped().unwrap_or(exit.code()).into())
 }
 
-fn describe(args: &SuiteArgs, options: &SuiteOptions) -> Result<(Planned, Manifest), String> {
-    let flags = &options.kubernetes;
-    if args.resume && options.campaign.is_none() && !flags.print {
+fn describe(args: &SuiteArgs) -> Result<(Planned, Manifest), String> {
+    let flags = &args.kubernetes;
+    if args.resume && args.campaign.is_none() && !flags.print {
         return Err("--resume needs the campaign to continue; pass its --campaign".to_owned());
     }
     if args.budget.is_some_and(|budget| budget >= flags.deadline) {
         return Err("the Job would be stopped before the end of its --budget; raise --deadline".to_owned());
     }
-    let id = options.campaign.clone().unwrap_or_else(|| {
+    let id = args.campaign.clone().unwrap_or_else(|| {
         format!("{}-{:04x}", UNIX_EPOCH.elapsed().unwrap_or_default().as_secs(), rand::random::<u16>())
     });
-    let planned = Planned::read(args, &SuiteOptions { campaign: Some(id.clone()), ..options.clone() })?;
+    let planned = Planned::read(&SuiteArgs { campaign: Some(id.clone()), ..args.clone() })?;
     let bundle = match flags.workdir {
         Some(_) => Bundle::in_image(&args.file)?,
         None => Bundle::gather(&args.file, &planned.suite, &flags.include)?,
@@ -90,41 +90,56 @@ fn describe(args: &SuiteArgs, options: &SuiteOptions) -> Result<(Planned, Manife
         options: flags.clone(),
         name: format!("stormglass-{name}"),
         suite_dir: slug(stem),
-        campaign: if flags.print { options.campaign.clone() } else { Some(id) },
-        arguments: shard_arguments(args, options, &bundle.suite),
+        campaign: if flags.print { args.campaign.clone() } else { Some(id) },
+        arguments: shard_arguments(args, &bundle.suite),
         bundle,
         resume: args.resume,
     };
     Ok((planned, manifest))
 }
 
-fn shard_arguments(args: &SuiteArgs, options: &SuiteOptions, file: &str) -> Vec<String> {
+fn shard_arguments(args: &SuiteArgs, file: &str) -> Vec<String> {
     // Without `..`, a new flag fails to compile until it is passed on or ignored here.
-    let SuiteOptions { seed, min_share, kubernetes, campaign: _, previous: _ } = options;
+    let SuiteArgs {
+        only,
+        runs,
+        repeat,
+        controls,
+        jobs,
+        budget,
+        keep,
+        retry_harness,
+        seed,
+        min_share,
+        kubernetes,
+        file: _,
+        shard: _,
+        resume: _,
+        list: _,
+        out: _,
+        json: _,
+        campaign: _,
+        previous: _,
+    } = args;
     let nightly_seed = kubernetes.schedule.as_ref().map(|_| "campaign".to_owned());
     let number = |number: Option<usize>| number.map(|number| number.to_string());
     let flags = [
-        ("runs", number(args.runs)),
-        ("repeat", number(args.repeat)),
-        ("controls", number(args.controls)),
+        ("runs", number(*runs)),
+        ("repeat", number(*repeat)),
+        ("controls", number(*controls)),
         ("seed", seed.as_ref().map(ToString::to_string).or(nightly_seed)),
         ("min-share", min_share.map(|share| share.to_string())),
-        ("jobs", number(Some(args.jobs))),
-        ("budget", args.budget.map(|budget| format!("{}s", budget.as_secs_f64()))),
-        ("keep", args.keep.to_possible_value().map(|keep| keep.get_name().to_owned())),
-        ("retry-harness", number(Some(args.retry_harness))),
+        ("jobs", number(Some(*jobs))),
+        ("budget", budget.map(|budget| format!("{}s", budget.as_secs_f64()))),
+        ("keep", keep.to_possible_value().map(|keep| keep.get_name().to_owned())),
+        ("retry-harness", number(Some(*retry_harness))),
     ];
-    let only = args.only.iter().map(|pattern| ("only", Some(pattern.to_string())));
+    let only = only.iter().map(|pattern| ("only", Some(pattern.to_string())));
     let flags = only.chain(flags).filter_map(|(name, value)| Some(format!("--{name}={}", value?)));
     flags.chain(["--".to_owned(), file.to_owned()]).collect()
 }
 
-fn submit(
-    args: &SuiteArgs,
-    options: &SuiteOptions,
-    planned: &Planned,
-    mut manifest: Manifest,
-) -> Result<ExitCode, Exit> {
+fn submit(args: &SuiteArgs, planned: &Planned, mut manifest: Manifest) -> Result<ExitCode, Exit> {
     let kubectl = Kubectl::configure(&manifest.options).map_err(bad_input)?;
     let version = preflight::reach(&kubectl).map_err(failure)?;
     let existing = preflight::check(&kubectl, &version, &mut manifest).map_err(bad_input)?;
@@ -156,9 +171,14 @@ fn submit(
 report_error(&out, Exit::HarnessFailure, &error)
     })?;
 
-    let merge = MergeOptions { campaign: manifest.campaign.clone(), previous: options.previous.clone() };
-    let results =
-        merge_into(&[shards], &out, &merge, &|results| add_problems(results, &end, &manifest, planned))?;
+    let merge = MergeArgs {
+        results: vec![shards],
+        out: out.clone(),
+        json: args.json,
+        campaign: manifest.campaign.clone(),
+        previous: args.previous.clone(),
+    };
+    let results = merge_into(&merge, &|results| add_problems(results, &end, &manifest, planned))?;
     let code = reports::print(&results, &out, args.json);
     match end {
         End::Complete | End::Failed => Ok(code),

@@ -95,7 +95,7 @@ impl Source<'_> {
     /// Finds the target, workload and schedule files of a run that lie beside the suite.
     pub(super) fn with_paths(&self, mut words: Vec<String>) -> Vec<String> {
         let Some(dir) = self.file.parent().filter(|dir| !dir.as_os_str().is_empty()) else { return words };
-        let Ok((args, _)) = rerun::parse(words.iter().map(String::as_str)) else { return words };
+        let Ok(args) = rerun::parse(words.iter().map(String::as_str)) else { return words };
         // The first release found targets only in the working directory, so those come first.
         let target = Some(&args.target).filter(|target| !Path::new(target).exists());
         for name in target.into_iter().chain(&args.workload) {
@@ -193,9 +193,9 @@ pub(super) fn expected_seconds(args: &RunArgs) -> f64 {
     args.time_limit.as_secs_f64() + OVERHEAD_SECONDS
 }
 
-/// Validates the arguments of a run by planning it. A missing program is not an error.
+/// Validates the arguments of a run by planning it. A missing program or fault is not an error.
 pub(super) fn validate_run(words: &[String]) -> Result<Estimate, PlanError> {
-    let (args, options) = rerun::parse(words.iter().map(String::as_str)).map_err(|error| {
+    let args = rerun::parse(words.iter().map(String::as_str)).map_err(|error| {
         let text = message_without_secrets(&error.to_string(), words);
         let first = text.lines().next().unwrap_or_default();
         PlanError::Bad(first.trim_start_matches("error: ").to_owned())
@@ -208,12 +208,12 @@ pub(super) fn validate_run(words: &[String]) -> Result<Estimate, PlanError> {
     // Every phase has a time limit, so this timeout only catches a hung run.
     let longest = args.time_limit * 2 + args.recovery_limit * 3 + args.check_limit + MAX_OVERHEAD;
     let seconds = expected_seconds(&args);
-    match Plan::with_options(&args, &options, "stormglass", 1) {
+    match Plan::without_contact(&args, "stormglass", 1) {
         Ok(plan) => {
             // A low rate extends the recovery, and the first and the last round of final reads.
             let extension = Rate::new(plan.rate, plan.concurrency, plan.nodes.len()).max_extension;
             let longest = longest.saturating_add(extension.saturating_mul(3));
-            Ok(Estimate { missing: None, seconds, longest })
+            Ok(Estimate { missing: plan.refusal, seconds, longest })
         }
         Err(PlanError::Missing(reason)) => Ok(Estimate { missing: Some(reason), seconds, longest }),
         Err(error) => Err(error),

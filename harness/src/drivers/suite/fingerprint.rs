@@ -60,14 +60,14 @@ impl Inputs {
     /// Describes the run that has these arguments.
     pub(super) fn describe(&mut self, words: &[String]) -> Description {
         let parsed = (!words.is_empty()).then(|| rerun::parse(words.iter().map(String::as_str)));
-        let Some(Ok((mut args, mut options))) = parsed else {
+        let Some(Ok(mut args)) = parsed else {
             return Description { words: without_secrets(words), seconds: 0.0 };
         };
-        let faults = options.fault_file.iter_mut().map(|path| (path, Part::Faults));
+        let faults = args.fault_file.iter_mut().map(|path| (path, Part::Faults));
         for (path, part) in faults.chain(args.schedule.as_mut().map(|path| (path, Part::Whole))) {
             *path = self.digest(path, part).into();
         }
-        if let Some(path) = &mut options.opt_file {
+        if let Some(path) = &mut args.opt_file {
             // Each shard may have servers of its own.
             OptFile::read(path).unwrap_or_default().apply(&mut Vec::new(), &mut args.opt);
             *path = self.digest(path, Part::Faults).into();
@@ -79,7 +79,7 @@ impl Inputs {
             args.workload = Some(of_text(&format!("{}{scripts}", custom.to_json())));
         }
         // The target declares which options are secret, so it is replaced last.
-        let mut words = without_secrets(&rerun::arguments(&args, &options));
+        let mut words = without_secrets(&rerun::arguments(&args));
         if let Some(target) = words.first_mut().filter(|_| is_file_name(&args.target)) {
             *target = self.digest(args.target.as_ref(), Part::Whole);
         }

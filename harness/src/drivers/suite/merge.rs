@@ -1,13 +1,13 @@
 //! Merges the results of a suite's shards.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use machines::exit::Exit;
 use machines::output::print_error;
 use results::suite::campaign::{CampaignError, CampaignResults, merge_directories, shard_directories};
 
 use super::{recover, reports};
-use crate::drivers::flags::MergeOptions;
+use crate::drivers::flags::MergeArgs;
 use crate::drivers::suite::junit::report_error;
 
 fn refuse(out: &Path, error: &CampaignError) -> Exit {
@@ -25,18 +25,17 @@ fn refuse(out: &Path, error: &CampaignError) -> Exit {
     report_error(out, Exit::BadInput, error)
 }
 
-/// Merges the results below `dirs`, applies `amend`, and writes the reports to `out`. Prints any error.
+/// Merges the results below the directories, applies `amend`, and writes the reports. Prints any error.
 pub(crate) fn merge_into(
-    dirs: &[PathBuf],
-    out: &Path,
-    options: &MergeOptions,
+    args: &MergeArgs,
     amend: &dyn Fn(&mut CampaignResults),
 ) -> Result<CampaignResults, Exit> {
-    let shards = shard_directories(dirs, options.campaign.as_deref());
+    let (dirs, out) = (args.results.as_slice(), args.out.as_path());
+    let shards = shard_directories(dirs, args.campaign.as_deref());
     let unstored: Vec<String> = shards.iter().flat_map(|dir| recover::check_unfinished(dir, &[])).collect();
     let (merged, previous) = reports::in_parallel(
-        || merge_directories(dirs, options.campaign.as_deref(), out),
-        || options.previous.as_ref().map(|path| (path, CampaignResults::read(path))),
+        || merge_directories(dirs, args.campaign.as_deref(), out),
+        || args.previous.as_ref().map(|path| (path, CampaignResults::read(path))),
     );
     let mut results = merged.map_err(|error| refuse(out, &error))?;
     results.problems.extend(unstored);
@@ -47,7 +46,7 @@ pub(crate) fn merge_into(
     }
     let written = reports::write(out, &results);
     // A campaign whose shards all failed to start is inconclusive. Without one, the paths are wrong.
-    if results.is_empty() && options.campaign.is_none() {
+    if results.is_empty() && args.campaign.is_none() {
         return Err(print_error(Exit::BadInput, &results.problems.join("\n")));
     }
     written.map_err(|error| {

@@ -10,7 +10,7 @@ use super::Suite;
 use super::fingerprint::{self, Inputs};
 use super::limits::{MAX_RUNS, Size};
 use super::order::assign_shards;
-use crate::drivers::flags::{BaseSeed, SuiteArgs, SuiteOptions};
+use crate::drivers::flags::{BaseSeed, SuiteArgs};
 use crate::engine::flags::shell::shell_words;
 use crate::engine::secrets::without_secrets;
 
@@ -29,11 +29,11 @@ pub(crate) struct Planned {
 
 impl Planned {
     /// Reads the suite file and applies the flags.
-    pub(crate) fn read(args: &SuiteArgs, options: &SuiteOptions) -> Result<Self, String> {
+    pub(crate) fn read(args: &SuiteArgs) -> Result<Self, String> {
         let (mut suite, listed) = Suite::read_with_listed_seeds(&args.file, SystemTime::now())
             .map_err(|error| error.to_string())?;
         select(&mut suite, args)?;
-        let seed = match (options.seed, &options.campaign) {
+        let seed = match (args.seed, &args.campaign) {
             (None, _) => None,
             (Some(BaseSeed::Number(seed)), _) => Some(seed),
             (Some(BaseSeed::Campaign), Some(id)) => Some(scatter(id)),
@@ -51,9 +51,9 @@ impl Planned {
             }
         }
         let mut planned = Self::of(suite)?;
-        planned.plan.id.clone_from(&options.campaign);
+        planned.plan.id.clone_from(&args.campaign);
         planned.plan.seed = seed;
-        planned.plan.min_share = options.min_share;
+        planned.plan.min_share = args.min_share;
         if let Some(shard) = args.shard {
             planned.divide(shard.count);
         }

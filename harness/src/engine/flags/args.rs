@@ -1,4 +1,4 @@
-//! The arguments of `run`. The doc comments here are the help text.
+//! The arguments of `run`, by subject. The doc comments here are the help text.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,33 +8,42 @@ use machines::agent::HostClockUse;
 use machines::backend::ssh::{SshHost, SshOptions};
 use network::Partition;
 
-use crate::compat::backend::BackendKind;
-use crate::faults::Trigger;
+use super::quantities::{Concurrency, duration, duration_or_auto};
+use super::resilience::Resilience;
+use crate::engine::backend::BackendKind;
 use crate::faults::profile::Profile;
+use crate::faults::{Schedule, Trigger};
 
-/// The arguments of `stormglass run`.
+/// Start a system, inject faults under load, and check the history
 #[derive(Debug, Clone, Args)]
-pub struct RunArgs {
+#[command(after_help = "Examples:
+  stormglass run raft-kv
+  stormglass run raft-kv --bug raft.leader-reads-locally -f partition:primaries
+  stormglass run redis --faults kill,disk:lose-unsynced --workload set
+  stormglass run etcd --nodes 3 --workload append --profile brutal
+  stormglass run redis --endpoint db1:6379
+  stormglass run raft-kv --schedule runs/latest/schedule.json --seed 7")]
+pub(crate) struct RunArgs {
     /// System to test: a built-in target (see `stormglass list targets`) or the path of a target file
-    pub target: String,
+    pub(crate) target: String,
+    /// Seed for the workload and the faults [default: random]
+    ///
+    /// A seed repeats a simulated run exactly. On real nodes, it does not control thread scheduling, so
+    /// reproducing a violation may take several runs.
+    #[arg(long, value_name = "N")]
+    pub(crate) seed: Option<u64>,
+    /// Set a target or workload option (repeatable; see `stormglass list targets NAME` and
+    /// `stormglass list workloads`)
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub(crate) opt: Vec<String>,
+
     /// Workload to run: a name (see `stormglass list workloads`) or the path of a workload file
     /// [default: the target's first workload]
     #[arg(short, long, value_name = "NAME", help_heading = "Workload")]
-    pub workload: Option<String>,
-    /// Number of nodes [default: 5, or the nearest number that the target supports]
-    #[arg(short, long, value_name = "N", help_heading = "Cluster")]
-    pub nodes: Option<usize>,
-    /// Test a running Redis or etcd instead of starting nodes: HOST:PORT, a URL, a socket path, a
-    /// comma-separated list, or `env:NAME` (repeatable)
-    ///
-    /// Without a value, reads REDIS_URL or ETCDCTL_ENDPOINTS. The other servers of the system are
-    /// discovered. Configure the connection with options such as `user`, `password`, `tls`, `sentinel` and
-    /// `discover`, for example `--opt password=env:DB_PASSWORD`.
-    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = targets::endpoints::FROM_ENVIRONMENT, conflicts_with_all = ["nodes", "hosts", "backend", "image", "bug", "when", "at_elections", "pcap", "mtu"], help_heading = "Cluster")]
-    pub endpoint: Vec<String>,
+    pub(crate) workload: Option<String>,
     /// Number of clients: `10` in total, or `2n` for two per node
     #[arg(short, long, default_value = "2n", value_name = "N", help_heading = "Workload")]
-    pub concurrency: Concurrency,
+    pub(crate) concurrency: Concurrency,
     /// Operations per second across all clients; 0 means unlimited
     #[arg(
         short,
@@ -44,111 +53,163 @@ pub struct RunArgs {
         allow_negative_numbers = true,
         help_heading = "Workload"
     )]
-    pub rate: f64,
+    pub(crate) rate: f64,
     /// Duration of the workload, such as `500ms`, `30s` or `5m`
     ///
     /// The workload runs up to 60s longer if the system recovers too slowly for every requested fault to
     /// be injected in time.
     #[arg(short, long, default_value = "30s", value_parser = duration, value_name = "TIME", help_heading = "Workload")]
-    pub time_limit: Duration,
-    /// Faults to inject: a comma-separated list, `all` or `none` [default: partition,kill,pause]
+    pub(crate) time_limit: Duration,
+    /// Continue past --time-limit, by at most 60s, until N operations have completed
+    #[arg(long, value_name = "N", help_heading = "Workload")]
+    pub(crate) min_operations: Option<u64>,
+    /// Timeout for one operation; after it, the outcome is unknown
+    #[arg(long, default_value = "2s", value_parser = duration, value_name = "TIME", help_heading = "Workload")]
+    pub(crate) op_timeout: Duration,
+    /// Run this program in place of the target's client, such as 'python3 lock.py' (see
+    /// docs/own/clients.md)
+    #[arg(long, value_name = "COMMAND", help_heading = "Workload")]
+    pub(crate) client: Option<String>,
+    /// Timeout for a client's connection, including TLS and login [default: a quarter of --op-timeout, or
+    /// half with --endpoint, and at least 500ms]
+    #[arg(long, value_parser = duration, value_name = "TIME", help_heading = "Workload")]
+    pub(crate) connect_timeout: Option<Duration>,
+
+    /// The behavior of the clients.
+    #[command(flatten)]
+    pub(crate) resilience: Resilience,
+
+    /// Number of nodes [default: 5, or the nearest number that the target supports]
+    #[arg(short, long, value_name = "N", help_heading = "Cluster")]
+    pub(crate) nodes: Option<usize>,
+    /// Test a running Redis or etcd instead of starting nodes: HOST:PORT, a URL, a socket path, a
+    /// comma-separated list, or `env:NAME` (repeatable)
     ///
-    /// Write each fault as `CLASS[:VARIETY][=AMOUNT][@NODES]`, for example `kill`, `clock:strobe=200ms`
-    /// or `disk:full@primaries`. See `stormglass list faults`.
-    #[arg(short, long, value_name = "LIST", help_heading = "Faults")]
-    pub faults: Option<String>,
-    /// Use a predefined set of faults instead of --faults
-    #[arg(long, value_enum, conflicts_with = "faults", help_heading = "Faults")]
-    pub profile: Option<Profile>,
-    /// Maximum number of faults active at once [default: one per class]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), help_heading = "Faults")]
-    pub max_faults: Option<u32>,
-    /// Exit with an error before the run if a requested fault is unavailable
-    #[arg(long, help_heading = "Faults")]
-    pub require_faults: bool,
-    /// Average duration of a fault
-    ///
-    /// The pause between two faults of one class is slightly shorter. `auto` means 5s, or less if the
-    /// time limit is short.
-    #[arg(long, default_value = "auto", value_parser = duration_or_auto, value_name = "TIME", help_heading = "Faults")]
-    pub fault_interval: Duration,
-    /// Inject a custom partition, such as `n1:n2,n3;n2:n1` (repeatable)
-    ///
-    /// In this example, n1 drops packets from n2 and n3, and n2 drops packets from n1. Use `clients` in
-    /// place of a node name to cut off the clients.
-    #[arg(long = "partition", alias = "grudge", value_name = "LINKS", help_heading = "Faults")]
-    pub grudge: Vec<Partition>,
-    /// Delay each fault until an event: `election`, `recovery` (a server restarts) or `log:TEXT` (a
-    /// server logs TEXT)
-    #[arg(long, value_name = "EVENT", help_heading = "Faults")]
-    pub when: Option<Trigger>,
-    /// Same as `--when election`
-    #[arg(long, conflicts_with = "when", help_heading = "Faults")]
-    pub at_elections: bool,
-    /// Replay the faults in a schedule file instead of generating them
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["faults", "profile", "max_faults", "grudge", "when", "at_elections"], help_heading = "Faults")]
-    pub schedule: Option<PathBuf>,
-    /// Seed for the workload and the faults [default: random]
-    ///
-    /// A seed repeats a simulated run exactly. On real nodes, it does not control thread scheduling, so
-    /// reproducing a violation may take several runs.
-    #[arg(long, value_name = "N")]
-    pub seed: Option<u64>,
+    /// Without a value, reads REDIS_URL or ETCDCTL_ENDPOINTS. The other servers of the system are
+    /// discovered. Configure the connection with options such as `user`, `password`, `tls`, `sentinel` and
+    /// `discover`, for example `--opt password=env:DB_PASSWORD`.
+    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = targets::endpoints::FROM_ENVIRONMENT, conflicts_with_all = ["nodes", "hosts", "backend", "image", "bug", "when", "at_elections", "pcap", "mtu"], help_heading = "Cluster")]
+    pub(crate) endpoint: Vec<String>,
     /// Enable a seeded bug (repeatable; see `stormglass list bugs`)
     #[arg(long, value_name = "NAME", help_heading = "Cluster")]
-    pub bug: Vec<String>,
-    /// Set a target or workload option (repeatable; see `stormglass list targets` and
-    /// `stormglass list workloads`)
-    #[arg(long, value_name = "NAME=VALUE")]
-    pub opt: Vec<String>,
+    pub(crate) bug: Vec<String>,
     /// Where to run the nodes [default: ssh with --node, docker with --image, otherwise local]
     #[arg(long, value_enum, help_heading = "Cluster")]
-    pub backend: Option<BackendKind>,
+    pub(crate) backend: Option<BackendKind>,
+    /// Docker image that contains the system under test [default: an image built from this binary]
+    #[arg(long, value_name = "NAME", help_heading = "Cluster")]
+    pub(crate) image: Option<String>,
+    /// MTU of the network between local nodes [default: 1500]
+    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(i64::from(network::MIN_MTU)..=i64::from(network::MAX_MTU)), help_heading = "Cluster")]
+    pub(crate) mtu: Option<u32>,
+    /// Read `endpoint` and options from a TOML file; `--endpoint` and `--opt` take precedence
+    #[arg(long, value_name = "FILE", help_heading = "Cluster")]
+    pub(crate) opt_file: Option<PathBuf>,
+    /// Set up a new cluster, and neither use nor store the copy that the target's `keep` asks for
+    #[arg(long, help_heading = "Cluster")]
+    pub(crate) fresh: bool,
+
     /// Run a node on this SSH host (repeat for each node)
     ///
     /// Write `user@host`, `user@host:2222`, or `user@host,peer=10.0.0.1` if the other nodes reach the
     /// host at a different address.
     #[arg(long = "node", value_name = "HOST", conflicts_with = "nodes", help_heading = "SSH")]
-    pub hosts: Vec<SshHost>,
+    pub(crate) hosts: Vec<SshHost>,
     /// The SSH settings for `hosts`.
     #[command(flatten)]
-    pub login: LoginArgs,
+    pub(crate) login: LoginArgs,
     /// Allow clock faults to change a host's system clock
     ///
     /// This affects every process on the host. Stormglass restores the clock afterwards. Without a
     /// value, the flag means `needed`.
     #[arg(long, value_enum, value_name = "WHEN", requires = "hosts", num_args = 0..=1, require_equals = true, default_missing_value = "needed", help_heading = "SSH")]
-    pub allow_host_clock: Option<HostClockUse>,
-    /// Docker image that contains the system under test [default: an image built from this binary]
-    #[arg(long, value_name = "NAME", help_heading = "Cluster")]
-    pub image: Option<String>,
-    /// MTU of the network between local nodes [default: 1500]
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(i64::from(network::MIN_MTU)..=i64::from(network::MAX_MTU)), help_heading = "Cluster")]
-    pub mtu: Option<u32>,
-    /// Timeout for one operation; after it, the outcome is unknown
-    #[arg(long, default_value = "2s", value_parser = duration, value_name = "TIME", help_heading = "Workload")]
-    pub op_timeout: Duration,
+    pub(crate) allow_host_clock: Option<HostClockUse>,
+
+    /// Faults to inject: a comma-separated list, `all` or `none` [default: partition,kill,pause]
+    ///
+    /// Write each fault as `CLASS[:VARIETY][=AMOUNT][@NODES]`, for example `kill`, `clock:strobe=200ms`
+    /// or `disk:full@primaries`. See `stormglass list faults`.
+    #[arg(short, long, value_name = "LIST", help_heading = "Faults")]
+    pub(crate) faults: Option<String>,
+    /// Use a predefined set of faults instead of --faults
+    #[arg(long, value_enum, conflicts_with = "faults", help_heading = "Faults")]
+    pub(crate) profile: Option<Profile>,
+    /// Maximum number of faults active at once [default: one per class]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), help_heading = "Faults")]
+    pub(crate) max_faults: Option<u32>,
+    /// Exit with an error before the run if a requested fault is unavailable
+    #[arg(long, help_heading = "Faults")]
+    pub(crate) require_faults: bool,
+    /// Average duration of a fault
+    ///
+    /// The pause between two faults of one class is slightly shorter. `auto` means 5s, or less if the
+    /// time limit is short.
+    #[arg(long, default_value = "auto", value_parser = duration_or_auto, value_name = "TIME", help_heading = "Faults")]
+    pub(crate) fault_interval: Duration,
+    /// Inject a custom partition, such as `n1:n2,n3;n2:n1` (repeatable)
+    ///
+    /// In this example, n1 drops packets from n2 and n3, and n2 drops packets from n1. Use `clients` in
+    /// place of a node name to cut off the clients.
+    #[arg(long = "partition", alias = "grudge", value_name = "LINKS", help_heading = "Faults")]
+    pub(crate) grudge: Vec<Partition>,
+    /// Delay each fault until an event: `election`, `recovery` (a server restarts) or `log:TEXT` (a
+    /// server logs TEXT)
+    #[arg(long, value_name = "EVENT", help_heading = "Faults")]
+    pub(crate) when: Option<Trigger>,
+    /// Same as `--when election`
+    #[arg(long, conflicts_with = "when", help_heading = "Faults")]
+    pub(crate) at_elections: bool,
+    /// Replay the faults in a schedule file instead of generating them
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["faults", "profile", "max_faults", "grudge", "when", "at_elections"], help_heading = "Faults")]
+    pub(crate) schedule: Option<PathBuf>,
+    /// Read `[fault.NAME]` tables from a TOML file, for `--faults command:NAME` (repeatable)
+    #[arg(long, value_name = "FILE", help_heading = "Faults")]
+    pub(crate) fault_file: Vec<PathBuf>,
+    /// With --endpoint, connect the clients directly instead of through the proxy that injects faults
+    #[arg(long, help_heading = "Faults")]
+    pub(crate) no_proxy: bool,
+    /// Takes the place of a file for `--schedule`.
+    #[arg(skip)]
+    pub(crate) replayed: Option<Schedule>,
+
     /// Time allowed for the system to recover after all faults are healed
     #[arg(long, default_value = "20s", value_parser = duration, value_name = "TIME", help_heading = "Checking")]
-    pub recovery_limit: Duration,
+    pub(crate) recovery_limit: Duration,
     /// Time limit for checking the history
     #[arg(long, default_value = "5m", value_parser = duration, value_name = "TIME", help_heading = "Checking")]
-    pub check_limit: Duration,
+    pub(crate) check_limit: Duration,
+    /// State of the system before the first operation, as JSON: `0`, `[1,2]`, or `KEY=VALUE` once per
+    /// key [default: empty]
+    #[arg(long, value_name = "VALUE", allow_negative_numbers = true, help_heading = "Checking")]
+    pub(crate) initial: Vec<String>,
+    /// Run to the end even after a violation is proven
+    #[arg(long, help_heading = "Checking")]
+    pub(crate) keep_going: bool,
+    /// End early only at this anomaly (repeatable)
+    #[arg(long, value_name = "ANOMALY", hide = true)]
+    pub(crate) stop_at: Vec<String>,
+
     /// Directory in which to store the run
     #[arg(long, default_value = "runs", value_name = "DIR", help_heading = "Output")]
-    pub out: PathBuf,
+    pub(crate) out: PathBuf,
     /// Capture the traffic between local nodes in DIR, one pcapng file per node
     #[arg(long, value_name = "DIR", help_heading = "Output")]
-    pub pcap: Option<PathBuf>,
+    pub(crate) pcap: Option<PathBuf>,
     /// Print the result as JSON to stdout, and all other output to stderr
     #[arg(long, help_heading = "Output")]
-    pub json: bool,
+    pub(crate) json: bool,
     /// Also print the harness log
     #[arg(short, long, conflicts_with = "quiet", help_heading = "Output")]
-    pub verbose: bool,
+    pub(crate) verbose: bool,
     /// Print only the verdict
     #[arg(short, long, help_heading = "Output")]
-    pub quiet: bool,
+    pub(crate) quiet: bool,
+    /// Write Prometheus metrics to FILE every second, for node_exporter's textfile collector
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    pub(crate) metrics_file: Option<PathBuf>,
+    /// Write a JUnit report to FILE, with one test that passes if the exit code is 0
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    pub(crate) junit: Option<PathBuf>,
 }
 
 /// The SSH settings for the hosts given with `--node`.
@@ -181,77 +242,6 @@ impl From<&LoginArgs> for SshOptions {
             program: args.agent_binary.clone(),
             folder: args.remote_dir.clone(),
             ..SshOptions::default()
-        }
-    }
-}
-
-/// The number of clients.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Concurrency {
-    /// A total for the whole cluster.
-    Clients(u32),
-    /// A number for each node.
-    PerNode(u32),
-}
-
-impl std::str::FromStr for Concurrency {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (digits, per_node) = match text.strip_suffix('n') {
-            Some(digits) => (digits, true),
-            None => (text, false),
-        };
-        let count: u32 = digits.parse().map_err(|_| {
-            format!("`{text}` is not a number of clients; write `10`, or `2n` for two per node")
-        })?;
-        if count == 0 {
-            return Err("at least one client is needed; write `10`, or `2n` for two per node".to_owned());
-        }
-        Ok(if per_node { Concurrency::PerNode(count) } else { Concurrency::Clients(count) })
-    }
-}
-
-/// Parses a duration such as `200ms`, `30s`, `5m` or `1h`.
-pub fn duration(text: &str) -> Result<Duration, String> {
-    let bad =
-        || format!("`{text}` is not a duration; write a number with a unit: `500ms`, `30s`, `5m`, `1h`");
-    let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').ok_or_else(bad)?;
-    let (number, unit) = text.split_at(split);
-    let number: f64 = number.parse().map_err(|_| bad())?;
-    let seconds = match unit {
-        "ms" => number / 1000.0,
-        "s" => number,
-        "m" => number * 60.0,
-        "h" => number * 3600.0,
-        _ => return Err(bad()),
-    };
-    if seconds <= 0.0 || seconds > 86_400.0 {
-        return Err(format!("`{text}` is out of range; use a duration between 1ms and 24h"));
-    }
-    Ok(Duration::from_secs_f64(seconds))
-}
-
-/// Parses a duration, or `auto` as zero.
-fn duration_or_auto(text: &str) -> Result<Duration, String> {
-    if text == "auto" { Ok(Duration::ZERO) } else { duration(text) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parses_durations_and_concurrency() {
-        assert_eq!(duration("250ms"), Ok(Duration::from_millis(250)));
-        assert_eq!(duration("1.5m"), Ok(Duration::from_secs(90)));
-        for bad in ["5x", "5", "s", "", "-1s", "0s", "99999h", "1e3s"] {
-            assert!(duration(bad).is_err(), "{bad}");
-        }
-        assert_eq!("2n".parse(), Ok(Concurrency::PerNode(2)));
-        assert_eq!("10".parse(), Ok(Concurrency::Clients(10)));
-        for bad in ["", "n", "0", "0n", "-1", "2m"] {
-            assert!(bad.parse::<Concurrency>().is_err(), "{bad}");
         }
     }
 }

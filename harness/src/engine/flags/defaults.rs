@@ -3,7 +3,6 @@
 use targets::Target;
 
 use super::args::RunArgs;
-use super::options::RunOptions;
 use crate::engine::backend::BackendKind;
 
 /// The default cluster size.
@@ -15,14 +14,14 @@ pub(crate) fn default_nodes(target: &dyn Target) -> usize {
 }
 
 /// Returns the selected backend. `--endpoint`, `--node` and `--image` each imply one.
-pub(crate) fn backend_kind(args: &RunArgs, options: &RunOptions) -> BackendKind {
-    if options.is_simulated {
+pub(crate) fn backend_kind(args: &RunArgs) -> BackendKind {
+    if args.backend == Some(BackendKind::Simulated) {
         return BackendKind::Simulated;
     }
     if !args.endpoint.is_empty() {
         return BackendKind::Endpoints;
     }
-    args.backend.map(|given| given.current()).unwrap_or(match (args.hosts.is_empty(), &args.image) {
+    args.backend.unwrap_or(match (args.hosts.is_empty(), &args.image) {
         (false, _) => BackendKind::Ssh,
         (true, Some(_)) => BackendKind::Docker,
         (true, None) => BackendKind::Local,

@@ -2,23 +2,22 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `args`, `options`, `resilience` | the flags, with their help |
-//! | `syntax` | parses them |
+//! | `args`, `resilience` | the flags, with their help |
+//! | `quantities` | durations and numbers of clients |
 //! | `defaults` | the number of nodes and the backend, if no flag names them |
-//! | `rerun`, `values`, `shell` | turns them back into a command line |
+//! | `rerun`, `values`, `shell` | parses the flags of one run, and turns them back into a command line |
 //! | `opt_file` | reads `--opt-file` |
 
 mod args;
 pub(crate) mod defaults;
 pub(crate) mod opt_file;
-mod options;
+mod quantities;
 pub(crate) mod rerun;
 mod resilience;
 pub(crate) mod shell;
-mod syntax;
 mod values;
 
-pub use args::{Concurrency, LoginArgs, RunArgs, duration};
-pub use options::RunOptions;
+pub use args::LoginArgs;
+pub(crate) use args::RunArgs;
+pub use quantities::{Concurrency, duration};
 pub use resilience::Resilience;
-pub(crate) use syntax::with_simulated_backend;

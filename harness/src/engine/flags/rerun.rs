@@ -1,39 +1,44 @@
-//! Rebuilds the command line of a run from its parsed arguments, for "run again".
+//! Parses the command line of a run, and rebuilds it from the parsed arguments, for "run again".
 //!
 //! The names, syntax and defaults of the flags come from the clap definition.
 
 use std::sync::LazyLock;
 
-use clap::Arg;
+use clap::{Arg, Args, Command, FromArgMatches};
 use results::run_results::RunResults;
 
-use super::args::{LoginArgs, RunArgs};
+use super::args::RunArgs;
 use super::defaults::default_nodes;
-use super::options::RunOptions;
 use super::shell::shell_words;
-use super::syntax;
-pub(crate) use super::syntax::parse;
-use super::values::{FieldValues, field_values};
-use crate::engine::backend::BackendKind;
+use super::values::{self, FieldValues};
+
+const RUN: &str = "run";
 
 // Both are computed once, because a suite plans up to 10,000 cases.
-static DEFINITIONS: LazyLock<Vec<Arg>> =
-    LazyLock::new(|| syntax::command().get_arguments().cloned().collect());
-static DEFAULTS: LazyLock<FieldValues> = LazyLock::new(|| {
-    let (args, options) = parse([""]).expect("`run` requires only a target");
-    values(&args, &options)
-});
+static DEFINITIONS: LazyLock<Vec<Arg>> = LazyLock::new(|| definition().get_arguments().cloned().collect());
+static DEFAULTS: LazyLock<FieldValues> =
+    LazyLock::new(|| values::of_run(&parse([""]).expect("`run` requires only a target")));
 
-/// Returns the arguments of `stormglass run` that parse to `args` and `options`. Omits default values and
-/// the flags that only affect terminal output or monitoring.
-pub(crate) fn arguments(args: &RunArgs, options: &RunOptions) -> Vec<String> {
-    let mut changed = values(args, options);
-    changed.retain(|field| !DEFAULTS.contains(field));
+fn definition() -> Command {
+    RunArgs::augment_args(Command::new(RUN))
+}
 
+/// Parses the arguments that follow `stormglass run`.
+pub(crate) fn parse<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<RunArgs, clap::Error> {
+    let program = Command::new("stormglass").version(env!("CARGO_PKG_VERSION")).propagate_version(true);
+    let matches = program
+        .subcommand(definition())
+        .try_get_matches_from(["stormglass", RUN].into_iter().chain(words))?;
+    RunArgs::from_arg_matches(matches.subcommand_matches(RUN).expect("the subcommand is `run`"))
+}
+
+/// Returns the arguments of `stormglass run` that parse to `args`. Omits default values and the flags that
+/// only affect terminal output or monitoring.
+pub(crate) fn arguments(args: &RunArgs) -> Vec<String> {
     let mut words = Vec::new();
-    for arg in DEFINITIONS.iter() {
-        let values = changed.iter().filter(|(id, _)| arg.get_id() == id).flat_map(|(_, values)| values);
-        words.extend(values.flat_map(|value| spell(arg, value)));
+    for (id, values) in values::of_run(args).iter().filter(|field| !DEFAULTS.contains(field)) {
+        let arg = DEFINITIONS.iter().find(|arg| arg.get_id() == id).expect("each field is an argument");
+        words.extend(values.iter().flat_map(|value| spell(arg, value)));
     }
     words
 }
@@ -55,26 +60,12 @@ pub(crate) fn modernize(results: &mut RunResults) {
 fn shortened(command: &str) -> Option<String> {
     let words = shlex::split(command)?;
     let (start, rest) = words.split_at_checked(2).filter(|(start, _)| start[1] == "run")?;
-    let (mut args, options) = parse(rest.iter().map(String::as_str)).ok()?;
+    let mut args = parse(rest.iter().map(String::as_str)).ok()?;
     // The default size of a target file is unknown, because the file may have changed.
     if let Some(target) = targets::all().iter().find(|target| target.name() == args.target) {
         args.nodes.take_if(|nodes| *nodes == default_nodes(target.as_ref()));
     }
-    Some(shell_words(&[start.to_vec(), arguments(&args, &options)].concat()))
-}
-
-fn values(args: &RunArgs, options: &RunOptions) -> FieldValues {
-    let mut run = field_values!(args, RunArgs {
-        target, workload, nodes, endpoint, concurrency, rate, time_limit, faults, profile, max_faults,
-        require_faults, fault_interval, grudge, when, at_elections, schedule, seed, bug, opt, backend,
-        hosts, allow_host_clock, image, pcap, mtu, op_timeout, recovery_limit, check_limit, out,
-    } skip { login, json, verbose, quiet });
-    for (_, value) in run.iter_mut().filter(|(id, _)| *id == "backend" && options.is_simulated) {
-        *value = vec![BackendKind::Simulated.name().to_owned()];
-    }
-    let login =
-        field_values!(&args.login, LoginArgs { identity, accept_new_hosts, sudo, agent_binary, remote_dir });
-    [run, login, options.values(), options.resilience.values()].concat()
+    Some(shell_words(&[start.to_vec(), arguments(&args)].concat()))
 }
 
 /// Returns the words that set `arg` to `value`.
@@ -94,8 +85,8 @@ mod tests {
     use super::*;
 
     fn rebuild(line: &str) -> String {
-        let (args, options) = parse(line.split(' ')).unwrap();
-        arguments(&args, &options).join(" ")
+        let args = parse(line.split(' ')).unwrap();
+        arguments(&args).join(" ")
     }
 
     #[test]
@@ -116,7 +107,7 @@ mod tests {
                 let Ok(given) = parse(["t", &word]).or_else(|_| parse(["t", &word, "--node=u@h"])) else {
                     continue;
                 };
-                let words = arguments(&given.0, &given.1);
+                let words = arguments(&given);
                 let again = parse(words.iter().map(String::as_str)).unwrap();
                 assert_eq!(format!("{again:?}"), format!("{given:?}"), "{word} became {words:?}");
                 accepted += 1;
@@ -140,6 +131,13 @@ mod tests {
     #[test]
     fn omits_defaults_and_output_flags() {
         assert_eq!(rebuild("t -c 2n -t 30000ms --fault-interval auto --out runs --json -q"), "t");
+    }
+
+    #[test]
+    fn keeps_the_order_of_released_versions() {
+        let line = "t --rate 5 --seed 1 --opt a=b --backend simulated --sudo --op-timeout 3s --out o --pcap p \
+                    --client c --fresh --retries 2 --keep-going";
+        assert_eq!(rebuild(line), line);
     }
 
     #[test]

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::args::duration;
-use super::values::{FieldValues, field_values};
+use super::quantities::duration;
 
 /// Retries, hedging and load shedding for the clients of `stormglass run`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
@@ -32,13 +31,6 @@ pub struct Resilience {
 }
 
 impl Resilience {
-    pub(super) fn values(&self) -> FieldValues {
-        field_values!(
-            self,
-            Resilience { retries, backoff, idempotency_keys, hedge, circuit_breaker, bulkhead }
-        )
-    }
-
     pub(crate) fn is_used(&self) -> bool {
         *self != Resilience::default()
     }

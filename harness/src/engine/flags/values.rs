@@ -7,8 +7,10 @@ use machines::agent::HostClockUse;
 use machines::backend::ssh::SshHost;
 use network::Partition;
 
-use super::args::Concurrency;
-use crate::compat::backend::BackendKind;
+use super::args::{LoginArgs, RunArgs};
+use super::quantities::Concurrency;
+use super::resilience::Resilience;
+use crate::engine::backend::BackendKind;
 use crate::faults::Trigger;
 use crate::faults::profile::Profile;
 
@@ -19,13 +21,50 @@ pub(super) type FieldValues = Vec<(&'static str, Vec<String>)>;
 macro_rules! field_values {
     ($value:expr, $name:ident { $($field:ident),* $(,)? } $(skip { $($skipped:ident),* })?) => {{
         let $name { $($field,)* $($($skipped: _,)*)? } = $value;
-        vec![$((stringify!($field), $crate::engine::flags::values::ToValues::to_values($field))),*]
+        [$($field.to_fields(stringify!($field))),*].concat()
     }};
 }
-pub(super) use field_values;
+
+/// Returns the values that "run again" must repeat, in the order in which it writes them. Stored runs and
+/// the plans of campaigns are compared by that text, so the order stays.
+pub(super) fn of_run(args: &RunArgs) -> FieldValues {
+    field_values!(args, RunArgs {
+        target, workload, nodes, endpoint, concurrency, rate, time_limit, faults, profile, max_faults,
+        require_faults, fault_interval, grudge, when, at_elections, schedule, seed, bug, opt, backend,
+        hosts, login, allow_host_clock, image, mtu, op_timeout, recovery_limit, check_limit, out, pcap,
+        client, min_operations, opt_file, fresh, connect_timeout, fault_file, no_proxy, initial, resilience,
+        keep_going,
+    } skip { json, verbose, quiet, metrics_file, junit, stop_at, replayed })
+}
+
+/// A field that holds one argument or a flattened struct of them.
+trait ToFields {
+    fn to_fields(&self, name: &'static str) -> FieldValues;
+}
+
+impl<T: ToValues> ToFields for T {
+    fn to_fields(&self, name: &'static str) -> FieldValues {
+        vec![(name, self.to_values())]
+    }
+}
+
+impl ToFields for LoginArgs {
+    fn to_fields(&self, _: &'static str) -> FieldValues {
+        field_values!(self, LoginArgs { identity, accept_new_hosts, sudo, agent_binary, remote_dir })
+    }
+}
+
+impl ToFields for Resilience {
+    fn to_fields(&self, _: &'static str) -> FieldValues {
+        field_values!(
+            self,
+            Resilience { retries, backoff, idempotency_keys, hedge, circuit_breaker, bulkhead }
+        )
+    }
+}
 
 /// The inverse of a value parser.
-pub(super) trait ToValues {
+trait ToValues {
     /// Returns one string for each occurrence of the argument.
     fn to_values(&self) -> Vec<String>;
 }

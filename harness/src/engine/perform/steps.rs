@@ -36,10 +36,14 @@ pub(crate) struct Performed {
 /// Does the setup of the plan's backend that must precede the second thread of the program.
 ///
 /// # Errors
-/// Fails if the backend cannot be set up, or if `require_faults` is set and a host lacks a fault.
+/// Fails if the backend cannot be set up, if the run cannot do without a fault that is unavailable, or if
+/// `require_faults` is set and a host lacks a fault.
 pub(crate) fn prepare(plan: &mut Plan, require_faults: bool) -> Result<PreparedBackend, (Exit, AnyError)> {
     let missing = plan.backend.missing(&plan.fault_classes).map_err(|error| (Exit::HarnessFailure, error))?;
     plan.add_unavailable_faults(missing, require_faults).map_err(|error| (Exit::BadInput, error.into()))?;
+    if let Some(reason) = &plan.refusal {
+        return Err((Exit::BadInput, reason.as_str().into()));
+    }
     plan.keeping.prepare(plan.target.as_ref(), &plan.options);
     plan.backend.prepare(&plan.out).map_err(|error| (Exit::HarnessFailure, error))
 }

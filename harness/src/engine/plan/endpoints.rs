@@ -9,7 +9,7 @@ use targets::endpoints::Endpoints;
 use targets::target::Contact;
 use targets::{Target, TargetOptions};
 
-use crate::engine::flags::{RunArgs, RunOptions};
+use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
 
 /// Whether planning may contact existing servers.
@@ -38,8 +38,8 @@ pub(crate) fn target(
 }
 
 /// Returns the time limit for a client's connection.
-pub(super) fn connect_timeout(args: &RunArgs, options: &RunOptions) -> Result<Duration, PlanError> {
-    match options.connect_timeout {
+pub(super) fn connect_timeout(args: &RunArgs) -> Result<Duration, PlanError> {
+    match args.connect_timeout {
         Some(limit) if limit > args.op_timeout.mul_f64(0.75) => Err(PlanError::Bad(format!(
             "--connect-timeout: connecting is part of an operation, and can take three quarters of its time; \
              raise --op-timeout to at least {}ms",

@@ -3,6 +3,7 @@
 mod connections;
 mod definitions;
 mod processes;
+pub(super) mod refusal;
 mod triggers;
 mod upgrade;
 

@@ -117,8 +117,8 @@ mod tests {
 
     /// Returns the options of the target and of the workload, or the error.
     fn split(line: &str) -> String {
-        let (args, run_options) = rerun::parse(line.split(' ')).unwrap();
-        let (target, has_client) = (target_by_name(&args.target).unwrap(), run_options.client.is_some());
+        let args = rerun::parse(line.split(' ')).unwrap();
+        let (target, has_client) = (target_by_name(&args.target).unwrap(), args.client.is_some());
         let mut workload = match Custom::of_run(&args, target.as_ref()).unwrap() {
             Some(custom) => Chosen::Custom(Box::new(custom)),
             None => Chosen::built_in(&args, target.as_ref(), has_client).unwrap(),

@@ -79,7 +79,7 @@ impl Custom {
 
     /// Like [`Custom::of_run`], for arguments that a suite has validated.
     pub(crate) fn of_words(words: &[String]) -> Option<Self> {
-        let (args, _) = rerun::parse(words.iter().map(String::as_str)).ok()?;
+        let args = rerun::parse(words.iter().map(String::as_str)).ok()?;
         Self::of_run(&args, target_by_name(&args.target).ok()?.as_ref()).ok()?
     }
 }

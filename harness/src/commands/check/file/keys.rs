@@ -2,7 +2,7 @@
 
 use checkers::{History, registry};
 
-use crate::commands::cli::args::CheckArgs;
+use crate::commands::cli::CheckArgs;
 use crate::engine::lookup::workload_by_name;
 use crate::engine::workload_file::Custom;
 

@@ -111,7 +111,7 @@ pub(crate) fn finish(out: &Path, best: &Best) -> Result<(Vec<String>, PathBuf), 
     if scenario.repeats_exactly() {
         let scratch = tempfile::Builder::new().prefix("attempt-").tempdir_in(out)?;
         let args = crate::engine::flags::RunArgs { out: scratch.path().to_owned(), ..scenario.args.clone() };
-        let dir = store_simulated(&Scenario { args, ..scenario.clone() })?.dir;
+        let dir = store_simulated(&Scenario { args })?.dir;
         keep_run(out, dir.path())?;
     }
     let dir = RunDir::open(&out.join(RUN))?;

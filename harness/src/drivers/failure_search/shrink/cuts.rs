@@ -64,7 +64,7 @@ fn without_time(scenario: &Scenario, from: u64, to: u64) -> Scenario {
     let mut shorter =
         scenario.with_steps(scenario.steps().iter().map(step).filter(|step| step.for_ms > 0).collect());
     shorter.args.time_limit = Duration::from_millis(moved(limit_ms(scenario)).max(1));
-    shorter.options.min_operations = None;
+    shorter.args.min_operations = None;
     shorter
 }
 

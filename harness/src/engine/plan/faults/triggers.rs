@@ -93,7 +93,7 @@ mod tests {
     use crate::engine::flags::rerun;
 
     fn rejection(words: &str) -> Option<String> {
-        let (args, _) = rerun::parse(words.split_whitespace()).expect("valid arguments");
+        let args = rerun::parse(words.split_whitespace()).expect("valid arguments");
         let faults = args.faults.as_deref().unwrap_or_default().split(',');
         let specs: Vec<FaultSpec> = faults.map(|fault| fault.parse().expect("a fault")).collect();
         let target = crate::engine::lookup::target_by_name(&args.target).expect("a target");

@@ -3,16 +3,15 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{ArgMatches, Args, FromArgMatches};
+use clap::{Arg, ArgMatches, Args};
 
-use crate::engine::flags::RunOptions;
+use crate::engine::backend::BackendKind;
 use crate::engine::flags::{RunArgs, duration};
 
 const MAX_JOBS: i64 = 1024;
 /// The flags of `run` that mean nothing in an exploration, besides those under the heading `SSH`.
 const NOT_FOR_EXPLORE: &[&str] = &[
     "endpoint",
-    "backend",
     "image",
     "mtu",
     "pcap",
@@ -27,70 +26,61 @@ const NOT_FOR_EXPLORE: &[&str] = &[
     "keep_going",
 ];
 
-/// Simulate a run with many seeds, and keep the first failure of each kind
+/// Simulate a run with many seeds, keeping one failure of each kind
 #[derive(Debug, Clone, Args)]
-#[non_exhaustive]
 #[command(after_help = "Examples:
   stormglass explore raft-kv --seeds 10000
   stormglass explore raft-kv --bug raft.minority-commits -f partition --first
   stormglass explore quorum-kv --faults all --budget 10m --guided
   stormglass explore raft-kv --replay 4711")]
-pub struct ExploreArgs {
+pub(crate) struct ExploreArgs {
     /// Number of seeds to run [default: 1000, or no limit with --budget]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
-    pub seeds: Option<u64>,
+    pub(crate) seeds: Option<u64>,
     /// Start no more seeds after this time, such as `10m`
     #[arg(long, value_name = "TIME", value_parser = duration)]
-    pub budget: Option<Duration>,
+    pub(crate) budget: Option<Duration>,
     /// Number of threads [default: one per core]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=MAX_JOBS))]
-    pub jobs: Option<u16>,
+    pub(crate) jobs: Option<u16>,
     /// Stop at the first failing seed, or with a list, at the first that has one of these anomalies
     #[arg(long, value_name = "ANOMALIES", num_args = 0..=1, require_equals = true, value_delimiter = ',')]
-    pub first: Option<Vec<String>>,
+    pub(crate) first: Option<Vec<String>>,
     /// Vary the schedules that reached new states, instead of drawing each one afresh
     #[arg(long)]
-    pub guided: bool,
+    pub(crate) guided: bool,
     /// Run every seed twice and compare the traces [default: one seed in 100]
     #[arg(long)]
-    pub twice: bool,
+    pub(crate) twice: bool,
     /// Run only this seed, and store it with its report
     #[arg(long, value_name = "SEED", conflicts_with_all = ["seeds", "budget", "first", "guided", "twice", "seed"])]
-    pub replay: Option<u64>,
+    pub(crate) replay: Option<u64>,
     /// The run to simulate.
     #[command(flatten)]
-    pub run: RunArgs,
-    /// Its additional flags.
-    #[command(flatten)]
-    pub options: RunOptions,
+    pub(crate) run: RunArgs,
 }
 
-impl ExploreArgs {
-    pub(in crate::commands::cli) fn command(name: &'static str) -> clap::Command {
-        // Clap would replace the description with that of a flattened struct.
-        let command = Self::augment_args(clap::Command::new(name))
-            .about("Simulate a run with many seeds, and keep the first failure of each kind")
-            .long_about(None);
-        command.mut_args(|arg| match arg.get_id().as_str() {
-            "time_limit" => arg.default_value("10s"),
-            "rate" => arg.default_value("100"),
-            "seed" => arg.help("First seed [default: 1]").long_help(None),
-            id if NOT_FOR_EXPLORE.contains(&id) || arg.get_help_heading() == Some("SSH") => arg.hide(true),
-            _ => arg,
-        })
+/// Gives a flag of `run` the default and the help that it has in `explore`.
+pub(super) fn adapt_to_explore(arg: Arg) -> Arg {
+    match arg.get_id().as_str() {
+        "time_limit" => arg.default_value("10s"),
+        "rate" => arg.default_value("100"),
+        "backend" => arg.default_value("simulated").hide(true),
+        "seed" => arg.help("First seed [default: 1]").long_help(None),
+        id if NOT_FOR_EXPLORE.contains(&id) || arg.get_help_heading() == Some("SSH") => arg.hide(true),
+        _ => arg,
     }
+}
 
-    pub(in crate::commands::cli) fn of(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let mut args = Self::from_arg_matches(matches)?;
-        args.options.complete(matches);
-        if args.run.backend.is_some() && !args.options.is_simulated || !args.run.endpoint.is_empty() {
-            let message =
-                "`explore` only simulates; to run many seeds on real nodes, use `stormglass suite`\n";
-            return Err(clap::Error::raw(clap::error::ErrorKind::ArgumentConflict, message));
-        }
-        args.options.is_simulated = true;
-        Ok(args)
+/// Rejects an exploration of real nodes or servers.
+pub(super) fn require_simulation(explore: &ArgMatches) -> Result<(), clap::Error> {
+    if explore.get_one::<BackendKind>("backend") == Some(&BackendKind::Simulated)
+        && !explore.contains_id("endpoint")
+    {
+        return Ok(());
     }
+    let message = "`explore` only simulates; to run many seeds on real nodes, use `stormglass suite`\n";
+    Err(clap::Error::raw(clap::error::ErrorKind::ArgumentConflict, message))
 }
 
 /// Reduce a failed run to the smallest one that shows the same anomaly
@@ -120,7 +110,7 @@ pub struct ShrinkArgs {
     pub json: bool,
 }
 
-/// Run a shrunk case after a fix, until luck no longer explains the clean runs
+/// Repeat a shrunk case after a fix, to confirm that the bug is gone
 #[derive(Debug, Clone, Args)]
 #[non_exhaustive]
 #[command(after_help = "Examples:

@@ -1,11 +1,44 @@
-//! The arguments of `stormglass try`.
+//! The arguments of `new` and `try`.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 
 use crate::engine::flags::duration;
+
+/// Write a target file, a client, a suite and a pipeline for your system
+#[derive(Debug, Clone, Args)]
+#[non_exhaustive]
+#[command(after_help = "Examples:
+  stormglass new my-store
+  stormglass new tests/my-store --client go --ci gitlab")]
+pub struct NewArgs {
+    /// The directory to write to; its last part names the system
+    #[arg(value_name = "NAME")]
+    pub(crate) dir: PathBuf,
+    /// The language of the client
+    #[arg(long, value_name = "LANGUAGE", default_value = "python")]
+    pub(crate) client: Language,
+    /// The CI system of the pipeline
+    #[arg(long, value_name = "SYSTEM", default_value = "github")]
+    pub(crate) ci: Pipeline,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum Language {
+    Python,
+    Go,
+    Node,
+    Java,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum Pipeline {
+    Github,
+    Gitlab,
+    None,
+}
 
 /// Ask each operation once, and test how the client reports errors
 #[derive(Debug, Clone, Args)]

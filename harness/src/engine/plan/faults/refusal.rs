@@ -1,0 +1,35 @@
+//! Recognizes a run that its unavailable faults make impossible or pointless.
+
+use std::collections::BTreeSet;
+
+use super::{ClusterInfo, FaultPlan, unavailable_message, unavailable_reason};
+use crate::engine::backend::BackendKind;
+use crate::engine::doctor;
+use crate::faults::{FaultClass, simulated};
+
+/// Returns why the run must not start, with the remedy.
+pub(in crate::engine::plan) fn reason(planned: &FaultPlan, cluster: &ClusterInfo<'_>) -> Option<String> {
+    if planned.impossible.is_empty() || planned.schedule.steps.is_empty() {
+        return None;
+    }
+    // The nodes would not start, because their data directories are mounted through FUSE.
+    if cluster.backend_kind == BackendKind::Local
+        && planned.classes.contains(&FaultClass::Disk)
+        && let Some(why) = doctor::unavailable_reason(FaultClass::Disk, None, BackendKind::Local)
+    {
+        return Some(format!("{}; or choose other --faults", unavailable_message("disk", &why)));
+    }
+    // Each kind is probed once. A named fault that cannot work on real nodes is an error of the plan.
+    let standard = planned.schedule.faults().filter(|fault| fault.is_standard());
+    let kinds: BTreeSet<_> = standard.map(|fault| (fault.class(), fault.kind())).collect();
+    let mut named = planned.schedule.faults().filter(|fault| !fault.is_standard());
+    let is_simulated = cluster.backend_kind == BackendKind::Simulated;
+    let has_no_fault = named.all(|fault| is_simulated && simulated::refusal(fault).is_some())
+        && kinds.iter().all(|(class, kind)| unavailable_reason(*class, Some(kind), cluster).is_some());
+    has_no_fault.then(|| without_any_fault(&planned.impossible))
+}
+
+/// Formats the reason for a run all of whose faults are unavailable. Such a run cannot be `valid`.
+pub(in crate::engine::plan) fn without_any_fault(impossible: &[String]) -> String {
+    format!("{}. The run would inject no fault; choose other --faults, or `none`", impossible.join("; "))
+}
