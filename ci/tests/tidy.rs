@@ -1,5 +1,10 @@
 //! Repository rules that the compiler cannot check.
 
+#[path = "tidy/imports.rs"]
+mod imports;
+#[path = "tidy/structure.rs"]
+mod structure;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,0 +1,90 @@
+//! The order of imports within crates.
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+use std::path::{Path, PathBuf};
+
+use super::imports::{Crate, Graph, Module, between_siblings, cycles};
+use super::root;
+
+/// The modules of `harness/src`, above the crate `machines`. Each imports only those before it.
+const HARNESS_LAYERS: &[&str] = &["recorder", "faults", "engine", "drivers", "commands", "compat"];
+
+/// The released trait `Target` returns types of `endpoints` and `file`, whose code needs the trait and the clients.
+const WITH_A_FOLDER_CYCLE: &str = "targets/src";
+
+/// The files of a cycle can be understood only together.
+const MAX_FILE_CYCLES: usize = 5;
+
+/// Returns the directory and the modules of each library of the workspace.
+fn crates() -> Vec<(PathBuf, Crate)> {
+    let manifest = std::fs::read_to_string(root().join("Cargo.toml")).expect("a manifest");
+    let (_, members) = manifest.split_once("\nmembers = [").expect("members");
+    let members = members.split(']').next().unwrap_or_default().split('"').skip(1).step_by(2);
+    members
+        .map(|dir| Path::new(dir).join("src"))
+        .map(|src| (src.clone(), Crate::read(&root().join(src))))
+        .collect()
+}
+
+/// Lists the imports that form a cycle.
+fn describe(src: &Path, graph: &Graph, cycle: &BTreeSet<&Module>) -> String {
+    let mut text = format!("\nin {}:\n", src.display());
+    for from in cycle {
+        for (to, name) in graph[*from].iter().filter(|(to, _)| cycle.contains(to)) {
+            let _ = writeln!(text, "  {} -> {}: {name}", from.join("/"), to.join("/"));
+        }
+    }
+    text
+}
+
+#[test]
+fn each_layer_of_the_harness_imports_only_those_before_it() {
+    let harness = Crate::read(&root().join("harness/src"));
+    let layer =
+        |path: &Module| HARNESS_LAYERS.iter().position(|name| path.first().is_some_and(|it| it == name));
+    let (mut checked, mut wrong) = (0, Vec::new());
+    for (module, file) in harness.files.iter().filter(|(module, _)| !module.is_empty()) {
+        let own = layer(module).unwrap_or_else(|| panic!("{} is in no layer", file.path.display()));
+        for path in harness.paths_in(module) {
+            checked += 1;
+            // A path in no layer is a released one, which `compat` provides.
+            if layer(&path).unwrap_or(HARNESS_LAYERS.len() - 1) > own {
+                wrong.push(format!("{} imports {}", file.path.display(), path.join("::")));
+            }
+        }
+    }
+    assert!(checked > 1000, "this test no longer finds the imports");
+    assert!(wrong.is_empty(), "move the item to a lower layer, or pass it in:\n{}", wrong.join("\n"));
+}
+
+#[test]
+fn no_folders_import_each_other() {
+    let (mut found, mut known) = (String::new(), 0);
+    for (src, library) in crates() {
+        let graph = between_siblings(&library.imports());
+        for cycle in cycles(&graph) {
+            if cycle.iter().filter(|module| library.is_folder(module)).count() < 2 {
+                continue;
+            }
+            if src == Path::new(WITH_A_FOLDER_CYCLE) && cycle.contains(&vec!["endpoints".to_owned()]) {
+                known += 1;
+            } else {
+                found += &describe(&src, &graph, &cycle);
+            }
+        }
+    }
+    assert!(found.is_empty(), "move what these folders share below both:\n{found}");
+    assert_eq!(known, 1, "remove the exception for {WITH_A_FOLDER_CYCLE}");
+}
+
+#[test]
+fn few_files_import_each_other() {
+    let mut found = Vec::new();
+    for (src, library) in crates() {
+        let graph = library.imports();
+        found.extend(cycles(&graph).iter().map(|cycle| describe(&src, &graph, cycle)));
+    }
+    println!("{} cycles between files:\n{}", found.len(), found.concat());
+    assert!(found.len() <= MAX_FILE_CYCLES, "move what the files of a cycle share into a file below them");
+}
