@@ -5,8 +5,11 @@ pub mod cold {
     pub use crate::cold::{map, set, sort, sort_by, sort_by_key};
 }
 
+pub use crate::exercise::{Accesses, Exercise, is_untested};
 #[cfg(feature = "invariants")]
 pub use crate::invariants::commit_termination::{TERMINATION_IF_LISTED, TERMINATION_OF_RUN};
+#[cfg(feature = "invariants")]
+pub use crate::invariants::final_reads::{LastRound, whereabouts};
 #[cfg(feature = "registry")]
 pub use crate::registry::anomalies::Standing;
 #[cfg(feature = "registry")]

@@ -62,8 +62,7 @@ mod compat;
 pub mod encoding;
 pub mod event;
 pub mod evidence;
-#[doc(hidden)]
-pub mod exercise;
+mod exercise;
 pub mod fast_linearizability;
 #[cfg(feature = "formats")]
 pub mod formats;

@@ -17,8 +17,7 @@ use crate::nemesis::{NemesisLog, Outcome};
 pub const SYMPTOMS: &str = "symptoms";
 /// The key in a check result's details that lists further names of the same violations. Expectations match
 /// them, and reports leave them out.
-#[doc(hidden)]
-pub const IMPLIED: &str = "implied";
+pub(crate) const IMPLIED: &str = "implied";
 /// The algorithm in the result of a checker program.
 pub const PROGRAM: &str = "program";
 /// How the error of a run begins if its generator program failed.

@@ -72,6 +72,8 @@ mod expectation;
 pub mod explanation;
 pub mod headline;
 pub mod impact;
+#[doc(hidden)]
+pub mod internal;
 mod issue;
 mod lanes;
 pub mod low_service;

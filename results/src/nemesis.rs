@@ -27,8 +27,7 @@ pub const NO_EFFECT: &str = "no_effect";
 
 /// The key in an install event's evidence for the time that the injection took. Such a fault is dated from the
 /// start of its injection, but is certainly in force only from its end.
-#[doc(hidden)]
-pub const CONFIRMED_AFTER: &str = "confirmed_after_ms";
+pub(crate) const CONFIRMED_AFTER: &str = "confirmed_after_ms";
 
 /// The outcome of an attempt to inject a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

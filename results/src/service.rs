@@ -6,7 +6,7 @@
 //! test if changes succeeded while it was active, or both before and after it.
 
 mod contention;
-mod locks;
+pub(crate) mod locks;
 mod measure;
 mod successes;
 mod windows;
@@ -23,7 +23,6 @@ use crate::coverage::{Coverage, CoverageVerdict, Requirements, capitalized, inst
 use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
 pub(crate) use contention::is_contention;
-pub use locks::lease;
 pub use measure::{ProgressMeasure, ProgressRules};
 use successes::{Load, Success};
 use windows::Window;

@@ -135,7 +135,6 @@ impl SuiteRun {
 }
 
 /// Returns one name for each kind of violation in a run, without those that only expectations match.
-#[doc(hidden)]
 pub fn reported_anomalies(results: &RunResults) -> Vec<String> {
     anomalies(results, &[SYMPTOMS])
 }

@@ -89,8 +89,6 @@ use async_trait::async_trait;
 use checkers::Process;
 use workloads::Client;
 
-#[doc(hidden)]
-pub use crate::types::ChangedSetting;
 use crate::types::{Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, TargetOption, TargetOptions};
 pub use about::About;
 pub use capabilities::{

@@ -1,4 +1,4 @@
-//! The target `reference`: the store of [`workloads::reference`] on real or simulated nodes.
+//! The target `reference`: the store of [`workloads::internal::reference`] on real or simulated nodes.
 //!
 //! The server on `n1` holds the state of all replicas, and the others forward their requests to it. What a node
 //! knows is thus decided by `--opt behavior` alone, and not by the timing of messages.

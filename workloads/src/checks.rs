@@ -12,7 +12,6 @@ use checkers::transactions::history::Holds;
 use checkers::transactions::{ClosedPredicate, Guarantee, Isolation, Level, ListAppend, RwRegister};
 use checkers::{Checker, Staleness};
 
-use crate::workload::Workload;
 pub(crate) use decided::Decided;
 
 pub(crate) type Checkers = Vec<Box<dyn Checker>>;
@@ -73,25 +72,6 @@ fn unknown(what: &'static str, given: &str, known: &[&'static str]) -> Selection
 /// Returns whether the registry has a checker of this name.
 pub fn is_checker(name: &str) -> bool {
     registry::checker_by_name(name).is_some() || CHECKERS.iter().any(|listed| listed.name == name)
-}
-
-/// Names the checks of a run that [`Workload::checkers_of_others`] leaves out.
-#[doc(hidden)]
-pub fn left_out(workload: &dyn Workload) -> Vec<String> {
-    let kept = workload.checkers_of_others();
-    let is_kept = |name: &str| kept.iter().any(|checker| checker.name() == name);
-    let whole = workload.checkers().into_iter().filter(|checker| !is_kept(checker.name()));
-    let part = match workload.name() {
-        "watch" => Some("that every watcher received the last write"),
-        "queue" if is_kept("total-queue") => Some("that a last dequeue found the queue empty"),
-        "rw-register" if is_kept("rw-register") => Some("the orders of writes that the level implies"),
-        _ => None,
-    };
-    let whole = whole.map(|checker| match checker.name() {
-        "stats" => "that every kind of operation succeeded (`stats`)".to_owned(),
-        name => format!("`{name}`"),
-    });
-    part.map(str::to_owned).into_iter().chain(whole).collect()
 }
 
 /// Builds checkers and records which options they use, so that the caller can reject the others.

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use checkers::Checker;
-use checkers::invariants::LastRound;
+use checkers::internal::LastRound;
 
 use crate::client::Op;
 use crate::generator::{Generator, GeneratorExt, each_thread, repeat, sleep};

@@ -7,6 +7,14 @@ use crate::action::Action;
 use crate::client::Op;
 use crate::workload::Workload;
 
+pub use crate::file::field::{MAX_MIB, syntax_reason};
+pub use crate::queue::redeliveries::await_redeliveries;
+
+/// A store with broken and awkward behaviors, against which workloads are tested.
+pub mod reference {
+    pub use crate::reference::*;
+}
+
 /// The names of all workloads, with `register` first.
 pub const WORKLOAD_NAMES: &[&str] = &{
     let mut names = [""; WORKLOADS.len()];
@@ -17,6 +25,24 @@ pub const WORKLOAD_NAMES: &[&str] = &{
     }
     names
 };
+
+/// Names the checks of a run that [`Workload::checkers_of_others`] leaves out.
+pub fn left_out(workload: &dyn Workload) -> Vec<String> {
+    let kept = workload.checkers_of_others();
+    let is_kept = |name: &str| kept.iter().any(|checker| checker.name() == name);
+    let whole = workload.checkers().into_iter().filter(|checker| !is_kept(checker.name()));
+    let part = match workload.name() {
+        "watch" => Some("that every watcher received the last write"),
+        "queue" if is_kept("total-queue") => Some("that a last dequeue found the queue empty"),
+        "rw-register" if is_kept("rw-register") => Some("the orders of writes that the level implies"),
+        _ => None,
+    };
+    let whole = whole.map(|checker| match checker.name() {
+        "stats" => "that every kind of operation succeeded (`stats`)".to_owned(),
+        name => format!("`{name}`"),
+    });
+    part.map(str::to_owned).into_iter().chain(whole).collect()
+}
 
 /// Returns whether the values of a built-in workload are `[key, value]`.
 pub fn is_keyed(workload: &dyn Workload) -> bool {

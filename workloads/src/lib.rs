@@ -66,8 +66,7 @@ pub mod nearest;
 pub mod noop;
 mod operation;
 pub mod queue;
-#[doc(hidden)]
-pub mod reference;
+mod reference;
 pub mod register;
 pub mod registry;
 mod rw_register;

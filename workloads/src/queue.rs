@@ -4,7 +4,7 @@
 //! element, or null if the queue is empty. The final phase drains the queue, and a run then waits for
 //! the elements that are still missing.
 
-mod redeliveries;
+pub(crate) mod redeliveries;
 
 use std::time::Duration;
 
@@ -16,8 +16,6 @@ use rand::Rng;
 use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, each_thread, sleep};
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
-#[doc(hidden)]
-pub use redeliveries::await_redeliveries;
 
 /// The default wait before draining, which lets the servers agree on their roles.
 const SETTLE: Duration = Duration::from_secs(5);

@@ -46,7 +46,7 @@ mod compose;
 mod convergence;
 mod counter;
 mod durability;
-mod final_reads;
+pub(crate) mod final_reads;
 mod findings;
 mod kafka;
 mod leader_election;
@@ -74,8 +74,6 @@ pub use compose::Composition;
 pub use convergence::Convergence;
 pub use counter::CounterBounds;
 pub use durability::Durability;
-#[doc(hidden)]
-pub use final_reads::{LastRound, whereabouts};
 pub use kafka::{Kafka, Subscription};
 pub use leader_election::LeaderElection;
 pub use lock_progress::LockProgress;

@@ -1,6 +1,6 @@
 //! No checker or model passes a history in which no change succeeded, or no read could have seen one.
 
-use checkers::exercise::is_untested;
+use checkers::internal::is_untested;
 use checkers::registry::{self, CHECKERS, MODELS, TRANSACTION_CONSISTENCY};
 use checkers::sequential::Scope;
 use checkers::transactions::history::Holds;

@@ -17,7 +17,7 @@ pub(super) fn describe(record: &Record<'_>, evidence: &Evidence, roles: Roles<'_
         _ => pair(record, evidence, roles),
     };
     let Some(own) = own else { return reported(record, evidence, roles) };
-    match checkers::invariants::whereabouts(evidence.sentence()).map(|it| it.replace("process ", "client ")) {
+    match checkers::internal::whereabouts(evidence.sentence()).map(|it| it.replace("process ", "client ")) {
         Some(replicas) => format!("{own} {}.", super::words::capitalized(&clean(&replicas, 300))),
         None => own,
     }

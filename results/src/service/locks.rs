@@ -49,7 +49,6 @@ pub(super) fn served_seconds(history: &History, load: &Load) -> Option<u64> {
 }
 
 /// Returns for how long the system keeps a grant that is not renewed, in ns.
-#[doc(hidden)]
 pub fn lease(answer: &Value) -> u64 {
     let grant = answer.as_pair().map_or(answer, |(_, grant)| grant);
     let ms = ["kept_ms", "lease_ms"].iter().find_map(|name| grant.get(name)?.as_int());

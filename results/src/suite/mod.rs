@@ -24,7 +24,7 @@ use checkers::registry::{anomaly_matches, anomaly_name};
 use serde::{Deserialize, Serialize};
 
 pub use crate::expectation::Expectation;
-pub use crate::suite_run::{SuiteRun, reported_anomalies};
+pub use crate::suite_run::SuiteRun;
 pub use known::KnownIssue;
 pub use merge::MergeError;
 pub use trend::Trend;

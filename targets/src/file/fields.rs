@@ -10,7 +10,7 @@ use serving::internal::CollectTree;
 use thiserror::Error;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
-use workloads::file::syntax_reason;
+use workloads::internal::syntax_reason;
 
 /// An error in a target file.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -7,7 +7,7 @@ use checkers::Process;
 use serving::Connection;
 use serving::simple::{Call, Node, Reply, Request, RequestId, Response};
 use tokio::time::{sleep, timeout};
-use workloads::reference::is_read;
+use workloads::internal::reference::is_read;
 use workloads::{Client, Op, Outcome};
 
 use crate::clients::store::{from_text, to_text};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serving::simple::{About, Caller, Io, Request, Response, Routing, Server, Setting};
 use workloads::internal::WORKLOAD_NAMES;
-use workloads::reference::{self, Behavior, Store};
+use workloads::internal::reference::{self, Behavior, Store};
 use workloads::{Op, Outcome};
 
 use crate::clients::store::{from_text, to_text};

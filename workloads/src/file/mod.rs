@@ -21,7 +21,7 @@ mod clients;
 mod compile;
 mod dollar;
 mod draw;
-mod field;
+pub(crate) mod field;
 mod generate;
 mod options;
 mod power;
@@ -35,6 +35,4 @@ pub use capabilities::Requests;
 pub use check::Program;
 pub use field::FileError;
 pub use field::paste_hint;
-#[doc(hidden)]
-pub use field::{MAX_MIB, syntax_reason};
 pub use workload::{Definition, FileWorkload};

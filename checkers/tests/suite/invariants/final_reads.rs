@@ -2,7 +2,8 @@
 
 use checkers::Verdict::{self, Invalid, Unknown, Valid};
 use checkers::initial::Initial;
-use checkers::invariants::{Convergence, CounterBounds, LastRound, whereabouts};
+use checkers::internal::{LastRound, whereabouts};
+use checkers::invariants::{Convergence, CounterBounds};
 use checkers::{Budget, Checker, History, Value};
 
 use super::{assert_cases, problems, run_checker, script};

@@ -6,7 +6,8 @@ use checkers::model::DecodeError;
 use checkers::{Checker, History};
 use serde_json::Value as Json;
 use workloads::Workload;
-use workloads::checks::{CheckerOptions, Selection, SelectionError, is_checker, left_out};
+use workloads::checks::{CheckerOptions, Selection, SelectionError, is_checker};
+use workloads::internal::left_out;
 
 use super::custom;
 use super::flags::{self, Group};

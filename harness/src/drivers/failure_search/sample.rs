@@ -10,11 +10,12 @@ use checkers::registry::anomaly_matches;
 use machines::interrupt::Interrupt;
 use results::compose::exit_code;
 use results::headline::anomaly;
+use results::internal::reported_anomalies;
 use results::nemesis::events::phase;
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::RunResults;
 use results::store::RunDir;
-use results::suite::{SuiteRun, reported_anomalies};
+use results::suite::SuiteRun;
 use serving::simulator::Trace;
 use tempfile::TempDir;
 

@@ -8,7 +8,7 @@ use machines::interrupt::Interrupt;
 use results::run_results::RunResults;
 use results::store::file;
 use results::suite::SuiteRun;
-use workloads::reference::Behavior;
+use workloads::internal::reference::Behavior;
 
 use super::table::{DIR, Section};
 use crate::commands::check::results_of;

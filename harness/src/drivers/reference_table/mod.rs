@@ -14,7 +14,7 @@ mod table;
 
 use std::sync::Mutex;
 
-use workloads::reference::Behavior;
+use workloads::internal::reference::Behavior;
 
 use judge::{Judged, Setup, Verdict, Way};
 use table::{Expected, Section};

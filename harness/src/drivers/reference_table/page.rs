@@ -1,6 +1,6 @@
 //! Keeps the excerpt of the table in `docs/reference/workloads.md` true. `UPDATE_DOCS=1` rewrites it.
 
-use workloads::reference::Behavior;
+use workloads::internal::reference::Behavior;
 
 use super::table::{self, Expected};
 

@@ -2,7 +2,7 @@
 
 use checkers::registry::TRANSACTION_CONSISTENCY;
 use results::compose::exit_code;
-use workloads::reference::Behavior;
+use workloads::internal::reference::Behavior;
 
 use super::judge::Verdict;
 

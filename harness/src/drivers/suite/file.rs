@@ -12,7 +12,7 @@ use targets::Bug;
 use targets::file::FileError;
 use targets::user_file::{self, CONFIG_MIB};
 use toml::Spanned;
-use workloads::file::syntax_reason;
+use workloads::internal::syntax_reason;
 
 pub use super::case::{Case, SuiteError};
 use super::case::{Estimate, Source, expectation, seeds_and_minimum, validate_run};

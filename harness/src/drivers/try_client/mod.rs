@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 use machines::backend::Links;
 use machines::nodes::{Cluster, NodeError};
-use workloads::reference::Detection;
+use workloads::internal::reference::Detection;
 
 use crate::engine::plan::Plan;
 use crate::engine::run::program::RunClients;
@@ -40,7 +40,7 @@ use report::{Detects, Level, Report, Section, problem};
 fn detections(plan: &Plan) -> Option<Vec<Detection>> {
     match &plan.custom {
         Some(custom) => custom.workload.detections(plan.concurrency),
-        None => workloads::reference::detections(plan.workload.as_ref(), plan.concurrency),
+        None => workloads::internal::reference::detections(plan.workload.as_ref(), plan.concurrency),
     }
 }
 

@@ -11,7 +11,7 @@ use results::text::{shorten, visible};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 use workloads::client::MISTAKE;
-use workloads::reference::Detection;
+use workloads::internal::reference::Detection;
 
 const COLUMNS: usize = 80;
 /// The column at which answers start.

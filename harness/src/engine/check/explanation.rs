@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use checkers::linearizability::{RegisterSurvey, Symptom, shrink};
 use checkers::{Budget, CheckResult, Checker, Evidence, History, Value};
-use results::headline::{IMPLIED, NOT_LINEARIZABLE, SYMPTOMS};
+use results::headline::{NOT_LINEARIZABLE, SYMPTOMS};
+use results::internal::IMPLIED;
 use results::nemesis::NemesisLog;
 use results::nemesis::events::phase;
 use results::run_results::{CheckerResult, Counterexample};

@@ -30,7 +30,7 @@ impl OptFile {
         let table: Table = toml::from_str(text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             let line = before.matches('\n').count() + 1;
-            let reason = workloads::file::syntax_reason(text, line, error.message());
+            let reason = workloads::internal::syntax_reason(text, line, error.message());
             format!("line {line}: {reason}; write each option as name = \"value\"")
         })?;
         if table.is_empty() {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use checkers::internal::{Facts, FinalReads, Keys};
-use workloads::queue::await_redeliveries;
+use workloads::internal::await_redeliveries;
 use workloads::{Capability, Generator};
 
 use crate::engine::plan::Plan;

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use targets::{Target, user_file};
 use workloads::Workload;
-use workloads::file::{Definition, MAX_MIB};
+use workloads::file::Definition;
+use workloads::internal::MAX_MIB;
 
 use super::{Custom, bad};
 use crate::engine::flags::{RunArgs, rerun};

@@ -3,8 +3,9 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
+use results::internal::CONFIRMED_AFTER;
+use results::nemesis::NO_EFFECT;
 use results::nemesis::events::{Action, EventOutcome, FaultEvent};
-use results::nemesis::{CONFIRMED_AFTER, NO_EFFECT};
 use serde_json::{Value as Json, json};
 use tokio::sync::watch;
 use tokio::time::Instant;

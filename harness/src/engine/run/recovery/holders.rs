@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use checkers::{Event, EventType};
-use results::service::lease;
+use results::internal::lease;
 use targets::clients::backoff::is_refusal;
 use workloads::{Context, Generator, Next, Thread};
 
