@@ -3,7 +3,7 @@
 use std::io::IsTerminal;
 
 use machines::output;
-use results::text::{visible, wrap};
+use results::text::{columns, fill, visible};
 use serde_json::{Value as Json, json};
 
 /// A narrower window wraps the lines of a table instead of losing their text.
@@ -70,8 +70,16 @@ pub(super) fn table(entries: &[Entry]) -> String {
     let is_window = stdout.is_terminal() || std::env::var_os("COLUMNS").is_some();
     let room = output::width(&stdout).saturating_sub(column).max(MIN_BRIEF_WIDTH);
     let line = |entry: &Entry| {
-        let brief = if is_window { wrap(&entry.brief, room, 1).concat() } else { entry.brief.clone() };
+        let brief = if is_window { shortened(&entry.brief, room) } else { entry.brief.clone() };
         format!("{:<column$}{brief}", entry.name)
     };
     entries.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Cuts text after the last whole word that fits, and marks the cut.
+fn shortened(text: &str, width: usize) -> String {
+    match columns(text) <= width {
+        true => text.to_owned(),
+        false => format!("{} …", fill(text.split(' '), " ", width - 2)[0]),
+    }
 }
