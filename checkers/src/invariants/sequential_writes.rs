@@ -28,7 +28,21 @@ impl Checker for SequentialWrites {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        validate_operations(self, history, "a table of rows in sequence", &["write", "read"])
+        validate_operations(self, history, "a table of rows in sequence", &["write", "read"])?;
+        // A `key` field beside [key, rows] makes that pair look like two rows without a gap.
+        let is_nested = |answer: ValueRef<'_>| {
+            let inner = answer.as_pair().and_then(|(_, rows)| rows.as_pair());
+            inner.is_some_and(|(_, rows)| rows.as_list().is_some())
+        };
+        let reads = history.operations().filter(|it| history.key_field() && it.invocation.f == "read");
+        match reads.filter_map(|read| read.completion).find(|(_, answer)| is_nested(answer.value)) {
+            Some((at, _)) => Err(shape_error(
+                history,
+                at,
+                "[key, rows] without a `key` field (or use per-key-sequential-writes)",
+            )),
+            None => Ok(()),
+        }
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {

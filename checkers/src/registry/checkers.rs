@@ -288,7 +288,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "the writes of one client become visible in order",
         Facts {
             subject: Subject::Other,
-            keys: Keys::Accepted,
+            keys: Keys::Within,
             undone_by: UndoneBy::Nothing,
             final_reads: FinalReads::Unused,
             clients: Clients::Free,

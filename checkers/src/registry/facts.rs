@@ -91,6 +91,9 @@ pub enum Keys {
     Pairs,
     /// It accepts `[key, value]`, and other shapes too.
     Accepted,
+    /// Its operations name keys within one object, such as rows. A `key` field may hold those keys, except with a
+    /// workload file, whose steps show the whole value.
+    Within,
 }
 
 /// The later events that can refute a violation. A run that did not finish reports such a violation as `unknown`.

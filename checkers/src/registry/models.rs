@@ -47,7 +47,7 @@ pub(super) const TABLE: &[Entry<AnyModel>] = &[
     Entry::new(
         "versioned-kv",
         "an etcd-like store with revisions, comparisons and transactions",
-        Facts::model(Keys::Accepted, Requests::ANY.pair_reads()),
+        Facts::model(Keys::Within, Requests::ANY.pair_reads()),
         || AnyModel::new(VersionedKv),
     ),
     Entry::new(

@@ -42,6 +42,21 @@ fn answer_without_a_requested_write_is_rejected_with_its_line() {
 }
 
 #[test]
+fn a_key_field_does_not_hide_a_gap_in_the_rows() {
+    let dir = TestDir::new();
+    let keyed =
+        |key, operations| serial(operations).replace(r#""value""#, &format!(r#""key":{key},"value""#));
+    dir.file("table", &keyed(7, r#"write 1 1; read 1 [1,["b",null]]"#));
+    dir.file(
+        "w.toml",
+        "check = 'sequential-writes'\nload = [{ f = 'write', value = '$unique' }, { f = 'read', value = 1 }]",
+    );
+    assert_output(check(&dir, "table -w w.toml"), 1, "not the earlier row");
+    assert_output(check(&dir, "table --checker per-key-sequential-writes"), 1, "not the earlier row");
+    assert_output(check(&dir, "table --checker sequential-writes"), 254, "per-key-sequential-writes");
+}
+
+#[test]
 fn rejects_inapplicable_options() {
     let dir = TestDir::new();
     dir.file("h", &serial(r#"txn [["r",1,null]] [["r",1,null]]"#));

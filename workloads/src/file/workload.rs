@@ -164,10 +164,9 @@ impl FileWorkload {
 
     /// Returns whether a checker takes all operations to be on the same object.
     pub fn checks_one_object(&self) -> bool {
-        self.run
-            .file
-            .checks(Origin::Unknown)
-            .is_ok_and(|checks| checks.iter().any(|check| check.facts.keys == Keys::One))
+        self.run.file.checks(Origin::Unknown).is_ok_and(|checks| {
+            checks.iter().any(|check| matches!(check.facts.keys, Keys::One | Keys::Within))
+        })
     }
 
     /// Returns why the generators ended early, if a value could not be drawn.
