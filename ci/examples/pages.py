@@ -44,7 +44,7 @@ def commands(script: str) -> Iterator[tuple[str, int]]:
     """Yields each command with the exit code that the page shows."""
     for line in script.replace("\\\n", " ").splitlines():
         shown = re.search(r"\s#.*\bexits with (\d+)", line)
-        line = re.sub(r"\s+#.*", "", line).removeprefix("cargo build --release && target/release/")
+        line = re.sub(r"\s+#.*", "", line)
         # ci/engines/run submits suites to Kubernetes.
         needs_cluster = "--on kubernetes" in line and "--print" not in line
         if line.startswith(("stormglass ", "source <(stormglass ", "cd ")) and not needs_cluster:

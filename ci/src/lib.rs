@@ -10,7 +10,7 @@
 //! | `src/stormglass.rs` | runs the binary for measurements |
 //! | `src/bin/presets.rs` | measures the presets of quorum-kv for `docs/about/measurements.md` |
 //! | `src/bin/soak/` | repeats every fault many times and looks for leaks |
-//! | `tests/tidy.rs` | checks crate layers, licences and file sizes |
+//! | `tests/tidy.rs` | checks layers, import cycles, licences, file sizes and wording |
 //! | `tests/test_*.py` | tests the scripts above, and the version in image tags |
 
 mod compat;

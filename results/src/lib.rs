@@ -24,6 +24,10 @@
 //! | [`summary`] | a short summary for terminals and as Markdown |
 //! | [`catalog`], [`site`] | the list of all runs under a directory, and its web page |
 //! | [`suite`] | the results of many runs, compared with expectations |
+//! | `expectation`, `suite_run` | the `expect` of a suite case, and a run's results condensed for a suite |
+//! | `brief`, `issue` | the output of `explain`, and its Markdown for an issue |
+//! | `control` | the file through which `serve` stops a run |
+//! | `page` | self-contained HTML pages |
 //! | [`text`] | escaping and shortening untrusted text |
 //!
 //! ```

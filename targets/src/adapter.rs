@@ -2,7 +2,7 @@
 //!
 //! Most systems need no Rust: a [target file](crate::file) describes them. Every adapter is a
 //! [`Target`](crate::Target), which is how the harness calls it. The two traits share method names, so import only
-//! one of them in a module.
+//! one of them in a module. `Target` is the released trait; a new target implements only `Adapter`.
 //!
 //! This adapter runs one Redis server, and has one capability:
 //!

@@ -13,6 +13,7 @@
 //! | `unique_ids`, `kafka` | workloads for id generators and logs |
 //! | [`action`] | the requests of those two groups, their effect and the shape of their answers |
 //! | [`convergence`], [`election`], [`lock`](mod@lock), [`locks`] | workloads for replicas, leaders and locks |
+//! | `atomic_commit` | the workload for commit protocols |
 //! | [`generator`] | combinators that schedule operations, and a simulator |
 //! | [`file`](mod@file), [`checks`], [`nearest`] | workload files, checkers by name, and suggestions for misspelled names |
 //! | [`client`] | the trait that a target implements |

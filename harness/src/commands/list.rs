@@ -62,6 +62,9 @@ pub(crate) fn command(args: &ListArgs) -> Exit {
         }
         if args.name.is_none() && matches!(topic, Listing::Targets | Listing::Bugs) {
             output::out(entry::table(entries));
+            if matches!(topic, Listing::Bugs) {
+                output::note("each line has a bug, its target and its anomalies");
+            }
             output::note(&format!("`stormglass list {} NAME` shows the details", title(*topic)));
         } else {
             entries.iter().for_each(|entry| output::out(entry.details().trim_end()));

@@ -1,4 +1,6 @@
 //! The commands, one per file. Each returns an exit code instead of exiting the process.
+//!
+//! `cli` defines the command line, and `dispatch` calls the commands. `trial` is `stormglass try`.
 
 pub mod agent;
 pub mod bench;

@@ -35,14 +35,14 @@ pub mod backend {
 
     pub use crate::compat::backend::{Backend, BackendKind, PreparedBackend};
     #[doc(hidden)]
-    pub use crate::compat::faults::backend::*;
+    pub use crate::compat::nodes_and_backends::backend::*;
 
     /// Links between hosts that each run an agent.
     pub mod agent_links {
         pub use machines::backend::agent_links::{AgentHost, AgentLinks};
 
         #[doc(hidden)]
-        pub use crate::compat::faults::agent_links::*;
+        pub use crate::compat::nodes_and_backends::agent_links::*;
     }
 
     /// Fetches files from agents and shuts the agents down at the end of a run.
@@ -50,14 +50,14 @@ pub mod backend {
         pub use machines::backend::agents::{AgentHandle, Agents};
 
         #[doc(hidden)]
-        pub use crate::compat::faults::agents::*;
+        pub use crate::compat::nodes_and_backends::agents::*;
     }
 
     /// Selects and prepares a backend.
     pub mod config {
         pub use crate::compat::backend::{Backend, BackendKind, PreparedBackend};
         #[doc(hidden)]
-        pub use crate::compat::faults::config::*;
+        pub use crate::compat::nodes_and_backends::config::*;
     }
 
     /// The Docker backend: one container per node, in a separate network for each run.
@@ -65,7 +65,7 @@ pub mod backend {
         pub use machines::backend::docker::{CleanupProcess, DockerError, Options, create};
 
         #[doc(hidden)]
-        pub use crate::compat::faults::docker::*;
+        pub use crate::compat::nodes_and_backends::docker::*;
 
         /// Finds the resources of runs on the engine by their labels and removes them.
         pub mod leftovers {
@@ -74,7 +74,7 @@ pub mod backend {
             };
 
             #[doc(hidden)]
-            pub use crate::compat::faults::leftovers::*;
+            pub use crate::compat::nodes_and_backends::leftovers::*;
         }
 
         /// The labels that identify the run and the controller of a container or network.
@@ -82,7 +82,7 @@ pub mod backend {
             pub use machines::backend::docker::owner::{ControllerState, Owner};
 
             #[doc(hidden)]
-            pub use crate::compat::faults::owner::*;
+            pub use crate::compat::nodes_and_backends::owner::*;
         }
     }
 
@@ -91,7 +91,7 @@ pub mod backend {
         pub use machines::backend::endpoints::{FAULTS_UNSUPPORTED, create};
 
         #[doc(hidden)]
-        pub use crate::compat::faults::endpoints::*;
+        pub use crate::compat::nodes_and_backends::endpoints::*;
     }
 
     /// The SSH backend: Stormglass logs in to each host, installs itself and runs there as an agent.
@@ -110,14 +110,14 @@ pub mod nodes {
     };
 
     #[doc(hidden)]
-    pub use crate::compat::faults::nodes::*;
+    pub use crate::compat::nodes_and_backends::nodes::*;
 
     /// The cluster: the nodes of a run, and the system that runs on them.
     pub mod cluster {
         pub use machines::nodes::cluster::{Cluster, ClusterError, NodeHandle, StartError, futures_all};
 
         #[doc(hidden)]
-        pub use crate::compat::faults::cluster::*;
+        pub use crate::compat::nodes_and_backends::cluster::*;
     }
 
     /// The interface through which the nemesis changes the network on any backend.
@@ -125,7 +125,7 @@ pub mod nodes {
         pub use machines::nodes::links::{LinkCheck, LinkConditions, LinkError, Links};
 
         #[doc(hidden)]
-        pub use crate::compat::faults::links::*;
+        pub use crate::compat::nodes_and_backends::links::*;
     }
 
     /// A node on this machine: a directory, a network namespace and its processes.
@@ -133,7 +133,7 @@ pub mod nodes {
         pub use machines::nodes::local::{DATA, LOG, LocalNode, LocalNodeConfig, OnCrash};
 
         #[doc(hidden)]
-        pub use crate::compat::faults::local::*;
+        pub use crate::compat::nodes_and_backends::local::*;
     }
 
     /// The `Node` trait and the tasks that a node performs.
@@ -143,7 +143,7 @@ pub mod nodes {
         };
 
         #[doc(hidden)]
-        pub use crate::compat::faults::node::*;
+        pub use crate::compat::nodes_and_backends::node::*;
     }
 
     /// Starts, monitors, kills and pauses the server process of a local node.
@@ -151,7 +151,7 @@ pub mod nodes {
         pub use machines::nodes::process::{ProcessError, ServerProcess, UnexpectedExit, log_tail};
 
         #[doc(hidden)]
-        pub use crate::compat::faults::process::*;
+        pub use crate::compat::nodes_and_backends::process::*;
     }
 }
 

@@ -1,8 +1,8 @@
-//! Whatever performs many runs or shows them.
+//! Uses the engine or its stored runs: suites, searches, tests of a client, and the web interface.
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `flags` | the flags of suites and of `serve` |
+//! | `flags` | the flags of `suite` and `merge` |
 //! | `failure_search` | explores seeds, and shrinks and confirms failures |
 //! | `suite` | executes suite files, and merges the results of shards |
 //! | `kubernetes` | runs a suite as a Kubernetes Job |

@@ -18,7 +18,7 @@ use super::selector::NodeSelector;
 
 /// A class of faults, as named in `--faults`.
 ///
-/// A class's position selects its random stream, so add new classes at the end.
+/// A class's position selects its random stream, so add a new class at the end, here and in `ALL`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum FaultClass {
     Partition,
@@ -172,7 +172,7 @@ impl FaultClass {
         }
     }
 
-    /// Returns the classes that `--faults all` includes. They need no definition from the user or the target.
+    /// Returns the classes that `--faults all` includes. The others are injected only when named.
     pub(crate) fn standard() -> impl Iterator<Item = Self> {
         FaultClass::ALL.into_iter().filter(|class| class.description().is_standard)
     }

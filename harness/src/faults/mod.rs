@@ -13,7 +13,7 @@
 //! | [`spec`] | the syntax of `--faults` |
 //! | [`profile`] | predefined sets of faults |
 //! | [`schedule`] | when each fault starts and how long it lasts, drawn from the seed |
-//! | [`simulated`] | the faults that the simulator lacks |
+//! | [`simulated`] | how faults differ on simulated servers |
 //! | [`runner`] | executes a schedule and records evidence |
 //!
 //! Other crates see these modules through `compat::nemesis`, which has the released paths and types.

@@ -29,11 +29,11 @@ pub(crate) struct Performed {
     pub(crate) trace: Trace,
     /// What could not be fetched or removed afterwards. It does not change the verdict.
     pub(super) cleanup: Result<(), TeardownError>,
-    /// Dropping it waits for its blocking tasks, which must not keep the results from being stored.
+    /// Dropping the runtime waits for its blocking tasks, so it is kept until the results are stored.
     _runtime: Runtime,
 }
 
-/// Does the setup of the plan's backend that must precede the second thread of the program.
+/// Refuses a run that lacks its faults, and sets up the backend. Call it before the program starts a second thread.
 ///
 /// # Errors
 /// Fails if the backend cannot be set up, if the run cannot do without a fault that is unavailable, or if
@@ -66,6 +66,7 @@ pub(super) fn perform(
     let (sandbox, on_crash) = (backend.record(), crash_recorder(&recorder, &crashes));
     let (progress, interrupt) = (storage.progress(), storage.interrupt());
 
+    // `storage.end` and the check must also run after a failure, so errors are kept as values from here on.
     let nodes: Result<Vec<_>, AnyError> =
         plan.nodes.iter().map(|name| Ok((name.clone(), storage.node_dir(name)?))).collect();
     let created =
@@ -75,17 +76,17 @@ pub(super) fn perform(
         Err(error) => (Err(error), None),
     };
     let network = environment.as_ref().map_or("", |environment| &environment.description);
-    let mut record = storage.describe(plan, network, &sandbox);
+    let mut plan_json = storage.describe(plan, network, &sandbox);
 
     // The plan is stored even if the nodes could not be created.
     let mut cleanup = Ok(());
-    let ran = storage.begin(plan, &record, simulation.as_ref()).and_then(|()| {
+    let ran = storage.begin(plan, &plan_json, simulation.as_ref()).and_then(|()| {
         let ran;
         (ran, cleanup) = execute(plan, environment?, &runtime, &recorder, crashes, progress, interrupt);
         ran.map_err(AnyError::from)
     });
     let trace = simulation.as_ref().map(|simulation| simulation.finish(&recorder));
-    storage.end(plan, &mut record, &recorder, simulation.as_ref().zip(trace.as_ref()))?;
+    storage.end(plan, &mut plan_json, &recorder, simulation.as_ref().zip(trace.as_ref()))?;
     drop(simulation);
     if let Some(error) = ran.as_ref().err().filter(|error| !error.is::<Interrupted>()) {
         record_event(&recorder, &HarnessFailureEvent { reason: Some(StrictString(error.to_string())) });
@@ -93,22 +94,24 @@ pub(super) fn perform(
     let closed = recorder.close();
     drop(virtual_time);
 
-    let trouble = match ran {
+    // Bad input gives no results. Any other failure is reported with the verdict on the history so far.
+    let run_error = match ran {
         Err(error) if exit_after(&error) == Exit::BadInput && cleanup.is_ok() => return Err(error),
         ran => trouble(ran, closed, storage.interrupt()),
     };
-    if let RunError::Failed(reason) = &trouble {
+    if let RunError::Failed(reason) = &run_error {
         tracing::error!(reason, "the run ended early");
     }
     storage.progress().phase("checking");
     let history = Arc::new(storage.history(&recorder)?);
     let (shared, initial) = (Some(Arc::clone(&history)), plan.initial.clone());
-    let input = CheckInput::of_run(&history, plan.checkers(&record), plan.check_limit, record, trouble);
+    let input =
+        CheckInput::of_run(&history, plan.checkers(&plan_json), plan.check_limit, plan_json, run_error);
     let checked = check_history_with(&Options { shared, initial, ..storage.check_options() }, input);
     Ok(Performed { history, checked, trace: trace.unwrap_or_default(), cleanup, _runtime: runtime })
 }
 
-/// Returns how a command ends after this error of a run.
+/// Returns the exit code for this error of a run.
 pub(crate) fn exit_after(error: &AnyError) -> Exit {
     match error.downcast_ref() {
         Some(ExecuteError::Program(_) | ExecuteError::Workload(_) | ExecuteError::Unsupported(_)) => {

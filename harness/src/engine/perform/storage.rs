@@ -16,12 +16,13 @@ use crate::recorder::Recorder;
 
 pub(super) type AnyError = Box<dyn std::error::Error>;
 
-/// A directory or memory. A run calls the methods from `start_recorder` on in this order.
+/// Where a run keeps its records: a directory or memory. `perform` calls `start_recorder` and the later methods in
+/// this order.
 pub(super) trait Storage {
     /// Returns where the run reports its progress.
     fn progress(&self) -> &Progress;
 
-    /// Returns what asks the run to end early.
+    /// Returns the signal that ends the run early.
     fn interrupt(&self) -> &Interrupt;
 
     /// Starts the history.
@@ -33,7 +34,7 @@ pub(super) trait Storage {
     /// Returns the content of `plan.json`.
     fn describe(&self, plan: &Plan, network: &str, sandbox: &Json) -> Json;
 
-    /// Keeps what is known before the first phase.
+    /// Stores the plan and the schedule, before the first phase.
     fn begin(&self, plan: &Plan, record: &Json, simulation: Option<&Simulation>) -> Result<(), AnyError>;
 
     /// Keeps what is known after the last phase, and adds it to `record`.

@@ -2,8 +2,9 @@
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `execute` | **start here**: the phases, in order |
 //! | [`load`] | the load loop and its workers |
-//! | `execute` | the phases, in order |
+//! | `opener`, `program`, `proxied` | open the clients: the target's own, those of `--client`, and through the proxy |
 //! | `support` | adapts the workload to the operations of a client program |
 //! | `resilience` | retries, hedging and load shedding around the clients |
 //! | `setup` | the operations before the load |
@@ -18,6 +19,9 @@
 //! | `redeliveries` | waits for the missing elements of a queue |
 //! | `shared` | warnings and cleanup on existing servers |
 //! | [`monitor`] | records primaries and log growth |
+//! | `servers` | records the address, version and role of each server |
+//! | `failure` | the ways in which the harness can fail |
+//! | `stop` | lets `serve` end the run |
 //! | `context` | collects the commit, pipeline and suite |
 //! | [`progress`] | the progress display |
 
