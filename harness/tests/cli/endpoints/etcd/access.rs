@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
+use nix::sys::signal::Signal;
+
 use super::{NEW, OLD, Run, WORKLOADS, assert_no_errors};
 use crate::fixtures::{Certificates, Etcd, eventually};
 use crate::program::{TestDir, is_ok};
@@ -128,11 +130,14 @@ fn clients_share_one_login_that_outlasts_their_timeouts() {
     enable_auth(&mut etcd);
     let mut run = Run::start(&etcd, "-t 60s -c 10 --op-timeout 200ms --opt user=root --opt password=secret");
     run.await_next("a success", is_ok);
+    // A client that ran while authentication is off would log in once more.
+    run.process.signal(Signal::SIGSTOP);
     // This discards all simple tokens, as their expiry does.
     configure(&etcd, ["auth disable"]);
     etcd.etcdctl.pop();
     let logins = calls(&etcd, "Authenticate");
     configure(&etcd, ["auth enable"]);
+    run.process.signal(Signal::SIGCONT);
     eventually("a new login", || calls(&etcd, "Authenticate") > logins);
     let seen = run.dir.history().len();
     run.process.await_some("successes of ten processes", |_| {
