@@ -62,8 +62,8 @@ fn registers_mutexes_and_stores_have_their_verdicts() {
     for (model, name, verdict, reason) in [
         ("cas-register", "register-concurrent.json", Valid, ""),
         ("cas-register", "register-late-write.log", Valid, ""),
-        ("cas-register", "register-stale-read.log", Invalid, "read 1, though 2 had been acknowledged"),
-        ("cas-register", "register-failed-write.edn", Invalid, "read 2, whose write had failed"),
+        ("cas-register", "register-stale-read.log", Invalid, "cas [1,2] (events 2-3) cannot be explained"),
+        ("cas-register", "register-failed-write.edn", Invalid, "read 2 (events 4-5)"),
         ("cas-register", "register-nothing-observed.edn", Unknown, "nothing to check"),
         ("mutex", "mutex-handover.edn", Valid, ""),
         ("mutex", "mutex-two-holders.edn", Invalid, "held the lock at once"),
