@@ -2,7 +2,7 @@
 //!
 //! Servers such as PostgreSQL put their children into separate groups and sessions, which a signal to
 //! the main group does not reach. These children are found through their parent pids in `/proc`.
-//! Daemons, such as the PostgreSQL that Patroni starts, have lost their parent and are found by a [`Tag`].
+//! Daemons, such as the PostgreSQL that Patroni starts, have lost their parent and are found by a `Tag`.
 
 use std::collections::BTreeSet;
 
