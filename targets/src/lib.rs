@@ -18,6 +18,7 @@
 //! | [`proxy`] | faults between clients and existing servers |
 //! | [`election`] | a client that polls a node for its leader |
 //! | [`clients`] | client protocols, and client programs that users supply |
+//! | `transport` | the TCP and Unix streams of the clients and the proxy |
 //! | [`helpers`] | the files that implement the client protocol in other languages |
 //! | [`user_file`] | reading user-supplied files with size limits |
 
@@ -43,6 +44,7 @@ pub mod redis_lock;
 mod reference;
 mod subprocess;
 pub mod target;
+mod transport;
 mod types;
 pub mod user_file;
 

@@ -30,10 +30,11 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::clients::transport::{self, Transport};
+use crate::transport::{self, Transport};
+pub use crate::types::Announcements;
 use connection::{ClientEnd, Connection};
 use listener::Listeners;
-pub use listener::{Announcements, expose};
+pub use listener::expose;
 use rule::ActiveRule;
 pub use rule::{Action, Direction, Effects, Link, Message, Rule};
 

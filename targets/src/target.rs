@@ -16,15 +16,14 @@ use crate::adapter::Adapter;
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::endpoints::footprint::Footprint;
 use crate::fault_command::CommandContext;
-use crate::file::stages::Stage;
 use crate::formation::Formation;
 use crate::membership::Membership;
-use crate::types::Kind;
 pub use crate::types::{
     Access, Bug, Contact, Failpoint, FileContent, Launch, NodeAddress, NodeFile, NodeStatus, OptionError,
     OwnWorkloads, ProcessSpec, Program, READY_WITHIN, RESERVED, ServerInfo, StopSignal, TargetOption,
     TargetOptions, is_installed, resolve_program,
 };
+use crate::types::{Kind, Stage};
 
 #[doc(hidden)]
 pub use crate::compat::target::*;

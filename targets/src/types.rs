@@ -1,9 +1,9 @@
-//! The plain values that adapters, clients and the harness exchange. [`crate::target`] exports them.
+//! The plain values that adapters, clients and the harness exchange. [`crate::target`] exports most of them.
 //!
 //! | Module | Contents |
 //! |---|---|
 //! | `options` | the configuration of a run |
-//! | `node`, `launch` | the addresses, processes and status of a node |
+//! | `node`, `launch`, `stage` | the addresses, processes and status of a node |
 //! | `server`, `changed_setting` | what the results say about the servers |
 //! | `catalogue` | seeded bugs and failpoints |
 //! | `access` | what a client program needs to connect |
@@ -19,8 +19,9 @@ mod node;
 mod options;
 mod own_workloads;
 mod server;
+mod stage;
 
-pub use access::Access;
+pub use access::{Access, Announcements};
 pub(crate) use access::{SentinelAccess, TlsFiles};
 pub use catalogue::{Bug, Failpoint};
 pub use changed_setting::ChangedSetting;
@@ -33,3 +34,5 @@ pub use node::{
 pub use options::{Kind, OptionError, TargetOption, TargetOptions};
 pub use own_workloads::OwnWorkloads;
 pub use server::{Contact, ServerInfo};
+pub(crate) use stage::Readiness;
+pub use stage::Stage;

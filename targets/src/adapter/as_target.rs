@@ -17,13 +17,12 @@ use crate::compat::fixed_settings;
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::endpoints::footprint::Footprint;
 use crate::fault_command::CommandContext;
-use crate::file::stages::Stage;
 use crate::formation::Formation;
 use crate::membership::Membership;
 use crate::target::{Target, no_client_programs, no_failpoint};
 use crate::types::{
     Access, Bug, Contact, Failpoint, Kind, NodeAddress, NodeStatus, OptionError, OwnWorkloads, ProcessSpec,
-    ServerInfo, TargetOption, TargetOptions,
+    ServerInfo, Stage, TargetOption, TargetOptions,
 };
 
 #[async_trait]

@@ -12,11 +12,10 @@ use super::guarantees::Guarantees;
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::endpoints::footprint::Footprint;
 use crate::fault_command::CommandContext;
-use crate::file::stages::Stage;
 use crate::formation::Formation;
 use crate::membership::Membership;
 use crate::types::{
-    Access, ChangedSetting, Contact, Failpoint, NodeAddress, OptionError, ServerInfo, TargetOptions,
+    Access, ChangedSetting, Contact, Failpoint, NodeAddress, OptionError, ServerInfo, Stage, TargetOptions,
 };
 
 /// What a system can do beyond the core of an [`Adapter`](super::Adapter). The default is nothing.

@@ -14,7 +14,7 @@
 //! | [`store_client`] | a workload client on top of any protocol |
 //! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`], `consul`, `mongodb`, `mysql`, `nats`, `rabbitmq` | one protocol each |
 //! | `interactive`, `sql` | transactions that run step by step, and their SQL |
-//! | `socket`, `transport`, [`stream`], [`web`] | TCP, Unix, TLS and HTTP connections |
+//! | `socket`, [`stream`], [`web`] | TCP, Unix, TLS and HTTP connections |
 //! | `address`, [`connect_limit`] | the form of addresses, and the time limit for connecting |
 //! | [`external`] | client programs that users supply |
 
@@ -42,7 +42,6 @@ mod sql;
 pub mod store;
 pub mod store_client;
 pub mod stream;
-pub(crate) mod transport;
 pub mod web;
 pub mod zookeeper;
 

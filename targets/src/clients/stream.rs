@@ -16,7 +16,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName}
 use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, Error as TlsError, InvalidMessage, RootCertStore};
 
 use super::definite::ClientError;
-use super::transport::{Transport, Unread, connect_tcp, unix_path};
+use crate::transport::{Transport, Unread, connect_tcp, unix_path};
 use crate::user_file::{self, CONFIG_MIB};
 
 #[doc(hidden)]

@@ -39,7 +39,7 @@ mod open;
 mod own_workloads;
 mod primary_client;
 mod probes;
-pub(crate) mod stages;
+mod stages;
 mod step;
 mod template;
 mod validate;
@@ -53,6 +53,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use checkers::Name;
 use serving::internal::CollectTree;
 
+pub use crate::types::Stage;
 use crate::types::{NodeAddress, OptionError, TargetOptions};
 use crate::user_file::{self, CONFIG_MIB};
 use client::Transport;
@@ -62,7 +63,6 @@ use fields::Source;
 pub use fields::{FileError, Location};
 use node::NodeDefinition;
 use probes::{LogWatch, ReadyProbe};
-pub use stages::Stage;
 use template::{Scope, Templates};
 
 #[doc(hidden)]

@@ -1,54 +1,33 @@
 //! Renders the stages of a node's start: the `init` command, then each process in order.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+
+use async_trait::async_trait;
 
 use super::node::NodeDefinition;
 use super::probes::ReadyProbe;
 use super::template::Scope;
 use super::{FileError, FileTarget};
-use crate::types::{Launch, ProcessSpec, Program, READY_WITHIN, is_installed};
+use crate::types::{Launch, ProcessSpec, Program, READY_WITHIN, Readiness, Stage};
 
-/// One command of a node's start.
+/// The `ready` condition of a process in a target file.
 #[derive(Debug)]
-#[non_exhaustive]
-pub struct Stage {
-    /// The process to start. Every stage lists all files of the node.
-    pub launch: Launch,
-    /// How long the process may take to become ready, or `init` to finish.
-    pub within: Duration,
-    ready: Option<ReadyProbe>,
+struct FileReadiness {
+    probe: ReadyProbe,
     base_dir: PathBuf,
 }
 
-impl Stage {
-    /// Returns the text that the process logs when it is ready, if that is its condition.
-    pub fn ready_line(&self) -> Option<&str> {
-        match &self.ready {
-            Some(ReadyProbe::Log(text)) => Some(text),
+#[async_trait]
+impl Readiness for FileReadiness {
+    fn line(&self) -> Option<&str> {
+        match &self.probe {
+            ReadyProbe::Log(text) => Some(text),
             _ => None,
         }
     }
 
-    /// Tests any other readiness condition once.
-    ///
-    /// # Errors
-    /// The error says why the process is not ready.
-    pub async fn probe(&self) -> Result<(), String> {
-        match &self.ready {
-            Some(ready) => ready.ask(None, &self.base_dir).await,
-            None => Ok(()),
-        }
-    }
-
-    /// Returns a message if the program is not installed on this machine.
-    pub(super) fn missing(&self) -> Option<String> {
-        match self.launch.resolved().map(|spec| spec.program) {
-            Ok(Program::Path(program)) if !is_installed(&program.to_string_lossy()) => {
-                Some(format!("cannot find the {} program `{}`", self.launch.name, program.display()))
-            }
-            resolved => resolved.err(),
-        }
+    async fn probe(&self) -> Result<(), String> {
+        self.probe.ask(None, &self.base_dir).await
     }
 }
 
@@ -84,8 +63,8 @@ impl FileTarget {
                     .ready
                     .as_ref()
                     .map(|ready| ready.render(&self.templates, probe_scope))
-                    .transpose()?,
-                base_dir: self.base_dir.clone(),
+                    .transpose()?
+                    .map(|probe| Box::new(FileReadiness { probe, base_dir: self.base_dir.clone() }) as _),
             })
         };
         init.into_iter().chain(node.in_start_order()).map(stage).collect()

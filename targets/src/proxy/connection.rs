@@ -17,7 +17,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use super::lock;
 use super::queue::{Front, Hold, Queue, Until};
 use super::rule::{Action, ActiveRule, Direction, Link, Message};
-use crate::clients::transport::{Transport, Unread};
+use crate::transport::{Transport, Unread};
 
 pub(super) const MAX_MESSAGE: usize = 16 << 10;
 /// The time between a late request and the end of its connection. etcd cancels the requests of a closed

@@ -12,22 +12,13 @@ use tokio::net::{TcpListener, TcpStream};
 use super::announced::Rewriter;
 use super::connection::MAX_MESSAGE;
 use super::{Caller, HOST, lock};
-use crate::clients::transport::Transport;
+use crate::transport::Transport;
+use crate::types::Announcements;
 
 /// Servers decide how many addresses they announce, and each takes a port for each client.
 const MAX_LISTENERS: usize = 10_000;
 /// The pause after a failed `accept`, which usually means that the process is out of files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
-/// How a server announces the addresses of other servers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Announcements {
-    /// In the replies of Redis Cluster and Sentinel.
-    Redis,
-    /// Not at all, or in a form that cannot be rewritten.
-    Opaque,
-}
 
 type Resolve = Box<dyn Fn(&str) -> String + Send + Sync>;
 

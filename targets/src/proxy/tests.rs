@@ -5,7 +5,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::clients::transport::Unread;
+use crate::transport::Unread;
 
 const FOREVER: Duration = Duration::from_secs(3600);
 

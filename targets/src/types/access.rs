@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::options::Kind;
-use crate::proxy::Announcements;
 
 /// The addresses and credentials of a system.
 #[derive(Clone, Default)]
@@ -41,6 +40,16 @@ pub(crate) struct TlsFiles {
     pub(crate) ca: Option<PathBuf>,
     pub(crate) cert: Option<PathBuf>,
     pub(crate) key: Option<PathBuf>,
+}
+
+/// How a server announces the addresses of other servers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Announcements {
+    /// In the replies of Redis Cluster and Sentinel.
+    Redis,
+    /// Not at all, or in a form that cannot be rewritten.
+    Opaque,
 }
 
 impl Access {
