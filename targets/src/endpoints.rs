@@ -1,31 +1,16 @@
-//! Existing Redis or etcd servers, given with `--endpoint`.
+//! The target for existing Redis or etcd servers, given with `--endpoint`.
+//!
+//! It builds on `discovery`, which finds the servers, and on `footprint`, which lists and removes the run's keys.
 //!
 //! | Module | Contents |
 //! |---|---|
-//! | `url`, `login`, `options`, `settings` | what the user gave |
-//! | `report`, `probe_redis`, `probe_etcd`, `sentinel` | what one server says |
-//! | `survey`, `contact` | discovery, and the checks before a run |
 //! | `drills` | drills and command faults |
-//! | `system` | the servers that are known so far |
 //! | `failover` | the clients of a dead etcd member |
 //! | `access` | what a client program is told |
-//! | `footprint` | what a run leaves on the servers: the list of its keys, their removal, and warnings |
 
 mod access;
-mod contact;
 mod drills;
 mod failover;
-pub(crate) mod footprint;
-mod login;
-mod options;
-mod probe_etcd;
-mod probe_redis;
-mod report;
-mod sentinel;
-mod settings;
-mod survey;
-mod system;
-mod url;
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
@@ -36,7 +21,6 @@ use async_trait::async_trait;
 use checkers::Process;
 use workloads::{Capability, Client};
 
-pub use self::url::redact;
 use crate::adapter::{
     About, Adapter, Capabilities, Drills, ExistingServers, Guarantees, Inspection, Lifecycle, UserPrograms,
     WorkloadDefault,
@@ -44,8 +28,11 @@ use crate::adapter::{
 use crate::clients::driver::Driver;
 use crate::clients::store_client::{Route, StoreClient};
 use crate::clients::{etcd, redis};
+use crate::discovery::{Arguments, Settings, options};
+pub use crate::discovery::{FROM_ENVIRONMENT, System, redact};
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::fault_command::CommandContext;
+pub use crate::footprint::{Footprint, Memory, Record};
 use crate::locks::StoreAndLock;
 use crate::redis::own_client_defaults;
 use crate::redis_lock::{self, RedisLock, RedlockClients};
@@ -54,12 +41,6 @@ use crate::types::{
     Access, Contact, NodeAddress, NodeStatus, OptionError, ProcessSpec, ServerInfo, TargetOption,
     TargetOptions,
 };
-pub use footprint::{Footprint, Memory, Record};
-pub(crate) use report::Role;
-pub use settings::FROM_ENVIRONMENT;
-use settings::{Arguments, Settings};
-pub use system::System;
-pub(crate) use system::Topology;
 
 /// A target made of existing servers, which the harness neither starts nor stops.
 pub struct Endpoints {

@@ -14,22 +14,27 @@
 //! | [`redis_lock`], [`locks`] | locks on independent Redis servers, and the client for all locks |
 //! | `reference` | the store that is broken or awkward on request, to test workloads |
 //! | [`mod@file`] | targets defined in TOML, including those in `built-in/` |
-//! | [`endpoints`] | existing servers |
+//! | [`endpoints`] | the target for existing servers |
+//! | `discovery`, `footprint` | finding existing servers, and the keys that a run writes to them |
 //! | [`proxy`] | faults between clients and existing servers |
 //! | [`election`] | a client that polls a node for its leader |
-//! | [`clients`] | client protocols, and client programs that users supply |
+//! | [`clients`] | client protocols |
+//! | `client_program` | client programs that users supply, exported as [`clients::external`] |
 //! | `transport` | the TCP and Unix streams of the clients and the proxy |
 //! | [`helpers`] | the files that implement the client protocol in other languages |
 //! | [`user_file`] | reading user-supplied files with size limits |
 
 pub mod adapter;
+mod client_program;
 pub mod clients;
 mod compat;
+mod discovery;
 pub mod drill;
 pub mod election;
 pub mod endpoints;
 pub mod fault_command;
 pub mod file;
+mod footprint;
 pub mod formation;
 pub mod helpers;
 pub mod in_repo;

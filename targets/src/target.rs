@@ -14,8 +14,8 @@ use workloads::Client;
 
 use crate::adapter::Adapter;
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
-use crate::endpoints::footprint::Footprint;
 use crate::fault_command::CommandContext;
+use crate::footprint::Footprint;
 use crate::formation::Formation;
 use crate::membership::Membership;
 pub use crate::types::{

@@ -10,9 +10,6 @@ use super::root;
 /// The modules of `harness/src`, above the crate `machines`. Each imports only those before it.
 const HARNESS_LAYERS: &[&str] = &["recorder", "faults", "engine", "drivers", "commands", "compat"];
 
-/// The released trait `Target` returns types of `endpoints` and `file`, whose code needs the trait and the clients.
-const WITH_A_FOLDER_CYCLE: &str = "targets/src";
-
 /// The files of a cycle can be understood only together.
 const MAX_FILE_CYCLES: usize = 5;
 
@@ -60,22 +57,16 @@ fn each_layer_of_the_harness_imports_only_those_before_it() {
 
 #[test]
 fn no_folders_import_each_other() {
-    let (mut found, mut known) = (String::new(), 0);
+    let mut found = String::new();
     for (src, library) in crates() {
         let graph = between_siblings(&library.imports());
         for cycle in cycles(&graph) {
-            if cycle.iter().filter(|module| library.is_folder(module)).count() < 2 {
-                continue;
-            }
-            if src == Path::new(WITH_A_FOLDER_CYCLE) && cycle.contains(&vec!["endpoints".to_owned()]) {
-                known += 1;
-            } else {
+            if cycle.iter().filter(|module| library.is_folder(module)).count() >= 2 {
                 found += &describe(&src, &graph, &cycle);
             }
         }
     }
     assert!(found.is_empty(), "move what these folders share below both:\n{found}");
-    assert_eq!(known, 1, "remove the exception for {WITH_A_FOLDER_CYCLE}");
 }
 
 #[test]

@@ -10,8 +10,8 @@ use serving::simulator::World;
 
 use super::guarantees::Guarantees;
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
-use crate::endpoints::footprint::Footprint;
 use crate::fault_command::CommandContext;
+use crate::footprint::Footprint;
 use crate::formation::Formation;
 use crate::membership::Membership;
 use crate::types::{

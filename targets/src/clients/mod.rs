@@ -16,7 +16,7 @@
 //! | `interactive`, `sql` | transactions that run step by step, and their SQL |
 //! | `socket`, [`stream`], [`web`] | TCP, Unix, TLS and HTTP connections |
 //! | `address`, [`connect_limit`] | the form of addresses, and the time limit for connecting |
-//! | [`external`] | client programs that users supply |
+//! | [`external`] | the public path of `client_program`, which builds on this module |
 
 pub(crate) mod address;
 pub mod backoff;
@@ -26,7 +26,6 @@ pub mod definite;
 mod describe;
 pub(crate) mod driver;
 pub mod etcd;
-pub mod external;
 mod interactive;
 pub(crate) mod lock_service;
 mod mongodb;
@@ -44,6 +43,15 @@ pub mod store_client;
 pub mod stream;
 pub mod web;
 pub mod zookeeper;
+
+/// Client programs that users supply. They exchange JSON lines with the harness over standard input and output,
+/// as `docs/own/clients.md` specifies.
+pub mod external {
+    pub use crate::client_program::{
+        ExternalClient, Hello, Hit, PROTOCOL, Program, ProgramFault, ProgramHandle, Programs, STILL_STARTING,
+        Server,
+    };
+}
 
 pub use definite::{ClientError, ErrorClass};
 pub use store::{Connection, Protocol, Request};

@@ -1,6 +1,6 @@
 //! Describes existing servers to a client program.
 
-use super::{Role, System, Topology};
+use crate::discovery::{Role, System, Topology};
 use crate::types::{Access, NodeAddress, SentinelAccess, TlsFiles};
 
 pub(super) fn of(system: &System, cluster: &[NodeAddress]) -> Access {

@@ -2,8 +2,8 @@
 
 use serving::internal::CollectTree;
 
-use super::system::{System, Topology};
 use crate::clients::redis::drills::{self, Deployment};
+use crate::discovery::{System, Topology};
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::fault_command::CommandContext;
 

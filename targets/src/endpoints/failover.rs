@@ -9,8 +9,8 @@ use async_trait::async_trait;
 use checkers::Name;
 use workloads::{Client, Op, Outcome};
 
-use super::System;
 use crate::clients::store_client::Directory;
+use crate::discovery::System;
 
 /// A client that uses one server at a time.
 pub(super) struct Failover<F> {

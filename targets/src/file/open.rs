@@ -9,7 +9,7 @@ use workloads::Client;
 use super::FileTarget;
 use super::client::Transport;
 use super::http::HttpClient;
-use crate::clients::external::{self, ExternalClient, Hello};
+use crate::client_program::{self, ExternalClient, Hello};
 use crate::clients::store_client::StoreClient;
 use crate::locks::StoreAndLock;
 use crate::types::{NodeAddress, TargetOptions};
@@ -55,18 +55,18 @@ impl FileTarget {
             }
             Transport::Program(command) => command,
         };
-        let program = external::Program {
+        let program = client_program::Program {
             command,
             dir: self.base_dir.clone(),
             log: home_node.log.as_ref().map(|log| log.with_file_name("client.log")),
         };
         let hello = Hello {
-            protocol: external::PROTOCOL,
+            protocol: client_program::PROTOCOL,
             process: process.number(),
             home: home_node.name.to_string(),
             address,
             nodes: nodes
-                .map(|(name, address)| external::Server { name: name.to_string(), address })
+                .map(|(name, address)| client_program::Server { name: name.to_string(), address })
                 .collect(),
             options: self.option_values(options),
             seed: options.seed,

@@ -12,7 +12,7 @@ use workloads::{Client, Op, Outcome};
 
 use super::probes::Primary;
 use super::template::{Scope, Templates};
-use crate::clients::external::Programs;
+use crate::client_program::Programs;
 
 /// How long a node's claim to be primary is trusted before an operation.
 const CLAIM_LIFETIME: Duration = Duration::from_millis(100);

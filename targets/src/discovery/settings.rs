@@ -15,16 +15,16 @@ pub const FROM_ENVIRONMENT: &str = "env:";
 const MIN_LIMIT: Duration = Duration::from_secs(2);
 
 /// The parsed values of `--endpoint`.
-pub(super) struct Arguments {
+pub(crate) struct Arguments {
     pub(super) kind: Kind,
     pub(super) given: Given,
-    pub(super) independent: bool,
+    pub(crate) independent: bool,
     /// Whether the user asked for the settings in the environment.
     from_environment: bool,
 }
 
 impl Arguments {
-    pub(super) fn parse(kind: Kind, values: &[String]) -> Result<Self, String> {
+    pub(crate) fn parse(kind: Kind, values: &[String]) -> Result<Self, String> {
         let mut given = Given::default();
         for value in values {
             // `env:6379` is a host and a port.
@@ -100,10 +100,10 @@ impl Access {
     }
 }
 
-pub(super) struct Settings {
+pub(crate) struct Settings {
     pub(super) kind: Kind,
     /// The addresses that the user gave.
-    pub(super) addresses: Vec<String>,
+    pub(crate) addresses: Vec<String>,
     pub(super) prefix: String,
     pub(super) discover: bool,
     pub(super) independent: bool,
@@ -116,7 +116,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub(super) fn read(
+    pub(crate) fn read(
         arguments: &Arguments,
         prefix: String,
         options: &TargetOptions,

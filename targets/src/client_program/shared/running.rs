@@ -8,9 +8,9 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{Group, Pool, REPLACED, Session, SharedProcess, lock};
-use crate::clients::external::greeting::Greeting;
-use crate::clients::external::process::ClientProcess;
-use crate::clients::external::{Program, Programs};
+use crate::client_program::greeting::Greeting;
+use crate::client_program::process::ClientProcess;
+use crate::client_program::{Program, Programs};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -20,7 +20,7 @@ fn key(program: &Program) -> (Vec<String>, PathBuf) {
 
 impl Pool {
     /// Takes over a process that has offered `concurrency`, and returns its first client.
-    pub(in crate::clients::external) fn adopt(
+    pub(in crate::client_program) fn adopt(
         &self,
         program: &Program,
         running: ClientProcess,
@@ -39,7 +39,7 @@ impl Pool {
 
     /// Sends `hello` to a process that has room, or to a new one. Returns `None` if the program has not
     /// offered concurrency.
-    pub(in crate::clients::external) fn join(
+    pub(in crate::client_program) fn join(
         &self,
         program: &Program,
         greeting: &Greeting,

@@ -106,7 +106,7 @@ impl Report {
 }
 
 /// Awaits one step of a probe.
-pub(super) async fn within<T>(
+pub(crate) async fn within<T>(
     limit: Duration,
     step: impl Future<Output = Result<T, ClientError>>,
 ) -> Result<T, ClientError> {

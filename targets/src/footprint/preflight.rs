@@ -9,7 +9,7 @@ use super::Footprint;
 use super::primaries::{Command, Primaries, command, is_forbidden};
 use crate::clients::redis::Info;
 use crate::clients::resp::Reply;
-use crate::endpoints::Topology;
+use crate::discovery::Topology;
 
 /// The free memory below which a run could fill a Redis, in bytes.
 const MIN_ROOM: u64 = 16 << 20;

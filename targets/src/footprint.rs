@@ -22,8 +22,9 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 use workloads::{Client, Op, Outcome};
 
-use super::{Kind, System, Topology};
 use crate::clients::redis::keys::keys;
+use crate::discovery::{System, Topology};
+use crate::types::Kind;
 use keyspace::Keyspace;
 pub use preflight::Memory;
 pub use record::Record;
@@ -92,7 +93,7 @@ fn is_permanent(error: &str) -> bool {
 }
 
 impl Footprint {
-    pub(super) fn new(system: Arc<System>, op_timeout: Duration) -> Self {
+    pub(crate) fn new(system: Arc<System>, op_timeout: Duration) -> Self {
         Footprint {
             state: Mutex::new(State { record: Record::new(system.prefix()), ..State::default() }),
             system,
@@ -135,7 +136,7 @@ impl Footprint {
     }
 
     /// Returns the first listed keys. They need not exist.
-    pub(super) fn sample(&self) -> Vec<String> {
+    pub(crate) fn sample(&self) -> Vec<String> {
         self.state().record.keys().take(SAMPLE_KEYS).collect()
     }
 
@@ -239,7 +240,7 @@ impl Footprint {
     }
 
     /// Removes the keys of this run.
-    pub(super) async fn leave(&self) -> Result<(), String> {
+    pub(crate) async fn leave(&self) -> Result<(), String> {
         self.state().is_leaving = true;
         let record = self.record();
         let removed = self.remove(&record).await;

@@ -40,7 +40,7 @@ const REDIS_OPTIONS: &[TargetOption] = &[
     TargetOption::new("sentinel-tls", "whether the Sentinels use TLS (default: as the servers)"),
 ];
 
-pub(super) fn all(kind: Kind) -> Vec<TargetOption<'static>> {
+pub(crate) fn all(kind: Kind) -> Vec<TargetOption<'static>> {
     match kind {
         Kind::Redis => [OPTIONS, REDIS_OPTIONS, usage::OPTIONS].concat(),
         Kind::Etcd => [OPTIONS, etcd::OPTIONS].concat(),
@@ -48,7 +48,7 @@ pub(super) fn all(kind: Kind) -> Vec<TargetOption<'static>> {
 }
 
 /// Returns the options for Redlock, whose servers have no replicas or Sentinels to find.
-pub(super) fn for_redlock(of_clients: &[TargetOption<'static>]) -> Vec<TargetOption<'static>> {
+pub(crate) fn for_redlock(of_clients: &[TargetOption<'static>]) -> Vec<TargetOption<'static>> {
     let mut all = [OPTIONS, REDIS_OPTIONS, of_clients].concat();
     all.retain(|option| {
         !["reads", "discover"].contains(&option.name) && !option.name.starts_with("sentinel")

@@ -26,9 +26,9 @@ use tokio::time::{Instant, sleep, timeout};
 use workloads::lock::STALL_AFTER;
 use workloads::{Client, Op, Outcome};
 
-use super::lock_service::lock_lost;
-use super::store::Request;
-use crate::endpoints::footprint::Footprint;
+use crate::clients::lock_service::lock_lost;
+use crate::clients::store::Request;
+use crate::footprint::Footprint;
 use crate::types::NodeAddress;
 use answer::{Answer, Kind};
 use greeting::Greeting;

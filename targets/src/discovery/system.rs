@@ -112,7 +112,7 @@ impl Known {
 }
 
 impl System {
-    pub(super) fn new(settings: Settings) -> Self {
+    pub(crate) fn new(settings: Settings) -> Self {
         let mut known = Known::default();
         for (index, address) in settings.addresses.iter().enumerate() {
             known.add(&format!("n{}", index + 1), address);
@@ -185,7 +185,7 @@ impl System {
         Ok(Contact { addresses, warnings })
     }
 
-    pub(super) fn contact(&self) -> Option<&Contact> {
+    pub(crate) fn contact(&self) -> Option<&Contact> {
         self.contact.get()
     }
 
@@ -228,7 +228,7 @@ impl System {
 
     /// Fails while a Redis failover is incomplete. Servers that are down are no obstacle, because the
     /// harness cannot start them.
-    pub(super) async fn settled(&self) -> Result<(), String> {
+    pub(crate) async fn settled(&self) -> Result<(), String> {
         if !matches!(self.topology(), Topology::Replicated | Topology::Sentinel) {
             return Ok(());
         }
@@ -241,7 +241,7 @@ impl System {
         }
     }
 
-    pub(super) async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
+    pub(crate) async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         let asked = async {
             match self.redis() {
                 Some(redis) if self.hides_roles() => {
@@ -264,7 +264,7 @@ impl System {
     }
 
     /// Returns the time limit for one request of the harness.
-    pub(super) fn limit(&self) -> Duration {
+    pub(crate) fn limit(&self) -> Duration {
         self.settings.limit
     }
 
@@ -291,7 +291,7 @@ impl System {
     }
 
     /// Returns the index of the first server from `start` on that answered the latest survey, or `start`.
-    pub(super) fn next_answering(&self, start: usize) -> usize {
+    pub(crate) fn next_answering(&self, start: usize) -> usize {
         let known = self.known();
         let mut order = (0..known.servers.len()).map(|step| (start + step) % known.servers.len());
         order.find(|index| known.answering.contains(&known.servers[*index].address)).unwrap_or(start)

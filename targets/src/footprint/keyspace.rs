@@ -10,8 +10,7 @@ use super::record::Record;
 use crate::clients::definite::ClientError;
 use crate::clients::etcd::EtcdClient;
 use crate::clients::resp::Reply;
-use crate::endpoints::System;
-use crate::endpoints::report::within;
+use crate::discovery::{System, within};
 
 /// The number of commands in one pipeline. Redis serves other clients between pipelines.
 const BATCH: usize = 200;

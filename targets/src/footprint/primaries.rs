@@ -6,8 +6,7 @@ use std::sync::Arc;
 use crate::clients::redis::{Dialer, Redirect, RespConnection, is_withheld};
 use crate::clients::resp::Reply;
 use crate::clients::store_client::Directory;
-use crate::endpoints::report::within;
-use crate::endpoints::{Role, System, Topology};
+use crate::discovery::{Role, System, Topology, within};
 
 const MAX_REDIRECTS: usize = 4;
 

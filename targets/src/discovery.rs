@@ -1,0 +1,27 @@
+//! Finds and contacts the existing Redis or etcd servers that `--endpoint` names. Start at [`System`].
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `url`, `login`, `options`, `settings` | what the user gave |
+//! | `report`, `probe_redis`, `probe_etcd`, `sentinel` | what one server says |
+//! | `survey`, `contact` | the search for the other servers, and the checks before a run |
+//! | `system` | the servers that are known so far |
+
+mod contact;
+mod login;
+pub(crate) mod options;
+mod probe_etcd;
+mod probe_redis;
+mod report;
+mod sentinel;
+mod settings;
+mod survey;
+mod system;
+mod url;
+
+pub use self::url::redact;
+pub(crate) use report::{Role, within};
+pub use settings::FROM_ENVIRONMENT;
+pub(crate) use settings::{Arguments, Settings};
+pub use system::System;
+pub(crate) use system::Topology;
