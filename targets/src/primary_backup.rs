@@ -62,7 +62,7 @@ const OPTIONS: &[TargetOption] = &[
 #[async_trait]
 impl Adapter for PrimaryBackup {
     fn about(&self) -> About<'_> {
-        let summary = "built-in store with one primary and backups; linearizable by default";
+        let summary = "built-in primary-backup store; linearizable by default";
         About::new("primary-backup", summary, &WORKLOADS)
     }
 

@@ -49,7 +49,7 @@ const OPTIONS: &[TargetOption] = &[
 #[async_trait]
 impl Adapter for QuorumKv {
     fn about(&self) -> About<'_> {
-        let summary = "built-in leaderless quorum store; linearizable with the preset `strong`";
+        let summary = "built-in leaderless quorum store; linearizable by default";
         About { elects_primary: false, ..About::new("quorum-kv", summary, &WORKLOADS) }
     }
 

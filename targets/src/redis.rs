@@ -108,8 +108,8 @@ fn client_address(node: &NodeAddress) -> String {
 impl Adapter for Redis {
     fn about(&self) -> About<'_> {
         let (name, summary) = match self.is_valkey {
-            true => ("valkey", "Valkey: standalone, with replicas, with Sentinel, or as a cluster"),
-            false => ("redis", "Redis: standalone, with replicas, with Sentinel, or as a cluster"),
+            true => ("valkey", "Valkey: standalone, with replicas or Sentinel, or a cluster"),
+            false => ("redis", "Redis: standalone, with replicas or Sentinel, or a cluster"),
         };
         About {
             // Redis rejects an append-only file with a hole until an operator runs `redis-check-aof`.

@@ -134,7 +134,7 @@ fn client_address(node: &NodeAddress) -> String {
 #[async_trait]
 impl Adapter for RedisLock {
     fn about(&self) -> About<'_> {
-        let summary = "Redlock or a single-server lock on independent Redis servers, with a fenced resource";
+        let summary = "Redlock or a single-server Redis lock, with a fenced resource";
         About {
             elects_primary: false,
             has_independent_servers: true,

@@ -68,7 +68,7 @@ impl Server for ReferenceServer {
 
     const ABOUT: About = About::new(
         "reference",
-        "a store that is broken or awkward on request, to test a workload",
+        "a store for testing workloads; broken or awkward on request",
         WORKLOAD_NAMES,
     )
     .settings(SETTINGS)

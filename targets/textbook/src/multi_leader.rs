@@ -134,7 +134,7 @@ impl Server for Site {
 
     const ABOUT: About = About::new(
         "multi-leader",
-        "built-in store whose sites all accept writes; causal and convergent",
+        "built-in store where all sites write; causal and convergent",
         &["convergence", "register", "set", "counter"],
     )
     .settings(&[

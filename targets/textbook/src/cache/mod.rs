@@ -111,7 +111,7 @@ pub(crate) struct Cache {
 impl Server for Cache {
     type Message = Message;
 
-    const ABOUT: About = About::new("cache", "built-in caches before one store; read-your-writes and bounded staleness", &["register", "set"])
+    const ABOUT: About = About::new("cache", "built-in caches; read-your-writes and bounded staleness", &["register", "set"])
         .settings(&[
             Setting::choice(
                 "pattern",

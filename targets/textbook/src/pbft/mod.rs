@@ -117,7 +117,7 @@ pub(crate) struct Replica {
 impl Server for Replica {
     type Message = Message;
 
-    const ABOUT: About = About::new("pbft", "built-in PBFT store on four servers, one of which lies; linearizable", &["register", "counter"])
+    const ABOUT: About = About::new("pbft", "built-in PBFT store; one of four servers lies; linearizable", &["register", "counter"])
         .settings(&[
             Setting::choice("liar", &["n1", "n2", "n3", "n4", "none"], "server that lies: n1 (the first primary; default), n2, n3, n4 or none"),
             Setting::choice(

@@ -98,7 +98,7 @@ impl Server for Shards {
     const ABOUT: About =
         About::new(
             "shards",
-            "built-in partitioned store that rebalances while in use; linearizable",
+            "built-in sharded store that rebalances in use; linearizable",
             &["register", "set"],
         )
         .settings(&[
