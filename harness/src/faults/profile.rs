@@ -25,7 +25,7 @@ impl Profile {
     pub(crate) fn specs(self) -> Vec<FaultSpec> {
         use FaultClass::{Clock, Disk, Kill, Network, Pause, Slow, Terminate};
         let specs = |classes: &[FaultClass]| -> Vec<FaultSpec> {
-            classes.iter().map(|class| FaultSpec::Strike(NodeFaultSpec::any(*class))).collect()
+            classes.iter().map(|class| FaultSpec::OnNodes(NodeFaultSpec::any(*class))).collect()
         };
         let with_partition = |classes: &[FaultClass]| {
             let mut faults = vec![FaultSpec::AnyPartition];
@@ -68,7 +68,7 @@ impl Profile {
 pub(crate) fn standard_specs() -> Vec<FaultSpec> {
     let spec = |class: FaultClass| match class {
         FaultClass::Partition => FaultSpec::AnyPartition,
-        _ => FaultSpec::Strike(NodeFaultSpec::any(class)),
+        _ => FaultSpec::OnNodes(NodeFaultSpec::any(class)),
     };
     FaultClass::standard().map(spec).collect()
 }

@@ -30,7 +30,7 @@ pub(crate) enum FaultSpec {
     /// Exactly this partition.
     Custom(Partition),
     /// A fault that affects selected nodes.
-    Strike(NodeFaultSpec),
+    OnNodes(NodeFaultSpec),
     /// A partition combined with a kill.
     Pattern(Pattern),
     /// A fault that occurs only when it is requested by name.
@@ -142,7 +142,7 @@ impl FromStr for FaultSpec {
             }
             spec.files = Some(files.to_owned());
         }
-        Ok(FaultSpec::Strike(spec))
+        Ok(FaultSpec::OnNodes(spec))
     }
 }
 
@@ -248,7 +248,7 @@ impl FaultSpec {
             FaultSpec::AnyPartition | FaultSpec::Partition(_) | FaultSpec::Custom(_) => {
                 vec![FaultClass::Partition]
             }
-            FaultSpec::Strike(spec) => vec![spec.class],
+            FaultSpec::OnNodes(spec) => vec![spec.class],
             FaultSpec::Pattern(_) => vec![FaultClass::Partition, FaultClass::Kill],
             FaultSpec::Named(_) => Vec::new(),
         }
@@ -259,7 +259,7 @@ impl FaultSpec {
         match self {
             FaultSpec::Partition(kind) => Some((FaultClass::Partition, kind.name().to_owned())),
             FaultSpec::Custom(_) => Some((FaultClass::Partition, CUSTOM.to_owned())),
-            FaultSpec::Strike(spec) => {
+            FaultSpec::OnNodes(spec) => {
                 let of_class = spec.class.varieties().is_empty() && spec.class != FaultClass::Failpoint;
                 let kind = match of_class {
                     true => spec.aim.map(|aim| aim.name().to_owned()),
@@ -277,10 +277,10 @@ impl FaultSpec {
         match self {
             FaultSpec::AnyPartition | FaultSpec::Pattern(_) => PartitionKind::One.min_nodes(),
             FaultSpec::Partition(kind) => kind.min_nodes(),
-            FaultSpec::Strike(NodeFaultSpec { class: FaultClass::Network, .. }) => 2,
+            FaultSpec::OnNodes(NodeFaultSpec { class: FaultClass::Network, .. }) => 2,
             // Removing one of two members would leave a single node.
-            FaultSpec::Strike(NodeFaultSpec { class: FaultClass::Membership, .. }) => 3,
-            FaultSpec::Custom(_) | FaultSpec::Strike(_) | FaultSpec::Named(_) => 1,
+            FaultSpec::OnNodes(NodeFaultSpec { class: FaultClass::Membership, .. }) => 3,
+            FaultSpec::Custom(_) | FaultSpec::OnNodes(_) | FaultSpec::Named(_) => 1,
         }
     }
 
@@ -308,10 +308,10 @@ impl FaultSpec {
             FaultSpec::Custom(partition) => {
                 Fault::Partition { kind: CUSTOM.to_owned(), grudge: Some(partition.clone()) }
             }
-            FaultSpec::Strike(spec) if spec.class == FaultClass::Failpoint => {
+            FaultSpec::OnNodes(spec) if spec.class == FaultClass::Failpoint => {
                 spec.draw(nodes, failpoints, rng)
             }
-            FaultSpec::Strike(spec) => {
+            FaultSpec::OnNodes(spec) => {
                 let fair = spec.class.varieties().iter().filter(|variety| variety.fair);
                 let kinds: Vec<&str> = fair.map(|variety| variety.name).collect();
                 spec.draw(nodes, &kinds, rng)
@@ -338,7 +338,7 @@ mod tests {
     #[test]
     fn parses_class_variety_amount_and_selector() {
         let spec = |text: &str| match text.parse() {
-            Ok(FaultSpec::Strike(spec)) => spec,
+            Ok(FaultSpec::OnNodes(spec)) => spec,
             other => panic!("{text}: {other:?}"),
         };
         let strobe = spec("clock:strobe=200ms@primaries");
@@ -352,7 +352,7 @@ mod tests {
             (Some("**/*@1.log"), Some(3.0), Some(NodeSelector::One))
         );
         let drawn =
-            FaultSpec::Strike(flip).draw(&["n1".to_owned()], 1, &[], &mut ChaCha8Rng::seed_from_u64(1));
+            FaultSpec::OnNodes(flip).draw(&["n1".to_owned()], 1, &[], &mut ChaCha8Rng::seed_from_u64(1));
         let flip = DiskFault::Damage(Damage::Flip { files: "**/*@1.log".to_owned(), bits: 3 });
         assert!(matches!(&drawn, Fault::Disk { disk, .. } if *disk == flip), "{drawn:?}");
         assert_eq!("disk:full".parse::<FaultSpec>().unwrap().narrowed().unwrap().1, "full");
@@ -393,7 +393,7 @@ mod tests {
         let nodes: Vec<String> = (1..=5).map(|i| format!("n{i}")).collect();
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         for class in FaultClass::standard().filter(|class| *class != FaultClass::Partition) {
-            let any = FaultSpec::Strike(NodeFaultSpec::any(class));
+            let any = FaultSpec::OnNodes(NodeFaultSpec::any(class));
             for _ in 0..200 {
                 let fault = any.draw(&nodes, 1, &["here"], &mut rng);
                 assert_eq!(fault.class(), class);

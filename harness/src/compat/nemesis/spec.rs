@@ -70,7 +70,7 @@ impl FaultSpec {
             FaultSpec::Partition(kind) => faults::FaultSpec::Partition(kind),
             FaultSpec::Custom(partition) => faults::FaultSpec::Custom(partition),
             FaultSpec::Strike(NodeFaultSpec { class, kind, amount, files, aim }) => {
-                faults::FaultSpec::Strike(faults::NodeFaultSpec {
+                faults::FaultSpec::OnNodes(faults::NodeFaultSpec {
                     class: class.current(),
                     kind,
                     amount,
@@ -88,7 +88,7 @@ impl FaultSpec {
             faults::FaultSpec::AnyPartition => FaultSpec::AnyPartition,
             faults::FaultSpec::Partition(kind) => FaultSpec::Partition(kind),
             faults::FaultSpec::Custom(partition) => FaultSpec::Custom(partition),
-            faults::FaultSpec::Strike(faults::NodeFaultSpec { class, kind, amount, files, aim }) => {
+            faults::FaultSpec::OnNodes(faults::NodeFaultSpec { class, kind, amount, files, aim }) => {
                 FaultSpec::Strike(NodeFaultSpec { class: FaultClass::of(class)?, kind, amount, files, aim })
             }
             faults::FaultSpec::Pattern(pattern) => FaultSpec::Pattern(pattern),

@@ -466,7 +466,7 @@ fn validate(spec: &FaultSpec, target: &dyn Target, nodes: &[String]) -> Result<(
     if nodes.len() < least {
         let name = match spec {
             FaultSpec::Partition(kind) => format!("a partition ({})", kind.name()),
-            FaultSpec::Strike(strike) => strike.class.to_string(),
+            FaultSpec::OnNodes(spec) => spec.class.to_string(),
             _ => "a partition (any)".to_owned(),
         };
         return Err(PlanError::Bad(format!(
@@ -474,7 +474,7 @@ fn validate(spec: &FaultSpec, target: &dyn Target, nodes: &[String]) -> Result<(
             nodes.len()
         )));
     }
-    if let FaultSpec::Strike(NodeFaultSpec { class: FaultClass::Failpoint, kind: Some(point), .. }) = spec {
+    if let FaultSpec::OnNodes(NodeFaultSpec { class: FaultClass::Failpoint, kind: Some(point), .. }) = spec {
         let points = target.failpoints();
         let known: Vec<&str> = points.iter().map(|point| point.name).collect();
         if !known.contains(&point.as_str()) {

@@ -18,7 +18,7 @@ pub(super) fn uses_proxy(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> bool {
         && match spec {
             FaultSpec::AnyPartition | FaultSpec::Custom(_) => true,
             FaultSpec::Partition(shape) => !shape.is_drawn(),
-            FaultSpec::Strike(spec) => spec.class == FaultClass::Network,
+            FaultSpec::OnNodes(spec) => spec.class == FaultClass::Network,
             FaultSpec::Pattern(_) | FaultSpec::Named(_) => false,
         }
 }
@@ -31,12 +31,13 @@ pub(super) fn drawable(specs: &[FaultSpec], cluster: &ClusterInfo<'_>) -> Vec<Fa
             let shapes = PartitionKind::ALL.into_iter().filter(|shape| !shape.is_drawn());
             shapes.map(FaultSpec::Partition).chain(has_sides.then(|| spec.clone())).collect()
         }
-        FaultSpec::Strike(strike) if uses_proxy(spec, cluster) => {
+        FaultSpec::OnNodes(on_nodes) if uses_proxy(spec, cluster) => {
             // A random server would often be a replica that no client uses.
-            let aim = strike.aim.or(Some(NodeSelector::All));
-            let is_wanted = |name: &&str| strike.kind.as_deref().map_or(*name != CUT, |kind| kind == *name);
-            let narrowed = |name: &str| NodeFaultSpec { kind: Some(name.to_owned()), aim, ..strike.clone() };
-            network::on_endpoints().filter(is_wanted).map(narrowed).map(FaultSpec::Strike).collect()
+            let aim = on_nodes.aim.or(Some(NodeSelector::All));
+            let is_wanted = |name: &&str| on_nodes.kind.as_deref().map_or(*name != CUT, |kind| kind == *name);
+            let narrowed =
+                |name: &str| NodeFaultSpec { kind: Some(name.to_owned()), aim, ..on_nodes.clone() };
+            network::on_endpoints().filter(is_wanted).map(narrowed).map(FaultSpec::OnNodes).collect()
         }
         _ => vec![spec.clone()],
     };

@@ -58,7 +58,7 @@ pub(super) fn validate(
 fn selects_primaries(spec: &FaultSpec) -> bool {
     match spec {
         FaultSpec::Partition(kind) => kind.depends_on_primaries(),
-        FaultSpec::Strike(NodeFaultSpec { aim, .. }) => aim.is_some_and(NodeSelector::depends_on_primaries),
+        FaultSpec::OnNodes(NodeFaultSpec { aim, .. }) => aim.is_some_and(NodeSelector::depends_on_primaries),
         FaultSpec::Pattern(pattern) => *pattern == crate::faults::Pattern::Coup,
         FaultSpec::Named(spec) => spec.fault.depends_on_primaries(),
         FaultSpec::AnyPartition | FaultSpec::Custom(_) => false,
@@ -67,7 +67,7 @@ fn selects_primaries(spec: &FaultSpec) -> bool {
 
 fn selects_recovering(spec: &FaultSpec) -> bool {
     let aim = match spec {
-        FaultSpec::Strike(spec) => spec.aim,
+        FaultSpec::OnNodes(spec) => spec.aim,
         FaultSpec::Named(spec) => spec.fault.selector(),
         _ => None,
     };
@@ -78,10 +78,10 @@ fn selects_recovering(spec: &FaultSpec) -> bool {
 fn restarts_servers(spec: &FaultSpec) -> bool {
     match spec {
         // `disk` without a variety includes power failures.
-        FaultSpec::Strike(NodeFaultSpec { class: FaultClass::Disk, kind: Some(kind), .. }) => {
+        FaultSpec::OnNodes(NodeFaultSpec { class: FaultClass::Disk, kind: Some(kind), .. }) => {
             ["lose-unsynced", "torn", "reordered"].contains(&kind.as_str())
         }
-        FaultSpec::Strike(spec) => spec.class.restarts_servers(),
+        FaultSpec::OnNodes(spec) => spec.class.restarts_servers(),
         FaultSpec::Named(spec) => spec.fault.brings_down(),
         _ => false,
     }
