@@ -103,13 +103,13 @@ pub struct Reading {
 ///
 /// # Errors
 /// Fails at the first line that is malformed or makes the history ill-formed.
-pub fn read(input: impl BufRead, truncated_tail: TruncatedTail) -> Result<Reading, ReadError> {
-    read_from(input, Writer::Recorder(truncated_tail))
+pub fn read(mut input: impl BufRead, truncated_tail: TruncatedTail) -> Result<Reading, ReadError> {
+    read_from(&mut input, Writer::Recorder(truncated_tail))
 }
 
 /// Like [`read`], but accepts blank lines and a missing final newline.
-pub(crate) fn read_edited(input: impl BufRead) -> Result<History, ReadError> {
-    Ok(read_from(input, Writer::Editor)?.history)
+pub(crate) fn read_edited(mut input: impl BufRead) -> Result<History, ReadError> {
+    Ok(read_from(&mut input, Writer::Editor)?.history)
 }
 
 /// The kind of program that last wrote the file.
@@ -119,7 +119,8 @@ enum Writer {
     Editor,
 }
 
-fn read_from(mut input: impl BufRead, writer: Writer) -> Result<Reading, ReadError> {
+/// Not generic, so that the loop is compiled once and at this crate's level of optimisation, not at the caller's.
+fn read_from(input: &mut dyn BufRead, writer: Writer) -> Result<Reading, ReadError> {
     let mut lines = Lines::default();
     let mut blank_lines = 0;
     let mut builder = HistoryBuilder::new(Rules::STRICT);
@@ -128,14 +129,14 @@ fn read_from(mut input: impl BufRead, writer: Writer) -> Result<Reading, ReadErr
     let mut torn_bytes = 0;
     loop {
         let before = builder.len();
-        read_fast_lines(&mut input, &mut builder, &mut names, blank_lines)?;
+        read_fast_lines(input, &mut builder, &mut names, blank_lines)?;
         if builder.len() > before {
             lines.push(before + blank_lines + 1, builder.len() - before);
         }
         let (index, line) = (builder.len() as u64, builder.len() + blank_lines + 1);
         buffer.clear();
         let limit = MAX_LINE_BYTES as u64 + 1;
-        let read = (&mut input)
+        let read = (&mut *input)
             .take(limit)
             .read_until(b'\n', &mut buffer)
             .map_err(|source| ReadError::Io { line, source })?;
@@ -175,7 +176,7 @@ fn read_from(mut input: impl BufRead, writer: Writer) -> Result<Reading, ReadErr
 
 /// Reads complete lines directly from the reader's buffer until one needs the slow path.
 fn read_fast_lines(
-    input: &mut impl BufRead,
+    input: &mut dyn BufRead,
     builder: &mut HistoryBuilder,
     names: &mut RecentNames,
     blank_lines: usize,

@@ -83,7 +83,12 @@ macro_rules! formats {
         ///
         /// # Errors
         /// Fails if the input is unreadable, is not in that format, or holds an ill-formed history.
-        pub fn read(format: Format, input: impl BufRead) -> Result<History, FormatError> {
+        pub fn read(format: Format, mut input: impl BufRead) -> Result<History, FormatError> {
+            read_from(format, &mut input)
+        }
+
+        /// Not generic, so that the readers get this crate's level of optimisation, not the caller's.
+        fn read_from(format: Format, input: &mut dyn BufRead) -> Result<History, FormatError> {
             match format { $(Format::$variant => $read(input),)* }
         }
     };
