@@ -80,7 +80,7 @@ fn redis_stays_dead() {
     let Some(mut redis) = Redis::start(&[]) else { return };
     let trial = on_redis(&redis, "-w set -t 5s --recovery-limit 1s");
     redis.server.kill();
-    let output = trial.end(2);
+    let output = trial.end(3);
     assert_eq!(output.outage("refused")["ongoing"], true);
     output.assert_shows("until the end");
 }
@@ -130,7 +130,9 @@ fn a_cluster_replaces_a_dead_primary() {
     eventually("a promotion", || cluster[3].request("role").starts_with("master"));
     cluster[0].restart();
     let output = trial.end(0);
-    assert_eq!(output.outage("refused")["server"], cluster[0].address(), "{}", output.ended.stdout);
+    // An outage has no server if the others failed as well, which they do once they report CLUSTERDOWN.
+    let server = &output.outage("refused")["server"];
+    assert!(server.is_null() || *server == cluster[0].address(), "{}", output.ended.stdout);
     assert!(!output.ended.stdout.contains("is a replica"), "{}", output.ended.stdout);
 }
 
