@@ -7,8 +7,10 @@ use super::{Parse, Stop};
 /// With `is_edn`, strings may span lines, and there are comments, characters and tags.
 pub(crate) fn end_of_value(bytes: &[u8], ended: bool, start: usize, is_edn: bool) -> Parse<Option<usize>> {
     let cut_off = || if ended { Ok(None) } else { Err(Stop::More) };
-    let until = |from: usize, ends: fn(&u8) -> bool| Some(from + bytes.get(from..)?.iter().position(ends)?);
-    let ends_word = |byte: &u8| byte.is_ascii_whitespace() || b",()[]{}\"".contains(byte);
+    let until =
+        |from: usize, ends: &dyn Fn(&u8) -> bool| Some(from + bytes.get(from..)?.iter().position(ends)?);
+    let ends_word =
+        |byte: &u8| byte.is_ascii_whitespace() || b",()[]{}\"".contains(byte) || is_edn && *byte == b';';
     let (mut at, mut closing) = (start, Vec::new());
     loop {
         let Some(&byte) = bytes.get(at) else { return cut_off() };
@@ -40,12 +42,12 @@ pub(crate) fn end_of_value(bytes: &[u8], ended: bool, start: usize, is_edn: bool
             }
             b';' if is_edn => {
                 is_complete = false;
-                until(at, |byte| *byte == b'\n')
+                until(at, &|byte| *byte == b'\n')
             }
-            b'\\' if is_edn => until(at + 2, ends_word),
+            b'\\' if is_edn => until(at + 2, &ends_word),
             // Older versions of Clojure print objects as `#<Class text>`.
             b'#' if is_edn && bytes.get(at + 1) == Some(&b'<') => {
-                match until(at, |byte| matches!(byte, b'>' | b'\n')) {
+                match until(at, &|byte| matches!(byte, b'>' | b'\n')) {
                     Some(end) if bytes[end] == b'\n' => return Ok(None),
                     end => end.map(|end| end + 1),
                 }
@@ -53,7 +55,7 @@ pub(crate) fn end_of_value(bytes: &[u8], ended: bool, start: usize, is_edn: bool
             _ => {
                 // A tag, or the `#` of a set or a pattern, belongs to the value after it.
                 is_complete = !is_edn || byte != b'#' || matches!(bytes.get(at + 1), Some(b'#' | b'\''));
-                until(at, ends_word)
+                until(at, &ends_word)
             }
         };
         let Some(next) = next else { return cut_off() };

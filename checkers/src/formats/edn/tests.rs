@@ -22,6 +22,13 @@ fn value(edn: &str) -> String {
 }
 
 #[test]
+fn a_comment_ends_a_word_in_a_value_that_is_skipped() {
+    let event = |field: &str| format!("{{:type :invoke :process 0 :f :f {field} {{1 a; \" [\n 1 b}}}}");
+    assert_eq!(history(&event(":unused")).len(), 1);
+    assert!(error_of(&event(":value")).contains("twice"), "{}", error_of(&event(":value")));
+}
+
+#[test]
 fn reads_vectors_and_streams_in_any_layout() {
     let invoke = "{:type :invoke, :process 0, :f :read, :value nil, :time 5}";
     let ok = "{:process 0 :f :read :value 7 :time 9 :type :ok}";
