@@ -82,6 +82,7 @@ mod about;
 mod as_target;
 mod capabilities;
 mod guarantees;
+mod hunting;
 
 use std::path::Path;
 
@@ -96,6 +97,7 @@ pub use capabilities::{
     Processes, UserPrograms,
 };
 pub use guarantees::{Basis, Guarantees, WorkloadDefault};
+pub use hunting::{HuntSettings, Hunting};
 
 /// Connects a system under test to the harness: how to start a server, query it and open a client.
 #[async_trait]

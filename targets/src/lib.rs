@@ -38,6 +38,8 @@ mod footprint;
 pub mod formation;
 pub mod helpers;
 pub mod in_repo;
+#[doc(hidden)]
+pub mod internal;
 pub mod locks;
 pub mod membership;
 pub mod primary_backup;

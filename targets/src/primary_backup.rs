@@ -11,7 +11,7 @@ use primary_backup::server::Args;
 use serving::failpoints::FailpointCommand;
 use workloads::{Capability, Client};
 
-use crate::adapter::{About, Adapter, Capabilities};
+use crate::adapter::{About, Adapter, Capabilities, HuntSettings, Hunting};
 use crate::clients::definite::ClientError;
 use crate::clients::store::from_text;
 use crate::clients::store_client::Route;
@@ -111,7 +111,13 @@ impl Adapter for PrimaryBackup {
     }
 
     fn capabilities(&self) -> Capabilities<'_> {
-        Servers::<Node>::capabilities()
+        Capabilities { hunting: Some(self), ..Servers::<Node>::capabilities() }
+    }
+}
+
+impl Hunting for PrimaryBackup {
+    fn hunt_settings(&self) -> HuntSettings {
+        HuntSettings::new(&["all"], &[("failover-timeout", &["150ms"]), ("backlog", &["10", "100"])])
     }
 }
 

@@ -13,7 +13,9 @@ use serving::NodeId;
 use serving::failpoints::FailpointCommand;
 use workloads::{Capability, Client};
 
-use crate::adapter::{About, Adapter, Basis, Capabilities, Guarantees, WorkloadDefault};
+use crate::adapter::{
+    About, Adapter, Basis, Capabilities, Guarantees, HuntSettings, Hunting, WorkloadDefault,
+};
 use crate::clients::definite::ClientError;
 use crate::clients::store::from_text;
 use crate::clients::store_client::Route;
@@ -90,7 +92,18 @@ impl Adapter for QuorumKv {
     }
 
     fn capabilities(&self) -> Capabilities<'_> {
-        Capabilities { guarantees: Some(self), membership: Some(self), ..Servers::<Node>::capabilities() }
+        Capabilities {
+            guarantees: Some(self),
+            hunting: Some(self),
+            membership: Some(self),
+            ..Servers::<Node>::capabilities()
+        }
+    }
+}
+
+impl Hunting for QuorumKv {
+    fn hunt_settings(&self) -> HuntSettings {
+        HuntSettings::new(&["all"], &[("request-timeout", &["200ms"])])
     }
 }
 

@@ -18,7 +18,7 @@ use serving::failpoints::FailpointCommand;
 use serving::simulator::World;
 use workloads::{Capability, Client};
 
-use crate::adapter::{About, Adapter, Capabilities, Drills, Embedded};
+use crate::adapter::{About, Adapter, Capabilities, Drills, Embedded, HuntSettings, Hunting};
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::in_repo::members::{ChangesMembers, MembershipReply, Reconfigurable};
 use crate::in_repo::servers::{ControlApi, Servers};
@@ -123,9 +123,21 @@ impl Adapter for RaftKv {
         Capabilities {
             embedded: Some(self),
             drills: Some(self),
+            hunting: Some(self),
             membership: Some(self),
             ..Servers::<RaftServer>::capabilities()
         }
+    }
+}
+
+impl Hunting for RaftKv {
+    fn hunt_settings(&self) -> HuntSettings {
+        let vary: &[(&str, &[&str])] = &[
+            ("election-timeout", &["150ms"]),
+            ("snapshot-threshold", &["20", "200"]),
+            ("snapshot-chunk", &["1024"]),
+        ];
+        HuntSettings::new(&["all", "drill:resize"], vary)
     }
 }
 

@@ -19,7 +19,9 @@ use serving::simulator::{self, World};
 use tokio::time::timeout;
 use workloads::{Capability, Client};
 
-use crate::adapter::{About, Adapter, Capabilities, Embedded, Inspection, Installation, UserPrograms};
+use crate::adapter::{
+    About, Adapter, Capabilities, Embedded, HuntSettings, Hunting, Inspection, Installation, UserPrograms,
+};
 use crate::clients::store::Protocol;
 use crate::fault_command::CommandContext;
 use crate::in_repo;
@@ -216,6 +218,7 @@ impl Adapter for RedisLock {
         Capabilities {
             installation: Some(self),
             embedded: Some(self),
+            hunting: Some(self),
             inspection: Some(self),
             user_programs: Some(self),
             ..Capabilities::default()
@@ -230,6 +233,13 @@ impl Installation for RedisLock {
 
     fn changed_settings(&self, _options: &TargetOptions) -> Vec<ChangedSetting> {
         ChangedSetting::new("save", "\"\"", crate::redis::DEFAULT_SAVE).into_iter().collect()
+    }
+}
+
+impl Hunting for RedisLock {
+    fn hunt_settings(&self) -> HuntSettings {
+        // By default, a holder reserves a tenth of the lease for the drift of clocks. Jumps break any lease.
+        HuntSettings::new(&["default", "clock:drift=50000ppm"], &[])
     }
 }
 

@@ -11,6 +11,7 @@
 //! | `installed` | finding programs on this machine |
 
 mod access;
+pub(crate) mod assertions;
 mod catalogue;
 mod changed_setting;
 mod installed;

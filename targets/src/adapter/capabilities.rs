@@ -9,6 +9,7 @@ use serving::server::ServerError;
 use serving::simulator::World;
 
 use super::guarantees::Guarantees;
+use super::hunting::Hunting;
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::fault_command::CommandContext;
 use crate::footprint::Footprint;
@@ -24,6 +25,8 @@ use crate::types::{
 pub struct Capabilities<'a> {
     /// Its guarantees differ from those that the workloads assume.
     pub guarantees: Option<&'a dyn Guarantees>,
+    /// It says which faults it must survive, and which options a hunt may vary.
+    pub hunting: Option<&'a dyn Hunting>,
     /// Its servers are programs that must be installed.
     pub installation: Option<&'a dyn Installation>,
     /// Its servers, or models of them, are compiled into this program.

@@ -23,6 +23,7 @@ use super::greeting::{Greeting, Secrets};
 use super::handle::{Cause, ProgramHandle};
 use super::{Program, Programs};
 use crate::subprocess::Subprocess;
+use crate::types::assertions::assertion_variables;
 
 const MAX_LINE_BYTES: u64 = 16 << 20;
 const QUEUED_ANSWERS: usize = 32;
@@ -81,6 +82,7 @@ impl ClientProcess {
         let (name, args) = program.command.split_first().ok_or("the client has no command")?;
         let mut command = Command::new(name);
         command.args(args).current_dir(&program.dir);
+        command.envs(program.log.iter().filter_map(|log| log.parent()).flat_map(assertion_variables));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = Subprocess::start(&mut command)
             .map_err(|error| format!("cannot start the client `{name}`: {error}"))?;

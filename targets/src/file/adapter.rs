@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::process::ExitStatus;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -12,15 +13,17 @@ use serving::internal::CollectTree;
 use workloads::Client;
 
 use super::client::Transport;
-use super::definition::{Definition, OptionDefinition};
+use super::definition::Definition;
 use super::open::FileClient;
+use super::option::OptionDefinition;
 use super::primary_client::{Candidate, PrimaryClient, RoleProbe};
 use super::probes::{self, ReadyProbe};
+use super::template::Scope;
 use super::validate::placeholder_cluster;
-use super::{FileError, FileTarget, Stage, option_error};
+use super::{FileError, FileTarget, Stage, command, option_error};
 use crate::adapter::{
-    About, Adapter, Basis, Capabilities, Drills, Guarantees, Inspection, Installation, Lifecycle, Processes,
-    UserPrograms, WorkloadDefault,
+    About, Adapter, Basis, Capabilities, Drills, Guarantees, HuntSettings, Hunting, Inspection, Installation,
+    Lifecycle, Processes, UserPrograms, WorkloadDefault,
 };
 use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::fault_command::CommandContext;
@@ -30,7 +33,18 @@ use crate::types::{
     TargetOption, TargetOptions, is_installed,
 };
 
+/// The harness waits slightly longer for the description of a server.
+const VERSION_LIMIT: Duration = Duration::from_millis(1800);
+
 impl FileTarget {
+    /// Returns the first line that the `version` command prints. Some programs print it to standard error.
+    async fn ask_version(&self, scope: &Scope) -> Option<String> {
+        let words = self.templates.render_all(&self.definition.version, scope).ok()?;
+        let output = command::run(&words, &self.base_dir, VERSION_LIMIT).await.ok()?;
+        output.status.filter(ExitStatus::success)?;
+        [output.stdout, output.stderr].iter().find_map(|text| Some(text.trim().lines().next()?.to_owned()))
+    }
+
     /// Names the option that causes `error`, if the error goes away without that option.
     fn blame_option(&self, options: &TargetOptions, error: FileError) -> OptionError {
         let is_cause = |name: &String| {
@@ -164,6 +178,7 @@ impl Adapter for FileTarget {
     fn capabilities(&self) -> Capabilities<'_> {
         Capabilities {
             guarantees: Some(self),
+            hunting: Some(self),
             installation: Some(self),
             processes: Some(self),
             lifecycle: Some(self),
@@ -187,6 +202,12 @@ impl Guarantees for FileTarget {
 
     fn compares_and_sets(&self, _options: &TargetOptions) -> bool {
         self.definition.client.compares_and_sets()
+    }
+}
+
+impl Hunting for FileTarget {
+    fn hunt_settings(&self) -> HuntSettings {
+        self.definition.hunt.clone()
     }
 }
 
@@ -266,8 +287,14 @@ impl Lifecycle for FileTarget {
 impl Inspection for FileTarget {
     async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
         let started = self.last_start(&node.name).ok()?;
-        let Transport::Store(protocol) = &started.transport else { return None };
-        protocol.describe(&started.address).await
+        let reported = match &started.transport {
+            Transport::Store(protocol) => protocol.describe(&started.address).await,
+            Transport::Program(_) => None,
+        };
+        let Some(version) = self.version.get_or_init(|| self.ask_version(&started.scope)).await else {
+            return reported;
+        };
+        Some(reported.unwrap_or_else(|| ServerInfo::new(&self.definition.name)).with_version(version))
     }
 
     async fn digests(&self, cluster: &[NodeAddress]) -> Option<BTreeMap<Name, Result<String, String>>> {

@@ -14,9 +14,11 @@ use super::cluster::ClusterDefinition;
 use super::fields::{Field, FileError, Location, Source, Table, Text};
 use super::host_names;
 use super::node::{NodeDefinition, node_name};
+use super::option::{self, OptionDefinition};
 use super::probes::Primary;
 use super::template::Peers;
 use super::workload_defaults::WorkloadDefaults;
+use crate::adapter::HuntSettings;
 use crate::types::OwnWorkloads;
 
 const MAX_NODES: i64 = 1000;
@@ -44,6 +46,8 @@ const FIELDS: &[&str] = &[
     "membership",
     "packages",
     "fault",
+    "version",
+    "hunt",
 ];
 
 /// A parsed target file whose templates have not been rendered yet.
@@ -75,27 +79,9 @@ pub struct Definition {
     pub membership: Option<Text>,
     /// The required Debian packages, each with a program or file that it installs.
     pub packages: Vec<(String, Text)>,
-}
-
-/// An option that `--opt` sets.
-#[derive(Debug)]
-pub struct OptionDefinition {
-    pub name: String,
-    pub default: String,
-    pub summary: String,
-    /// The allowed values. If empty, any value is allowed.
-    pub values: Vec<String>,
-    /// Whether the value must be kept out of stored runs.
-    pub secret: bool,
-}
-
-impl OptionDefinition {
-    /// Finds `given` among the values. Manuals write `REPEATABLE READ` or `repeatable_read` for `repeatable-read`.
-    pub(super) fn listed(&self, given: &str) -> Option<&String> {
-        let plain = |text: &str| text.to_lowercase().replace([' ', '_'], "-");
-        let exact = self.values.iter().find(|value| *value == given);
-        exact.or_else(|| self.values.iter().find(|value| plain(value) == plain(given)))
-    }
+    /// The command that prints the version of the system.
+    pub version: Vec<Text>,
+    pub hunt: HuntSettings,
 }
 
 impl Definition {
@@ -109,6 +95,7 @@ impl Definition {
         let own_workloads = OwnWorkloads::read(source, &top, base_dir, client.workloads())?;
         let (nodes, nodes_location) = sizes(&top)?;
         let node = NodeDefinition::read_common(&node, base_dir)?;
+        let options = top.each("options", option::read)?;
         Ok(Definition {
             name: match top.text("name")? {
                 Some(text) => name(&text)?,
@@ -129,7 +116,9 @@ impl Definition {
             uses_host_names: host_names::are_used(source.text),
             packages: top.each("packages", |name, field| Ok((name.to_owned(), field.text()?)))?,
             ports: top.map_of("ports", port)?,
-            options: top.each("options", option)?,
+            version: top.texts("version")?.unwrap_or_default(),
+            hunt: super::hunt::read(&top, &options)?,
+            options,
             peers: top.field("peers").map(|field| peers(&field)).transpose()?,
             overrides: top.map_of("nodes", |name, field| {
                 Ok((node_name(name, field)?, NodeDefinition::read(field, base_dir, &node)?))
@@ -202,32 +191,6 @@ fn name_of_file(source: &Source, location: &Location) -> Result<String, FileErro
 fn port(name: &str, field: &Field) -> Result<(String, u16), FileError> {
     let number = field.number(1..=i64::from(u16::MAX), "port")?;
     Ok((name.to_owned(), u16::try_from(number).unwrap_or_default()))
-}
-
-/// Parses an option: either a default value, as in `appendfsync = "always"`, or a table.
-fn option(name: &str, field: &Field) -> Result<OptionDefinition, FileError> {
-    let name = name.to_owned();
-    if !field.is_table() {
-        let default = field.text()?.text;
-        let summary = format!("default: `{default}`");
-        return Ok(OptionDefinition { name, summary, default, values: Vec::new(), secret: false });
-    }
-    let table = field.table_of(&["default", "values", "summary", "secret"])?;
-    let default = table.required("default", "set it to the value to use without --opt")?.text()?;
-    let values = table.texts("values")?.unwrap_or_default();
-    let values: Vec<String> = values.into_iter().map(|value| value.text).collect();
-    if !values.is_empty() && !values.contains(&default.text) {
-        return Err(default
-            .location
-            .error(format!("the default `{}` is not listed in `values`", default.text)));
-    }
-    let mut summary = table.text("summary")?.map(|text| format!("{}; ", text.text)).unwrap_or_default();
-    let secret = table.flag("secret")?;
-    summary.push_str(&if secret { "secret".to_owned() } else { format!("default: `{}`", default.text) });
-    if !values.is_empty() {
-        summary.push_str(&format!("; values: {}", values.join(", ")));
-    }
-    Ok(OptionDefinition { name, default: default.text, summary, values, secret })
 }
 
 fn membership(field: &Field, client: &ClientDefinition) -> Result<Text, FileError> {

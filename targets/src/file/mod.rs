@@ -6,7 +6,7 @@
 //! | Module | Contents |
 //! |---|---|
 //! | `fields` | typed access to TOML, with line numbers in errors |
-//! | `definition`, `node` | the parsed file |
+//! | `definition`, `node`, `option` | the parsed file |
 //! | `template` | template rendering and variables |
 //! | `validate` | the checks before a run |
 //! | `adapter` | the interface to the harness |
@@ -18,6 +18,7 @@
 //! | `faults` | the `[fault.NAME]` tables |
 //! | `own_workloads`, `workload_defaults` | the file's workloads, and what the system guarantees |
 //! | `changed_settings` | how the servers differ from their defaults |
+//! | `hunt` | what a hunt may do to the system |
 //! | `members` | membership changes |
 
 mod adapter;
@@ -31,11 +32,13 @@ mod fields;
 mod formation;
 mod host_names;
 mod http;
+mod hunt;
 mod keep;
 mod launch;
 mod members;
 mod node;
 mod open;
+mod option;
 mod own_workloads;
 mod primary_client;
 mod probes;
@@ -82,6 +85,8 @@ pub struct FileTarget {
     defect: OnceLock<String>,
     /// The setup steps that keep failing.
     notices: Mutex<Vec<String>>,
+    /// What the `version` command has printed.
+    version: tokio::sync::OnceCell<Option<String>>,
 }
 
 /// The state for probing a node. Each start replaces it.
@@ -145,6 +150,7 @@ impl FileTarget {
             bootstrap: AtomicBool::new(true),
             defect: OnceLock::new(),
             notices: Mutex::default(),
+            version: tokio::sync::OnceCell::new(),
         })
     }
 

@@ -21,6 +21,7 @@ impl FileTarget {
         self.check_start(options, common(false))?;
         let (defaults, scope) = (&self.definition.workload_defaults, self.placeholder_scope(options)?);
         self.definition.changed_settings.render(&self.templates, &scope)?;
+        self.templates.render_all(&self.definition.version, &scope)?;
         workloads::all().iter().try_for_each(|it| defaults.render(it.name, &self.templates, &scope).map(drop))
     }
 

@@ -15,7 +15,9 @@ use workloads::Client;
 
 use super::servers::{ControlApi, Servers};
 use super::unexpected;
-use crate::adapter::{About, Adapter, Basis, Capabilities, Embedded, Guarantees, WorkloadDefault};
+use crate::adapter::{
+    About, Adapter, Basis, Capabilities, Embedded, Guarantees, HuntSettings, Hunting, WorkloadDefault,
+};
 use crate::types::{Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, TargetOption, TargetOptions};
 
 pub(crate) struct SimpleTarget(pub(crate) System);
@@ -104,6 +106,7 @@ impl Adapter for SimpleTarget {
         Capabilities {
             guarantees: Some(self),
             embedded: Some(self),
+            hunting: Some(self),
             failpoints: Some(Servers::<Node>::ALL),
             ..Capabilities::default()
         }
@@ -133,6 +136,12 @@ impl Guarantees for SimpleTarget {
 
     fn deduplicates(&self, options: &TargetOptions) -> bool {
         (self.0.about.deduplicates)(&|name| self.0.about.value(name, &options.options).to_owned())
+    }
+}
+
+impl Hunting for SimpleTarget {
+    fn hunt_settings(&self) -> HuntSettings {
+        HuntSettings::new(self.0.about.survives, self.0.about.vary)
     }
 }
 

@@ -137,7 +137,9 @@ impl Server for Site {
         "built-in store where all sites write; causal and convergent",
         &["convergence", "register", "set", "counter"],
     )
-    .settings(&[
+    .survives(&["all"])
+.vary(&[("conflicts", &["siblings"]), ("topology", &["ring", "star"])])
+.settings(&[
         Setting::choice(
             "conflicts",
             &["merge", "siblings", "last-write"],

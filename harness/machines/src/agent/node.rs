@@ -239,7 +239,10 @@ impl AgentNode {
         let files: Listing = self.ask_for("the list of files", RequestBody::Files {}).await?;
         let mut fetched = Fetched::default();
         let (mut wanted, mut budget) = (BTreeSet::new(), MAX_FETCHED_BYTES);
-        for (file, length) in files.into_iter().filter(|(file, _)| data || file == LOG) {
+        for (file, length) in files
+            .into_iter()
+            .filter(|(file, _)| data || file == LOG || targets::internal::holds_assertions(file))
+        {
             match budget.checked_sub(length) {
                 Some(left) => {
                     budget = left;

@@ -34,6 +34,10 @@ pub struct About {
     pub promise: Promise,
     /// Returns whether the system executes a request once if it arrives again with the same id.
     pub deduplicates: fn(Values<'_>) -> bool,
+    /// The faults that a hunt injects: entries of `--faults`, or the words `default` and `all`.
+    pub survives: &'static [&'static str],
+    /// The settings that a hunt varies, each with values under which the guarantee holds.
+    pub vary: &'static [(&'static str, &'static [&'static str])],
 }
 
 /// The name of a bug or a workload, a setting, and the values of that setting with which it works.
@@ -75,6 +79,8 @@ impl About {
             nodes,
             promise: |_, _| Vec::new(),
             deduplicates: |_| false,
+            survives: &["default"],
+            vary: &[],
         }
     }
 
@@ -125,6 +131,18 @@ impl About {
     #[must_use]
     pub const fn deduplicates(self, deduplicates: fn(Values<'_>) -> bool) -> Self {
         About { deduplicates, ..self }
+    }
+
+    /// Sets the faults under which the guarantee must hold.
+    #[must_use]
+    pub const fn survives(self, survives: &'static [&'static str]) -> Self {
+        About { survives, ..self }
+    }
+
+    /// Sets the settings that a hunt varies.
+    #[must_use]
+    pub const fn vary(self, vary: &'static [(&'static str, &'static [&'static str])]) -> Self {
+        About { vary, ..self }
     }
 
     /// Returns the last value given for a setting, or else its default.

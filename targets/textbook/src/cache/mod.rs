@@ -112,7 +112,9 @@ impl Server for Cache {
     type Message = Message;
 
     const ABOUT: About = About::new("cache", "built-in caches; read-your-writes and bounded staleness", &["register", "set"])
-        .settings(&[
+        .survives(&["all"])
+.vary(&[("pattern", &["through", "behind"]), ("freshness", &["versions", "ttl"]), ("stampede-lock", &["false"])])
+.settings(&[
             Setting::choice(
                 "pattern",
                 &["aside", "through", "behind"],

@@ -116,6 +116,8 @@ impl Server for Commit {
         "built-in transactions over shards: 2PC, 3PC and sagas",
         &["bank", "atomic-commit"],
     )
+    .survives(&["all"])
+    .vary(&[("protocol", &["3pc", "replicated", "saga", "saga-events"])])
     .settings(&[Setting::choice(
         "protocol",
         &["2pc", "3pc", "replicated", "saga", "saga-events"],

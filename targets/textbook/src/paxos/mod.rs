@@ -115,6 +115,8 @@ impl Server for Paxos {
         "built-in Paxos store, per key or with a log; linearizable",
         &["register", "counter"],
     )
+    .survives(&["all"])
+    .vary(&[("mode", &["log"]), ("proposer", &["distinguished"])])
     .settings(&[
         Setting::choice(
             "mode",

@@ -118,7 +118,9 @@ impl Server for Replica {
     type Message = Message;
 
     const ABOUT: About = About::new("pbft", "built-in PBFT store; one of four servers lies; linearizable", &["register", "counter"])
-        .settings(&[
+        .survives(&["all"])
+.vary(&[("liar", &["n2", "none"]), ("lies", &["equivocate", "forge", "replay"])])
+.settings(&[
             Setting::choice("liar", &["n1", "n2", "n3", "n4", "none"], "server that lies: n1 (the first primary; default), n2, n3, n4 or none"),
             Setting::choice(
                 "lies",

@@ -101,6 +101,8 @@ impl Server for Shards {
             "built-in sharded store that rebalances in use; linearizable",
             &["register", "set"],
         )
+        .survives(&["all"])
+        .vary(&[("partitioning", &["range"]), ("ranges", &["splitting"]), ("routing", &["proxy"])])
         .settings(&[
             Setting::choice(
                 "partitioning",

@@ -71,6 +71,7 @@ impl LocalNode {
     fn spawn(&self, state: &mut State, launch: &Launch, user: User) -> Outcome {
         let (group, name, dir, log) = (&mut state.processes, &launch.name, &self.config.dir, self.log());
         let mut spec = launch.resolved().map_err(|reason| format!("cannot start `{name}`: {reason}"))?;
+        spec.env.splice(..0, targets::internal::assertion_variables(dir));
         if user == User::Switched {
             // The process may open the log by name.
             std::fs::File::options().create(true).append(true).open(&log)?;

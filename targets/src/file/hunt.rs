@@ -1,0 +1,45 @@
+//! The `[hunt]` table, which says what `stormglass hunt` may do to the system.
+
+use super::fields::{Field, FileError, Table, Text};
+use super::option::OptionDefinition;
+use crate::adapter::HuntSettings;
+
+const MAX_FAULTS: i64 = 100;
+
+pub(super) fn read(top: &Table, options: &[OptionDefinition]) -> Result<HuntSettings, FileError> {
+    let Some(field) = top.field("hunt") else { return Ok(HuntSettings::default()) };
+    let table = field.table_of(&["survives", "max_faults", "vary", "log_errors", "log_ignore"])?;
+    let list = |name: &str| table.field(name).map(|field| texts(&field)).transpose();
+    let max_faults = table.field("max_faults").map(|field| field.number(1..=MAX_FAULTS, "number of faults"));
+    Ok(HuntSettings {
+        survives: list("survives")?.unwrap_or(HuntSettings::default().survives),
+        max_faults: max_faults.transpose()?.map(|most| most as u32),
+        vary: table.each("vary", |name, field| Ok((name.to_owned(), values(name, field, options)?)))?,
+        log_errors: list("log_errors")?.unwrap_or_default(),
+        log_ignore: list("log_ignore")?.unwrap_or_default(),
+    })
+}
+
+/// An empty text would match every line of a log.
+fn texts(field: &Field) -> Result<Vec<String>, FileError> {
+    let check = |text: Text| match text.text.trim() {
+        "" => Err(text.location.error("this entry is empty; remove it")),
+        _ => Ok(text.text),
+    };
+    field.texts()?.into_iter().map(check).collect()
+}
+
+fn values(name: &str, field: &Field, options: &[OptionDefinition]) -> Result<Vec<String>, FileError> {
+    let error = |reason: String| Err(field.location.error(reason));
+    let Some(option) = options.iter().find(|option| option.name == name) else {
+        return error(format!("there is no option `{name}`; define it in [options]"));
+    };
+    if option.secret {
+        return error(format!("`{name}` is secret, so a finding could not state its value; remove it"));
+    }
+    let values = texts(field)?;
+    match values.iter().find(|value| !option.values.is_empty() && option.listed(value).is_none()) {
+        Some(value) => error(format!("`{value}` is not among the values: {}", option.values.join(", "))),
+        None => Ok(values),
+    }
+}
