@@ -121,6 +121,8 @@ pub struct Scan {
     pub rows: Vec<Row>,
     /// The directory, the title and the shard of each suite.
     pub suites: Vec<(String, String, Option<Shard>)>,
+    /// The directory of each hunt.
+    pub hunts: Vec<String>,
     /// Whether the list was truncated.
     pub cut: bool,
 }
@@ -133,7 +135,7 @@ impl Catalog {
 
     /// Scans for runs. Results that have not changed since the last call come from the cache.
     pub fn list(&mut self) -> Listing {
-        let Scan { rows, suites, cut } = self.scan();
+        let Scan { rows, suites, cut, .. } = self.scan();
         let runs = rows.into_iter().map(|row| row.entry).collect();
         Listing { runs, suites: suites.into_iter().map(|(path, ..)| path).collect(), cut }
     }
@@ -180,7 +182,9 @@ impl Catalog {
         };
         let mut suites: Vec<_> = found.suites.iter().filter_map(titled).collect();
         cold::sort(&mut suites);
-        Scan { rows, suites, cut }
+        let mut hunts: Vec<_> = found.hunts.iter().filter_map(|dir| relative(&self.root, dir)).collect();
+        cold::sort(&mut hunts);
+        Scan { rows, suites, hunts, cut }
     }
 }
 
@@ -224,6 +228,7 @@ struct Found {
     /// Each run, with the suite directory that contains it.
     runs: Vec<(PathBuf, Option<PathBuf>)>,
     suites: Vec<PathBuf>,
+    hunts: Vec<PathBuf>,
 }
 
 fn results_time(dir: &Path) -> Option<SystemTime> {
@@ -250,6 +255,9 @@ fn walk<'a>(dir: &'a Path, mut depth: usize, mut suite: Option<&'a Path>, found:
     if is_run(dir) {
         found.runs.push((dir.to_owned(), suite.map(Path::to_owned)));
         return;
+    }
+    if dir.join(crate::hunt::HUNT).exists() {
+        found.hunts.push(dir.to_owned());
     }
     let is_set_aside = suite.is_some_and(|suite| dir.starts_with(suite.join(EARLIER)));
     if !is_set_aside && is_suite(dir) {

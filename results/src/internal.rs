@@ -1,5 +1,6 @@
 //! Items for the other crates of Stormglass. They can change in any release.
 
+pub use crate::hunt::{Cell, Finding, HUNT, Hunt, Measured, NO_FAULTS, Weight};
 pub use crate::service::locks::lease;
 pub use crate::suite_run::reported_anomalies;
 
@@ -7,3 +8,18 @@ pub use crate::suite_run::reported_anomalies;
 pub const IMPLIED: &str = crate::headline::IMPLIED;
 /// The key in an install event's evidence for the time that the injection took.
 pub const CONFIRMED_AFTER: &str = crate::nemesis::CONFIRMED_AFTER;
+
+/// Returns a time as in the names of run directories.
+pub fn stamp(time: std::time::SystemTime) -> String {
+    crate::store::stamp(time)
+}
+
+/// Escapes text to one line of Markdown.
+pub fn escaped(text: &str) -> String {
+    crate::summary::markdown::markdown(text, 2000)
+}
+
+/// Returns a block of code in Markdown.
+pub fn fenced(language: &str, code: &str) -> String {
+    crate::summary::markdown::fenced(language, code)
+}

@@ -24,6 +24,7 @@
 //! | [`summary`] | a short summary for terminals and as Markdown |
 //! | [`catalog`], [`site`] | the list of all runs under a directory, and its web page |
 //! | [`suite`] | the results of many runs, compared with expectations |
+//! | `hunt` | the findings of a hunt, and what it has tested |
 //! | `expectation`, `suite_run` | the `expect` of a suite case, and a run's results condensed for a suite |
 //! | `brief`, `issue` | the output of `explain`, and its Markdown for an issue |
 //! | `control` | the file through which `serve` stops a run |
@@ -75,6 +76,7 @@ mod evidence;
 mod expectation;
 pub mod explanation;
 pub mod headline;
+mod hunt;
 pub mod impact;
 #[doc(hidden)]
 pub mod internal;

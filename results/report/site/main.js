@@ -1,4 +1,4 @@
-// Shows the view that the address names: #compare=A,B, #live=RUN, #suites, #kinds, or the filters of the list.
+// Shows the view that the address names: #compare=A,B, #live=RUN, #suites, #hunts, #kinds, or the filters of the list.
 
 import {shareableAddress} from "../address.js";
 import {el, tip} from "../dom.js";
@@ -8,6 +8,7 @@ import {liveView} from "./live.js";
 import {setText} from "./refresh.js";
 import {runsView} from "./runs.js";
 import {asSentence, followListing} from "./server.js";
+import {huntsView} from "./hunts.js";
 import {suitesView, testsView} from "./trend.js";
 import "./site.css";
 
@@ -16,7 +17,7 @@ import "./site.css";
 /** Set if this page answers an address that does not exist. @type {?{message: string, home: string}} */
 const notFound = JSON.parse(document.getElementById("data")?.textContent ?? "null");
 const homeAddress = notFound?.home ?? "";
-const viewLinks = [["Runs", "#back"], ["Suites", "#suites"], ["Over time", "#kinds"]].map(([name, hash]) => el("a", {href: homeAddress + hash}, name));
+const viewLinks = [["Runs", "#back"], ["Suites", "#suites"], ["Hunts", "#hunts"], ["Over time", "#kinds"]].map(([name, hash]) => el("a", {href: homeAddress + hash}, name));
 const viewBox = el("main"), staleNote = el("p", {class: "stale is-unknown", role: "alert"});
 let currentView = new AbortController();
 
@@ -49,6 +50,7 @@ async function requestedView(hash, signal) {
   if (name === "compare" && value) return compareView(value.split(",").map(decodeURIComponent));
   if (name === "live" && value) return liveView(decodeURIComponent(value), reportStale, signal);
   if (name === "suites") return suitesView();
+  if (name === "hunts") return huntsView();
   if (name === "kinds") return testsView();
   const query = new URLSearchParams(value ? hash : ""), save = () => listPlace({hash: String(query), scroll: scrollY});
   for (const type of ["click", "pagehide"]) addEventListener(type, save, {signal});

@@ -55,7 +55,7 @@ function comparePicker() {
 /** @param {URLSearchParams} query @returns {import("./types.js").View} */
 export function runsView(query) {
   /** @type {import("./types.js").Listing} */
-  let listing = {runs: [], suites: [], cut: false};
+  let listing = {runs: [], suites: [], hunts: [], cut: false};
   const filters = new RunFilters(query, () => show(false)), picker = comparePicker();
   const limit = () => Math.max(PAGE_ROWS, Number(filters.get("rows")) || 0);
   const heads = COLUMNS.map(({name, head, number, hint, first = name}) => el("th", {scope: "col", class: `col-${name}${number ? " number" : ""}`},

@@ -27,17 +27,17 @@ export function asSentence(error) {
 /** @type {Map<string, import("./types.js").Run>} */
 const runs = new Map();
 /** @type {Listing} */
-let listing = {runs: [], suites: [], cut: false};
+let listing = {runs: [], suites: [], hunts: [], cut: false};
 let version = "", pending = /** @type {?Promise<Listing>} */ (null);
 
 async function fetchChanges() {
   /** @type {import("./types.js").Changes} */
   const changes = await (await ask(version ? "runs?since=" + version : "runs")).json();
   version = changes.version;
-  if (changes.removed?.length === 0 && !changes.runs.length && !changes.suites) return listing;
+  if (changes.removed?.length === 0 && !changes.runs.length && !changes.suites && !changes.hunts) return listing;
   if (changes.removed) changes.removed.forEach(path => runs.delete(path)); else runs.clear();
   for (const run of changes.runs) runs.set(run.path, run);
-  return listing = {runs: [...runs.values()], suites: changes.suites ?? listing.suites, cut: changes.cut};
+  return listing = {runs: [...runs.values()], suites: changes.suites ?? listing.suites, hunts: changes.hunts ?? listing.hunts, cut: changes.cut};
 }
 
 /**

@@ -13,8 +13,9 @@ export interface Run {
 
 export interface Execution {at: number; exit_code: number; line: string; met: number; runs: number; seconds: number | null}
 export interface Suite {path: string; title: string; shard: {index: number; count: number} | null; finished: boolean; times: Execution[]}
-export interface Listing {runs: Run[]; suites: Suite[]; cut: boolean}
-export interface Changes {version: string; runs: Run[]; cut: boolean; suites?: Suite[]; removed?: string[]}
+export interface Hunt {path: string; target: string; verdict: string; effort: string; exit_code: number; finished: boolean}
+export interface Listing {runs: Run[]; suites: Suite[]; hunts: Hunt[]; cut: boolean}
+export interface Changes {version: string; runs: Run[]; cut: boolean; suites?: Suite[]; hunts?: Hunt[]; removed?: string[]}
 
 export interface Plan {rerun?: string; time_limit_ms?: number; [setting: string]: unknown}
 export interface Second {second: number; ok: number; fail: number; info: number; p50_ms: number | null; p99_ms: number | null}

@@ -90,9 +90,16 @@ mod tests {
 
     #[test]
     fn the_pages_import_exactly_the_files_that_exist() {
-        let mut used =
-            Bundle::of(&["errors.js", "style.css", "main.js", "site/main.js", "site/back.js", "campaign.js"])
-                .added;
+        let mut used = Bundle::of(&[
+            "errors.js",
+            "style.css",
+            "main.js",
+            "site/main.js",
+            "site/back.js",
+            "campaign.js",
+            "hunt.js",
+        ])
+        .added;
         used.sort();
         assert_eq!(used, SOURCES.iter().map(|(name, _)| *name).collect::<Vec<_>>());
     }

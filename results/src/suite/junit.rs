@@ -264,7 +264,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-fn report(title: &str, suites: Vec<TestSuite>) -> Result<String, SerializeError> {
+pub(crate) fn report(title: &str, suites: Vec<TestSuite>) -> Result<String, SerializeError> {
     let mut report = Report::new(sanitize(title));
     report.set_time(
         suites.iter().filter_map(|suite| suite.time).fold(Duration::ZERO, Duration::saturating_add),
@@ -272,7 +272,7 @@ fn report(title: &str, suites: Vec<TestSuite>) -> Result<String, SerializeError>
     report.add_test_suites(suites).to_string()
 }
 
-fn add(suite: &mut TestSuite, mut test: TestCase, seconds: f64) {
+pub(crate) fn add(suite: &mut TestSuite, mut test: TestCase, seconds: f64) {
     let time = Duration::try_from_secs_f64(seconds).unwrap_or_default();
     test.set_classname(suite.name.clone()).set_time(time);
     suite.set_time(suite.time.unwrap_or_default().saturating_add(time)).add_test_case(test);
@@ -282,7 +282,7 @@ fn has_failed(suite: &TestSuite) -> bool {
     suite.failures + suite.errors > 0
 }
 
-fn status_of(code: u8) -> TestCaseStatus {
+pub(crate) fn status_of(code: u8) -> TestCaseStatus {
     if code == exit_code::VALID {
         TestCaseStatus::success()
     } else {
@@ -314,7 +314,12 @@ fn kind(run: &SuiteRun, outcome: RunOutcome) -> &str {
 }
 
 /// Sets the type, message and body of a status other than success. The `lines` are already escaped.
-fn described(mut status: TestCaseStatus, kind: &str, reason: &str, lines: &[String]) -> TestCaseStatus {
+pub(crate) fn described(
+    mut status: TestCaseStatus,
+    kind: &str,
+    reason: &str,
+    lines: &[String],
+) -> TestCaseStatus {
     if !matches!(status, TestCaseStatus::Success { .. }) {
         let reason = sanitize(reason);
         let body = format!("{reason}\n{}", lines.join("\n"));
@@ -351,11 +356,11 @@ fn case_details(view: &CaseView<'_>) -> Vec<String> {
     [vec![run_again(&command)], view.missing()].concat()
 }
 
-fn run_again(command: &str) -> String {
+pub(crate) fn run_again(command: &str) -> String {
     format!("run again: {}", visible_command(&shorten(command, MAX_COMMAND_CHARS)))
 }
 
 /// Shortens and escapes text for display.
-fn sanitize(text: &str) -> String {
+pub(crate) fn sanitize(text: &str) -> String {
     visible(&shorten(text, MAX_MESSAGE_CHARS)).into_owned()
 }

@@ -8,7 +8,7 @@ pub mod campaign;
 mod category;
 mod finding;
 mod heading;
-mod junit;
+pub(crate) mod junit;
 mod known;
 mod markdown;
 mod merge;
@@ -18,6 +18,8 @@ mod trend;
 mod view;
 
 use std::collections::BTreeMap;
+
+pub(crate) use view::address;
 
 use checkers::internal::cold;
 use checkers::registry::{anomaly_matches, anomaly_name};

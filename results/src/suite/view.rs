@@ -256,7 +256,7 @@ pub(super) fn report_path(run: &SuiteRun) -> Option<String> {
 }
 
 /// Encodes a path as an address that can only be relative.
-pub(super) fn address(path: &str) -> String {
+pub(crate) fn address(path: &str) -> String {
     let mut address = String::new();
     for byte in path.trim_start_matches('/').bytes() {
         if byte.is_ascii_alphanumeric() || b"-._/".contains(&byte) {

@@ -1,0 +1,62 @@
+// The page of a hunt: the findings, what was tested, and what was not.
+
+import "./campaign.css";
+import "./hunt.css";
+import {count, el, plural, table} from "./dom.js";
+import {banner, card, commandBox, linkButton} from "./widgets.js";
+
+/** @typedef {{fingerprint: string, sentence: string, remark: ?string, frequency: string, shrunk: ?string, rerun: string, folder: ?string}} Finding */
+/** @typedef {{runs: number, faults: number, operations: number, failed: number}} Cell */
+/**
+ * @typedef {{title: string, exit_code: number, command: string, seed: string, effort: string, speed: ?string, doubt: ?string, findings: Finding[],
+ *   workloads: string[], varieties: string[], cells: Record<string, Record<string, Cell>>, gaps: [string, string[]][]}} Hunt
+ */
+
+/** @param {Finding} finding */
+function findingResult({fingerprint, sentence, remark, frequency, shrunk, rerun, folder}) {
+  return el("article", {class: "run-result"},
+    el("div", {class: "run-head"}, el("span", {class: "cell is-" + (remark ? "unknown" : "invalid"), "aria-hidden": "true"}, remark ? "≈" : "✕"),
+      el("h3", {}, fingerprint),
+      folder && [linkButton("ISSUE.md", folder + "/ISSUE.md", {class: "no-print"}), linkButton("Open report", folder + "/run/report.html", {class: "primary no-print"})]),
+    el("p", {class: "small muted"}, [remark, frequency, shrunk].filter(Boolean).join(" · ")),
+    el("p", {}, sentence), commandBox(rerun));
+}
+
+/** @param {Cell | undefined} cell */
+function testedCell(cell) {
+  if (!cell) return el("span", {class: "muted"}, "–");
+  return el("span", {class: "tested"}, el("b", {}, count(cell.runs)), ` / ${count(cell.faults)} / ${count(cell.operations)}`,
+    cell.failed > 0 && el("span", {class: "word-invalid"}, count(cell.failed) + " failed"));
+}
+
+/** @param {Hunt} data */
+function testedSection({workloads, varieties, cells}) {
+  const rows = varieties.map(variety => [el("code", {}, variety), ...workloads.map(workload => testedCell(cells[workload]?.[variety]))]);
+  return card("tested", "What was tested", "runs / faults that took effect / operations that succeeded after the first of them",
+    table([{head: "Fault"}, ...workloads.map(head => ({head, number: true}))], rows));
+}
+
+function showHunt() {
+  /** @type {Hunt} */
+  const data = JSON.parse(document.getElementById("data")?.textContent ?? "");
+  const failing = data.findings.filter(finding => !finding.remark), apart = data.findings.filter(finding => finding.remark);
+  const sections = [
+    failing.length > 0 && card("findings", "Findings", null, failing.map(findingResult)),
+    apart.length > 0 && card("apart", "Listed apart", plural(apart.length, "finding") + " that the exit code ignores", apart.map(findingResult)),
+    data.gaps.length > 0 && card("gaps", "Not tested", null,
+      data.gaps.map(([label, names]) => el("p", {}, el("b", {}, label[0].toUpperCase() + label.slice(1) + ": "), names.join(", ")))),
+    testedSection(data),
+  ];
+  document.getElementById("report")?.replaceChildren(
+    el("nav", {"aria-label": "Hunt"}, el("div", {}, el("a", {class: "brand", href: "#verdict"}, "Stormglass"),
+      sections.map(part => part && el("a", {href: "#" + part.id}, part.querySelector("h2")?.textContent)),
+      ["summary.md", "hunt.json", "junit.xml"].map(file => el("a", {href: file}, file)))),
+    el("main", {},
+      banner(data.exit_code === 0 ? "valid" : data.exit_code === 1 ? "invalid" : "unknown",
+        {context: [data.command, "seed " + data.seed, "exit code " + data.exit_code], title: data.title},
+        [data.effort + ".", data.speed && `Measured: ${data.speed}.`, data.doubt].map(text => text && el("p", {}, text))),
+      sections));
+  document.documentElement.dataset.ready = String(data.findings.length);
+}
+
+showHunt();

@@ -1,0 +1,58 @@
+//! Joins the results of the shards of a hunt.
+
+use super::Hunt;
+
+impl Hunt {
+    /// Adds the results of another shard. Of two findings with one fingerprint, it keeps the one that counts, or
+    /// else the shrunk one. Returns the positions of the findings that come from `other`.
+    pub fn join(&mut self, other: Hunt) -> Vec<usize> {
+        self.seconds += other.seconds;
+        self.runs = self.runs.saturating_add(other.runs);
+        self.tested = self.tested.saturating_add(other.tested);
+        self.aborted = self.aborted.saturating_add(other.aborted);
+        self.first_untested = self.first_untested.take().or(other.first_untested);
+        self.measured = self.measured.or(other.measured);
+        self.problems.extend(other.problems);
+        unite(&mut self.workloads, other.workloads);
+        unite(&mut self.varieties, other.varieties);
+        for (reason, names) in other.left_out {
+            unite(self.left_out.entry(reason).or_default(), names);
+        }
+        for (workload, row) in other.cells {
+            let own = self.cells.entry(workload).or_default();
+            row.into_iter().for_each(|(variety, cell)| own.entry(variety).or_default().add(cell));
+        }
+        for (message, is_reached) in other.assertions {
+            *self.assertions.entry(message).or_default() |= is_reached;
+        }
+        let mut taken = Vec::new();
+        for mut finding in other.findings {
+            let Some(at) = self.findings.iter().position(|own| own.fingerprint == finding.fingerprint) else {
+                taken.push(self.findings.len());
+                self.findings.push(finding);
+                continue;
+            };
+            let own = &mut self.findings[at];
+            if own.weight == finding.weight {
+                own.count = own.count.saturating_add(finding.count);
+                own.seconds = own.seconds.min(finding.seconds);
+                (finding.count, finding.seconds) = (own.count, own.seconds);
+            }
+            let rank =
+                |it: &super::Finding| (it.weight, !it.fails(), it.folder.is_none(), it.shrunk.is_none());
+            if rank(&finding) < rank(own) {
+                *own = finding;
+                taken.push(at);
+            }
+        }
+        taken
+    }
+}
+
+fn unite(names: &mut Vec<String>, others: Vec<String>) {
+    for name in others {
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+}

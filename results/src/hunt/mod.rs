@@ -1,0 +1,291 @@
+//! The results of a hunt: its findings, and what it has tested. Start at [`Hunt`].
+
+mod junit;
+mod markdown;
+mod merge;
+mod page;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::compose::exit_code;
+use crate::store::read_file;
+use crate::suite::{KnownIssue, Shard};
+
+/// The file that has a [`Hunt`].
+pub const HUNT: &str = "hunt.json";
+/// The variety of a run without faults.
+pub const NO_FAULTS: &str = "none";
+/// Fewer runs than this say nothing about a system.
+const MIN_TESTED: u64 = 5;
+
+/// The contents of `hunt.json`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Hunt {
+    /// The version of this format.
+    pub format: u32,
+    /// The name of the target.
+    pub target: String,
+    /// The target and the flags that every run has.
+    pub command: String,
+    /// The name that all shards share.
+    pub campaign: Option<String>,
+    /// The part of a divided hunt.
+    pub shard: Option<Shard>,
+    /// Whether `merge` has made these results from others.
+    pub merged: bool,
+    /// The seed of the first run.
+    pub seed: u64,
+    /// The number of runs that have been drawn.
+    pub drawn: u64,
+    /// Whether the budget is spent, or `--first` has ended the search.
+    pub finished: bool,
+    /// The result of [`Hunt::conclude`].
+    pub exit_code: u8,
+    /// The time spent.
+    pub seconds: f64,
+    /// The runs that have ended.
+    pub runs: u64,
+    /// Those that failed, or that were judged with enough successful operations.
+    pub tested: u64,
+    /// Those in which the harness failed or the system did not start.
+    pub aborted: u64,
+    /// The reason of the first run that tested nothing.
+    pub first_untested: Option<String>,
+    /// How fast the system is.
+    pub measured: Option<Measured>,
+    /// The workloads to test.
+    pub workloads: Vec<String>,
+    /// The fault varieties to test.
+    pub varieties: Vec<String>,
+    /// The varieties that are not tested, by reason.
+    pub left_out: BTreeMap<String, Vec<String>>,
+    /// What was tested, by workload and variety. The variety `any` has the totals of the workload.
+    pub cells: BTreeMap<String, BTreeMap<String, Cell>>,
+    /// Whether each assertion that the system should reach was reached, by message.
+    pub assertions: BTreeMap<String, bool>,
+    /// In the order of their discovery.
+    pub findings: Vec<Finding>,
+    /// Why the results are incomplete.
+    pub problems: Vec<String>,
+}
+
+/// What the first runs have measured.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Measured {
+    /// The time that a run takes besides its load.
+    pub overhead_seconds: f64,
+    /// Without faults and without a limit on the rate.
+    pub operations_per_second: f64,
+    /// The 99th percentile in that run.
+    pub latency_seconds: f64,
+    /// The time until the system served again after it lost a node, if it did.
+    pub failover_seconds: Option<f64>,
+}
+
+/// The runs of one workload in which one variety took effect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Cell {
+    /// Their number.
+    pub runs: u64,
+    /// The faults of the variety.
+    pub faults: u64,
+    /// The operations that succeeded after the first such fault of a run.
+    pub operations: u64,
+    /// The runs with a failure.
+    pub failed: u64,
+}
+
+/// Whether a finding counts against the system.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Weight {
+    /// It does.
+    #[default]
+    Counts,
+    /// The system does not promise to survive a fault of the run.
+    Unpromised,
+    /// The system did not recover beside other runs, but did when the run was repeated alone.
+    OnlyUnderLoad,
+}
+
+/// All failures with one fingerprint.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Finding {
+    /// The anomaly or kind of failure, a colon, and what tells it from others of that name.
+    pub fingerprint: String,
+    /// Every anomaly name that fits the first run.
+    pub anomalies: Vec<String>,
+    /// What happened in the first run.
+    pub sentence: String,
+    /// Whether it counts against the system.
+    pub weight: Weight,
+    /// The entry that accepts it.
+    pub known: Option<KnownIssue>,
+    /// The number of runs that showed it.
+    pub count: u64,
+    /// When the hunt first saw it.
+    pub seconds: f64,
+    /// The command of the first run.
+    pub rerun: String,
+    /// Its files, relative to the hunt's directory.
+    pub folder: Option<String>,
+    /// The size and the rate of the shrunk case, or why there is none. `None` until shrinking was tried.
+    pub shrunk: Option<String>,
+}
+
+impl Cell {
+    /// Adds the counts of `other`.
+    pub fn add(&mut self, other: Cell) {
+        self.runs = self.runs.saturating_add(other.runs);
+        self.faults = self.faults.saturating_add(other.faults);
+        self.operations = self.operations.saturating_add(other.operations);
+        self.failed = self.failed.saturating_add(other.failed);
+    }
+}
+
+impl Finding {
+    /// Returns whether the hunt fails because of it.
+    pub fn fails(&self) -> bool {
+        self.remark().is_none()
+    }
+
+    /// Returns why the hunt does not fail because of it.
+    pub fn remark(&self) -> Option<String> {
+        match (self.weight, &self.known) {
+            (Weight::Unpromised, _) => {
+                Some("under a fault that the system does not promise to survive".into())
+            }
+            (Weight::OnlyUnderLoad, _) => Some("only beside other runs; alone, the system recovered".into()),
+            (Weight::Counts, Some(known)) if !known.expired => {
+                Some(format!("known until {}: {}", known.until, known.link))
+            }
+            (Weight::Counts, _) => None,
+        }
+    }
+}
+
+impl Hunt {
+    /// The version that this program writes, and the newest that it reads.
+    pub const FORMAT: u32 = 1;
+    /// The variety under which [`Hunt::cells`] has the totals.
+    pub const ANY: &str = "any";
+
+    /// Reads the results in a directory.
+    ///
+    /// # Errors
+    /// Fails if the file is missing, damaged or of a later version.
+    pub fn read(dir: &Path) -> Result<Self, String> {
+        let path = dir.join(HUNT);
+        let failed = |reason: String| format!("cannot read {}: {reason}", path.display());
+        let bytes = read_file(&path).map_err(|error| failed(error.to_string()))?;
+        let hunt: Hunt = serde_json::from_slice(&bytes).map_err(|error| failed(error.to_string()))?;
+        match hunt.format {
+            Self::FORMAT => Ok(hunt),
+            0 => Err(failed("it is not from `stormglass hunt`".to_owned())),
+            _ => Err(failed("a later version wrote it; upgrade Stormglass".to_owned())),
+        }
+    }
+
+    /// Returns the counts of a workload and a variety.
+    pub fn cell(&self, workload: &str, variety: &str) -> Cell {
+        self.cells.get(workload).and_then(|row| row.get(variety)).copied().unwrap_or_default()
+    }
+
+    /// Returns the counts of a variety in all workloads.
+    pub fn total(&self, variety: &str) -> Cell {
+        let mut sum = Cell::default();
+        self.cells.keys().for_each(|workload| sum.add(self.cell(workload, variety)));
+        sum
+    }
+
+    /// Sets the exit code.
+    pub fn conclude(&mut self) {
+        self.exit_code = match self.doubt() {
+            _ if self.findings.iter().any(Finding::fails) => exit_code::INVALID,
+            None => exit_code::VALID,
+            Some(_) if self.aborted > self.runs / 2 => exit_code::HARNESS_FAILURE,
+            Some(_) => exit_code::UNKNOWN,
+        };
+    }
+
+    /// Returns why the absence of findings would mean little.
+    pub fn doubt(&self) -> Option<String> {
+        let Hunt { tested, runs, .. } = *self;
+        let because = self.first_untested.as_ref().map(|reason| format!(" The first said: {reason}"));
+        let has_faults = self.varieties.iter().any(|variety| variety != NO_FAULTS);
+        Some(if let Some(problem) = self.problems.first() {
+            format!("{}.", crate::coverage::capitalized(problem))
+        } else if !self.finished {
+            "The hunt has not finished; --resume continues it.".to_owned()
+        } else if tested < runs.div_ceil(2) {
+            format!("{} of {runs} runs tested nothing.{}", runs - tested, because.unwrap_or_default())
+        } else if tested < MIN_TESTED {
+            format!("Only {} tested the system; raise --budget.", counted(tested, "run"))
+        } else if has_faults && self.total(Self::ANY).faults == 0 {
+            "No fault took effect.".to_owned()
+        } else {
+            return None;
+        })
+    }
+
+    /// Returns a few words such as `2 findings`.
+    pub fn verdict(&self) -> String {
+        let failing = self.findings.iter().filter(|finding| finding.fails()).count();
+        match self.exit_code {
+            exit_code::INVALID => counted(failing as u64, "finding"),
+            exit_code::VALID if self.findings.is_empty() => "no findings".to_owned(),
+            exit_code::VALID => "no new findings".to_owned(),
+            exit_code::UNKNOWN => "too little was tested".to_owned(),
+            _ => "most runs did not start or end".to_owned(),
+        }
+    }
+
+    /// Returns how much was done, on one line.
+    pub fn effort(&self) -> String {
+        let Cell { faults, operations, .. } = self.total(Self::ANY);
+        let (runs, faults) = (counted(self.runs, "run"), counted(faults, "fault"));
+        format!("{runs}, {faults} and {} in {:.0} s", counted(operations, "operation"), self.seconds)
+    }
+
+    /// Returns how often and when a finding showed.
+    pub fn frequency(&self, finding: &Finding) -> String {
+        format!("{} of {}, first after {:.1} s", finding.count, counted(self.runs, "run"), finding.seconds)
+    }
+
+    /// Returns lists of what no run has tested, each with a label.
+    pub fn gaps(&self) -> Vec<(String, Vec<String>)> {
+        let workloads = self.workloads.iter().filter(|name| !self.cells.contains_key(*name));
+        let varieties = self.varieties.iter().filter(|name| self.total(name).runs == 0);
+        let assertions = self.assertions.iter().filter(|(_, is_reached)| !**is_reached);
+        let mut gaps = vec![
+            ("workloads never reached".to_owned(), workloads.cloned().collect()),
+            ("faults never reached".to_owned(), varieties.cloned().collect()),
+            ("assertions never reached".to_owned(), assertions.map(|(message, _)| message.clone()).collect()),
+        ];
+        gaps.extend(self.left_out.clone());
+        gaps.retain(|(_, names)| !names.is_empty());
+        gaps
+    }
+
+    /// Returns the measurements as a sentence.
+    pub fn speed(&self) -> Option<String> {
+        let Measured { operations_per_second: rate, failover_seconds: failover, .. } = self.measured?;
+        let failover =
+            failover.map_or("no failover seen".to_owned(), |time| format!("failover in {time:.2} s"));
+        Some(format!("{rate:.0} operations/s without faults; {failover}"))
+    }
+}
+
+fn counted(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests;

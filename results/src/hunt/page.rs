@@ -1,0 +1,50 @@
+//! Renders a hunt as an HTML page that links to the report of each finding.
+
+use serde_json::{Value, json};
+
+use super::{Finding, Hunt};
+use crate::page::{Page, script_json};
+use crate::suite::address;
+use crate::text::{visible, visible_command};
+
+impl Hunt {
+    /// Renders `index.html`.
+    pub fn page(&self) -> String {
+        let finding = |finding: &Finding| {
+            json!({
+                "fingerprint": visible(&finding.fingerprint),
+                "sentence": visible(&finding.sentence),
+                "remark": finding.remark().as_deref().map(visible),
+                "frequency": self.frequency(finding),
+                "shrunk": finding.shrunk.as_deref().map(visible),
+                "rerun": visible_command(&finding.rerun),
+                // A stored name must not become a link to another site.
+                "folder": finding.folder.as_ref().map(|folder| format!("./{}", address(folder))),
+            })
+        };
+        let (title, effort) =
+            (format!("Hunt of {}: {}", visible(&self.target), self.verdict()), self.effort());
+        let data = json!({
+            "title": title,
+            "exit_code": self.exit_code,
+            "command": visible(&self.command),
+            "seed": self.seed.to_string(),
+            "effort": effort,
+            "speed": self.speed(),
+            "doubt": self.doubt().as_deref().map(visible),
+            "findings": self.findings.iter().map(finding).collect::<Vec<Value>>(),
+            "workloads": self.workloads,
+            "varieties": self.varieties,
+            "cells": self.cells,
+            "gaps": self.gaps(),
+        });
+        Page {
+            title: &title,
+            summary: &effort,
+            data: &script_json(&data),
+            module: "hunt.js",
+            allows_fetch: false,
+        }
+        .render()
+    }
+}

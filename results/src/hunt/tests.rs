@@ -1,0 +1,84 @@
+use super::*;
+
+fn tested(runs: u64) -> Hunt {
+    let row = BTreeMap::from(
+        [Hunt::ANY, "kill"]
+            .map(|name| (name.to_owned(), Cell { runs, faults: runs, operations: 900, failed: 0 })),
+    );
+    Hunt {
+        finished: true,
+        runs,
+        tested: runs,
+        workloads: vec!["set".to_owned(), "lock".to_owned()],
+        varieties: vec!["kill".to_owned(), "pause".to_owned()],
+        cells: BTreeMap::from([("set".to_owned(), row)]),
+        ..Hunt::default()
+    }
+}
+
+fn finding(fingerprint: &str, weight: Weight) -> Finding {
+    Finding { fingerprint: fingerprint.to_owned(), weight, count: 2, ..Finding::default() }
+}
+
+#[test]
+fn passes_only_after_enough_tests_and_fails_junit_otherwise() {
+    let with = |finding| Hunt { findings: vec![finding], ..tested(9) };
+    let known = |expired| {
+        let (anomaly, link, until) = Default::default();
+        let known = Some(KnownIssue { anomaly, link, until, always: false, expired });
+        with(Finding { known, ..finding("lost: set", Weight::Counts) })
+    };
+    let cases = [
+        (tested(9), 0),
+        (tested(4), 2),
+        (Hunt { runs: 19, ..tested(9) }, 2),
+        (Hunt { runs: 19, aborted: 10, ..tested(9) }, 255),
+        (Hunt { finished: false, ..tested(9) }, 2),
+        (Hunt { cells: BTreeMap::new(), ..tested(9) }, 2),
+        (Hunt { problems: vec!["shard 2 is missing".to_owned()], ..tested(9) }, 2),
+        (with(finding("lost: set", Weight::Counts)), 1),
+        (Hunt { finished: false, ..with(finding("lost: set", Weight::Counts)) }, 1),
+        (with(finding("lost: set", Weight::Unpromised)), 0),
+        (known(false), 0),
+        (known(true), 1),
+    ];
+    for (mut hunt, code) in cases {
+        hunt.conclude();
+        assert_eq!(hunt.exit_code, code, "{hunt:?}");
+        let xml = hunt.junit().unwrap();
+        assert_eq!(xml.contains("<failure") || xml.contains("<error"), code != 0, "{xml}");
+    }
+}
+
+#[test]
+fn names_what_was_never_reached() {
+    let text = tested(9).markdown();
+    assert!(text.contains("| kill | 9 / 9 / 900 | – |"), "{text}");
+    assert!(
+        text.contains("Workloads never reached: lock") && text.contains("Faults never reached: pause"),
+        "{text}"
+    );
+}
+
+#[test]
+fn shards_join_by_fingerprint_and_a_finding_that_counts_wins() {
+    let of = |weight, third| {
+        let findings =
+            vec![finding("a", Weight::Counts), finding("b", weight), finding(third, Weight::Counts)];
+        Hunt { findings, ..tested(9) }
+    };
+    let mut hunt = of(Weight::Unpromised, "c");
+    assert_eq!(hunt.join(of(Weight::Counts, "d")), [1, 3]);
+    let found: Vec<_> =
+        hunt.findings.iter().map(|it| (it.fingerprint.as_str(), it.count, it.fails())).collect();
+    assert_eq!(found, [("a", 4, true), ("b", 2, true), ("c", 2, true), ("d", 2, true)]);
+    assert_eq!((hunt.runs, hunt.cell("set", "kill").faults), (18, 18));
+}
+
+#[test]
+fn text_from_a_server_stays_text() {
+    let hunt = Hunt { findings: vec![finding("log-error: </script><b>|", Weight::Counts)], ..tested(9) };
+    for output in [hunt.page(), hunt.markdown(), hunt.junit().unwrap()] {
+        assert!(!output.contains("</script><b>"));
+    }
+}
