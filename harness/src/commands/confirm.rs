@@ -13,13 +13,14 @@ use results::suite::Expectation;
 use results::text::visible;
 
 use crate::commands::cli::ConfirmArgs;
-use crate::drivers::failure_search::pool;
-use crate::drivers::failure_search::sample::{self, Sample, store_simulated};
+use crate::drivers::failure_search::pool::{self, Order};
+use crate::drivers::failure_search::sample::{Sample, Sampler, store_simulated};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::failure_search::shrink::case::{CASE, ORIGINAL};
 use crate::drivers::suite::Suite;
 use crate::drivers::suite::file::Case;
 use crate::drivers::suite::rate::Rate;
+use crate::engine::lookup::is_file_name;
 
 /// Runs that prove nothing end the command once they are this many more than the clean ones.
 const MAX_INCONCLUSIVE: u32 = 10;
@@ -44,18 +45,18 @@ pub fn confirm(args: &ConfirmArgs) -> Exit {
     if let Err(error) = interrupt.listen(|| {}) {
         return print_error(Exit::HarnessFailure, &error);
     }
-    let has_rate = cases.iter().any(|(_, rate)| rate.failures > 0);
+    let has_rate = cases.iter().any(|(_, rate, _)| rate.failures > 0);
     // A later case can still fail, so no case is called confirmed before all have run.
     let mut answers = Vec::new();
-    for (case, rate) in &cases {
-        match confirm_case(args, case, *rate, has_rate, &interrupt) {
+    for (case, rate, failure) in &cases {
+        match confirm_case(args, case, failure.as_deref(), *rate, has_rate, &interrupt) {
             Ok(ControlFlow::Continue(answer)) => answers.push(answer),
             Ok(ControlFlow::Break(exit)) => return exit,
             Err((exit, error)) => return print_error(exit, &error),
         }
     }
     answers.iter().for_each(|(verdict, text)| say(verdict, text));
-    if !cases.iter().any(|(case, _)| case.name.ends_with(ORIGINAL)) {
+    if !cases.iter().any(|(case, ..)| case.name.ends_with(ORIGINAL)) {
         say(
             "warning",
             "this file lacks the scenario from before shrinking. A change of timing, such as a longer timeout, \
@@ -75,6 +76,7 @@ fn say(verdict: &str, text: &str) {
 fn confirm_case(
     args: &ConfirmArgs,
     case: &Case,
+    failure: Option<&str>,
     rate: Rate,
     has_rate: bool,
     interrupt: &Interrupt,
@@ -85,7 +87,7 @@ fn confirm_case(
     if args.without_bugs {
         base.args.bug.clear();
     }
-    let jobs = super::shrink::jobs(args.jobs, &base).map_err(bad)?;
+    let jobs = base.jobs(args.jobs).map_err(bad)?;
     let needed = if rate.failures == 0 { 0 } else { rate.clean_runs_for(1.0 - args.confidence / 100.0) };
     let name = visible(&case.name);
     // The listed seeds were chosen because they fail, so they come first and add to the others.
@@ -95,27 +97,39 @@ fn confirm_case(
         "stormglass: {name} failed in {} of {} runs; trying {needed_with_listed}",
         rate.failures, rate.runs
     ));
+    if is_file_name(&base.args.target) {
+        output::note(&format!("stormglass: the target is {}", visible(&base.args.target)));
+    }
     let seeds = listed.chain((1..).filter(|seed| !base.repeats_exactly() || !case.seeds.contains(seed)));
-    let anomalies = if let Expectation::Invalid(names) = &case.expected { &names[..] } else { &[] };
-    let (mut clean, mut inconclusive, mut last) = (0, 0, None);
-    let work = |scenario: &Scenario| sample::take(scenario, anomalies, &args.out, interrupt);
-    pool::each(seeds.map(|seed| base.with_seed(seed)), jobs, work, |scenario, sample| {
+    let wanted = match (&case.expected, failure) {
+        (Expectation::Invalid(names), None) => names.clone(),
+        _ => Vec::from_iter(failure.map(str::to_owned)),
+    };
+    let (mut clean, mut inconclusive, mut last, decided) = (0, 0, None, Interrupt::default());
+    let sampler =
+        Sampler { stop_at: &wanted, scratch: &args.out, interrupt, is_cancelled: &|| decided.is_raised() };
+    let work = |scenario: &Scenario| sampler.take(scenario);
+    // The order of arrival would favor the runs that end early.
+    pool::each(seeds.map(|seed| base.with_seed(seed)), jobs, Order::Fixed(jobs), work, |scenario, sample| {
+        let Some(sample) = sample else { return ControlFlow::Break(()) };
         // A small case is often `unknown` for its coverage, but it must have been served, and under its faults.
         let is_tested = sample.exit_code == exit_code::VALID
             || sample.exit_code == exit_code::UNKNOWN
                 && sample.ok_count > 0
                 && sample.is_judged
                 && !sample.has_skipped_fault;
-        let is_broken = sample.trace.disagreement.is_some() || sample.crash.is_some();
-        let is_clean = is_tested && !is_broken;
-        let has_failed =
-            is_broken || [exit_code::INVALID, exit_code::NOT_RECOVERED].contains(&sample.exit_code);
+        let has_failed = !sample.failures.is_empty();
+        let is_clean = is_tested && !has_failed;
         *(if is_clean { &mut clean } else { &mut inconclusive }) += 1;
         if !is_clean {
             last = Some((scenario, sample));
         }
         let is_over = has_failed || clean >= needed_with_listed || inconclusive >= clean + MAX_INCONCLUSIVE;
-        if is_over || interrupt.is_raised() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if is_over || interrupt.is_raised() {
+            decided.raise();
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
     });
     match last {
         _ if clean >= needed_with_listed && rate.failures == 0 && has_rate => {
@@ -138,17 +152,16 @@ fn confirm_case(
             Ok(ControlFlow::Continue(("confirmed", text)))
         }
         Some((scenario, sample)) if !interrupt.is_raised() => {
+            let same = wanted.iter().find_map(|name| sample.shown(name));
             let (exit, verdict) = match sample.exit_code {
-                exit_code::INVALID if anomalies.iter().any(|name| sample.shows(name)) => {
-                    (Exit::Invalid, "not fixed")
-                }
+                _ if same.is_some() => (Exit::Invalid, "not fixed"),
                 exit_code::INVALID => (Exit::Invalid, "another violation"),
                 exit_code::NOT_RECOVERED => (Exit::NotRecovered, "not recovered"),
                 exit_code::UNKNOWN | exit_code::VALID => (Exit::Unknown, "unknown"),
                 _ => return Err((Exit::HarnessFailure, sample.reason)),
             };
-            let broken = sample.trace.disagreement.as_ref().filter(|_| exit == Exit::Unknown);
-            let reason = broken.unwrap_or(&sample.reason);
+            let other = same.or(sample.failures.first()).filter(|failure| !failure.is_anomaly());
+            let reason = other.map_or(&sample.reason, |failure| &failure.sentence);
             say(verdict, &format!("{name}, seed {}, after {clean} clean runs: {reason}", scenario.seed()));
             let report = keep(&scenario, &sample, &args.out)
                 .map_err(|error| (Exit::HarnessFailure, error.to_string()))?;

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use machines::exit::Exit;
 
 use super::{
-    agent, bench, check, clean, confirm, convert, doctor, explain, explore, list, manual, merge, new, node,
-    report, run, serve, shrink, suite, trial,
+    agent, bench, check, clean, confirm, convert, doctor, explain, explore, hunt, list, manual, merge, new,
+    node, report, run, serve, shrink, suite, trial,
 };
 use crate::commands::cli::{self, Command};
 
@@ -37,6 +37,7 @@ pub fn main() -> ExitCode {
         Command::Explain(args) => explain::explain(&args).into(),
         Command::Report(args) => report::report(&args).into(),
         Command::Serve(args) => serve::command(&args),
+        Command::Hunt(args) => hunt::command(&args),
         Command::Explore(args) => explore::command(&args),
         Command::Shrink(args) => shrink::shrink(&args).into(),
         Command::Confirm(args) => confirm::confirm(&args).into(),

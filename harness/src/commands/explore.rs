@@ -17,6 +17,7 @@ use crate::commands::cli::{self, Command, ExploreArgs};
 use crate::commands::run;
 pub use crate::compat::cli::functions::explore;
 use crate::drivers::failure_search::explore::{self, Exploration, RECENT_SEEDS, Settings};
+use crate::drivers::failure_search::failure::KINDS;
 use crate::drivers::failure_search::pool;
 use crate::drivers::failure_search::sample::store_simulated;
 use crate::drivers::failure_search::scenario::Scenario;
@@ -24,6 +25,7 @@ use crate::engine::backend::simulated;
 use crate::engine::flags::RunArgs;
 use crate::engine::flags::shell::shell_words;
 use crate::engine::perform::directory::Stored;
+use crate::engine::plan::Plan;
 
 const DEFAULT_SEEDS: u64 = 1000;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -106,8 +108,19 @@ fn search(args: &ExploreArgs, interrupt: &Interrupt) -> Result<Exploration, (Exi
             say(&format!("{seconds:6.1}s  {seeds} seeds, {failed} failed, {states} states"));
         }
     });
+    found.left_out = left_out(&base, &plan);
     store(&mut found).map_err(|error| (Exit::HarnessFailure, format!("cannot store a failure: {error}")))?;
     Ok(found)
+}
+
+/// Returns the other workloads, and the classes that `--faults all` would add.
+fn left_out(base: &Scenario, plan: &Plan) -> Vec<String> {
+    let workloads = plan.target.workloads().iter().filter(|name| **name != plan.workload.name());
+    let mut all = base.with_steps(Vec::new());
+    (all.args.replayed, all.args.faults) = (None, Some("all".to_owned()));
+    let mut classes = all.plan().map(|all| all.class_names()).unwrap_or_default();
+    classes.retain(|class| !plan.class_names().contains(class));
+    workloads.chain(&classes).map(|name| (*name).to_owned()).collect()
 }
 
 /// Repeats the first run of each failure as a normal run. `runs/latest` becomes the earliest violation.
@@ -158,6 +171,17 @@ fn summary(found: &Exploration, is_brief: bool) -> String {
         "simulated",
         &format!("{}, {ratio:.0} times the real time", output::rough_time(*simulated_seconds as u64)),
     ));
+    let Exploration { faults, operations, operations_under_faults: under_faults, .. } = found;
+    lines.push(row(
+        "tested",
+        &format!("{faults} faults; {operations} operations succeeded, {under_faults} under faults"),
+    ));
+    if !found.left_out.is_empty() {
+        lines.push(row(
+            "left out",
+            &format!("{}; `stormglass hunt` tries these too", found.left_out.join(", ")),
+        ));
+    }
     let recent = format!(
         "{} of them new in the last {} seeds",
         found.recent_states,
@@ -180,7 +204,7 @@ fn summary(found: &Exploration, is_brief: bool) -> String {
         lines.push(output::wrapped("  ", 2, &visible(&failure.reason)));
         let Some(run) = &failure.run else { continue };
         lines.push(format!("  report: {}/{REPORT}", visible(run)));
-        if failure.exit_code == exit_code::INVALID {
+        if failure.exit_code == exit_code::INVALID || KINDS.contains(&name.as_str()) {
             let command =
                 shell_words(&[crate::engine::flags::rerun::program(), "shrink".to_owned(), run.clone()]);
             lines.push(output::wrapped_command("  shrink: ", 4, &visible(&command)));

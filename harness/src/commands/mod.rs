@@ -14,6 +14,7 @@ mod dispatch;
 pub mod doctor;
 pub mod explain;
 pub mod explore;
+mod hunt;
 pub mod list;
 pub mod manual;
 pub mod merge;

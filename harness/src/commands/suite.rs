@@ -11,12 +11,15 @@ use results::text::visible;
 
 pub use crate::compat::cli::functions::{merge, suite, suite_with};
 use crate::drivers::flags::SuiteArgs;
+use crate::drivers::hunt;
 use crate::drivers::suite::folder::{self, AttemptError};
 use crate::drivers::suite::junit::report_error;
 use crate::drivers::suite::plan::Planned;
 use crate::drivers::suite::progress::SuiteProgress;
 use crate::drivers::suite::runner::Attempted;
 use crate::drivers::suite::{Runner, reports, signals};
+use crate::engine::flags::shell::shell_words;
+use crate::engine::secrets::without_secrets;
 
 /// Runs the cases of a suite file and prints a table of the results.
 pub(crate) fn command(args: &SuiteArgs) -> ExitCode {
@@ -26,6 +29,16 @@ pub(crate) fn command(args: &SuiteArgs) -> ExitCode {
     }
     if args.kubernetes.on.is_some() {
         return crate::drivers::kubernetes::run(args);
+    }
+    if hunt::file::is_hunt(&args.file) {
+        return match hunt::file::of_suite(args) {
+            Ok((words, _)) if args.list => {
+                output::out(visible(&format!("hunt {}", shell_words(&without_secrets(&words)))));
+                Exit::Valid.into()
+            }
+            Ok((_, hunt)) => super::hunt::command(&hunt),
+            Err(error) => print_error(Exit::BadInput, &error).into(),
+        };
     }
     let planned = match Planned::read(args) {
         Ok(planned) => planned,

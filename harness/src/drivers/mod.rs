@@ -2,8 +2,9 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `flags` | the flags of `suite` and `merge` |
+//! | `flags` | the flags of `suite`, `merge` and `hunt` |
 //! | `failure_search` | explores seeds, and shrinks and confirms failures |
+//! | `hunt` | draws runs for a time budget, and keeps a folder for each distinct failure |
 //! | `suite` | executes suite files, and merges the results of shards |
 //! | `kubernetes` | runs a suite as a Kubernetes Job |
 //! | `try_client` | tests a client against a running cluster |
@@ -12,6 +13,7 @@
 
 pub(crate) mod failure_search;
 pub(crate) mod flags;
+pub(crate) mod hunt;
 pub(crate) mod kubernetes;
 #[cfg(test)]
 mod reference_table;

@@ -6,6 +6,7 @@
 //! | `flags` | the flags that describe a run |
 //! | `lookup`, `secrets` | finds targets and workloads by name; masks passwords in arguments |
 //! | `plan`, `plan_fields` | the validated settings of a run; `plan.json` |
+//! | `inputs` | copies of the user's files, which a stored run keeps |
 //! | `doctor` | probes what this machine can do |
 //! | `workload_file` | workloads from files, and their generator and checker programs |
 //! | `backend` | selects and prepares a backend; the simulated one |
@@ -19,6 +20,7 @@ pub(crate) mod backend;
 pub mod check;
 pub mod doctor;
 pub(crate) mod flags;
+pub(crate) mod inputs;
 pub(crate) mod lookup;
 pub mod memory;
 pub(crate) mod metrics;

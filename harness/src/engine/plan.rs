@@ -111,6 +111,8 @@ pub(crate) struct Plan {
     pub(crate) stop_at: Option<Vec<String>>,
     /// The words of `--client`.
     pub(crate) client: Option<Vec<String>>,
+    /// The arguments that can be paths of input files.
+    pub(crate) inputs: Vec<String>,
     faults_arg: Option<String>,
     pub(crate) fault_definitions: faults::FaultDefinitions,
     pub(crate) fault_timing: faults::FaultTiming,
@@ -275,6 +277,7 @@ impl Plan {
             warnings: contact.warnings.into_iter().chain(host_name_warning).chain(retry_warning).collect(),
             connect_timeout,
             keeping: Keeping::new(args.fresh),
+            inputs: super::inputs::named_by(args),
             faults_arg: args.faults.clone(),
             fault_timing: fault_plan.timing,
             partitioned_clients,

@@ -28,6 +28,7 @@ mod dispatch;
 mod drills;
 mod events;
 pub mod expected_crashes;
+mod failover;
 mod failpoints;
 mod link_faults;
 mod load;
@@ -133,6 +134,8 @@ pub struct FaultRunner {
     /// The same for faults that are being injected or healed.
     changing_faults: Mutex<BTreeMap<u64, String>>,
     waiting: Mutex<Option<pacer::Wait>>,
+    /// The steps that have begun, with their actual times.
+    begun: Mutex<Vec<Step>>,
     /// Once raised, every step ends where it is, without healing.
     pub(crate) frozen: machines::interrupt::Interrupt,
 }
@@ -176,6 +179,7 @@ impl FaultRunner {
             active_faults: Mutex::default(),
             changing_faults: Mutex::default(),
             waiting: Mutex::default(),
+            begun: Mutex::default(),
             frozen: Default::default(),
         }
     }

@@ -62,6 +62,7 @@ mod final_reads;
 mod fixtures;
 mod hostile;
 mod http_targets;
+mod hunts;
 mod kubernetes;
 mod listings;
 mod manual_tables;

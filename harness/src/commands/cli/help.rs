@@ -8,7 +8,7 @@ use clap::{Arg, Command};
 const TASKS: [(&str, &[&str]); 6] = [
     ("Test a system", &["run", "suite", "merge"]),
     ("Read results", &["explain", "report", "serve"]),
-    ("Find and fix a bug", &["explore", "shrink", "confirm"]),
+    ("Find and fix a bug", &["hunt", "explore", "shrink", "confirm"]),
     ("Add your own system", &["new", "try"]),
     ("Work with histories", &["check", "convert"]),
     ("Look up and maintain", &["list", "doctor", "clean", "manual"]),

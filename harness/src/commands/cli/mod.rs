@@ -5,7 +5,7 @@
 //!
 //! | module | commands |
 //! |---|---|
-//! | `engine::flags`, `drivers::flags` | `run`; `suite` and `merge` |
+//! | `engine::flags`, `drivers::flags` | `run`; `suite`, `merge` and `hunt` |
 //! | `stored_runs` | `explain`, `report` and `serve` |
 //! | `search` | `explore`, `shrink` and `confirm` |
 //! | `own_system` | `new` and `try` |
@@ -27,6 +27,7 @@ use std::ffi::OsString;
 
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 
+use crate::drivers::flags::hunt::HuntArgs;
 use crate::drivers::flags::{MergeArgs, SuiteArgs};
 use crate::engine::flags::RunArgs;
 pub use hidden::{AgentArgs, AgentCommand, AgentStartArgs, Bench, BenchArgs, NodeArgs, Server};
@@ -72,6 +73,8 @@ pub(crate) enum Command {
     Explain(ExplainArgs),
     Report(ReportArgs),
     Serve(ServeArgs),
+    #[command(mut_args = HuntArgs::adapt)]
+    Hunt(Box<HuntArgs>),
     #[command(mut_args = search::adapt_to_explore)]
     Explore(Box<ExploreArgs>),
     Shrink(ShrinkArgs),
@@ -100,7 +103,11 @@ pub(crate) fn definition() -> clap::Command {
 /// Parses the words of a command line, which start with the name of the program. A request for help or the
 /// version is an error.
 pub(crate) fn parse(words: impl IntoIterator<Item = impl Into<OsString>>) -> Result<Command, clap::Error> {
-    Command::from_arg_matches_mut(&mut matches(words.into_iter().map(Into::into).collect())?)
+    let mut matches = matches(words.into_iter().map(Into::into).collect())?;
+    match matches.subcommand_matches("hunt") {
+        Some(hunt) => Ok(Command::Hunt(Box::new(HuntArgs::of(hunt)?))),
+        None => Command::from_arg_matches_mut(&mut matches),
+    }
 }
 
 /// Like [`parse`], but leaves the values in clap's form.

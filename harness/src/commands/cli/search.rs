@@ -79,21 +79,21 @@ pub(super) fn require_simulation(explore: &ArgMatches) -> Result<(), clap::Error
     {
         return Ok(());
     }
-    let message = "`explore` only simulates; to run many seeds on real nodes, use `stormglass suite`\n";
+    let message = "`explore` only simulates; to run many seeds on real nodes, use `stormglass hunt` or `stormglass suite`\n";
     Err(clap::Error::raw(clap::error::ErrorKind::ArgumentConflict, message))
 }
 
-/// Reduce a failed run to the smallest one that shows the same anomaly
+/// Reduce a failed run to the smallest one that shows the same failure
 #[derive(Debug, Clone, Args)]
 #[non_exhaustive]
 #[command(after_help = "Examples:
   stormglass shrink runs/latest
   stormglass shrink runs/latest --budget 30m --jobs 4 --out cases/stale-read")]
 pub struct ShrinkArgs {
-    /// The directory of a run with a violation. Its command runs again, many times
+    /// The directory of a run with a violation, a crash or another failure. Its command runs again, many times
     #[arg(default_value = "runs/latest")]
     pub run: PathBuf,
-    /// The anomaly to keep [default: the one in the run's summary]
+    /// The anomaly or kind of failure to keep, such as `server-crash` [default: the one in the run's summary]
     #[arg(long, value_name = "NAME")]
     pub anomaly: Option<String>,
     /// Time to spend [default: 8s for a simulated run, 10m for a real one]
@@ -117,7 +117,7 @@ pub struct ShrinkArgs {
   stormglass confirm runs/latest/shrunk
   stormglass confirm cases/stale-read/case.toml --confidence 99.9")]
 pub struct ConfirmArgs {
-    /// The `case.toml` that `stormglass shrink` wrote, or its directory
+    /// The `case.toml` that `stormglass shrink` or `hunt` wrote, or its directory
     pub case: PathBuf,
     /// How sure the answer must be, in percent
     #[arg(long, value_name = "PERCENT", default_value_t = 99.0, value_parser = percent)]

@@ -1,5 +1,6 @@
-# Runs the suite. Set the repository variables STORMGLASS_URL and STORMGLASS_SHA256 to the URL and the checksum of
-# Stormglass's tarball. docs/ci/pipelines.md of Stormglass describes shards and the other inputs.
+# Runs the suite, and at night a hunt. Set the repository variables STORMGLASS_URL and STORMGLASS_SHA256 to the URL and
+# the checksum of Stormglass's tarball.
+# docs/ci/pipelines.md of Stormglass describes shards and the other inputs.
 name: stormglass
 
 on:
@@ -15,7 +16,7 @@ permissions:
 jobs:
   suite:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v7
       # Also install or build your server and its driver here, because a run has no network.
@@ -31,3 +32,11 @@ jobs:
           suite: @suite@
           args: --jobs 2 --retry-harness 1
           timeout: 20m
+      - uses: ./.github/actions/stormglass
+        if: ${{ !cancelled() && github.event_name == 'schedule' }}
+        with:
+          package: ${{ vars.STORMGLASS_URL }}
+          sha256: ${{ vars.STORMGLASS_SHA256 }}
+          name: hunt
+          suite: @hunt@
+          timeout: 15m

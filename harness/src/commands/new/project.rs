@@ -100,6 +100,7 @@ pub(super) fn files(
     let common = [
         ("target.toml", include_str!("target.toml")),
         ("suite.toml", include_str!("suite.toml")),
+        ("hunt.toml", include_str!("hunt.toml")),
         ("store.py", source!("examples/tiny-store/store.py")),
         (".gitignore", "/build\n/runs\n__pycache__\nnode_modules\n"),
         client.source,
@@ -110,6 +111,7 @@ pub(super) fn files(
             .replace("@command@", client.command)
             .replace("@install@", client.install)
             .replace("@suite@", &quoted(&place.join("suite.toml")))
+            .replace("@hunt@", &quoted(&place.join("hunt.toml")))
             .replace("@dir@", &quoted(&Path::new(".").join(place)))
     };
     common

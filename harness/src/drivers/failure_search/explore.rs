@@ -7,10 +7,12 @@ use std::time::{Duration, Instant};
 use checkers::registry::anomaly_matches;
 use machines::interrupt::Interrupt;
 use results::compose::exit_code;
+use results::internal::Hunt;
 use serde::Serialize;
 
+use super::failure::{BROKEN_INVARIANT, CRASH, NOT_RECOVERED};
 use super::guide::Guide;
-use super::pool::{self, Search};
+use super::pool::{self, Order, Search};
 use super::sample::{Sample, simulate};
 use super::scenario::Scenario;
 
@@ -21,11 +23,8 @@ const GUIDED_WINDOW: usize = 8;
 /// The new states of this many runs show how fast the search still finds any.
 pub(crate) const RECENT_SEEDS: usize = 1000;
 
-/// The failures that are no anomalies of a history.
-const NOT_RECOVERED: &str = "not-recovered";
+/// The ways in which a seed fails without a failure of the system.
 const NOT_JUDGED: &str = "not-judged";
-const CRASH: &str = "server-crash";
-const BROKEN_INVARIANT: &str = "broken-invariant";
 const HARNESS_FAILURE: &str = "harness-failure";
 const NOT_REPEATABLE: &str = "not-repeatable";
 
@@ -60,6 +59,13 @@ pub(crate) struct Exploration {
     /// The new states of the last [`RECENT_SEEDS`] seeds.
     pub(crate) recent_states: usize,
     pub(crate) repeated: u64,
+    /// The faults that took effect, and the operations that succeeded: all, and from a run's first fault to the end
+    /// of its load.
+    pub(crate) faults: u64,
+    pub(crate) operations: u64,
+    pub(crate) operations_under_faults: u64,
+    /// The workloads and fault classes of the target that no seed has.
+    pub(crate) left_out: Vec<String>,
     pub(crate) failures: BTreeMap<String, Failure>,
 }
 
@@ -114,7 +120,7 @@ pub(crate) fn explore(
     let mut explorer =
         Explorer { base, settings, interrupt, on_progress, began, issued: 0, guide, states, recent, found };
     let window = if settings.is_guided { GUIDED_WINDOW } else { 8 * settings.jobs };
-    pool::run(&mut explorer, settings.jobs, window, |scenario: &Scenario| {
+    pool::run(&mut explorer, settings.jobs, Order::Fixed(window), |scenario: &Scenario| {
         let repeats =
             settings.repeats_all || scenario.seed().wrapping_sub(base.seed()).is_multiple_of(REPEAT_ONE_IN);
         (simulate(scenario, interrupt), repeats.then(|| simulate(scenario, interrupt).trace.hash))
@@ -148,6 +154,10 @@ impl Search for Explorer<'_> {
         self.note_states(&scenario, &sample);
         let found = &mut self.found;
         found.seeds += 1;
+        let all = sample.activity.cells.get(Hunt::ANY).copied().unwrap_or_default();
+        found.faults += all.faults;
+        found.operations += all.operations;
+        found.operations_under_faults += sample.activity.served_under_faults;
         found.repeated += u64::from(again.is_some());
         found.simulated_seconds += sample.duration.as_secs_f64();
         found.seconds = self.began.elapsed().as_secs_f64();

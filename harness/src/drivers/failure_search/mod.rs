@@ -4,11 +4,15 @@
 //! |---|---|
 //! | `scenario` | **start here**: the arguments, schedule and seed of one run |
 //! | `sample` | performs a run, in memory or in a child process |
-//! | `pool` | performs runs side by side, with results in a fixed order |
+//! | `failure` | the kinds of failure that a run can show, and their fingerprints |
+//! | `activity` | the faults and successes of a run |
+//! | `pool` | performs runs side by side |
 //! | `explore`, `guide` | many simulated seeds, and schedules that lead to new states |
 //! | `shrink` | the smallest scenario that still fails |
 
+pub(crate) mod activity;
 pub(crate) mod explore;
+pub(crate) mod failure;
 mod guide;
 pub(crate) mod pool;
 pub(crate) mod sample;

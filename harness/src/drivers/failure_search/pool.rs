@@ -1,6 +1,4 @@
-//! Performs runs side by side, and passes on their results in the order in which they were asked for.
-//!
-//! A search therefore makes the same choices with any number of threads.
+//! Performs runs side by side.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -23,18 +21,29 @@ pub(crate) trait Search {
     fn take(&mut self, job: Self::Job, result: Self::Result) -> ControlFlow<()>;
 }
 
+/// The order in which a search takes its results.
+#[derive(Clone, Copy)]
+pub(crate) enum Order {
+    /// That of the jobs, so that the search makes the same choices with any number of threads. It is asked for a
+    /// job once the job this many places before has its result.
+    Fixed(usize),
+    /// That in which they end. Real runs do not repeat exactly, and a long one must not keep threads idle.
+    Arrival,
+}
+
 /// Returns the default of `--jobs`.
 pub(crate) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Runs a search on `threads` threads. It asks for a job once the job `window` places before has its result.
+/// Runs a search on `threads` threads.
 pub(crate) fn run<S: Search>(
     search: &mut S,
     threads: usize,
-    window: usize,
+    order: Order,
     work: impl Fn(&S::Job) -> S::Result + Sync,
 ) {
+    let window = if let Order::Fixed(window) = order { window } else { threads };
     let ((ask, asked), (answer, answered)) = (channel::<(usize, S::Job)>(), channel());
     let asked = Mutex::new(asked);
     let next_job = || asked.lock().unwrap_or_else(PoisonError::into_inner).recv().ok();
@@ -66,7 +75,7 @@ pub(crate) fn run<S: Search>(
                 && !early.contains_key(&taken)
                 && let Ok((number, done)) = answered.recv()
             {
-                early.insert(number, done);
+                early.insert(if let Order::Arrival = order { taken } else { number }, done);
             }
             let Some((job, result)) = early.remove(&taken) else { break };
             if search.take(job, result.unwrap_or_else(|panic| resume_unwind(panic))).is_break() {
@@ -81,6 +90,7 @@ pub(crate) fn run<S: Search>(
 pub(crate) fn each<J: Send, R: Send>(
     jobs: impl Iterator<Item = J>,
     threads: usize,
+    order: Order,
     work: impl Fn(&J) -> R + Sync,
     take: impl FnMut(J, R) -> ControlFlow<()>,
 ) {
@@ -99,7 +109,7 @@ pub(crate) fn each<J: Send, R: Send>(
         }
     }
 
-    run(&mut Each(jobs, take, std::marker::PhantomData), threads, threads, work);
+    run(&mut Each(jobs, take, std::marker::PhantomData), threads, order, work);
 }
 
 #[cfg(test)]
@@ -113,7 +123,7 @@ mod tests {
             seen.push(square);
             if square < 81 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         };
-        each(0u32.., 4, |n| n * n, take);
+        each(0u32.., 4, Order::Fixed(4), |n| n * n, take);
         assert_eq!(seen, Vec::from_iter((0..10).map(|n| n * n)));
     }
 }

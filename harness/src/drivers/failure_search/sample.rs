@@ -8,20 +8,27 @@ use std::time::Duration;
 use checkers::History;
 use checkers::registry::anomaly_matches;
 use machines::interrupt::Interrupt;
+use nix::sys::signal::Signal;
 use results::compose::exit_code;
 use results::headline::anomaly;
 use results::internal::reported_anomalies;
-use results::nemesis::events::phase;
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::RunResults;
 use results::store::RunDir;
 use results::suite::SuiteRun;
 use serving::simulator::Trace;
+use targets::adapter::HuntSettings;
 use tempfile::TempDir;
 
+use super::activity::Activity;
+use super::failure::assertions::Assertions;
+use super::failure::{Failure, Run};
 use super::scenario::Scenario;
-use crate::drivers::suite::process::{THIS_PROGRAM, printed_json};
+use crate::drivers::suite::process::{THIS_PROGRAM, printed_json_until};
+use crate::drivers::suite::signals;
+use crate::engine::backend::BackendKind;
 use crate::engine::check::SERVERS;
+use crate::engine::flags::defaults::backend_kind;
 use crate::engine::metrics::Exporter;
 use crate::engine::perform::Performed;
 use crate::engine::perform::directory::{Role, Stored, perform_stored};
@@ -46,54 +53,20 @@ pub(crate) struct Sample {
     pub(crate) ok_count: usize,
     /// The duration of the run on its own clock.
     pub(crate) duration: Duration,
-    pub(crate) violation: Option<Violation>,
+    pub(crate) failures: Vec<Failure>,
+    pub(crate) activity: Activity,
+    pub(crate) assertions: Assertions,
     /// Empty for a real run.
     pub(crate) trace: Trace,
     /// The files of a real run, and the directory that holds them until it is dropped.
     pub(crate) files: Option<(PathBuf, TempDir)>,
 }
 
-/// When a violation showed. Times are in milliseconds since the start of the load.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Violation {
-    pub(crate) at_ms: u64,
-    /// The number of operations that had begun by then.
-    pub(crate) operations: usize,
-    /// When each step that took effect began, by its id.
-    pub(crate) began_ms: Vec<(u64, u64)>,
-    pub(crate) elections_ms: Vec<u64>,
-    pub(crate) restarts_ms: Vec<u64>,
-}
-
-impl Violation {
-    pub(crate) fn of(results: &RunResults, history: &History) -> Option<Self> {
-        let (headline, log) = (results.headline.as_ref()?, NemesisLog::of(history));
-        let load = log.phases.iter().find(|it| it.name == phase::LOAD).map_or(0, |it| it.time);
-        let ms = |time: u64| time.saturating_sub(load) / 1_000_000;
-        let until = history.events().take(headline.position.map_or(usize::MAX, |position| position + 1));
-        let (mut operations, mut last) = (0, 0);
-        for event in until {
-            operations += usize::from(event.is_invoke() && !event.process.is_nemesis());
-            last = event.time;
-        }
-        let installed = log.attempts.iter().filter(|it| it.outcome != Outcome::Skipped);
-        let elected = log
-            .primaries
-            .windows(2)
-            .filter(|pair| pair[1].claims.iter().any(|it| !pair[0].claims.contains(it)));
-        let restarted = installed.clone().filter(|it| ["kill", "terminate"].contains(&it.class.as_str()));
-        Some(Violation {
-            at_ms: ms(last),
-            operations,
-            began_ms: installed.filter_map(|it| Some((u64::try_from(it.id?).ok()?, ms(it.time)))).collect(),
-            elections_ms: elected.map(|pair| ms(pair[1].time)).collect(),
-            restarts_ms: restarted.filter_map(|it| Some(ms(it.heal.as_ref()?.time))).collect(),
-        })
-    }
-}
-
 impl Sample {
-    pub(crate) fn of(results: &RunResults, history: &History) -> Self {
+    /// `files` is the directory of the run, with the rules for its logs.
+    pub(crate) fn of(results: &RunResults, history: &History, files: Option<(&Path, &HuntSettings)>) -> Self {
+        let log = NemesisLog::of(history);
+        let assertions = files.map(|(dir, _)| Assertions::read(dir)).unwrap_or_default();
         let SuiteRun { exit_code, reason, anomalies, ok_count, .. } = SuiteRun::from(results);
         let describe = |(at, name): (usize, String)| {
             // The run's reason is about the first anomaly.
@@ -109,15 +82,14 @@ impl Sample {
             reported,
             crash: servers.map(|(name, result)| format!("{name}: {}.", result.reason)),
             is_judged: crate::engine::check::is_judged(results),
-            has_skipped_fault: NemesisLog::of(history)
-                .attempts
-                .iter()
-                .any(|it| it.outcome == Outcome::Skipped),
+            has_skipped_fault: log.attempts.iter().any(|it| it.outcome == Outcome::Skipped),
             ok_count,
             duration: Duration::from_nanos(
                 history.get(history.len().saturating_sub(1)).map_or(0, |it| it.time),
             ),
-            violation: Violation::of(results, history),
+            failures: Run { results, history, log: &log, files }.failures(&assertions),
+            activity: Activity::of(history, &log),
+            assertions,
             ..Sample::default()
         }
     }
@@ -126,9 +98,13 @@ impl Sample {
         Sample { exit_code, reason: reason.to_string(), ..Sample::default() }
     }
 
-    pub(crate) fn shows(&self, anomaly: &str) -> bool {
-        self.exit_code == exit_code::INVALID
-            && self.anomalies.iter().any(|name| anomaly_matches(anomaly, name))
+    /// Returns the failure that an anomaly, a kind of failure or a fingerprint names.
+    pub(crate) fn shown(&self, wanted: &str) -> Option<&Failure> {
+        self.failures.iter().find(|failure| {
+            failure.name == wanted
+                || failure.fingerprint() == wanted
+                || failure.is_anomaly() && self.anomalies.iter().any(|name| anomaly_matches(wanted, name))
+        })
     }
 
     /// Returns whether the run says anything about the system.
@@ -137,19 +113,30 @@ impl Sample {
     }
 }
 
-/// Performs a run on the scenario's backend. A real one ends early only at one of `anomalies`, and leaves its files
-/// under `scratch`.
-pub(crate) fn take(
-    scenario: &Scenario,
-    anomalies: &[String],
-    scratch: &Path,
-    interrupt: &Interrupt,
-) -> Sample {
-    if scenario.repeats_exactly() {
-        return simulate(scenario, interrupt);
+/// How a search performs its runs.
+#[derive(Clone, Copy)]
+pub(crate) struct Sampler<'a> {
+    /// A real run ends early only at one of these anomalies, or at any if there are none.
+    pub(crate) stop_at: &'a [String],
+    /// The directory for the files of real runs.
+    pub(crate) scratch: &'a Path,
+    pub(crate) interrupt: &'a Interrupt,
+    /// Says when the result of a real run is no longer needed.
+    pub(crate) is_cancelled: &'a (dyn Fn() -> bool + Sync),
+}
+
+impl Sampler<'_> {
+    /// Performs a run on the scenario's backend. Returns `None` if it was cut short.
+    pub(crate) fn take(&self, scenario: &Scenario) -> Option<Sample> {
+        let is_over = || self.interrupt.is_raised() || (self.is_cancelled)();
+        let sample = match scenario.repeats_exactly() {
+            true => simulate(scenario, self.interrupt),
+            false if is_over() => return None,
+            false => in_child(scenario, self, &is_over)
+                .unwrap_or_else(|error| Sample::failed(exit_code::HARNESS_FAILURE, error)),
+        };
+        (sample.has_verdict() || !is_over()).then_some(sample)
     }
-    in_child(scenario, anomalies, scratch)
-        .unwrap_or_else(|error| Sample::failed(exit_code::HARNESS_FAILURE, error))
 }
 
 /// Simulates and judges a run on this thread, without files.
@@ -157,7 +144,7 @@ pub(crate) fn simulate(scenario: &Scenario, interrupt: &Interrupt) -> Sample {
     match scenario.plan() {
         Ok(plan) => match perform_in_memory(&plan, interrupt) {
             Ok(Performed { history, checked, trace, .. }) => {
-                Sample { trace, ..Sample::of(&checked.results, &history) }
+                Sample { trace, ..Sample::of(&checked.results, &history, None) }
             }
             Err(error) => Sample::failed(exit_code::HARNESS_FAILURE, error),
         },
@@ -174,22 +161,27 @@ pub(crate) fn store_simulated(scenario: &Scenario) -> Result<Stored, Box<dyn std
 /// The sandbox needs a process of its own.
 fn in_child(
     scenario: &Scenario,
-    anomalies: &[String],
-    scratch: &Path,
+    sampler: &Sampler<'_>,
+    is_over: &dyn Fn() -> bool,
 ) -> Result<Sample, Box<dyn std::error::Error>> {
-    std::fs::create_dir_all(scratch)?;
-    let root = tempfile::Builder::new().prefix("attempt-").tempdir_in(scratch)?;
+    std::fs::create_dir_all(sampler.scratch)?;
+    let root = tempfile::Builder::new().prefix("attempt-").tempdir_in(sampler.scratch)?;
     let words = scenario.spelled_out(&root.path().join("schedule.json"))?.words();
     let mut command = Command::new(THIS_PROGRAM);
     command.arg0(crate::engine::flags::rerun::program()).arg("run").args(words);
-    command.args(anomalies.iter().map(|name| format!("--stop-at={name}")));
+    command.args(sampler.stop_at.iter().map(|name| format!("--stop-at={name}")));
     command.args(["--seed", &scenario.seed().to_string(), "--json", "--quiet", "--out"]).arg(root.path());
     let args = &scenario.args;
-    let printed = printed_json(
+    // The kernel removes a sandbox at once. Other nodes need the run to clean up.
+    let signal = if backend_kind(args) == BackendKind::Local { Signal::SIGKILL } else { signals::for_runs() };
+    let printed = printed_json_until(
         &mut command,
         args.time_limit * 2 + args.recovery_limit * 3 + args.check_limit + OVERHEAD,
+        &|| is_over().then_some(signal),
     )?;
     let path = root.path().join(root.path().join(results::store::file::LATEST).read_link()?);
     let (history, _) = RunDir::open(&path)?.read_history()?.unwrap_or_default();
-    Ok(Sample { files: Some((path, root)), ..Sample::of(&serde_json::from_value(printed)?, &history) })
+    let sample =
+        Sample::of(&serde_json::from_value(printed)?, &history, Some((&path, &scenario.hunt_settings())));
+    Ok(Sample { files: Some((path, root)), ..sample })
 }

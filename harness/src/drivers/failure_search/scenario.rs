@@ -3,11 +3,16 @@
 use std::path::Path;
 use std::time::Duration;
 
+use targets::adapter::{HuntSettings, Hunting};
+
+use super::pool::{self, Order};
 use crate::engine::flags::defaults::backend_kind;
+use crate::engine::flags::shell::shell_words;
 use crate::engine::flags::{RunArgs, rerun};
-use crate::engine::lookup::PlanError;
+use crate::engine::lookup::{PlanError, target_by_name};
 use crate::engine::plan::Plan;
 use crate::engine::plan::endpoints::Servers;
+use crate::engine::secrets::without_secrets;
 use crate::faults::{Schedule, Step};
 
 #[derive(Clone, Debug)]
@@ -27,6 +32,23 @@ impl Scenario {
     /// Returns whether the same seed gives the same run, so that one sample is enough.
     pub(crate) fn repeats_exactly(&self) -> bool {
         backend_kind(&self.args).has_virtual_time()
+    }
+
+    /// Returns the number of runs at once, if `asked` for or by default.
+    pub(crate) fn jobs(&self, asked: Option<u16>) -> Result<usize, String> {
+        match asked {
+            _ if !self.args.endpoint.is_empty() => {
+                Err("this run uses existing servers, which have other users; repeat it on servers that Stormglass starts".to_owned())
+            }
+            Some(2..) if !self.args.hosts.is_empty() => Err("SSH hosts take one run at a time; remove --jobs".to_owned()),
+            None if !self.args.hosts.is_empty() => Ok(1),
+            _ => Ok(asked.map_or_else(pool::cores, usize::from)),
+        }
+    }
+
+    /// Returns the order in which to take the results of many such runs.
+    pub(crate) fn order(&self, window: usize) -> Order {
+        if self.repeats_exactly() { Order::Fixed(window) } else { Order::Arrival }
     }
 
     pub(crate) fn seed(&self) -> u64 {
@@ -72,6 +94,24 @@ impl Scenario {
     /// Returns the arguments of `stormglass run`, without `--seed` and `--out`.
     pub(crate) fn words(&self) -> Vec<String> {
         rerun::arguments(&RunArgs { seed: None, out: "runs".into(), ..self.args.clone() })
+    }
+
+    /// Returns the same without secrets, for a file.
+    pub(crate) fn public_words(&self) -> Vec<String> {
+        without_secrets(&self.words())
+    }
+
+    /// Returns the command of this run, without secrets.
+    pub(crate) fn command(&self) -> String {
+        let seed = ["--seed".to_owned(), self.seed().to_string()];
+        shell_words(&[&[rerun::program(), "run".to_owned()], &self.public_words()[..], &seed].concat())
+    }
+
+    /// Returns what the target says about hunts, or else the defaults.
+    pub(crate) fn hunt_settings(&self) -> HuntSettings {
+        let target = target_by_name(&self.args.target).ok();
+        let hunting = target.as_ref().and_then(|target| target.adapter()?.capabilities().hunting);
+        hunting.map(Hunting::hunt_settings).unwrap_or_default()
     }
 
     pub(crate) fn plan(&self) -> Result<Plan, PlanError> {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
-/// Combine the results of a suite's shards
+/// Combine the results of the shards of a suite or a hunt
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   stormglass merge shard-*/suite-night --out runs/night")]

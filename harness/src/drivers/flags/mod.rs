@@ -1,5 +1,6 @@
-//! The flags of `suite` and `merge`. The doc comments here are the help text.
+//! The flags of `suite`, `merge` and `hunt`. The doc comments here are the help text.
 
+pub(crate) mod hunt;
 pub(crate) mod kubernetes;
 mod merge;
 pub(crate) mod shard;

@@ -126,7 +126,7 @@ fn base_seed(text: &str) -> Result<BaseSeed, &'static str> {
     }
 }
 
-fn campaign_id(text: &str) -> Result<String, String> {
+pub(super) fn campaign_id(text: &str) -> Result<String, String> {
     let is_valid = text.len() <= MAX_ID_CHARS
         && text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));

@@ -37,6 +37,7 @@ use self::files::Bundle;
 use self::kubectl::Kubectl;
 use self::manifest::{Manifest, cron_slug, slug};
 use crate::drivers::flags::{MergeArgs, SuiteArgs};
+use crate::drivers::hunt;
 use crate::drivers::suite::junit::report_error;
 use crate::drivers::suite::merge::merge_into;
 use crate::drivers::suite::plan::Planned;
@@ -59,7 +60,7 @@ fn failure(error: String) -> Exit {
 pub(crate) fn run(args: &SuiteArgs) -> ExitCode {
     let result = describe(args).map_err(bad_input).and_then(|(planned, manifest)| {
         if !manifest.options.print {
-            return submit(args, &planned, manifest);
+            return submit(args, planned.as_ref(), manifest);
         }
         output::out(manifest.print());
         Ok(Exit::Valid.into())
@@ -67,21 +68,33 @@ pub(crate) fn run(args: &SuiteArgs) -> ExitCode {
     result.unwrap_or_else(|exit| signals::stopped().unwrap_or(exit.code()).into())
 }
 
-fn describe(args: &SuiteArgs) -> Result<(Planned, Manifest), String> {
+/// A hunt has no plan.
+fn describe(args: &SuiteArgs) -> Result<(Option<Planned>, Manifest), String> {
     let flags = &args.kubernetes;
     if args.resume && args.campaign.is_none() && !flags.print {
         return Err("--resume needs the campaign to continue; pass its --campaign".to_owned());
     }
-    if args.budget.is_some_and(|budget| budget >= flags.deadline) {
+    let hunt = hunt::file::is_hunt(&args.file).then(|| hunt::file::of_suite(args)).transpose()?;
+    if hunt
+        .as_ref()
+        .map_or(args.budget, |(_, hunt)| hunt.budget)
+        .is_some_and(|budget| budget >= flags.deadline)
+    {
         return Err("the Job would be stopped before the end of its --budget; raise --deadline".to_owned());
     }
     let id = args.campaign.clone().unwrap_or_else(|| {
         format!("{}-{:04x}", UNIX_EPOCH.elapsed().unwrap_or_default().as_secs(), rand::random::<u16>())
     });
-    let planned = Planned::read(&SuiteArgs { campaign: Some(id.clone()), ..args.clone() })?;
+    let plan = || Planned::read(&SuiteArgs { campaign: Some(id.clone()), ..args.clone() });
+    let planned = hunt.is_none().then(plan).transpose()?;
+    let cases = planned.iter().flat_map(|planned| &planned.suite.cases);
+    let runs: Vec<_> = cases
+        .flat_map(|case| [&case.run, &case.control])
+        .chain(hunt.iter().map(|(words, _)| words))
+        .collect();
     let bundle = match flags.workdir {
         Some(_) => Bundle::in_image(&args.file)?,
-        None => Bundle::gather(&args.file, &planned.suite, &flags.include)?,
+        None => Bundle::gather(&args.file, &runs, &flags.include)?,
     };
     let stem = args.file.file_stem().unwrap_or_default().to_string_lossy();
     let stem = flags.name.as_deref().unwrap_or(&stem);
@@ -139,7 +152,7 @@ fn shard_arguments(args: &SuiteArgs, file: &str) -> Vec<String> {
     flags.chain(["--".to_owned(), file.to_owned()]).collect()
 }
 
-fn submit(args: &SuiteArgs, planned: &Planned, mut manifest: Manifest) -> Result<ExitCode, Exit> {
+fn submit(args: &SuiteArgs, planned: Option<&Planned>, mut manifest: Manifest) -> Result<ExitCode, Exit> {
     let kubectl = Kubectl::configure(&manifest.options).map_err(bad_input)?;
     let version = preflight::reach(&kubectl).map_err(failure)?;
     let existing = preflight::check(&kubectl, &version, &mut manifest).map_err(bad_input)?;
@@ -159,11 +172,8 @@ fn submit(args: &SuiteArgs, planned: &Planned, mut manifest: Manifest) -> Result
     if args.resume && !existing.claim {
         note("warning: the cluster has nothing to resume; only a --volume-claim keeps collected results");
     }
-    let runs = planned.plan.runs().count();
-    note(&format!(
-        "campaign {id}: {runs} runs in the Job {} of namespace {}",
-        manifest.name, kubectl.namespace
-    ));
+    let runs = planned.map_or("a hunt".to_owned(), |planned| format!("{} runs", planned.plan.runs().count()));
+    note(&format!("campaign {id}: {runs} in the Job {} of namespace {}", manifest.name, kubectl.namespace));
     let end = campaign::run(&kubectl, &manifest, &existing, &shards).map_err(|error| {
         let error = format!(
             "{error}\nThe volume claim {} keeps the results. To continue, repeat the command with --campaign {id} --resume",
@@ -178,8 +188,16 @@ report_error(&out, Exit::HarnessFailure, &error)
         campaign: manifest.campaign.clone(),
         previous: args.previous.clone(),
     };
-    let results = merge_into(&merge, &|results| add_problems(results, &end, &manifest, planned))?;
-    let code = reports::print(&results, &out, args.json);
+    let code = match planned {
+        Some(planned) => {
+            let results = merge_into(&merge, &|results| add_problems(results, &end, &manifest, planned))?;
+            reports::print(&results, &out, args.json)
+        }
+        None => {
+            let problems = if let End::Broken(problem) = &end { vec![problem.clone()] } else { Vec::new() };
+            hunt::merge::merge_and_print(&merge, &hunt::merge::shards(&merge), problems).into()
+        }
+    };
     match end {
         End::Complete | End::Failed => Ok(code),
         End::Interrupted => Err(Exit::Interrupted),

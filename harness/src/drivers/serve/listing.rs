@@ -9,6 +9,7 @@ use axum::extract::{Path as AxumPath, State};
 use axum::http::Uri;
 use axum::response::{IntoResponse, Response};
 use results::catalog::{self, Row};
+use results::internal::Hunt;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -32,6 +33,7 @@ pub(super) struct Index {
     runs: Vec<(u64, Row)>,
     removed: HashMap<String, u64>,
     suites: (u64, Vec<Value>),
+    hunts: (u64, Vec<Value>),
     cut: bool,
 }
 
@@ -42,6 +44,8 @@ struct Answer<'a> {
     cut: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     suites: Option<&'a Vec<Value>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hunts: Option<&'a Vec<Value>>,
     /// Present if `runs` has only the changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     removed: Option<Vec<&'a String>>,
@@ -71,6 +75,17 @@ impl Index {
         if suites != self.suites.1 {
             self.suites = (self.scan, suites);
         }
+        let hunts = found.hunts.iter().filter_map(|path| {
+            let hunt = Hunt::read(&site.root.join(path)).ok()?;
+            Some(json!({
+                "path": path, "target": hunt.target, "verdict": hunt.verdict(), "effort": hunt.effort(),
+                "exit_code": hunt.exit_code, "finished": hunt.finished,
+            }))
+        });
+        let hunts: Vec<Value> = hunts.collect();
+        if hunts != self.hunts.1 {
+            self.hunts = (self.scan, hunts);
+        }
         self.cut = found.cut;
         // The first scan fills the catalog's cache, so it says nothing about the cost of the next.
         self.expiry = (self.scan > 1).then(|| Instant::now() + MAX_REUSE.min(began.elapsed() * REUSE_FACTOR));
@@ -86,6 +101,7 @@ impl Index {
             runs: self.runs.iter().filter(|(scan, _)| is_new(*scan)).map(|(_, row)| row).collect(),
             cut: self.cut,
             suites: is_new(self.suites.0).then_some(&self.suites.1),
+            hunts: is_new(self.hunts.0).then_some(&self.hunts.1),
             removed: since.map(|_| removed.collect()),
         }
     }

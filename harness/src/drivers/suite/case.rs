@@ -10,6 +10,7 @@ use thiserror::Error;
 use super::limits::{MAX_RUNS, within};
 use super::shrunk;
 use crate::engine::flags::{RunArgs, rerun};
+use crate::engine::inputs;
 use crate::engine::lookup::{PlanError, is_file_name};
 use crate::engine::plan::Plan;
 use crate::engine::run::rate::Rate;
@@ -93,7 +94,10 @@ pub(super) struct Source<'a> {
 
 impl Source<'_> {
     /// Finds the target, workload and schedule files of a run that lie beside the suite.
-    pub(super) fn with_paths(&self, mut words: Vec<String>) -> Vec<String> {
+    pub(super) fn with_paths(&self, words: Vec<String>) -> Vec<String> {
+        let run = self.file.with_file_name(shrunk::RUN);
+        let mut words =
+            if self.text.starts_with(shrunk::HEADER) { inputs::with_copies(&run, words) } else { words };
         let Some(dir) = self.file.parent().filter(|dir| !dir.as_os_str().is_empty()) else { return words };
         let Ok(args) = rerun::parse(words.iter().map(String::as_str)) else { return words };
         // The first release found targets only in the working directory, so those come first.

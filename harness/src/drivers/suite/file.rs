@@ -65,6 +65,8 @@ struct CaseTable {
     controls: Option<usize>,
     /// How often the case failed when it was shrunk.
     rate: Option<Spanned<String>>,
+    /// The fingerprint of a shrunk failure that is no anomaly.
+    failure: Option<String>,
 }
 
 /// A `[[bugs]]` table. The bug catalogue supplies the commands.
@@ -106,16 +108,22 @@ impl Suite {
         Ok(Self::read_with_listed_seeds(file, now)?.0)
     }
 
-    /// Returns the cases that have a `rate`.
-    pub(crate) fn read_rated(file: &Path, now: SystemTime) -> Result<Vec<(Case, Rate)>, SuiteError> {
+    /// Returns the cases that have a `rate`, each with its `failure`.
+    pub(crate) fn read_rated(
+        file: &Path,
+        now: SystemTime,
+    ) -> Result<Vec<(Case, Rate, Option<String>)>, SuiteError> {
         let text = read_text(file)?;
         let cases = Self::parse(file, &text, now)?.0.cases;
         let tables = toml::from_str::<SuiteFile>(&text).map(|file| file.cases).unwrap_or_default();
         let rate = |case: &Case| {
             let table = tables.iter().find(|table| *table.name.get_ref() == case.name)?;
-            table.rate.as_ref()?.get_ref().parse().ok()
+            Some((table.rate.as_ref()?.get_ref().parse().ok()?, table.failure.clone()))
         };
-        Ok(cases.into_iter().filter_map(|case| rate(&case).map(|rate| (case, rate))).collect())
+        Ok(cases
+            .into_iter()
+            .filter_map(|case| rate(&case).map(|(rate, failure)| (case, rate, failure)))
+            .collect())
     }
 
     /// Also returns the names of the cases that have a `seeds` list.

@@ -73,13 +73,18 @@ impl JunitFile {
     }
 
     fn write(&self, mut run: SuiteRun) -> Result<(), Exit> {
-        let Some((path, dir)) = &self.file else { return Ok(()) };
+        let Some((path, _)) = &self.file else { return Ok(()) };
         run.took = self.began.elapsed().as_secs_f64();
         if run.rerun.is_empty() {
             let words: Vec<_> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
             run.rerun = shell_words(&without_secrets(&words));
         }
-        let xml = run.junit(self.class, &self.name).map_err(|error| unwritable(path, &error))?;
+        self.replace(&run.junit(self.class, &self.name).map_err(|error| unwritable(path, &error))?)
+    }
+
+    /// Replaces the report by a whole one.
+    pub(crate) fn replace(&self, xml: &str) -> Result<(), Exit> {
+        let Some((path, dir)) = &self.file else { return Ok(()) };
         let dir = PathBuf::from(format!("/proc/self/fd/{}", dir.as_raw_fd()));
         write_atomic(&dir, &path.file_name().unwrap_or_default().to_string_lossy(), xml.as_bytes())
             .map_err(|error| unwritable(path, &error))

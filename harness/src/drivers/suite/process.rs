@@ -21,11 +21,20 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs a command and parses its output. The error quotes the last line of its error output.
 pub(crate) fn printed_json(command: &mut Command, limit: Duration) -> io::Result<Json> {
+    printed_json_until(command, limit, &|| signals::stopped().map(|_| signals::for_runs()))
+}
+
+/// Like [`printed_json`]. The command receives the first signal that `stop` returns.
+pub(crate) fn printed_json_until(
+    command: &mut Command,
+    limit: Duration,
+    stop: &dyn Fn() -> Option<Signal>,
+) -> io::Result<Json> {
     let (stdout, stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
     command.stdin(Stdio::null()).stdout(stdout.try_clone()?).stderr(stderr.try_clone()?);
     // The suite writes one summary for all runs.
     command.env_remove(crate::drivers::suite::job_summary::STEP_SUMMARY);
-    let status = wait(command, limit)?;
+    let status = wait(command, limit, stop)?;
     serde_json::from_str(&contents(stdout)?).or_else(|_| {
         let stderr = contents(stderr)?;
         let last = stderr.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("no error output");
@@ -40,7 +49,7 @@ fn contents(mut file: File) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-fn wait(command: &mut Command, limit: Duration) -> io::Result<ExitStatus> {
+fn wait(command: &mut Command, limit: Duration, stop: &dyn Fn() -> Option<Signal>) -> io::Result<ExitStatus> {
     // If the suite is killed, its runs get SIGTERM and clean up.
     //
     // SAFETY: the closure makes one system call between fork and exec, and does not allocate.
@@ -53,8 +62,8 @@ fn wait(command: &mut Command, limit: Duration) -> io::Result<ExitStatus> {
         if let Some(status) = child.try_wait()? {
             return Ok(status);
         }
-        if !is_signalled && signals::stopped().is_some() {
-            is_signalled = kill(Pid::from_raw(child.id().cast_signed()), signals::for_runs()).is_ok();
+        if !is_signalled && let Some(signal) = stop() {
+            is_signalled = kill(Pid::from_raw(child.id().cast_signed()), signal).is_ok();
         }
         std::thread::sleep(POLL_INTERVAL);
     }

@@ -19,10 +19,6 @@ impl Rate {
         self.runs += 1;
     }
 
-    pub(crate) fn share(self) -> f64 {
-        f64::from(self.failures) / f64::from(self.runs.max(1))
-    }
-
     /// Returns the probability of this many clean runs in a row if nothing has changed.
     ///
     /// The rate is itself an estimate, so this averages (1 − p)ⁿ over the values of p that the measurement allows,

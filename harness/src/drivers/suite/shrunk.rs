@@ -1,6 +1,12 @@
-//! The names of the schedules beside a suite file that `shrink` has written.
+//! The files beside a suite file that `shrink` has written.
 
 use std::path::Path;
+
+/// The first line of such a suite.
+pub(crate) const HEADER: &str = "# Written by `stormglass shrink`.\n";
+
+/// The run that shows the failure.
+pub(crate) const RUN: &str = "run";
 
 pub(crate) const SCHEDULE: &str = "case-schedule.json";
 

@@ -65,7 +65,7 @@ pub(crate) fn stopped() -> Option<u8> {
 ///
 /// Engines often signal all processes of a job. A second SIGTERM would make the run exit without
 /// healing and checking, but SIGHUP never counts as a second signal.
-pub(super) fn for_runs() -> Signal {
+pub(crate) fn for_runs() -> Signal {
     if machines::interrupt::ignores_hangup() { Signal::SIGTERM } else { Signal::SIGHUP }
 }
 

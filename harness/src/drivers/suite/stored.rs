@@ -18,8 +18,8 @@ const PLANNED: &str = "suite.json";
 const FINISHED: &str = "finished.jsonl";
 pub(super) const RESULTS: &str = "results.json";
 pub(crate) const JUNIT: &str = "junit.xml";
-pub(super) const SUMMARY: &str = "summary.md";
-pub(super) const PAGE: &str = "index.html";
+pub(crate) const SUMMARY: &str = "summary.md";
+pub(crate) const PAGE: &str = "index.html";
 pub(super) const TIMES: &str = "times.jsonl";
 /// The number of most recent executions that [`times`] returns.
 const MAX_TIMES: usize = 200;

@@ -24,6 +24,7 @@ use crate::engine::backend::simulated::{self, Simulation};
 use crate::engine::check::Options;
 use crate::engine::flags::rerun::program;
 use crate::engine::flags::shell::shell_words;
+use crate::engine::inputs;
 use crate::engine::metrics::Exporter;
 use crate::engine::plan::Plan;
 use crate::engine::result_files::write_results;
@@ -170,6 +171,14 @@ impl Storage for Directory<'_> {
         }
         self.dir.write_plan(record)?;
         self.dir.write_schedule(&serde_json::to_value(&plan.schedule)?)?;
+        let options = plan.target.options();
+        let is_secret = |name: &str| options.iter().any(|option| option.secret && option.name == name);
+        let secrets =
+            plan.options.options.iter().filter(|(name, value)| is_secret(name) && !value.is_empty());
+        let secrets: Vec<&str> = secrets.map(|(_, value)| value.as_str()).collect();
+        if let Err(error) = inputs::keep(self.dir.path(), &plan.inputs, &secrets) {
+            tracing::warn!(%error, "cannot keep copies of the input files");
+        }
         Ok(())
     }
 

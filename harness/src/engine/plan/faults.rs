@@ -63,6 +63,8 @@ pub(crate) struct FaultTiming {
     pub(crate) interval: Option<Duration>,
     /// Whether the system must be available for half of the load phase. True for profiles and `all`.
     pub(crate) limits_downtime: bool,
+    /// Whether the durations of faults follow the failover time that the run sees.
+    pub(crate) adapts: bool,
 }
 
 impl FaultTiming {
@@ -313,7 +315,8 @@ fn drawn(
         unavailable.push(message);
         classes.retain(|class| name.split(':').next() != Some(class.name()));
     }
-    let timing = FaultTiming { interval: Some(interval), limits_downtime: is_profile };
+    let adapts = is_profile && args.fault_interval.is_zero();
+    let timing = FaultTiming { interval: Some(interval), limits_downtime: is_profile, adapts };
     Ok(FaultPlan {
         classes,
         named_classes: Vec::new(),

@@ -114,6 +114,7 @@ pub(crate) fn execute(
         )
     });
     monitor.abort();
+    pacing::store_actual(recorder, plan, &runner);
     if runner.frozen.is_raised() && plan.fault_classes.contains(&FaultClass::Disk) {
         fault_runtime.block_on(proof::release_disks(&cluster));
     }
@@ -443,8 +444,8 @@ impl Phases<'_> {
         }
         let _ = stop.send(true);
         let delays = faults.await??;
-        let notes =
-            pacing::notes(&delays, generator.extension(), generator.awaited, self.plan.fault_timing.interval);
+        let fixed = self.plan.fault_timing.interval.filter(|_| !self.plan.fault_timing.adapts);
+        let notes = pacing::notes(&delays, generator.extension(), generator.awaited, fixed);
         notes.iter().for_each(|note| self.progress.println(note));
         pacing::record(self.recorder, delays, generator.extension(), &notes);
         Ok(loaded?)

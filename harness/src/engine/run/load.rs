@@ -26,6 +26,9 @@ pub(crate) use answers::compared;
 /// The delay before a worker reports a failed connection. Without it, a dead node would get about
 /// 100,000 attempts per second.
 const PAUSE_AFTER_FAILED_OPEN: Duration = Duration::from_millis(50);
+/// The pause of a client grows by this with each refused connection in a row, up to [`MAX_REFUSALS`] times.
+const PAUSE_PER_REFUSAL: Duration = Duration::from_millis(25);
+const MAX_REFUSALS: u32 = 8;
 /// The extra time beyond the operation timeout to wait for outstanding operations.
 const DRAIN_SLACK: Duration = Duration::from_secs(2);
 
@@ -141,6 +144,7 @@ impl Load {
                 recorder: Arc::clone(&recorder),
                 programs: Arc::clone(&programs),
                 client: None,
+                refusals: 0,
             };
             let serve = worker.serve(inbox, done.clone());
             match servers {
@@ -331,6 +335,8 @@ struct Worker {
     recorder: Arc<Recorder>,
     programs: Arc<Programs>,
     client: Option<Box<dyn Client>>,
+    /// The number of operations in a row whose connection was refused.
+    refusals: u32,
 }
 
 impl Worker {
@@ -369,11 +375,24 @@ impl Worker {
             let extra = error.map(|error| Box::new(Extra { error: Some(error), ..Extra::default() }));
             let event = Event { time: 0, process: call.process, event_type, f, value, node, extra };
             let event = self.recorder.record(event);
-            let pause = backoff::pause_after(&event);
+            let pause = backoff::pause_after(&event).or(self.pause_for_dead_node(&event));
             if done.send(Completion { thread: self.thread, event, pause }).is_err() {
                 return;
             }
         }
+    }
+
+    /// A dead node refuses at once, so its clients would take most operations of the load. In a simulation, a
+    /// pause would change the runs of stored seeds.
+    fn pause_for_dead_node(&mut self, completion: &Event) -> Option<Duration> {
+        let error = completion.extra.as_ref().and_then(|extra| extra.error.as_ref()?.as_str());
+        let is_refused = error.is_some_and(|error| {
+            let error = error.to_lowercase();
+            error.contains("connection refused") || error.contains("econnrefused")
+        });
+        self.refusals =
+            if is_refused && !serving::simulator::is_active() { self.refusals.saturating_add(1) } else { 0 };
+        (self.refusals > 1).then(|| PAUSE_PER_REFUSAL * self.refusals.min(MAX_REFUSALS))
     }
 
     async fn perform(&mut self, call: &Call) -> Outcome {

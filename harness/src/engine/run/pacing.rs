@@ -12,8 +12,8 @@ use serde_json::json;
 use workloads::{Context, Generator, Next, Thread};
 
 use crate::engine::plan::Plan;
-use crate::faults::Schedule;
 use crate::faults::runner::{self, Delays, LoadStatus, Pacing};
+use crate::faults::{FaultRunner, Schedule};
 use crate::recorder::Recorder;
 
 /// The file that lists the steps with their actual times.
@@ -33,6 +33,7 @@ pub(super) fn of(plan: &Plan) -> Pacing {
         required: classes.chain(plan.fault_kinds.iter().cloned()).collect(),
         requires_every_step: plan.fault_timing.interval.is_none(),
         limits_downtime: plan.fault_timing.limits_downtime,
+        adapted_interval: plan.fault_timing.interval.filter(|_| plan.fault_timing.adapts),
     }
 }
 
@@ -118,15 +119,16 @@ fn is_lock_held(event: &Event) -> bool {
     event.f == *"acquire" && error.is_some_and(|error| error.starts_with("held"))
 }
 
-/// Returns messages for the user about delayed faults. `interval` is `None` for a schedule from a file.
+/// Returns messages for the user about delayed faults. `interval` is `None` unless it is fixed.
 pub(super) fn notes(
     delays: &Delays,
     extension: Duration,
     awaited: &str,
     interval: Option<Duration>,
 ) -> Vec<String> {
-    let Delays { steps_planned, waited_seconds: waited, slowest_recovery_seconds: recovery, .. } = *delays;
-    let steps_begun = delays.begun.len();
+    let Delays {
+        steps_planned, steps_begun, waited_seconds: waited, slowest_recovery_seconds: recovery, ..
+    } = *delays;
     let mut notes = Vec::new();
     if waited >= MIN_REPORTED_SECONDS {
         notes.push(format!(
@@ -156,17 +158,21 @@ pub(super) fn record(recorder: &Recorder, delays: Delays, extension: Duration, n
     }
     let event = PacingEvent {
         steps_planned: delays.steps_planned as u64,
-        steps_begun: delays.begun.len() as u64,
+        steps_begun: delays.steps_begun as u64,
         waited_seconds: delays.waited_seconds,
         slowest_recovery_seconds: delays.slowest_recovery_seconds,
         extended_seconds: extension.as_secs_f64(),
         notes: notes.to_vec(),
     };
     runner::record_event(recorder, &event);
-    if !recorder.is_stored() {
+}
+
+/// Stores the steps that began, however the run has ended.
+pub(super) fn store_actual(recorder: &Recorder, plan: &Plan, runner: &FaultRunner) {
+    if !recorder.is_stored() || plan.schedule.steps.is_empty() {
         return;
     }
-    let actual = json!(Schedule::new(delays.begun));
+    let actual = json!(Schedule::new(runner.begun().clone()));
     // The history has the same facts, so the verdict does not depend on this file.
     if let Err(error) = std::fs::write(recorder.beside(ACTUAL_SCHEDULE), format!("{actual:#}\n")) {
         tracing::warn!(%error, "cannot write {ACTUAL_SCHEDULE}");

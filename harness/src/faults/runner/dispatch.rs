@@ -1,7 +1,7 @@
 //! Starts the steps of a schedule as the pacer allows, and reports how long they waited.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use results::nemesis::events::StepPanicEvent;
@@ -24,6 +24,11 @@ impl FaultRunner {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner).map(|wait| wait.to_string())
     }
 
+    /// Returns the steps that have begun, with their actual times.
+    pub(crate) fn begun(&self) -> MutexGuard<'_, Vec<Step>> {
+        self.begun.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) async fn dispatch(
         self: &Arc<Self>,
         steps: Vec<Step>,
@@ -42,12 +47,13 @@ impl FaultRunner {
                 pacer.observe_refusal();
             }
             while let Some((step, waited)) = pacer.start_next(now) {
-                delays.begun.push(Step { at_ms: now.as_millis() as u64, ..step.clone() });
+                delays.steps_begun += 1;
+                self.begun().push(Step { at_ms: now.as_millis() as u64, ..step.clone() });
                 running.start(self, step, waited);
             }
             for id in pacer.to_heal_early(now) {
                 running.stop(|step| step == id);
-                if let Some(step) = delays.begun.iter_mut().rfind(|step| step.id == id) {
+                if let Some(step) = self.begun().iter_mut().rfind(|step| step.id == id) {
                     step.for_ms = step.for_ms.min(now.as_millis() as u64 - step.at_ms);
                 }
             }

@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use super::pacer::Pacing;
-use crate::faults::schedule::Step;
 
 /// The state shared by the load and the nemesis, which run on different threads.
 #[derive(Debug)]
@@ -53,8 +52,7 @@ impl LoadStatus {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Delays {
     pub(crate) steps_planned: usize,
-    /// The steps that began, with their actual times.
-    pub(crate) begun: Vec<Step>,
+    pub(crate) steps_begun: usize,
     pub(crate) waited_seconds: f64,
     pub(crate) slowest_recovery_seconds: f64,
 }

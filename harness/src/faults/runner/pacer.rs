@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
+use super::failover::Failover;
 use super::uptime::Uptime;
 use crate::faults::class::FaultClass;
 use crate::faults::schedule::Step;
@@ -37,6 +38,8 @@ pub(crate) struct Pacing {
     /// Whether the system must be available for half of the load. Faults that the user named are not
     /// limited in this way.
     pub(crate) limits_downtime: bool,
+    /// The interval of the schedule, if the durations of its faults follow the failover time.
+    pub(crate) adapted_interval: Option<Duration>,
 }
 
 /// Why a step that is due does not begin.
@@ -85,6 +88,7 @@ pub(super) struct Pacer {
     /// When the faults that have begun are due to be healed; `None` once the system has recovered from them.
     faults_end: Option<Duration>,
     slowest_recovery: Duration,
+    failover: Failover,
     /// When the last required fault was healed for the first time.
     required_healed_at: Option<Duration>,
 }
@@ -107,6 +111,7 @@ impl Pacer {
             last_start: Duration::ZERO,
             faults_end: None,
             slowest_recovery: Duration::ZERO,
+            failover: Failover::default(),
             required_healed_at: None,
         }
     }
@@ -115,6 +120,7 @@ impl Pacer {
     pub(super) fn observe(&mut self, now: Duration, served: Option<Duration>) {
         let Some(uptime) = &mut self.uptime else { return };
         uptime.observe(now, served, self.faults_end.is_some());
+        self.failover.observe(now, uptime.outage());
         for healed in self.healed.values_mut().filter(|healed| uptime.has_served_since(healed.at)) {
             healed.served_at.get_or_insert(now);
         }
@@ -150,9 +156,12 @@ impl Pacer {
         let waited = if has_waited { now.saturating_sub(due) } else { Duration::ZERO };
         self.delay += waited;
         self.last_start = now;
-        self.faults_end = self.faults_end.max(Some(now + Duration::from_millis(step.for_ms)));
         self.running.push(step.clone());
-        Some((step, waited))
+        let stretch = self.pacing.adapted_interval.map_or(1.0, |interval| self.failover.stretch(interval));
+        let left = self.pacing.time_limit.saturating_sub(now).as_millis() as u64;
+        let for_ms = ((step.for_ms as f64 * stretch) as u64).min(left).max(step.for_ms);
+        self.faults_end = self.faults_end.max(Some(now + Duration::from_millis(for_ms)));
+        Some((Step { for_ms, ..step }, waited))
     }
 
     /// Returns when the next step begins if it does not have to wait.
@@ -164,6 +173,7 @@ impl Pacer {
         let Some(position) = self.running.iter().position(|step| step.id == id) else { return };
         let step = self.running.swap_remove(position);
         let class = step.fault.class();
+        self.failover.note_healing(now);
         self.healed.insert(class, Healed { planned_end_ms: end_ms(&step), at: now, served_at: None });
         if took_effect && self.is_required(&step) {
             self.required_healed_at = Some(now);
@@ -173,10 +183,15 @@ impl Pacer {
         }
     }
 
-    /// Returns the steps to heal early because the run's downtime budget is used up.
+    /// Returns the steps to heal early, because the run's downtime budget is used up or no failover will come.
     pub(super) fn to_heal_early(&self, now: Duration) -> impl Iterator<Item = u64> {
-        let is_over = self.is_downtime_used_up(now) && self.uptime.as_ref().is_some_and(Uptime::is_down);
-        self.running.iter().filter(move |step| is_over && !self.is_required(step)).map(|step| step.id)
+        let outage = self.uptime.as_ref().and_then(Uptime::outage);
+        let is_over = self.is_downtime_used_up(now) && outage.is_some();
+        let is_futile = self.pacing.adapted_interval.zip(outage).is_some_and(|(interval, outage)| {
+            outage.min(now.saturating_sub(self.last_start)) >= self.failover.patience(interval)
+        });
+        let ends = move |step: &&Step| is_over && !self.is_required(step) || is_futile && !awaits_event(step);
+        self.running.iter().filter(ends).map(|step| step.id)
     }
 
     /// Returns whether the load must continue past its time limit.

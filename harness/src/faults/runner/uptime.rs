@@ -57,7 +57,12 @@ impl Uptime {
         self.last_success
     }
 
-    pub(super) fn is_down(&self) -> bool {
+    /// Returns for how long the system has been unavailable, if it is.
+    pub(super) fn outage(&self) -> Option<Duration> {
+        self.is_down().then_some(self.gap)
+    }
+
+    fn is_down(&self) -> bool {
         self.gap >= self.min_outage
     }
 

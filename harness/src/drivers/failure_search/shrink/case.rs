@@ -3,24 +3,25 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use checkers::History;
 use results::overview::Overview;
+use results::run_results::RunResults;
 use results::store::{RunDir, file, write_atomic};
 use serde_json::json;
 
 use super::{Best, story};
-use crate::drivers::failure_search::sample::store_simulated;
+use crate::drivers::failure_search::failure::{Failure, KINDS, NOT_RECOVERED};
+use crate::drivers::failure_search::sample::{Sample, store_simulated};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::suite::rate::Rate;
-use crate::drivers::suite::shrunk::{ORIGINAL_SCHEDULE, SCHEDULE};
-use crate::engine::flags::rerun::program;
+use crate::drivers::suite::shrunk::{HEADER, ORIGINAL_SCHEDULE, RUN, SCHEDULE};
 use crate::engine::flags::shell::shell_words;
 use crate::engine::result_files::{results_json, write_pages};
 
 pub(crate) const CASE: &str = "case.toml";
 /// How the name of the case with the scenario before shrinking ends.
 pub(crate) const ORIGINAL: &str = "-before-shrinking";
-const HEADER: &str = "# Written by `stormglass shrink`.\n";
-const RUN: &str = "run";
+pub(crate) const CLEAN_RUN: &str = "clean-run";
 /// A real case has enough runs to miss its failure at most this often.
 const MISS: f64 = 0.01;
 const MAX_RUNS: u32 = 100;
@@ -43,25 +44,20 @@ pub(crate) fn check_place(out: &Path) -> Result<(), String> {
     })
 }
 
-/// Replaces the case and its schedule.
-pub(super) fn write(out: &Path, anomaly: &str, best: &Best) -> Result<(), String> {
+/// Replaces the case and its schedule. The case has the `assumed` rate if its own is not measured.
+pub(crate) fn write(out: &Path, wanted: &str, best: &Best, assumed: Option<Rate>) -> Result<(), String> {
     let write = || -> Result<(), AnyError> {
         std::fs::create_dir_all(out)?;
+        let name = wanted.split(':').next().unwrap_or(wanted);
         // A JSON string is also a TOML string.
-        let mut text = format!("{HEADER}title = {}\n", json!(format!("{anomaly} with {}", best.size())));
-        text += &table(&out.join(SCHEDULE), anomaly, anomaly, &best.scenario, best.rate)?;
+        let mut text = format!("{HEADER}title = {}\n", json!(format!("{name} with {}", best.size())));
         // The runs that accepted a cut overstate its rate.
-        if best.is_measured {
-            text += &rate_line(best.rate);
-        }
+        let rate = best.is_measured.then_some(best.rate).or(assumed);
+        text += &table(&out.join(SCHEDULE), name, wanted, &best.scenario, rate.unwrap_or(best.rate))?;
+        text += &rate.map(rate_line).unwrap_or_default();
         if let Some((scenario, rate)) = &best.original {
-            text += &table(
-                &out.join(ORIGINAL_SCHEDULE),
-                &format!("{anomaly}{ORIGINAL}"),
-                anomaly,
-                scenario,
-                *rate,
-            )?;
+            text +=
+                &table(&out.join(ORIGINAL_SCHEDULE), &format!("{name}{ORIGINAL}"), wanted, scenario, *rate)?;
             if best.is_measured {
                 text += &rate_line(*rate);
             }
@@ -79,7 +75,7 @@ fn rate_line(rate: Rate) -> String {
 fn table(
     schedule: &Path,
     name: &str,
-    anomaly: &str,
+    wanted: &str,
     scenario: &Scenario,
     rate: Rate,
 ) -> Result<String, AnyError> {
@@ -89,43 +85,89 @@ fn table(
         Some(path) => *path = schedule.file_name().unwrap_or_default().into(),
         None => drop(std::fs::remove_file(schedule)),
     }
-    let (run, expect) = (json!(shell_words(&scenario.words())), json!(format!("invalid:{anomaly}")));
-    let mut text = format!("\n[[case]]\nname = {}\nrun = {run}\nexpect = {expect}\n", json!(name));
+    let mut text = format!(
+        "\n[[case]]\nname = {}\nrun = {}\n",
+        json!(name),
+        json!(shell_words(&scenario.public_words()))
+    );
+    let kind = KINDS.into_iter().find(|kind| wanted.split(':').next() == Some(kind));
+    // A suite judges by the verdict, which only `confirm` looks beyond.
+    let expect = match kind {
+        None => format!("invalid:{wanted}"),
+        Some(NOT_RECOVERED) => NOT_RECOVERED.to_owned(),
+        Some(_) => "valid".to_owned(),
+    };
+    writeln!(text, "expect = {}", json!(expect))?;
+    if kind.is_some() {
+        writeln!(text, "failure = {}", json!(wanted))?;
+    }
+    let least = if expect == "valid" { "" } else { "\nat_least = 1" };
     // TOML's integers have 63 bits.
     match i64::try_from(scenario.seed()) {
         Ok(seed) if scenario.repeats_exactly() => writeln!(text, "seeds = [{seed}]")?,
-        _ => writeln!(text, "runs = {}\nat_least = 1", rate.clean_runs_for(MISS).min(MAX_RUNS))?,
+        _ => writeln!(text, "runs = {}{least}", rate.clean_runs_for(MISS).min(MAX_RUNS))?,
     }
     Ok(text)
 }
 
 /// Makes the run in `files` the one that shows the case.
-pub(super) fn keep_run(out: &Path, files: &Path) -> Result<(), String> {
+pub(crate) fn keep_run(out: &Path, files: &Path) -> Result<(), String> {
     let _ = std::fs::remove_dir_all(out.join(RUN));
     std::fs::rename(files, out.join(RUN)).map_err(|error| failed(out)(error.into()))
 }
 
-/// Adds the story to the run's report. Returns the story and the path of the report.
-pub(crate) fn finish(out: &Path, best: &Best) -> Result<(Vec<String>, PathBuf), AnyError> {
-    let scenario = best.scenario.spelled_out(&out.join(SCHEDULE))?;
-    if scenario.repeats_exactly() {
-        let scratch = tempfile::Builder::new().prefix("attempt-").tempdir_in(out)?;
-        let args = crate::engine::flags::RunArgs { out: scratch.path().to_owned(), ..scenario.args.clone() };
-        let dir = store_simulated(&Scenario { args })?.dir;
-        keep_run(out, dir.path())?;
+/// Keeps the run in `files` as one that did not fail, and returns its path. Replaces only an earlier run.
+pub(super) fn keep_clean_run(out: &Path, files: &Path) -> Option<String> {
+    let place = out.join(CLEAN_RUN);
+    if place.join(file::PLAN).is_file() {
+        let _ = std::fs::remove_dir_all(&place);
     }
+    std::fs::rename(files, &place).ok().map(|()| machines::output::display_path(&place))
+}
+
+/// Makes a simulated run the one that shows the case.
+pub(crate) fn keep_simulated(out: &Path, scenario: &Scenario) -> Result<(), AnyError> {
+    std::fs::create_dir_all(out)?;
+    let scratch = tempfile::Builder::new().prefix("attempt-").tempdir_in(out)?;
+    let mut scenario = scenario.spelled_out(&out.join(SCHEDULE))?;
+    scenario.args.out = scratch.path().to_owned();
+    Ok(keep_run(out, store_simulated(&scenario)?.dir.path())?)
+}
+
+/// The run of a case, with what is told about it.
+pub(crate) struct Told {
+    pub(crate) story: Vec<String>,
+    pub(crate) report: PathBuf,
+    pub(crate) failure: Failure,
+    pub(crate) results: RunResults,
+    pub(crate) history: History,
+}
+
+/// Stores the run of the result, and adds the story to its report.
+pub(crate) fn finish(out: &Path, wanted: &str, best: &Best) -> Result<Told, AnyError> {
+    if best.scenario.repeats_exactly() {
+        keep_simulated(out, &best.scenario)?;
+    }
+    tell(out, wanted, best, true)
+}
+
+/// Gives the stored run the command of the case, and the story if it `is_shrunk`.
+pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Result<Told, AnyError> {
     let dir = RunDir::open(&out.join(RUN))?;
     let mut results = dir.read_results()?.ok_or("the smallest run has no results")?;
     let (history, _) = dir.read_history()?.unwrap_or_default();
-    let steps = story::tell(&best.scenario, &results, &history);
-    let seed = ["--seed".to_owned(), scenario.seed().to_string()];
-    results.plan["rerun"] =
-        json!(shell_words(&[&[program(), "run".to_owned()], &scenario.words()[..], &seed].concat()));
-    let Rate { failures, runs } = if best.is_measured { best.rate } else { Rate::default() };
-    results.plan["shrunk"] = json!({"story": steps, "size": best.size(), "failures": failures, "runs": runs});
+    let sample = Sample::of(&results, &history, Some((dir.path(), &best.scenario.hunt_settings())));
+    let failure = sample.shown(wanted).ok_or("the stored run does not show the failure")?.clone();
+    let story = story::tell(&best.scenario, &results, &history, &failure);
+    results.plan["rerun"] = json!(best.scenario.spelled_out(&out.join(SCHEDULE))?.command());
+    if is_shrunk {
+        let Rate { failures, runs } = if best.is_measured { best.rate } else { Rate::default() };
+        results.plan["shrunk"] =
+            json!({"story": story, "size": best.size(), "failures": failures, "runs": runs});
+    }
     let overview = Overview::of(&results, &history);
     dir.write_plan(&results.plan)?;
     dir.write_file(file::RESULTS, &results_json(&results, &overview)?)?;
     write_pages(&dir, &results, || &overview, &history)?;
-    Ok((steps, dir.join(file::REPORT)))
+    Ok(Told { story, report: dir.join(file::REPORT), failure, results, history })
 }

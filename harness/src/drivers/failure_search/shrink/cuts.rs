@@ -1,10 +1,11 @@
 //! The smaller scenarios that a shrinker tries. Each kind of cut lists its largest first.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
-use crate::drivers::failure_search::sample::Violation;
+use crate::drivers::failure_search::failure::Moment;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::engine::flags::Concurrency;
 use crate::faults::{Fault, Step, Trigger};
@@ -17,6 +18,10 @@ const TRIGGER_WINDOW: u64 = 1000;
 const TRIGGER_LEAD: u64 = 500;
 /// The monitor sees an election up to 250 ms late.
 const MONITOR_LAG: u64 = 125;
+/// The load that a real run keeps before its first fault and after its last.
+const MARGIN: u64 = 1000;
+/// Of the single faults, and of the pairs and triples of neighbors, this many each are tried alone.
+const MAX_WINDOWS: usize = 5;
 
 pub(super) struct Cut {
     pub(super) name: String,
@@ -25,7 +30,14 @@ pub(super) struct Cut {
     pub(super) is_large: bool,
 }
 
-type Cuts = fn(&Scenario, &Violation) -> Vec<Cut>;
+impl Cut {
+    /// Identifies the scenario without its seed.
+    pub(super) fn key(&self) -> String {
+        format!("{:?} {:?}", self.scenario.words(), self.scenario.steps())
+    }
+}
+
+type Cuts = fn(&Scenario, &Moment) -> Vec<Cut>;
 
 /// The cuts that make runs cheaper come first.
 pub(super) const CUTS: [Cuts; 10] = [
@@ -68,26 +80,66 @@ fn without_time(scenario: &Scenario, from: u64, to: u64) -> Scenario {
     shorter
 }
 
-/// Ends the load soon after the violation.
-fn tail(scenario: &Scenario, violation: &Violation) -> Vec<Cut> {
-    let (limit, at) = (limit_ms(scenario), violation.at_ms);
+/// Drops the faults that began after the failure, and ends the load with room for a later one.
+pub(super) fn until_failure(scenario: &Scenario, moment: &Moment) -> Scenario {
+    let mut steps = scenario.steps().to_vec();
+    steps.retain(|step| moment.began_ms.iter().any(|(id, began)| *id == step.id && *began <= moment.at_ms));
+    without_time(&scenario.with_steps(steps), moment.at_ms + moment.at_ms / 4 + MARGIN, u64::MAX)
+}
+
+/// Keeps no fault, or one to three neighbors alone. Most failures need no more, and their cause is usually the
+/// fault during which the system last behaved correctly.
+pub(super) fn few_faults(scenario: &Scenario, moment: &Moment) -> Vec<Cut> {
+    let steps = scenario.steps();
+    let mut cuts = Vec::new();
+    for size in (1..=3).filter(|size| *size <= steps.len()) {
+        let distance = |window: &[Step]| {
+            let (from, to) = (window[0].at_ms, window.iter().map(end).max().unwrap_or(0));
+            moment.since_ms.abs_diff(moment.since_ms.clamp(from, to))
+        };
+        let ranked = BTreeMap::from_iter(
+            steps.windows(size).enumerate().map(|(at, window)| ((distance(window), at), window)),
+        );
+        for ((_, at), window) in ranked.into_iter().take(MAX_WINDOWS) {
+            let last = window.iter().map(end).max().unwrap_or(0);
+            let alone = without_time(&scenario.with_steps(window.to_vec()), last + MARGIN, u64::MAX);
+            let alone = without_time(&alone, MARGIN.min(window[0].at_ms), window[0].at_ms);
+            let name = match size {
+                1 => format!("only fault {}, {}", at + 1, window[0].fault.label()),
+                _ => format!("only faults {} to {}", at + 1, at + size),
+            };
+            if size < steps.len() || limit_ms(&alone) < limit_ms(scenario) * 2 / 3 {
+                cuts.push(cut(name, alone, true));
+            }
+        }
+    }
+    if !steps.is_empty() {
+        let end = moment.at_ms.clamp(MARGIN, 5 * MARGIN) + MARGIN;
+        cuts.insert(0, cut("no faults", without_time(&scenario.with_steps(Vec::new()), end, u64::MAX), true));
+    }
+    cuts
+}
+
+/// Ends the load soon after the moment.
+fn tail(scenario: &Scenario, moment: &Moment) -> Vec<Cut> {
+    let (limit, at) = (limit_ms(scenario), moment.at_ms);
     // A real run needs room for a later failure.
     let ends =
         if scenario.repeats_exactly() { [at + 1, at + 100] } else { [at + at / 4 + 500, 2 * at + 1000] };
     let ends = ends.into_iter().filter(|end| end + MIN_TIME.max(limit / 10) < limit);
     let mut cuts: Vec<_> = ends
-        .map(|end| cut("end at the violation", without_time(scenario, end, u64::MAX), end < limit / 2))
+        .map(|end| cut("end at the failure", without_time(scenario, end, u64::MAX), end < limit / 2))
         .collect();
     let mut steps = scenario.steps().to_vec();
-    steps.retain(|step| violation.began_ms.iter().any(|(id, began)| *id == step.id && *began <= at));
+    steps.retain(|step| moment.began_ms.iter().any(|(id, began)| *id == step.id && *began <= at));
     if steps.len() < scenario.steps().len() {
-        cuts.insert(0, cut("only the faults before the violation", scenario.with_steps(steps), true));
+        cuts.insert(0, cut("only the faults before the failure", scenario.with_steps(steps), true));
     }
     cuts
 }
 
 /// Removes all faults, each class, halves, quarters and so on.
-fn fewer_faults(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+fn fewer_faults(scenario: &Scenario, _: &Moment) -> Vec<Cut> {
     let steps = scenario.steps();
     let (mut cuts, mut size) = (Vec::new(), steps.len());
     while size > 0 {
@@ -118,13 +170,13 @@ fn fewer_faults(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
 }
 
 /// Ties a fault to the election or restart just before it. Between real runs, only that relation stays the same.
-fn triggers(scenario: &Scenario, violation: &Violation) -> Vec<Cut> {
+fn triggers(scenario: &Scenario, moment: &Moment) -> Vec<Cut> {
     let elections =
-        violation.elections_ms.iter().map(|at| (at.saturating_sub(MONITOR_LAG), Trigger::NewPrimary));
+        moment.elections_ms.iter().map(|at| (at.saturating_sub(MONITOR_LAG), Trigger::NewPrimary));
     let events: Vec<_> =
-        elections.chain(violation.restarts_ms.iter().map(|at| (*at, Trigger::Recovery))).collect();
+        elections.chain(moment.restarts_ms.iter().map(|at| (*at, Trigger::Recovery))).collect();
     let tied = |(position, step): (usize, &Step)| {
-        let (_, began) = violation.began_ms.iter().find(|(id, _)| *id == step.id)?;
+        let (_, began) = moment.began_ms.iter().find(|(id, _)| *id == step.id)?;
         let earlier = scenario.steps()[..position].last().filter(|_| step.after.is_none())?;
         let is_cause =
             |at: &u64| *at > earlier.at_ms && began.checked_sub(*at).is_some_and(|gap| gap <= TRIGGER_WINDOW);
@@ -140,8 +192,8 @@ fn triggers(scenario: &Scenario, violation: &Violation) -> Vec<Cut> {
     steps.filter(|_| !scenario.repeats_exactly()).filter_map(tied).collect()
 }
 
-fn lower_rate(scenario: &Scenario, violation: &Violation) -> Vec<Cut> {
-    let measured = violation.operations as f64 * 1000.0 / violation.at_ms.max(1) as f64;
+fn lower_rate(scenario: &Scenario, moment: &Moment) -> Vec<Cut> {
+    let measured = moment.operations as f64 * 1000.0 / moment.at_ms.max(1) as f64;
     let rate = if scenario.args.rate > 0.0 { scenario.args.rate } else { measured };
     let lower = |factor: f64| {
         let mut slower = scenario.clone();
@@ -152,7 +204,7 @@ fn lower_rate(scenario: &Scenario, violation: &Violation) -> Vec<Cut> {
 }
 
 /// Shortens each time without a fault.
-fn shorter_pauses(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+fn shorter_pauses(scenario: &Scenario, _: &Moment) -> Vec<Cut> {
     let (limit, mut quiet_from, mut pauses) = (limit_ms(scenario), 0, Vec::new());
     for (start, end) in scenario.steps().iter().map(|step| (step.at_ms, end(step))).chain([(limit, limit)]) {
         pauses.push((quiet_from, start));
@@ -170,7 +222,7 @@ fn shorter_pauses(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
     pauses.into_iter().flat_map(shorter).collect()
 }
 
-fn shorter_faults(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+fn shorter_faults(scenario: &Scenario, _: &Moment) -> Vec<Cut> {
     let long = scenario.steps().iter().filter(|step| step.for_ms >= 2 * MIN_TIME);
     let shorter = |step: &Step| {
         [2, 4].map(|part| {
@@ -180,7 +232,7 @@ fn shorter_faults(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
     long.flat_map(shorter).collect()
 }
 
-fn fewer_nodes(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+fn fewer_nodes(scenario: &Scenario, _: &Moment) -> Vec<Cut> {
     let nodes = scenario.args.nodes.unwrap_or(0);
     let smaller = |count: usize| {
         let gone: Vec<String> = (count + 1..=nodes).map(|number| format!("n{number}")).collect();
@@ -216,7 +268,7 @@ fn without_nodes(fault: &Fault, gone: &[String]) -> Option<Fault> {
     serde_json::from_value(fault).ok()
 }
 
-fn fewer_struck(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+fn fewer_struck(scenario: &Scenario, _: &Moment) -> Vec<Cut> {
     let mut cuts = Vec::new();
     for (position, step) in scenario.steps().iter().enumerate() {
         for node in step.fault.nodes().filter(|nodes| nodes.len() > 1).unwrap_or_default() {
@@ -229,7 +281,7 @@ fn fewer_struck(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
     cuts
 }
 
-fn fewer_clients(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+fn fewer_clients(scenario: &Scenario, _: &Moment) -> Vec<Cut> {
     let Concurrency::Clients(clients) = scenario.args.concurrency else { return Vec::new() };
     let fewer = |count: u32| {
         let mut fewer = scenario.clone();
@@ -240,7 +292,7 @@ fn fewer_clients(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
 }
 
 /// The plan of a workload without such an option is invalid, so the cut is not tried.
-fn fewer_keys(scenario: &Scenario, _: &Violation) -> Vec<Cut> {
+fn fewer_keys(scenario: &Scenario, _: &Moment) -> Vec<Cut> {
     let fewer = |option: &str| {
         let mut fewer = scenario.clone();
         fewer.args.opt.retain(|given| given.split('=').next() != option.split('=').next());
@@ -269,10 +321,12 @@ mod tests {
         base.with_steps(serde_json::from_value(steps).unwrap())
     }
 
-    fn violation() -> Violation {
+    fn moment() -> Moment {
         let began_ms = vec![(0, 1000), (1, 2000), (2, 8000)];
-        Violation {
+        Moment {
+            time: None,
             at_ms: 4000,
+            since_ms: 2500,
             operations: 4000,
             began_ms,
             elections_ms: vec![2095],
@@ -283,7 +337,7 @@ mod tests {
     #[test]
     fn every_cut_is_a_valid_and_different_scenario() {
         let whole = scenario("simulated");
-        for Cut { name, scenario, .. } in CUTS.iter().flat_map(|cuts| cuts(&whole, &violation())) {
+        for Cut { name, scenario, .. } in CUTS.iter().flat_map(|cuts| cuts(&whole, &moment())) {
             assert!(scenario.plan().is_ok() || name.contains("accounts"), "{name}");
             assert!(scenario.words() != whole.words() || scenario.steps() != whole.steps(), "{name}");
             assert!(scenario.steps().iter().all(|step| end(step) <= limit_ms(&scenario)), "{name}");
@@ -291,8 +345,22 @@ mod tests {
     }
 
     #[test]
+    fn a_real_run_loses_what_follows_its_failure_and_tries_the_nearest_fault_first() {
+        let start = until_failure(&scenario("local"), &moment());
+        assert_eq!((start.steps().len(), limit_ms(&start)), (2, 6000));
+        let cuts = few_faults(&start, &Moment { since_ms: 3500, ..moment() });
+        let times = |cut: &Cut| {
+            Vec::from_iter(cut.scenario.steps().iter().map(|step| (step.id, step.at_ms, step.for_ms)))
+        };
+        assert_eq!(
+            Vec::from_iter(cuts.iter().map(times)),
+            [vec![], vec![(1, 1000, 3000)], vec![(0, 1000, 2000)]]
+        );
+    }
+
+    #[test]
     fn a_real_fault_is_tied_to_the_election_before_it() {
-        let [tied] = &triggers(&scenario("local"), &violation())[..] else { panic!("one cut") };
+        let [tied] = &triggers(&scenario("local"), &moment())[..] else { panic!("one cut") };
         let step = &tied.scenario.steps()[1];
         assert_eq!(
             (&step.after, step.delay_ms, step.at_ms, end(step)),

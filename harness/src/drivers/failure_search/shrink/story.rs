@@ -5,6 +5,7 @@ use results::nemesis::events::phase;
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::RunResults;
 
+use crate::drivers::failure_search::failure::Failure;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::faults::Trigger;
 
@@ -15,8 +16,13 @@ pub(super) fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-/// Returns the steps up to the violation, which is the last.
-pub(super) fn tell(scenario: &Scenario, results: &RunResults, history: &History) -> Vec<String> {
+/// Returns the steps up to the failure, which is the last.
+pub(super) fn tell(
+    scenario: &Scenario,
+    results: &RunResults,
+    history: &History,
+    failure: &Failure,
+) -> Vec<String> {
     let (log, mut events) = (NemesisLog::of(history), Vec::new());
     let nodes = count(results.plan["nodes"].as_array().map_or(0, Vec::len), "node");
     let clients = count(results.plan["concurrency"].as_u64().unwrap_or(0) as usize, "client");
@@ -42,14 +48,13 @@ pub(super) fn tell(scenario: &Scenario, results: &RunResults, history: &History)
             attempt.heal.as_ref().map(|heal| (heal.time, format!("The {} fault is healed.", attempt.class))),
         );
     }
-    let time = results.headline.as_ref().and_then(|headline| headline.time).unwrap_or(u64::MAX);
+    let time = failure.moment.time.unwrap_or(u64::MAX);
     events.retain(|(at, _)| *at <= time);
     events.sort_by_key(|(at, _)| *at);
     let at = |time: u64| {
         if time == u64::MAX { "At the end".to_owned() } else { format!("{:.2} s", time as f64 / 1e9) }
     };
-    let sentence = results.headline.as_ref().map_or(&results.reason, |headline| &headline.sentence);
-    let mut letters = sentence.trim_end_matches('.').chars();
+    let mut letters = failure.sentence.trim_end_matches('.').chars();
     let last = letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).chain(['.']).collect();
     events.into_iter().chain([(time, last)]).map(|(time, text)| format!("{}: {text}", at(time))).collect()
 }

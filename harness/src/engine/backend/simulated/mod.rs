@@ -30,6 +30,9 @@ use node::SimulatedNode;
 /// The field of `plan.json` that has [`summary`].
 pub(crate) const FIELD: &str = "simulation";
 
+/// How the warning about a fact on which the servers disagree begins.
+pub(crate) const BROKEN: &str = "the servers broke an invariant";
+
 /// What to simulate.
 #[derive(Clone)]
 pub(crate) struct Options {
@@ -93,10 +96,7 @@ impl Simulation {
         let mut trace = self.world.finish();
         trace.hash = Digest::of((trace.hash, recorder.digest()));
         if let Some(disagreement) = &trace.disagreement {
-            record_event(
-                recorder,
-                &WarningEvent::new(format!("the servers broke an invariant: {disagreement}")),
-            );
+            record_event(recorder, &WarningEvent::new(format!("{BROKEN}: {disagreement}")));
         }
         trace
     }

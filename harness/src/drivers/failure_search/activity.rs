@@ -1,0 +1,97 @@
+//! What a run did: the faults that took effect, and how fast the system served.
+
+use std::collections::BTreeMap;
+
+use checkers::{EventType, History};
+use results::internal::{Cell, Hunt, NO_FAULTS};
+use results::nemesis::events::phase;
+use results::nemesis::{Attempt, NemesisLog, Outcome};
+
+use crate::faults::FaultClass;
+
+#[derive(Default)]
+pub(crate) struct Activity {
+    /// One run's part of each variety's cell in the table of a hunt, and of the total.
+    pub(crate) cells: BTreeMap<String, Cell>,
+    /// The successes from the first fault to the end of the load.
+    pub(crate) served_under_faults: u64,
+    pub(crate) load_seconds: f64,
+    pub(crate) operations_per_second: f64,
+    /// The 99th percentile of the successes.
+    pub(crate) latency_seconds: f64,
+    /// The time from the first fault until the system served again and had replaced a primary that the fault hit.
+    /// `None` if that did not happen before the fault was healed.
+    pub(crate) failover_seconds: Option<f64>,
+}
+
+/// Returns `class:variety`, or the class if it has no varieties.
+pub(crate) fn variety(class: &str, kind: Option<&str>) -> String {
+    let has_varieties = |class: FaultClass| {
+        use FaultClass::*;
+        matches!(class, Partition | Command | Drill | Rolling) || !class.varieties().is_empty()
+    };
+    match kind.filter(|_| FaultClass::named(class).is_some_and(has_varieties)) {
+        Some(kind) => format!("{class}:{kind}"),
+        None => class.to_owned(),
+    }
+}
+
+fn seconds(nanoseconds: u64) -> f64 {
+    nanoseconds as f64 / 1e9
+}
+
+impl Activity {
+    pub(crate) fn of(history: &History, log: &NemesisLog) -> Self {
+        let start = |name| log.phases.iter().find(|phase| phase.name == name).map(|phase| phase.time);
+        let Some(load) = start(phase::LOAD) else { return Activity::default() };
+        let end = start(phase::HEAL).or(history.events().next_back().map(|event| event.time)).unwrap_or(load);
+        // Both lists are in the order of the history, and so of time.
+        let (mut served, mut latencies) = (Vec::new(), Vec::new());
+        for (position, event) in history.events().enumerate() {
+            if event.event_type == EventType::Ok && !event.process.is_nemesis() && event.time >= load {
+                served.push(event.time);
+                let invoked = history.partner(position).map_or(event.time, |call| history.event(call).time);
+                latencies.push(event.time.saturating_sub(invoked));
+            }
+        }
+        let after = |time: u64| (served.len() - served.partition_point(|at| *at < time)) as u64;
+        let installed: Vec<_> = log.attempts.iter().filter(|it| it.outcome == Outcome::Installed).collect();
+        let whole = Cell { runs: 1, faults: installed.len() as u64, operations: after(0), failed: 0 };
+        let mut cells = BTreeMap::from([(Hunt::ANY.to_owned(), whole)]);
+        if installed.is_empty() {
+            cells.insert(NO_FAULTS.to_owned(), whole);
+        }
+        for fault in &installed {
+            let first = Cell { runs: 1, operations: after(fault.time), ..Cell::default() };
+            cells.entry(variety(&fault.class, fault.kind.as_deref())).or_insert(first).faults += 1;
+        }
+        let rank = latencies.len() * 99 / 100;
+        let load_seconds = seconds(end.saturating_sub(load));
+        Activity {
+            cells,
+            served_under_faults: installed
+                .first()
+                .map_or(0, |fault| after(fault.time).saturating_sub(after(end))),
+            load_seconds,
+            operations_per_second: (after(load) - after(end.max(load))) as f64 / load_seconds.max(0.001),
+            latency_seconds: if latencies.is_empty() {
+                0.0
+            } else {
+                seconds(*latencies.select_nth_unstable(rank).1)
+            },
+            failover_seconds: installed.first().and_then(|fault| failover(fault, log, &served)).map(seconds),
+        }
+    }
+}
+
+fn failover(fault: &Attempt, log: &NemesisLog, served: &[u64]) -> Option<u64> {
+    let healed = fault.heal.as_ref()?.time;
+    let before = log.primaries.iter().rfind(|it| it.time <= fault.time).map_or(&[][..], |it| &it.claims);
+    let is_new = |(node, _): &(String, _)| before.iter().all(|(known, _)| known != node);
+    let replaced = match before {
+        [] => fault.time,
+        _ => log.primaries.iter().find(|it| it.time > fault.time && it.claims.iter().any(is_new))?.time,
+    };
+    let resumed = served.iter().find(|at| **at >= replaced).filter(|at| **at < healed)?;
+    Some(resumed - fault.time)
+}

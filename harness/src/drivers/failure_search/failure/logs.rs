@@ -1,0 +1,178 @@
+//! Finds panics, failed assertions, uncaught exceptions and sanitizer reports in a server's log.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use results::text::shorten;
+use targets::adapter::HuntSettings;
+
+use super::stable::{source_position, stable};
+
+/// Only the start of a longer log is read.
+const MAX_BYTES: u64 = 64 << 20;
+const MAX_ERRORS: usize = 20;
+/// The lines of a report, with its stack trace.
+const REPORT_LINES: usize = 60;
+const MAX_LINE_CHARS: usize = 400;
+
+const RUST: &str = " panicked at ";
+const PYTHON: &str = "Traceback (most recent call last):";
+/// Go writes these at the start of a line. Elsewhere they occur in ordinary messages.
+const AT_START: [&str; 2] = ["panic: ", "fatal error: "];
+const ANYWHERE: [&str; 9] = [
+    RUST,
+    PYTHON,
+    "WARNING: DATA RACE",
+    "Exception in thread \"",
+    ": Assertion `",
+    "Assertion failed: ",
+    "ASSERTION FAILED",
+    "Sanitizer: ",
+    ": runtime error: ",
+];
+/// Servers often leave these uncaught in the thread of one connection, and faults cause them.
+const CAUSED_BY_FAULTS: [&str; 10] = [
+    "ConnectionResetError",
+    "ConnectionRefusedError",
+    "ConnectionAbortedError",
+    "BrokenPipeError",
+    "TimeoutError",
+    "OSError",
+    "KeyboardInterrupt",
+    "SystemExit",
+    "java.net.",
+    "java.io.",
+];
+/// Frames that are not in the server's own code.
+const RUNTIMES: [&str; 5] = ["/runtime/", "/rustc/", "sanitizer", "java.base/", "/asan/"];
+
+pub(super) struct LogError {
+    pub(super) fingerprint: String,
+    pub(super) line: String,
+    pub(super) excerpt: String,
+}
+
+pub(super) fn read(node: &Path, rules: &HuntSettings) -> Vec<LogError> {
+    let (path, mut bytes) = (node.join("server.log"), Vec::new());
+    if path.is_file() {
+        // A node that never started has no log.
+        let _ = File::open(path).and_then(|file| file.take(MAX_BYTES).read_to_end(&mut bytes));
+    }
+    find(&String::from_utf8_lossy(&bytes), rules)
+}
+
+/// Returns the distinct errors in order.
+pub(super) fn find(log: &str, rules: &HuntSettings) -> Vec<LogError> {
+    let has = |line: &str, texts: &[String]| texts.iter().any(|text| line.contains(text));
+    let (mut lines, mut errors) = (log.lines(), Vec::<LogError>::new());
+    while let Some(first) = lines.next().filter(|_| errors.len() < MAX_ERRORS) {
+        // The lines of a node's further processes begin with `[NAME] `.
+        let bare =
+            first.strip_prefix('[').and_then(|rest| rest.split_once("] ")).map_or(first, |(_, rest)| rest);
+        let is_wanted = has(first, &rules.log_errors);
+        let is_known = AT_START.iter().any(|text| bare.starts_with(text))
+            || ANYWHERE.iter().any(|text| first.contains(text)) && !first.contains("SUMMARY: ");
+        if !is_wanted && !is_known {
+            continue;
+        }
+        let error = describe(first, &Vec::from_iter(lines.clone().take(REPORT_LINES)), is_known);
+        let is_harmless = !is_wanted && CAUSED_BY_FAULTS.iter().any(|text| error.line.contains(text));
+        let is_ignored = has(first, &rules.log_ignore) || has(&error.line, &rules.log_ignore);
+        if !is_harmless && !is_ignored && errors.iter().all(|known| known.fingerprint != error.fingerprint) {
+            errors.push(error);
+        }
+    }
+    errors
+}
+
+fn describe(first: &str, rest: &[&str], has_trace: bool) -> LogError {
+    let (line, length) = if first.contains(PYTHON) {
+        let exception = rest.iter().position(|line| !line.starts_with(' '));
+        exception.map_or((first.to_owned(), rest.len()), |at| (rest[at].to_owned(), at + 1))
+    } else if let Some(at) = first.find(RUST) {
+        // The name of the thread varies, and the message follows on the next line.
+        let message = rest.first().filter(|_| first.ends_with(':')).unwrap_or(&"");
+        (format!("{} {message}", &first[at + 1..]), rest.len() / 3)
+    } else {
+        (first.to_owned(), rest.len() / 3)
+    };
+    let line = shorten(line.trim(), MAX_LINE_CHARS);
+    // Java quotes the name of the thread.
+    let mut fingerprint = stable(
+        line.strip_prefix("Exception in thread \"")
+            .and_then(|it| it.split_once('"'))
+            .map_or(&line, |it| it.1),
+    );
+    if has_trace && !first.contains(PYTHON) && source_position(&fingerprint).is_none() {
+        let frames = rest
+            .iter()
+            .filter(|line| line.starts_with([' ', '\t']) && !RUNTIMES.iter().any(|it| line.contains(it)));
+        let own = frames.flat_map(|line| line.split_whitespace()).find_map(source_position);
+        fingerprint += &own.map(|position| format!(" at {position}")).unwrap_or_default();
+    }
+    let excerpt =
+        [first].iter().chain(&rest[..length]).map(|line| shorten(line, MAX_LINE_CHARS) + "\n").collect();
+    LogError { fingerprint, line, excerpt }
+}
+
+/// Returns the line that most likely says why a server has exited.
+pub(super) fn last_complaint(tail: &str) -> Option<&str> {
+    let complains = |line: &&str| {
+        let line = line.to_lowercase();
+        ["error", "fatal", "panic", "failed", "cannot", "corrupt", "exception"]
+            .iter()
+            .any(|word| line.contains(word))
+    };
+    // An earlier complaint is more likely about a peer that a fault has stopped.
+    tail.lines().rev().filter(|line| !line.trim().is_empty()).take(5).find(complains).map(str::trim)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fingerprints(log: &str, rules: &HuntSettings) -> Vec<String> {
+        find(log, rules).into_iter().map(|error| error.fingerprint).collect()
+    }
+
+    #[test]
+    fn recognizes_the_reports_of_each_runtime() {
+        for (log, expected) in [
+            (
+                "thread 'w-3' panicked at src/log.rs:9:1:\nindex 7 is gone\n",
+                "panicked at log.rs:9 index # is gone",
+            ),
+            (
+                "panic: nil map\n\ngoroutine 7:\n\t/usr/lib/go/src/runtime/panic.go:1 +0x1\n\t/s/raft.go:44 +0x2\n",
+                "panic: nil map at raft.go:44",
+            ),
+            ("db: log.c:12: add: Assertion `n > 0' failed.\n", "db: log.c:12 add: Assertion `n > #' failed."),
+            (
+                "Exception in thread \"sync-2\" java.lang.IllegalStateException\n\tat a.Log.add(Log.java:5)\n",
+                "java.lang.IllegalStateException at Log.java:5",
+            ),
+            (
+                "==12==ERROR: AddressSanitizer: heap-use-after-free\n  #0 0x1 in f /s/a.c:3\nSUMMARY: AddressSanitizer: x\n",
+                "==#==ERROR: AddressSanitizer: heap-use-after-free at a.c:3",
+            ),
+            (
+                "Traceback (most recent call last):\n  File \"a.py\", line 1\nIndexError: list 3\n",
+                "IndexError: list #",
+            ),
+        ] {
+            assert_eq!(fingerprints(&log.repeat(2), &HuntSettings::default()), [expected]);
+        }
+    }
+
+    #[test]
+    fn ordinary_errors_are_no_findings_unless_the_target_says_so() {
+        let log = "ERROR lost peer 2\nlevel=info msg=\"recovered from panic: none\"\nWARN checksum mismatch in 7\n\
+                   Traceback (most recent call last):\n  File \"a.py\", line 1\nBrokenPipeError: [Errno 32]\n\
+                   panic: on purpose\n";
+        let mut rules = HuntSettings::default();
+        assert_eq!(fingerprints(log, &rules), ["panic: on purpose"]);
+        (rules.log_errors, rules.log_ignore) = (vec!["checksum".to_owned()], vec!["on purpose".to_owned()]);
+        assert_eq!(fingerprints(log, &rules), ["WARN checksum mismatch in #"]);
+    }
+}

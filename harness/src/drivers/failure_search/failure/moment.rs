@@ -1,0 +1,59 @@
+//! When a failure showed, and what had happened by then.
+
+use checkers::History;
+use results::headline::Headline;
+use results::nemesis::events::phase;
+use results::nemesis::{NemesisLog, Outcome};
+
+/// Times are in milliseconds since the start of the load.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Moment {
+    /// In ns since the start of the run, or `None` if the failure has no known time and so counts as the end.
+    pub(crate) time: Option<u64>,
+    pub(crate) at_ms: u64,
+    /// When the system last behaved correctly, as far as the evidence shows.
+    pub(crate) since_ms: u64,
+    /// The number of operations that had begun by `at_ms`.
+    pub(crate) operations: usize,
+    /// When each step that took effect began, by its id.
+    pub(crate) began_ms: Vec<(u64, u64)>,
+    pub(crate) elections_ms: Vec<u64>,
+    pub(crate) restarts_ms: Vec<u64>,
+}
+
+impl Moment {
+    pub(super) fn of_headline(history: &History, log: &NemesisLog, headline: &Headline) -> Self {
+        let events = headline.position.map_or(usize::MAX, |position| position + 1);
+        Moment { time: headline.time, ..Moment::after(history, log, events, headline.since) }
+    }
+
+    pub(super) fn at(history: &History, log: &NemesisLog, time: Option<u64>) -> Self {
+        let events = history.events().take_while(|event| time.is_none_or(|time| event.time <= time)).count();
+        Moment { time, ..Moment::after(history, log, events, None) }
+    }
+
+    fn after(history: &History, log: &NemesisLog, events: usize, since: Option<u64>) -> Self {
+        let load = log.phases.iter().find(|it| it.name == phase::LOAD).map_or(0, |it| it.time);
+        let ms = |time: u64| time.saturating_sub(load) / 1_000_000;
+        let (mut operations, mut last) = (0, 0);
+        for event in history.events().take(events) {
+            operations += usize::from(event.is_invoke() && !event.process.is_nemesis());
+            last = event.time;
+        }
+        let installed = log.attempts.iter().filter(|it| it.outcome != Outcome::Skipped);
+        let elected = log
+            .primaries
+            .windows(2)
+            .filter(|pair| pair[1].claims.iter().any(|it| !pair[0].claims.contains(it)));
+        let restarted = installed.clone().filter(|it| ["kill", "terminate"].contains(&it.class.as_str()));
+        Moment {
+            time: None,
+            at_ms: ms(last),
+            since_ms: ms(since.unwrap_or(last)),
+            operations,
+            began_ms: installed.filter_map(|it| Some((u64::try_from(it.id?).ok()?, ms(it.time)))).collect(),
+            elections_ms: elected.map(|pair| ms(pair[1].time)).collect(),
+            restarts_ms: restarted.filter_map(|it| Some(ms(it.heal.as_ref()?.time))).collect(),
+        }
+    }
+}

@@ -1,0 +1,256 @@
+//! Shrinks a failure of real nodes. A budget has room for few runs, so the largest cuts come first, each with one
+//! run, and only a cut that fails gets more.
+
+use std::collections::HashMap;
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use machines::output::rough_time;
+
+use super::cuts::{self, CUTS, Cut};
+use super::{Best, Shrinker, Tried, case, story};
+use crate::drivers::failure_search::sample::Sample;
+use crate::drivers::failure_search::scenario::Scenario;
+use crate::drivers::suite::rate::Rate;
+
+/// The runs that measure the rate of the result, and of the scenario before shrinking.
+const RUNS: u32 = 10;
+const ORIGINAL_RUNS: u32 = 2;
+/// At most this share of the budget is set aside for them.
+const MAX_RESERVE: f64 = 0.35;
+/// A cut that has failed gets this many more runs. A large one must fail in one of them, and a small one in all.
+const REPEATS: u32 = 2;
+/// A large cut gets this many first runs before it is given up. A small one gets one, after two of these.
+const CHANCES: u32 = 3;
+
+struct Real<'a> {
+    shrinker: &'a Shrinker<'a>,
+    best: Best,
+    /// Whether a run of `best` has failed.
+    has_recurred: bool,
+    /// How often each cut was tried, by its key.
+    tries: HashMap<String, u32>,
+    /// The time that a run takes besides its load.
+    overhead_seconds: f64,
+    attempts: u64,
+    /// The last run with a verdict that did not fail.
+    clean: Option<Sample>,
+    trouble: Option<String>,
+}
+
+pub(super) fn shrink(shrinker: &Shrinker<'_>) -> Result<Best, String> {
+    let start = shrinker.start;
+    let whole = start.scenarios.first().ok_or("the run has no schedule")?;
+    let original = cuts::until_failure(whole, &start.moment);
+    shrinker.note(&format!("without what follows the failure: {}", outline(&original)));
+    let mut real = Real {
+        shrinker,
+        best: Best::new(original.clone(), start.moment.clone()),
+        has_recurred: false,
+        tries: HashMap::new(),
+        overhead_seconds: start.overhead_seconds,
+        attempts: 0,
+        clean: None,
+        trouble: None,
+    };
+    while real.improve(&original)? {}
+    real.measure(&original)?;
+    let needed = real.needed_budget(&original);
+    if !real.has_recurred {
+        return Err(real.explain_absence(needed));
+    }
+    let is_reduced = !real.is_best(&original);
+    let advice = match needed {
+        _ if shrinker.interrupt.is_raised() => None,
+        Some(needed) if is_reduced => Some(format!(
+            "the budget ended before all large cuts were tried; they need about --budget {needed}"
+        )),
+        Some(needed) => Some(format!(
+            "not reduced, except for what followed the failure; the large cuts need about --budget {needed}"
+        )),
+        None => (!is_reduced).then(|| {
+            "not reduced, except for what followed the failure: no smaller run failed twice".to_owned()
+        }),
+    };
+    Ok(Best { advice, ..real.best })
+}
+
+fn outline(scenario: &Scenario) -> String {
+    format!(
+        "{} in {:.1} s",
+        story::count(scenario.steps().len(), "fault"),
+        scenario.args.time_limit.as_secs_f64()
+    )
+}
+
+impl Real<'_> {
+    fn is_best(&self, scenario: &Scenario) -> bool {
+        self.best.scenario.words() == scenario.words() && self.best.scenario.steps() == scenario.steps()
+    }
+
+    /// Returns the time that this many runs take side by side.
+    fn cost(&self, scenario: &Scenario, runs: u32) -> f64 {
+        let rounds = runs.div_ceil(self.shrinker.jobs as u32);
+        (self.overhead_seconds + scenario.args.time_limit.as_secs_f64()) * f64::from(rounds)
+    }
+
+    fn measuring_cost(&self, original: &Scenario) -> f64 {
+        self.cost(&self.best.scenario, RUNS) + self.cost(original, ORIGINAL_RUNS)
+    }
+
+    /// Returns the cuts that have a chance left, the most promising first.
+    fn cuts(&self) -> Vec<Cut> {
+        let Best { scenario, moment, .. } = &self.best;
+        let mut all = cuts::few_faults(scenario, moment);
+        all.extend(CUTS.iter().flat_map(|cuts| cuts(scenario, moment)));
+        let mut ranked = std::collections::BTreeMap::new();
+        let mut seen = std::collections::HashSet::new();
+        for (place, cut) in all.into_iter().enumerate() {
+            let tries = self.tries.get(&cut.key()).copied().unwrap_or(0);
+            let turn = if cut.is_large { tries } else { CHANCES - 1 + tries };
+            if turn < CHANCES && seen.insert(cut.key()) && cut.scenario.plan().is_ok() {
+                ranked.insert((turn, place), cut);
+            }
+        }
+        ranked.into_values().collect()
+    }
+
+    /// Performs runs with new seeds, shows each, and passes it on.
+    fn attempt(
+        &mut self,
+        until: Duration,
+        runs: &[(&str, &Scenario)],
+        take: &mut dyn FnMut(usize, Scenario, Sample) -> ControlFlow<()>,
+    ) {
+        let (shrinker, first) = (self.shrinker, self.attempts);
+        self.attempts += runs.len() as u64;
+        let seeded = runs.iter().enumerate().map(|(at, (_, run))| {
+            (at, run.with_seed(shrinker.start.drawn.seed().wrapping_add(first + at as u64)))
+        });
+        shrinker.perform(until, seeded, |at, scenario, mut sample, seconds| {
+            let has_failed = shrinker.moment(&sample).is_some();
+            let outcome = match sample.failures.first() {
+                _ if has_failed => "failed".to_owned(),
+                _ if !sample.has_verdict() => format!("no verdict: {}", sample.reason),
+                Some(other) => format!("another failure, {}", other.name),
+                None => "clean".to_owned(),
+            };
+            shrinker.note(&format!("  {} ({}): {outcome}", runs[at].0, outline(&scenario)));
+            if !sample.has_verdict() {
+                self.trouble = Some(sample.reason);
+                return take(at, scenario, Sample { exit_code: sample.exit_code, ..Sample::default() });
+            }
+            self.overhead_seconds =
+                self.overhead_seconds.midpoint((seconds - sample.activity.load_seconds).max(0.0));
+            if !has_failed {
+                self.clean = Some(Sample { files: sample.files.take(), ..Sample::default() });
+            }
+            take(at, scenario, sample)
+        });
+    }
+
+    /// Tries cuts until one fails, and repeats that one. Returns whether to go on.
+    fn improve(&mut self, original: &Scenario) -> Result<bool, String> {
+        let (shrinker, cuts) = (self.shrinker, self.cuts());
+        let reserve = self.measuring_cost(original).min(shrinker.budget.as_secs_f64() * MAX_RESERVE);
+        let until = shrinker.budget.saturating_sub(Duration::from_secs_f64(reserve));
+        if cuts.is_empty() || shrinker.interrupt.is_raised() || shrinker.began.elapsed() >= until {
+            return Ok(false);
+        }
+        let (mut tried, mut ended) = (Tried::default(), Vec::new());
+        let runs = Vec::from_iter(cuts.iter().map(|cut| (cut.name.as_str(), &cut.scenario)));
+        self.attempt(until, &runs, &mut |at, scenario, sample| {
+            ended.push(&cuts[at]);
+            if shrinker.moment(&sample).is_none() {
+                return ControlFlow::Continue(());
+            }
+            shrinker.count(&mut tried, scenario, sample);
+            ControlFlow::Break(())
+        });
+        ended.iter().for_each(|cut| *self.tries.entry(cut.key()).or_default() += 1);
+        let Some(cut) = ended.last().filter(|_| tried.failure.is_some()) else {
+            return Ok(!ended.is_empty());
+        };
+        let needed = if cut.is_large { 2 } else { 1 + REPEATS };
+        self.attempt(until, &[("again", &cut.scenario); REPEATS as usize], &mut |_, scenario, sample| {
+            shrinker.count(&mut tried, scenario, sample);
+            let Rate { failures, runs } = tried.rate;
+            let is_decided = failures >= needed || runs - failures > 1 + REPEATS - needed;
+            if is_decided { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        });
+        if tried.rate.failures >= needed
+            && let Some(better) = shrinker.accept(&format!("accepted {}", cut.name), tried)?
+        {
+            (self.best, self.has_recurred) = (better, true);
+        }
+        Ok(true)
+    }
+
+    /// Measures the rates with new runs, because those that accepted the last cut are a biased sample.
+    fn measure(&mut self, original: &Scenario) -> Result<(), String> {
+        let (shrinker, best, is_reduced) =
+            (self.shrinker, self.best.scenario.clone(), !self.is_best(original));
+        let mut runs = vec![("the result", &best); RUNS as usize];
+        if is_reduced {
+            // In the middle, so that both get a rate if the time is short.
+            runs.splice(4..4, [("before shrinking", original); ORIGINAL_RUNS as usize]);
+        }
+        let [mut result, mut before] = <[Tried; 2]>::default();
+        self.attempt(shrinker.budget, &runs, &mut |at, scenario, sample| {
+            shrinker.count(
+                if std::ptr::eq(runs[at].1, original) { &mut before } else { &mut result },
+                scenario,
+                sample,
+            );
+            ControlFlow::Continue(())
+        });
+        let rate = result.rate;
+        if !self.has_recurred {
+            self.best.rate = rate;
+            if let Some(best) = shrinker.accept("the schedule of the run", result)? {
+                (self.best, self.has_recurred) = (best, true);
+            }
+        }
+        if rate.runs > 0 {
+            (self.best.rate, self.best.is_measured) = (rate, true);
+        }
+        let before = if is_reduced { before.rate } else { rate };
+        self.best.original =
+            Some((original.clone(), if before.runs > 0 { before } else { Rate { failures: 0, runs: 1 } }));
+        Ok(())
+    }
+
+    /// Returns a budget for one more run of each large cut that is left, or `None` if none is.
+    fn needed_budget(&self, original: &Scenario) -> Option<String> {
+        let cuts = self.cuts();
+        let left = cuts.iter().filter(|cut| {
+            cut.is_large && self.tries.get(&cut.key()).is_none_or(|tries| *tries < CHANCES - 1)
+        });
+        let seconds: f64 = left.map(|cut| self.cost(&cut.scenario, 1) / self.shrinker.jobs as f64).sum();
+        let total = self.shrinker.began.elapsed().as_secs_f64() + seconds + self.measuring_cost(original);
+        (seconds > 0.0).then(|| format!("{}m", (total / 60.0).ceil()))
+    }
+
+    /// Keeps a run that did not fail, since its logs can show why.
+    fn explain_absence(&self, needed: Option<String>) -> String {
+        let Shrinker { start, out, began, .. } = self.shrinker;
+        let Some((files, _)) = self.clean.as_ref().and_then(|sample| sample.files.as_ref()) else {
+            return match (&self.trouble, needed) {
+                (Some(reason), _) => format!("cannot repeat the run: {reason}"),
+                (None, needed) => format!(
+                    "no run ended within the budget; use --budget {}",
+                    needed.unwrap_or("10m".to_owned())
+                ),
+            };
+        };
+        let kept =
+            case::keep_clean_run(out, files).map(|path| format!("; {path} is a run that did not fail"));
+        format!(
+            "{} did not recur often enough in {}; use {}, or shrink a run that fails more often{}",
+            start.wanted,
+            rough_time(began.elapsed().as_secs()),
+            needed.map_or("a higher --budget".to_owned(), |needed| format!("--budget {needed}")),
+            kept.unwrap_or_default()
+        )
+    }
+}

@@ -1,0 +1,98 @@
+//! Reads the run that is to be shrunk.
+
+use std::path::Path;
+use std::time::Duration;
+
+use results::store::RunDir;
+use results::store::file::SCHEDULE;
+
+use crate::drivers::failure_search::failure::Moment;
+use crate::drivers::failure_search::sample::Sample;
+use crate::drivers::failure_search::scenario::Scenario;
+use crate::engine::flags::Concurrency;
+use crate::engine::inputs;
+use crate::engine::run::ACTUAL_SCHEDULE;
+use crate::faults::Schedule;
+
+pub(crate) struct Start {
+    /// The anomaly, kind of failure or fingerprint to keep.
+    pub(crate) wanted: String,
+    pub(crate) moment: Moment,
+    /// The run as its command describes it.
+    pub(crate) drawn: Scenario,
+    /// The same with its planned or its actual schedule, the most faithful first.
+    pub(crate) scenarios: Vec<Scenario>,
+    /// The time that the run took besides its load.
+    pub(super) overhead_seconds: f64,
+}
+
+impl Start {
+    /// `options` replace the secret ones, whose values a run does not store.
+    pub(crate) fn read(
+        run: &Path,
+        asked: Option<&str>,
+        options: &[String],
+    ) -> Result<Self, Box<dyn std::error::Error>> {
+        let (dir, shown) = (RunDir::open(run)?, run.display());
+        let nothing = || {
+            format!(
+                "{shown} has no violation to shrink, and no crash or other failure; choose a run that has one"
+            )
+        };
+        let results = dir.read_results()?.ok_or_else(nothing)?;
+        let words = results
+            .rerun()
+            .and_then(shlex::split)
+            .filter(|words| words.get(1).is_some_and(|word| word == "run"));
+        let words = words.ok_or_else(|| {
+            format!("{shown} does not say how to repeat it; choose a run of `stormglass run`")
+        })?;
+        let mut drawn = Scenario::parse(&inputs::with_copies(dir.path(), words[2..].to_vec()))?;
+        for option in drawn.args.opt.iter_mut().filter(|option| option.contains("***")) {
+            let is_same = |given: &&String| given.split('=').next() == option.split('=').next();
+            *option = options.iter().rfind(is_same).unwrap_or(option).clone();
+        }
+        let (history, _) = dir.read_history()?.unwrap_or_default();
+        let sample = Sample::of(&results, &history, Some((dir.path(), &drawn.hunt_settings())));
+        let first = sample.failures.first().ok_or_else(nothing)?;
+        let failure = asked.map_or(Some(first), |name| sample.shown(name)).ok_or_else(|| {
+            let others = sample
+                .failures
+                .iter()
+                .filter(|failure| !failure.is_anomaly())
+                .map(|failure| failure.name.clone());
+            let names = Vec::from_iter(sample.anomalies.iter().cloned().chain(others));
+            format!("the run has no anomaly `{}`; it has {}", asked.unwrap_or_default(), names.join(", "))
+        })?;
+        let is_other_name = |name: &&str| failure.is_anomaly() && *name != failure.fingerprint();
+        let wanted = asked.filter(is_other_name).map_or_else(|| failure.to_keep(), str::to_owned);
+        drawn.jobs(None)?;
+        Ok(Start {
+            wanted,
+            moment: failure.moment.clone(),
+            scenarios: with_schedules(&drawn, &dir)?,
+            drawn,
+            overhead_seconds: (sample.duration.as_secs_f64() - sample.activity.load_seconds).max(0.0) + 1.0,
+        })
+    }
+}
+
+fn with_schedules(drawn: &Scenario, dir: &RunDir) -> Result<Vec<Scenario>, Box<dyn std::error::Error>> {
+    let mut base = drawn.clone();
+    base.args.keep_going = false;
+    let plan = base.with_steps(Vec::new()).plan()?;
+    // A cut of the nodes must not cut the clients too.
+    base.args.concurrency = Concurrency::Clients(plan.concurrency);
+    base.args.nodes = base.args.hosts.is_empty().then_some(plan.nodes.len());
+    let with = |file: &str| {
+        Schedule::read(&dir.join(file), &plan.nodes).map(|schedule| base.with_steps(schedule.steps))
+    };
+    let planned = with(SCHEDULE)?;
+    planned.plan()?;
+    let Ok(mut actual) = with(ACTUAL_SCHEDULE) else { return Ok(vec![planned]) };
+    // The load may have run past its time limit.
+    let end = actual.steps().iter().map(|step| step.at_ms + step.for_ms).max().unwrap_or(0);
+    actual.args.time_limit = actual.args.time_limit.max(Duration::from_millis(end));
+    // The planned times repeat a simulation exactly, unless a profile has delayed its faults.
+    Ok(if base.repeats_exactly() { vec![planned, actual] } else { vec![actual] })
+}

@@ -1,0 +1,339 @@
+//! Draws the flags of each run from its seed.
+//!
+//! This is swarm testing (Groce et al., 2012): a run has few varieties of fault, because frequent kills, for
+//! example, never let a log grow long. Small clusters prevail, since most failures need three nodes (Alquraan et
+//! al., 2018).
+
+use std::time::Duration;
+
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use results::internal::{Measured, NO_FAULTS};
+
+use super::menu::{Choice, Menu};
+use crate::drivers::failure_search::scenario::Scenario;
+use crate::drivers::flags::hunt::HuntArgs;
+use crate::engine::flags::Concurrency;
+use crate::engine::plan::Plan;
+use crate::faults::Trigger;
+
+/// The random stream of the flags. The schedule and the load use others of the same seed.
+const STREAM: u64 = 200;
+/// Flags can contradict each other, so a run is drawn this often before it is given up.
+const REDRAWS: usize = 30;
+/// The failover time of a system in which none was seen, and the least that is assumed, in seconds.
+const UNKNOWN_FAILOVER: f64 = 1.0;
+const MIN_FAILOVER: f64 = 0.4;
+/// One run in this many is four times as long, which takes a fifth of the budget.
+const LONG_ONE_IN: u32 = 16;
+/// The operations of a short simulated run, whose cost follows from them.
+const SIMULATED_OPERATIONS: f64 = 3000.0;
+/// Options that change how clients contend, and not what is checked.
+const WORKLOAD_OPTIONS: [(&str, &[&str]); 6] = [
+    ("keys", &["1", "2", "5", "20", "50"]),
+    ("accounts", &["2", "20"]),
+    ("group-size", &["10"]),
+    ("max-steps", &["2", "8"]),
+    ("stall-one-in", &["4"]),
+    ("crash-one-in", &["10"]),
+];
+
+/// A run to perform.
+#[derive(Clone)]
+pub(super) struct Drawn {
+    pub(super) scenario: Scenario,
+    /// Its workload with each class of its faults.
+    pub(super) pairs: Vec<String>,
+    pub(super) is_promised: bool,
+}
+
+/// A run whose workload and faults are set, and which has the usual values otherwise.
+pub(super) struct Classic {
+    workload: usize,
+    faults: &'static str,
+}
+
+pub(super) struct Drawer<'a> {
+    pub(super) args: &'a HuntArgs,
+    pub(super) base: &'a Scenario,
+    pub(super) menu: &'a Menu,
+    pub(super) measured: Measured,
+    /// The most load that a real run may have, in seconds.
+    pub(super) longest: f64,
+}
+
+/// Returns the runs that find the most failures in real systems, and then each workload without faults.
+pub(super) fn classics(menu: &Menu) -> Vec<Classic> {
+    let isolation = if menu.plan().target.elects_primary() { "partition:primaries" } else { "partition:one" };
+    // No workload shows a lost write as surely as `set`.
+    let set = menu.workloads.iter().position(|(name, _)| name == "set").unwrap_or(0);
+    let mut all = vec![(0, isolation), (set, "disk:lose-unsynced@all"), (set, "crash-loop@majority")];
+    all.extend((set > 0).then_some((set, isolation)));
+    all.retain(|(_, faults)| menu.promises(faults));
+    all.extend((1..menu.workloads.len()).map(|workload| (workload, NO_FAULTS)));
+    all.into_iter().map(|(workload, faults)| Classic { workload, faults }).collect()
+}
+
+fn log_uniform(random: &mut ChaCha8Rng, min: f64, max: f64) -> f64 {
+    if min < max { random.random_range(min.ln()..max.ln()).exp() } else { max }
+}
+
+/// Rounds to two digits, so that the command of a run is easy to read.
+fn round(number: f64) -> f64 {
+    let unit = 10f64.powf((number.log10().floor() - 1.0).max(0.0));
+    ((number / unit).round() * unit).max(1.0)
+}
+
+fn time(seconds: f64) -> Duration {
+    Duration::from_millis(round(seconds * 1000.0) as u64)
+}
+
+/// Weighs a class by the share of published failures that it causes.
+fn weight(class: &str) -> f64 {
+    match class {
+        "partition" => 6.0,
+        "disk" | "network" => 3.0,
+        "kill" | "clock" | "membership" | "drill" | "command" => 2.0,
+        "pause" | "crash-loop" | "isolate-leader-kill-rest" => 1.5,
+        _ => 0.5,
+    }
+}
+
+impl Drawer<'_> {
+    fn is_free(&self, flag: &str) -> bool {
+        !self.args.given.contains(flag)
+    }
+
+    /// Draws a valid run. `appeal` says from 0 to 1 how much a workload with a class of faults is still worth.
+    pub(super) fn draw(
+        &self,
+        seed: u64,
+        mut classic: Option<&Classic>,
+        appeal: &dyn Fn(&str) -> f64,
+    ) -> Drawn {
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        random.set_stream(STREAM);
+        for _ in 0..REDRAWS {
+            let drawn = self.attempt(seed, classic, &mut random);
+            let chance = drawn.pairs.iter().map(|pair| appeal(pair)).fold(1.0, f64::min);
+            let is_usable = |plan: Plan| {
+                plan.refusal.is_none() && (plan.impossible.is_empty() || self.menu.has_fixed_faults)
+            };
+            if (classic.take().is_some() || random.random_bool(chance))
+                && drawn.scenario.plan().is_ok_and(is_usable)
+            {
+                return drawn;
+            }
+        }
+        self.calm(seed)
+    }
+
+    /// Returns a run with the user's flags and the first workload, and without faults unless the user has named some.
+    pub(super) fn calm(&self, seed: u64) -> Drawn {
+        let mut scenario = self.base.with_seed(seed);
+        let args = &mut scenario.args;
+        args.workload = Some(self.menu.workloads[0].0.clone());
+        if !self.menu.has_fixed_faults {
+            (args.faults, args.when, args.at_elections) = (Some(NO_FAULTS.to_owned()), None, false);
+        }
+        if self.is_free("nodes") && args.hosts.is_empty() {
+            args.nodes = Some(self.sizes()[0]);
+        }
+        if self.is_free("time_limit") {
+            args.time_limit = Duration::from_secs(5);
+        }
+        if scenario.plan().is_err() {
+            scenario.args.nodes = self.base.args.nodes;
+        }
+        Drawn { scenario, pairs: Vec::new(), is_promised: true }
+    }
+
+    /// Returns the cluster sizes to draw from, the usual one first.
+    fn sizes(&self) -> Vec<usize> {
+        let target = &self.menu.plan().target;
+        let sizes = target
+            .default_nodes()
+            .map_or(vec![3, 3, 3, 4, 5, 5], |usual| vec![usual, usual, usual, usual + 2]);
+        sizes.into_iter().map(|size| size.clamp(*target.nodes().start(), *target.nodes().end())).collect()
+    }
+
+    fn attempt(&self, seed: u64, classic: Option<&Classic>, random: &mut ChaCha8Rng) -> Drawn {
+        let (mut scenario, menu) = (self.base.with_seed(seed), self.menu);
+        // The first workload is the one that the target is built for.
+        let weigh = |at: &usize| if *at == 0 || menu.workloads[*at].0 == "set" { 2 } else { 1 };
+        let any =
+            Vec::from_iter(0..menu.workloads.len()).choose_weighted(random, weigh).copied().unwrap_or(0);
+        let (workload, plan) = &menu.workloads[classic.map_or(any, |classic| classic.workload)];
+        let faults = match classic {
+            Some(Classic { faults: NO_FAULTS, .. }) => Vec::new(),
+            Some(classic) => vec![Choice { entry: classic.faults.to_owned(), is_promised: true }],
+            None => self.faults(plan, random),
+        };
+        let args = &mut scenario.args;
+        args.workload = Some(workload.clone());
+        if !menu.has_fixed_faults {
+            let entries = Vec::from_iter(faults.iter().map(|choice| choice.entry.as_str()));
+            args.faults = Some(if faults.is_empty() { NO_FAULTS.to_owned() } else { entries.join(",") });
+            args.max_faults = args.max_faults.or(menu.settings.max_faults.filter(|_| !faults.is_empty()));
+        }
+        if self.is_free("nodes") && args.hosts.is_empty() {
+            let sizes = self.sizes();
+            args.nodes = if classic.is_some() { sizes.first() } else { sizes.choose(random) }.copied();
+        }
+        if classic.is_none() {
+            if faults.len() > 1
+                && self.is_free("when")
+                && self.is_free("at_elections")
+                && random.random_ratio(1, 10)
+            {
+                args.when = [Trigger::NewPrimary, Trigger::Recovery].choose(random).cloned();
+            }
+            args.opt.extend(self.options(plan, random));
+        }
+        let has_faults = !faults.is_empty() || menu.has_fixed_faults && !plan.schedule.steps.is_empty();
+        self.size(&mut scenario, plan, has_faults, classic.is_some(), random);
+        let classes = faults.iter().map(Choice::class).chain(faults.is_empty().then_some(NO_FAULTS));
+        Drawn {
+            scenario,
+            pairs: classes.map(|class| format!("{workload} {class}")).collect(),
+            is_promised: faults.iter().all(|choice| choice.is_promised),
+        }
+    }
+
+    /// Draws one to three varieties, or for one run in ten none.
+    fn faults(&self, plan: &Plan, random: &mut ChaCha8Rng) -> Vec<Choice> {
+        let menu = &self.menu.faults;
+        let share = |choice: &Choice| {
+            let siblings = menu.iter().filter(|other| other.class() == choice.class()).count();
+            // Most partition failures need a leader to be cut off, and most disk failures a loss of power.
+            let is_classic =
+                ["primaries", "rolling", "lose-unsynced"].iter().any(|name| choice.entry.ends_with(name));
+            weight(choice.class()) / siblings as f64 * if is_classic { 3.0 } else { 1.0 }
+        };
+        let count = *[0, 1, 1, 1, 2, 2, 2, 3, 3, 3].choose(random).unwrap_or(&1);
+        let mut chosen: Vec<Choice> = Vec::new();
+        for _ in 0..count {
+            let choice = menu.choose_weighted(random, share).ok();
+            chosen.extend(choice.filter(|new| chosen.iter().all(|known| known.entry != new.entry)).cloned());
+        }
+        let leader = if plan.target.elects_primary() { "primaries" } else { "one" };
+        for choice in chosen.iter_mut().filter(|choice| !choice.entry.contains('@')) {
+            let aims: &[&str] = match choice.class() {
+                "network" | "clock" => &["all", "all", leader],
+                "kill" | "pause" | "terminate" | "crash-loop" | "slow" => {
+                    &[leader, leader, "one", "majority", "all"]
+                }
+                // No system tolerates damaged files on a majority.
+                "disk" if choice.is_promised => &[leader, "one", "majority", "all"],
+                _ => &[],
+            };
+            // Otherwise each fault draws its own nodes.
+            if let Some(aim) = aims.choose(random).filter(|_| random.random_bool(0.6)) {
+                choice.entry = format!("{}@{aim}", choice.entry);
+            }
+        }
+        chosen
+    }
+
+    /// Draws values for the options that the user has not set. Each also keeps its default at times.
+    fn options(&self, plan: &Plan, random: &mut ChaCha8Rng) -> Vec<String> {
+        let is_set =
+            |name: &str, options: &[String]| options.iter().any(|it| it.split('=').next() == Some(name));
+        let is_of_workload = |name: &str| {
+            plan.custom.is_none()
+                && plan.workload.settings().iter().any(|setting| setting.name == name)
+                && plan.target.options().iter().all(|option| option.name != name)
+                && !is_set(name, &plan.settings)
+        };
+        let own = self
+            .menu
+            .settings
+            .vary
+            .iter()
+            .map(|(name, values)| (name.as_str(), values.iter().map(String::as_str).collect()));
+        let shared = WORKLOAD_OPTIONS
+            .iter()
+            .filter(|(name, _)| is_of_workload(name))
+            .map(|(name, values)| (*name, values.to_vec()));
+        let free = own.chain(shared).filter(|(name, _)| {
+            !is_set(name, &self.base.args.opt) && plan.options.options.iter().all(|(given, _)| given != name)
+        });
+        free.filter_map(|(name, values): (&str, Vec<&str>)| {
+            Some(format!("{name}={}", values.get(random.random_range(0..=values.len()))?))
+        })
+        .collect()
+    }
+
+    /// Draws the durations, the clients and the rate, on the scales that were measured.
+    fn size(
+        &self,
+        scenario: &mut Scenario,
+        plan: &Plan,
+        has_faults: bool,
+        is_classic: bool,
+        random: &mut ChaCha8Rng,
+    ) {
+        let Measured { overhead_seconds, operations_per_second: capacity, latency_seconds, failover_seconds } =
+            self.measured;
+        let (is_simulated, args) = (scenario.repeats_exactly(), &mut scenario.args);
+        let failover = failover_seconds.unwrap_or(UNKNOWN_FAILOVER).max(MIN_FAILOVER);
+        // A fault lasts from 0.4 to 1.2 intervals, so it causes a failover from about two upwards.
+        let interval = match random.random_range(0..10) {
+            _ if !self.is_free("fault_interval") => args.fault_interval.as_secs_f64(),
+            _ if is_classic => 2.5 * failover,
+            0 => log_uniform(random, 0.02, failover),
+            1 | 2 => log_uniform(random, failover / 2.0, 2.0 * failover),
+            3 | 4 => log_uniform(random, 5.0 * failover, 12.0 * failover),
+            _ => log_uniform(random, 2.0 * failover, 5.0 * failover),
+        };
+        let is_long = !is_classic && random.random_ratio(1, LONG_ONE_IN);
+        let seconds = match (has_faults, is_classic) {
+            (false, _) => 3.0,
+            (true, true) => 2.5 * interval,
+            (true, false) => {
+                (interval * random.random_range(3.0..9.0)).clamp(3.0, 15.0_f64.max(2.0 * interval))
+            }
+        };
+        // A start is worth a load that takes longer than it does.
+        let seconds = if is_classic { seconds } else { seconds.max(1.5 * overhead_seconds) };
+        let seconds = if is_long { 4.0 * seconds } else { seconds }.min(self.longest);
+        if self.is_free("time_limit") {
+            args.time_limit = time(seconds);
+        }
+        let seconds = args.time_limit.as_secs_f64();
+        if self.is_free("fault_interval") && has_faults && args.schedule.is_none() {
+            args.fault_interval = time(interval.min(seconds / 2.0));
+        }
+        // A client program is a process, and a slow system only times out under many clients.
+        let most = if plan.has_client_program() { 12.0 } else { 64.0_f64 }.min(capacity / 10.0).max(2.0);
+        let clients = match random.random_range(0..20) {
+            _ if is_classic => most.min(10.0),
+            0 => log_uniform(random, 1.0, 3.0),
+            _ => log_uniform(random, most.min(4.0), most),
+        };
+        if self.is_free("concurrency") {
+            args.concurrency = Concurrency::Clients(clients.round() as u32);
+        }
+        let fastest = match is_simulated {
+            true => SIMULATED_OPERATIONS / seconds * if is_long { 4.0 } else { 1.0 },
+            false => (capacity / 2.0).clamp(5.0, 1000.0),
+        };
+        if self.is_free("rate") {
+            args.rate = match is_simulated {
+                // Races between clients need all the speed that the system has.
+                false if !has_faults || !is_classic && random.random_ratio(1, 10) => 0.0,
+                false if is_classic => round(fastest.min(200.0)),
+                _ => round(log_uniform(random, fastest / 8.0, fastest)),
+            };
+        }
+        if self.is_free("op_timeout") {
+            // Clients that wait for a dead node test nothing, so quick systems also get a short timeout.
+            let least: f64 = if !is_classic && random.random_ratio(1, 3) { 0.5 } else { 2.0 };
+            args.op_timeout = time(least.max(5.0 * latency_seconds));
+        }
+        if self.is_free("recovery_limit") {
+            args.recovery_limit = args.recovery_limit.max(time(4.0 * failover));
+        }
+    }
+}

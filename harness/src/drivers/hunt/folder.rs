@@ -1,0 +1,159 @@
+//! The folder of a finding: a case that `confirm` repeats, its run, and the text of an issue.
+
+use std::fs;
+use std::io;
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use results::internal::Finding;
+use results::store::RunDir;
+use results::store::file::NODES;
+use sha2::{Digest, Sha256};
+use targets::internal::holds_assertions;
+
+use super::Hunter;
+use super::issue::{self, Issue};
+use crate::drivers::failure_search::pool::{self, Order};
+use crate::drivers::failure_search::sample::{Sample, Sampler};
+use crate::drivers::failure_search::scenario::Scenario;
+use crate::drivers::failure_search::shrink::start::Start;
+use crate::drivers::failure_search::shrink::{Best, Shrinker, case};
+use crate::drivers::suite::rate::Rate;
+use crate::drivers::suite::shrunk::RUN;
+
+type AnyError = Box<dyn std::error::Error>;
+
+/// The share of a finding's time that is left for its files, and for a run that shows whether the damage lasts.
+const RESERVE: f64 = 0.15;
+const MAX_NAME_CHARS: usize = 40;
+
+/// Returns the folder of a fingerprint, which is the same in every hunt.
+pub(super) fn name(fingerprint: &str) -> String {
+    let words = fingerprint.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    let mut name = words.collect::<Vec<_>>().join("-").to_lowercase();
+    name.truncate(MAX_NAME_CHARS);
+    format!(
+        "findings/{}-{}",
+        name.trim_end_matches('-'),
+        data_encoding::HEXLOWER.encode(&Sha256::digest(fingerprint)[..3])
+    )
+}
+
+/// Copies a directory. Of a node's files, it takes the logs: data and rendered configuration can hold secrets.
+pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    let is_node = from.parent().is_some_and(|parent| {
+        parent.ends_with(NODES) && parent.with_file_name(results::store::file::PLAN).exists()
+    });
+    for entry in from.read_dir()? {
+        let entry = entry?;
+        let name = entry.file_name();
+        let (kind, text) = (entry.file_type()?, name.to_string_lossy());
+        if kind.is_dir() && !is_node {
+            copy(&entry.path(), &to.join(&name))?;
+        } else if kind.is_file() && (!is_node || text.ends_with(".log") || holds_assertions(&text)) {
+            fs::copy(entry.path(), to.join(&name))?;
+        }
+    }
+    Ok(())
+}
+
+/// The share of all runs that showed a finding. It understates the rate of its case, so `confirm` errs towards more runs.
+fn rate(hunter: &Hunter<'_>, finding: &Finding) -> Rate {
+    let runs = hunter.hunt.runs.max(finding.count).try_into().unwrap_or(u32::MAX);
+    Rate { failures: finding.count.try_into().unwrap_or(runs), runs }
+}
+
+/// Writes the folder from the first run with a failure, so that an interruption loses nothing.
+pub(super) fn create(
+    hunter: &Hunter<'_>,
+    finding: &mut Finding,
+    scenario: &Scenario,
+    sample: &Sample,
+) -> Result<(), AnyError> {
+    let folder = name(&finding.fingerprint);
+    let out = hunter.dir.join(&folder);
+    let _ = fs::remove_dir_all(&out);
+    match &sample.files {
+        Some((files, _)) => copy(files, &out.join(RUN))?,
+        None => case::keep_simulated(&out, scenario)?,
+    }
+    finding.folder = Some(folder);
+    let start = Start::read(&out.join(RUN), Some(&finding.fingerprint), &hunter.base.args.opt)?;
+    // Only its own flags repeat a simulation exactly. A real case runs with many seeds, which would draw other faults.
+    let kept = start.scenarios.first().filter(|_| !scenario.repeats_exactly()).unwrap_or(scenario);
+    let best = Best::new(kept.clone(), start.moment.clone());
+    case::write(&out, &start.wanted, &best, Some(rate(hunter, finding)))?;
+    let told = case::tell(&out, &start.wanted, &best, false)?;
+    if scenario.args.replayed.is_some() {
+        finding.rerun = told.results.rerun().unwrap_or_default().to_owned();
+    }
+    let aftermath = issue::aftermath(&told.results, &told.history);
+    Issue { hunter, finding, told: &told, shrunk: None, aftermath }.write(&out)
+}
+
+/// Replaces the case by a small one. Returns its size and its rate.
+pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> Result<String, AnyError> {
+    let (began, out) = (Instant::now(), hunter.dir.join(name(&finding.fingerprint)));
+    // After an interrupted attempt, the run may show the same anomaly or outage under another fingerprint.
+    let read = |wanted| Start::read(&out.join(RUN), wanted, &hunter.base.args.opt);
+    let start = read(Some(&finding.fingerprint)).or_else(|_| read(finding.fingerprint.split(':').next()))?;
+    let limit = time.mul_f64(1.0 - RESERVE);
+    let shrinker = Shrinker {
+        start: &start,
+        jobs: hunter.jobs(),
+        budget: if start.drawn.repeats_exactly() { limit.mul_f64(1.0 - RESERVE) } else { limit },
+        limit,
+        assumed_rate: Some(rate(hunter, finding)),
+        out: &out,
+        interrupt: hunter.interrupt,
+        say: &|line| hunter.display.status(line),
+        began,
+    };
+    let best = shrinker.run();
+    for run in [RUN, case::CLEAN_RUN].map(|name| out.join(name)).iter().filter(|run| run.exists()) {
+        let whole = out.join("whole-run");
+        fs::rename(run, &whole)?;
+        copy(&whole, run)?;
+        fs::remove_dir_all(whole)?;
+    }
+    let best = best?;
+    let told = case::finish(&out, &start.wanted, &best)?;
+    let shrunk = [Some(best.size()), best.frequency(), best.advice.clone()]
+        .into_iter()
+        .flatten()
+        .collect::<Vec<_>>()
+        .join("; ");
+    let aftermath = issue::aftermath(&told.results, &told.history)
+        .or_else(|| run_to_the_end(hunter, &best, &out, began + time));
+    Issue { hunter, finding, told: &told, shrunk: Some(&shrunk), aftermath }.write(&out)?;
+    Ok(shrunk)
+}
+
+/// Repeats a case that ended at the proof of its violation, to see what remains after healing.
+fn run_to_the_end(hunter: &Hunter<'_>, best: &Best, out: &Path, deadline: Instant) -> Option<String> {
+    let (mut scenario, found) = (best.scenario.clone(), std::sync::OnceLock::new());
+    scenario.args.keep_going = true;
+    let is_cancelled = || found.get().is_some() || Instant::now() >= deadline;
+    let sampler =
+        Sampler { stop_at: &[], scratch: out, interrupt: hunter.interrupt, is_cancelled: &is_cancelled };
+    let seeds = (0..2 * hunter.jobs() as u64).map(|n| scenario.with_seed(scenario.seed().wrapping_add(n)));
+    pool::each(
+        seeds,
+        hunter.jobs(),
+        Order::Arrival,
+        |scenario| sampler.take(scenario),
+        |_, sample| {
+            let read = |sample: Sample| {
+                let dir =
+                    RunDir::open(&sample.files.as_ref().filter(|_| !sample.anomalies.is_empty())?.0).ok()?;
+                issue::aftermath(&dir.read_results().ok()??, &dir.read_history().ok()??.0)
+            };
+            sample
+                .and_then(read)
+                .map_or(ControlFlow::Continue(()), |text| ControlFlow::Break(_ = found.set(text)))
+        },
+    );
+    found.into_inner()
+}

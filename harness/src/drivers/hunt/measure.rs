@@ -1,0 +1,57 @@
+//! The first runs of a hunt, which measure how fast the system serves and fails over.
+
+use std::time::Duration;
+
+use super::draw::{Drawer, Drawn};
+use crate::faults::{Fault, NodeSelector, Step};
+
+/// The first fault lasts this long. A system that shows no failover in it gets the long one.
+pub(super) const SHORT_FAULT: Duration = Duration::from_secs(4);
+const LONG_FAULT: Duration = Duration::from_secs(40);
+const MARGIN: Duration = Duration::from_millis(500);
+
+impl Drawer<'_> {
+    /// Returns a short run without faults, as fast as the system can serve.
+    pub(super) fn healthy(&self, seed: u64) -> Drawn {
+        let mut drawn = self.calm(seed);
+        let is_simulated = drawn.scenario.repeats_exactly();
+        if self.menu.has_fixed_faults {
+            drawn.scenario = drawn.scenario.with_steps(Vec::new());
+        }
+        let args = &mut drawn.scenario.args;
+        args.time_limit = Duration::from_millis(if is_simulated { 500 } else { 2000 });
+        if !self.args.given.contains("rate") {
+            args.rate = 0.0;
+        }
+        drawn
+    }
+
+    /// Returns a run in which the system loses its primary, or else any node, if it promises to survive that.
+    pub(super) fn failover(&self, seed: u64, length: Duration) -> Option<Drawn> {
+        let has_primary = self.menu.plan().target.elects_primary();
+        let fault = match has_primary {
+            true if self.menu.promises("partition:primaries") => {
+                Fault::Partition { kind: "primaries".to_owned(), grudge: None }
+            }
+            false if self.menu.promises("kill@one") => {
+                Fault::Kill { aim: NodeSelector::One, nodes: Some(vec!["n1".to_owned()]) }
+            }
+            _ => return None,
+        };
+        let mut drawn = self.calm(seed);
+        let step = Step::new(0, MARGIN.as_millis() as u64, length.as_millis() as u64, fault);
+        drawn.scenario = drawn.scenario.with_steps(vec![step]);
+        drawn.scenario.args.time_limit = length + 2 * MARGIN;
+        if !self.args.given.contains("rate") {
+            drawn.scenario.args.rate = 100.0;
+        }
+        drawn.scenario.plan().ok().filter(|plan| plan.nodes.len() > 1).map(|_| drawn)
+    }
+
+    /// Returns the same with a long fault, if the short one showed no failover and the budget has room.
+    pub(super) fn slow_failover(&self, seed: u64) -> Option<Drawn> {
+        let length = LONG_FAULT.min(Duration::from_secs(self.longest as u64));
+        let is_needed = self.measured.failover_seconds.is_none() && self.menu.plan().target.elects_primary();
+        self.failover(seed, length).filter(|_| is_needed && length > 2 * SHORT_FAULT)
+    }
+}

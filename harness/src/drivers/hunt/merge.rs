@@ -1,0 +1,123 @@
+//! Merges the shards of a hunt.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use machines::exit::Exit;
+use machines::output::print_error;
+use results::internal::{HUNT, Hunt};
+use results::suite::campaign::shard_directories;
+
+use super::summary::{self, Form};
+use super::{Stop, folder, store};
+use crate::drivers::flags::MergeArgs;
+
+const MAX_DEPTH: usize = 5;
+
+/// Returns the directories of the hunts to merge.
+pub(crate) fn shards(args: &MergeArgs) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for path in &args.results {
+        walk(if path.ends_with(HUNT) { path.parent().unwrap_or(path) } else { path }, MAX_DEPTH, &mut found);
+    }
+    // A damaged shard stays, so that it is reported.
+    let is_wanted = |hunt: Hunt| !hunt.merged && (args.campaign.is_none() || hunt.campaign == args.campaign);
+    found.retain(|dir| Hunt::read(dir).map_or(true, is_wanted));
+    found
+}
+
+fn walk(dir: &Path, depth: usize, found: &mut Vec<PathBuf>) {
+    if dir.join(HUNT).exists() {
+        return found.push(dir.to_owned());
+    }
+    let entries = dir.read_dir().into_iter().flatten().flatten();
+    for entry in entries.filter(|entry| depth > 0 && entry.file_type().is_ok_and(|kind| kind.is_dir())) {
+        walk(&entry.path(), depth - 1, found);
+    }
+}
+
+/// Joins the `shards` by fingerprint, and writes the reports. `problems` make a hunt without findings inconclusive.
+pub(crate) fn merge_and_print(args: &MergeArgs, shards: &[PathBuf], problems: Vec<String>) -> Exit {
+    match merge(args, shards, problems) {
+        Ok(hunt) => summary::print(&hunt, &args.out, if args.json { Form::Json } else { Form::Summary }),
+        Err((exit, error)) => print_error(exit, &error),
+    }
+}
+
+fn merge(args: &MergeArgs, shards: &[PathBuf], mut problems: Vec<String>) -> Result<Hunt, Stop> {
+    if let Some(suite) = shard_directories(&args.results, args.campaign.as_deref()).first() {
+        let message = format!(
+            "{} has the results of a suite, beside those of a hunt; merge each apart",
+            suite.display()
+        );
+        return Err((Exit::BadInput, message));
+    }
+    let missing = args.results.iter().filter(|path| !path.exists());
+    problems.extend(missing.map(|path| format!("{} does not exist", path.display())));
+    // Of the copies of one shard, that with the most runs has the others' too.
+    let mut distinct = BTreeMap::<_, (&PathBuf, Hunt)>::new();
+    for dir in shards {
+        if dir.canonicalize().ok() == args.out.canonicalize().ok() {
+            return Err((
+                Exit::BadInput,
+                format!("{} is one of the shards; choose another --out", dir.display()),
+            ));
+        }
+        let Some(hunt) = Hunt::read(dir).map_err(|error| problems.push(error)).ok() else { continue };
+        let key = (hunt.shard.map(|shard| (shard.count, shard.index)), hunt.seed, hunt.command.clone());
+        if distinct
+            .get(&key)
+            .is_none_or(|(_, known)| (known.runs, known.finished) < (hunt.runs, hunt.finished))
+        {
+            distinct.insert(key, (dir, hunt));
+        }
+    }
+    let first = distinct.values().next().map(|(_, hunt)| hunt.clone()).unwrap_or_default();
+    if let Some((dir, other)) = distinct.values().find(|(_, hunt)| hunt.target != first.target) {
+        let (dir, one, other) = (dir.display(), &first.target, &other.target);
+        return Err((
+            Exit::BadInput,
+            format!("{dir} is a hunt of {other}, and another is of {one}; merge each target apart"),
+        ));
+    }
+    let mut numbers = BTreeMap::<usize, Vec<usize>>::new();
+    distinct
+        .keys()
+        .filter_map(|(shard, ..)| *shard)
+        .for_each(|(count, index)| numbers.entry(count).or_default().push(index));
+    for (count, present) in numbers {
+        let absent = (1..=count.min(crate::drivers::flags::shard::MAX_SHARDS))
+            .filter(|index| !present.contains(index));
+        problems.extend(absent.map(|index| format!("the results of shard {index} of {count} are missing")));
+    }
+    let Hunt { target, command, campaign, seed, .. } = first;
+    let mut all = Hunt {
+        format: Hunt::FORMAT,
+        target,
+        command,
+        campaign,
+        seed,
+        merged: true,
+        finished: true,
+        problems,
+        ..Hunt::default()
+    };
+    let failed = |error: String| (Exit::HarnessFailure, error);
+    std::fs::create_dir_all(&args.out)
+        .map_err(|error| failed(format!("cannot create {}: {error}", args.out.display())))?;
+    for (dir, hunt) in distinct.into_values() {
+        all.problems.extend(
+            (!hunt.finished).then(|| format!("{} has not finished; --resume continues it", dir.display())),
+        );
+        for at in all.join(hunt) {
+            // The stored path is not trusted.
+            let (finding, name) = (&all.findings[at], folder::name(&all.findings[at].fingerprint));
+            let _ = std::fs::remove_dir_all(args.out.join(&name));
+            let is_copied =
+                finding.folder.is_some() && folder::copy(&dir.join(&name), &args.out.join(&name)).is_ok();
+            all.findings[at].folder = is_copied.then_some(name);
+        }
+    }
+    store::write(&args.out, &mut all).map_err(failed)?;
+    Ok(all)
+}

@@ -1,0 +1,304 @@
+//! `stormglass hunt`: draws runs for a time budget, and keeps a shrunk case for each distinct failure.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `menu` | the workloads and faults to choose from |
+//! | `measure`, `draw` | the first runs, which set the time scales; the flags of each later run |
+//! | `search` | performs the runs and counts them |
+//! | `folder`, `issue` | the files of a finding, and its `ISSUE.md` |
+//! | `store`, `merge` | the directory and reports of a hunt; those of several shards |
+//! | `file` | a hunt in a suite file, and known findings |
+//! | `display`, `summary` | the progress, and the end |
+
+mod display;
+mod draw;
+pub(crate) mod file;
+mod folder;
+mod issue;
+mod measure;
+mod menu;
+pub(crate) mod merge;
+mod search;
+mod store;
+pub(crate) mod summary;
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use machines::exit::{self, Exit};
+use machines::interrupt::Interrupt;
+use machines::output::{display_path, rough_time};
+use results::compose::exit_code;
+use results::internal::{Finding, Hunt};
+use results::suite::KnownIssue;
+
+use crate::drivers::failure_search::failure::KINDS;
+use crate::drivers::failure_search::sample::Sample;
+use crate::drivers::failure_search::scenario::Scenario;
+use crate::drivers::flags::hunt::{HuntArgs, NOT_FOR_HUNT};
+use display::Display;
+use draw::{Drawer, Drawn};
+use menu::Menu;
+
+/// Why a hunt ends without results.
+pub(crate) type Stop = (Exit, String);
+
+/// The time that differs between simulated and real runs.
+struct Times {
+    budget: Duration,
+    /// The time to shrink one finding: what the search leaves for it, and the least and the most that it gets.
+    shrinking: [Duration; 3],
+    check_limit: Duration,
+}
+
+const SIMULATED: Times = Times {
+    budget: Duration::from_secs(60),
+    shrinking: [Duration::from_secs(4), Duration::from_millis(500), Duration::from_secs(8)],
+    check_limit: Duration::from_secs(5),
+};
+const REAL: Times = Times {
+    budget: Duration::from_secs(600),
+    shrinking: [Duration::from_secs(120), Duration::from_secs(30), Duration::from_secs(180)],
+    check_limit: Duration::from_secs(20),
+};
+/// Shrinking takes at most this part of the budget from the search.
+const SHRINKING_PART: u32 = 3;
+/// The load of a real run takes at most this part of the budget.
+const LOAD_PART: f64 = 6.0;
+/// Servers that start faster are light, and their runs mostly wait.
+const QUICK_START_SECONDS: f64 = 2.5;
+const SAVE_INTERVAL: Duration = Duration::from_secs(5);
+
+struct Hunter<'a> {
+    args: &'a HuntArgs,
+    base: &'a Scenario,
+    menu: &'a Menu,
+    known: &'a [KnownIssue],
+    interrupt: &'a Interrupt,
+    times: Times,
+    display: Display,
+    dir: PathBuf,
+    hunt: Hunt,
+    began: Instant,
+    /// The time that was spent before `--resume`.
+    spent_before: Duration,
+    saved: Instant,
+    /// Whether the finding that `--first` waits for has come.
+    has_first: bool,
+}
+
+fn prepare(args: &HuntArgs) -> Result<(Scenario, Menu), String> {
+    if let Some(flag) = NOT_FOR_HUNT.iter().find(|flag| args.given.contains(**flag)) {
+        let flag = flag.replace('_', "-");
+        return Err(format!(
+            "--{flag} does not work in a hunt, which starts many clusters of its own; use it with `stormglass run`"
+        ));
+    }
+    let is_failure = |name: &&String| {
+        KINDS.contains(&name.as_str()) || checkers::registry::anomaly_summary(name).is_some()
+    };
+    if let Some(name) = args.first.iter().flatten().find(|name| !is_failure(name)) {
+        return Err(format!(
+            "--first: unknown name `{name}`; use one of `stormglass list anomalies`, or {}",
+            KINDS.join(", ")
+        ));
+    }
+    let base = Scenario { args: args.run.clone() };
+    base.jobs(args.jobs)?;
+    let menu = Menu::of(args, &base)?;
+    Ok((base, menu))
+}
+
+/// Hunts until the budget is spent. Returns the results and their directory.
+pub(crate) fn hunt(
+    args: &HuntArgs,
+    known: &[KnownIssue],
+    interrupt: &Interrupt,
+) -> Result<(Hunt, PathBuf), Stop> {
+    let began = Instant::now();
+    let (mut base, menu) = prepare(args).map_err(|error| (Exit::BadInput, error))?;
+    let (dir, mut hunt, _lock) = store::open(args, &base, menu.plan().target.name())?;
+    let mut times = if base.repeats_exactly() { SIMULATED } else { REAL };
+    times.budget = args.budget.unwrap_or(times.budget);
+    if !args.given.contains("check_limit") {
+        base.args.check_limit = times.check_limit;
+    }
+    hunt.workloads = menu.workloads.iter().map(|(name, _)| name.clone()).collect();
+    if hunt.varieties.is_empty() {
+        hunt.varieties.clone_from(&menu.varieties);
+    }
+    (hunt.left_out, hunt.finished) = (menu.left_out.clone(), false);
+    for finding in &mut hunt.findings {
+        finding.known = known.iter().find(|known| file::accepts(known, &finding.fingerprint)).cloned();
+    }
+    let (display, spent_before) =
+        (Display::start(args.run.quiet), Duration::try_from_secs_f64(hunt.seconds).unwrap_or_default());
+    display.say(&format!(
+        "stormglass: hunting {} for {} · seed {}",
+        hunt.target,
+        rough_time(times.budget.as_secs()),
+        hunt.seed
+    ));
+    let has_first =
+        args.first.as_ref().is_some_and(Vec::is_empty) && hunt.findings.iter().any(Finding::fails);
+    let (base, menu) = (&base, &menu);
+    let mut hunter = Hunter {
+        args,
+        base,
+        menu,
+        known,
+        interrupt,
+        times,
+        display,
+        dir,
+        hunt,
+        began,
+        spent_before,
+        saved: began,
+        has_first,
+    };
+    let ended = hunter.run();
+    hunter.display.stop();
+    let _ = std::fs::remove_dir_all(hunter.dir.join(store::SCRATCH));
+    hunter.hunt.finished = ended.is_ok() && !interrupt.is_raised();
+    let saved = hunter.save();
+    ended.and(saved).map(|()| (hunter.hunt, hunter.dir))
+}
+
+impl Hunter<'_> {
+    fn run(&mut self) -> Result<(), Stop> {
+        self.save()?;
+        if self.hunt.measured.is_none_or(|measured| measured.operations_per_second == 0.0) && !self.has_first
+        {
+            search::measure(self)?;
+            self.hunt
+                .speed()
+                .iter()
+                .for_each(|speed| self.display.say(&format!("{:6.1}s  {speed}", self.spent().as_secs_f64())));
+        }
+        // Shrinking often needs less than its share, and the search takes the rest.
+        loop {
+            if !self.has_first {
+                search::search(self)?;
+            }
+            if !self.shrink_findings()? || self.has_first || self.interrupt.is_raised() {
+                return Ok(());
+            }
+        }
+    }
+
+    fn spent(&self) -> Duration {
+        self.spent_before + self.began.elapsed()
+    }
+
+    fn left(&self) -> Duration {
+        self.times.budget.saturating_sub(self.spent())
+    }
+
+    fn to_shrink(&self) -> Vec<usize> {
+        let waits =
+            |finding: &Finding| finding.fails() && finding.folder.is_some() && finding.shrunk.is_none();
+        (0..self.hunt.findings.len())
+            .filter(|at| !self.args.no_shrink && waits(&self.hunt.findings[*at]))
+            .collect()
+    }
+
+    /// Returns when the search must end, since `began`.
+    fn search_end(&self) -> Duration {
+        let reserve =
+            (self.times.shrinking[0] * self.to_shrink().len() as u32).min(self.times.budget / SHRINKING_PART);
+        let reserve = if reserve < self.times.shrinking[1] { Duration::ZERO } else { reserve };
+        self.times.budget.saturating_sub(self.spent_before + reserve)
+    }
+
+    /// Shrinks the findings in order while there is time. Returns whether it tried any.
+    fn shrink_findings(&mut self) -> Result<bool, Stop> {
+        let (waiting, [usual, least, most]) = (self.to_shrink(), self.times.shrinking);
+        for (done, at) in waiting.iter().enumerate() {
+            // One small case is worth more than several attempts that end early.
+            let share = (self.left() / (waiting.len() - done) as u32).clamp(usual / 2, most).min(self.left());
+            if share < least || self.interrupt.is_raised() {
+                return Ok(done > 0);
+            }
+            let finding = &self.hunt.findings[*at];
+            self.display.say(&format!(
+                "{:6.1}s  shrinking {}",
+                self.spent().as_secs_f64(),
+                finding.fingerprint
+            ));
+            let shrunk =
+                folder::shrink(self, finding, share).unwrap_or_else(|error| format!("not shrunk: {error}"));
+            if !self.interrupt.is_raised() {
+                self.display.say(&format!("{:6.1}s  {shrunk}", self.spent().as_secs_f64()));
+                self.hunt.findings[*at].shrunk = Some(shrunk);
+            }
+            self.save()?;
+        }
+        Ok(!waiting.is_empty())
+    }
+
+    fn jobs(&self) -> usize {
+        let is_light =
+            self.hunt.measured.is_some_and(|measured| measured.overhead_seconds < QUICK_START_SECONDS);
+        let doubles = is_light
+            && self.args.jobs.is_none()
+            && self.base.args.hosts.is_empty()
+            && !self.base.repeats_exactly();
+        self.base.jobs(self.args.jobs).unwrap_or(1) * if doubles { 2 } else { 1 }
+    }
+
+    /// Returns the number of this shard's first run among those of all shards, and the step to its next.
+    fn turns(&self) -> (u64, u64) {
+        self.hunt.shard.map_or((0, 1), |shard| (shard.index as u64 - 1, shard.count as u64))
+    }
+
+    fn next_seed(&mut self) -> u64 {
+        let (first, step) = self.turns();
+        self.hunt.drawn += 1;
+        self.hunt.seed.wrapping_add(first + (self.hunt.drawn - 1) * step)
+    }
+
+    fn drawer(&self) -> Drawer<'_> {
+        let longest = if self.base.repeats_exactly() {
+            f64::MAX
+        } else {
+            (self.times.budget.as_secs_f64() / LOAD_PART).max(5.0)
+        };
+        Drawer {
+            args: self.args,
+            base: self.base,
+            menu: self.menu,
+            measured: self.hunt.measured.unwrap_or_default(),
+            longest,
+        }
+    }
+
+    /// Explains a first run in which the system did not start or serve, and keeps its logs.
+    fn refuse_to_start(&self, drawn: &Drawn, sample: &Sample) -> Stop {
+        let place = self.dir.join("first-run");
+        let _ = std::fs::remove_dir_all(&place);
+        let kept = sample.files.as_ref().and_then(|(files, _)| std::fs::rename(files, &place).ok());
+        let files = kept.map(|()| format!("\nits files are in {}", display_path(&place))).unwrap_or_default();
+        let code = if sample.has_verdict() { exit_code::UNKNOWN } else { sample.exit_code };
+        let command = drawn.scenario.command();
+        (
+            exit::with_code(code),
+            format!(
+                "the system does not work without faults: {}\nrun again: {command}{files}",
+                sample.reason
+            ),
+        )
+    }
+
+    /// Updates the display, and at times the files.
+    fn show(&mut self, must_save: bool) -> Result<(), Stop> {
+        self.hunt.seconds = self.spent().as_secs_f64();
+        self.display.update(&self.hunt, self.left());
+        if must_save || self.saved.elapsed() >= SAVE_INTERVAL { self.save() } else { Ok(()) }
+    }
+
+    fn save(&mut self) -> Result<(), Stop> {
+        (self.hunt.seconds, self.saved) = (self.spent().as_secs_f64(), Instant::now());
+        store::write(&self.dir, &mut self.hunt).map_err(|error| (Exit::HarnessFailure, error))
+    }
+}

@@ -1,0 +1,93 @@
+//! Prints the end of a hunt.
+
+use std::path::Path;
+
+use machines::exit::{self, Exit};
+use machines::output::{self, display_path, print_json};
+use results::internal::{Cell, Hunt};
+use results::text::{shorten, visible};
+use serde_json::json;
+
+use crate::drivers::suite::job_summary::JobSummary;
+use crate::drivers::suite::stored::PAGE;
+
+const MAX_SENTENCE_CHARS: usize = 300;
+/// The page has the rest.
+const MAX_NAMES: usize = 8;
+
+/// How much to print.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Form {
+    Summary,
+    Verdict,
+    Json,
+}
+
+/// Prints the results, appends them to the job summary, and returns the exit code.
+pub(crate) fn print(hunt: &Hunt, dir: &Path, form: Form) -> Exit {
+    JobSummary::open().append(|| hunt.markdown());
+    match form {
+        Form::Summary => output::out(summary(hunt, dir)),
+        Form::Verdict => output::out(format_args!("{}: {}", hunt.verdict(), hunt.effort())),
+        Form::Json => {
+            let mut object = json!(hunt);
+            object["directory"] = display_path(dir).into();
+            print_json(&object);
+        }
+    }
+    exit::with_code(hunt.exit_code)
+}
+
+fn summary(hunt: &Hunt, dir: &Path) -> String {
+    let text = |prefix: &str, indent, text: &str| output::wrapped(prefix, indent, &visible(text));
+    let row = |label: &str, value: &str| text(&format!("  {label:<10} "), 13, value);
+    let mut lines =
+        vec![text("", 2, &format!("{}: {} (exit code {})", hunt.target, hunt.verdict(), hunt.exit_code))];
+    lines.push(text("  ", 2, &hunt.effort()));
+    lines.extend(hunt.doubt().map(|doubt| text("  ", 2, &doubt)));
+    for fails in [true, false] {
+        for finding in hunt.findings.iter().filter(|finding| finding.fails() == fails) {
+            lines.push(format!("\n{}", text(if fails { "✕ " } else { "≈ " }, 2, &finding.fingerprint)));
+            lines.push(text(
+                "  ",
+                2,
+                &finding.remark().unwrap_or_else(|| shorten(&finding.sentence, MAX_SENTENCE_CHARS)),
+            ));
+            lines.push(row("seen in", &hunt.frequency(finding)));
+            lines.extend(finding.shrunk.iter().map(|shrunk| row("shrunk", shrunk)));
+            lines.push(output::wrapped_command("  run again  ", 15, &visible(&finding.rerun)));
+            lines.extend(
+                finding
+                    .folder
+                    .iter()
+                    .map(|folder| format!("  files      {}", visible(&display_path(&dir.join(folder))))),
+            );
+        }
+    }
+    let width =
+        hunt.workloads.iter().map(|name| name.chars().count()).max().unwrap_or(0).max("workload".len());
+    lines.push(format!("\n{:width$}     runs    faults  operations  fault varieties", "workload"));
+    for workload in &hunt.workloads {
+        let Cell { runs, faults, operations, .. } = hunt.cell(workload, Hunt::ANY);
+        let reached = hunt.varieties.iter().filter(|variety| hunt.cell(workload, variety).runs > 0).count();
+        lines.push(format!(
+            "{:width$} {runs:8} {faults:9} {operations:11}  {reached} of {}",
+            visible(workload),
+            hunt.varieties.len()
+        ));
+    }
+    for (label, names) in hunt.gaps() {
+        let more = names
+            .len()
+            .checked_sub(MAX_NAMES + 1)
+            .map(|more| format!(" and {} more", more + 1))
+            .unwrap_or_default();
+        lines.push(text(
+            "",
+            2,
+            &format!("{label}: {}{more}", names[..names.len().min(MAX_NAMES)].join(", ")),
+        ));
+    }
+    lines.push(format!("report: {}", visible(&display_path(&dir.join(PAGE)))));
+    lines.join("\n")
+}

@@ -1,0 +1,211 @@
+//! Keeps copies of the user's files with a run, so that it can be repeated on another machine.
+
+pub(crate) mod references;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use results::store::{read_file, write_json_atomic};
+use serde::{Deserialize, Serialize};
+
+use super::flags::RunArgs;
+use super::flags::shell::shell_words;
+use super::secrets::mask_urls;
+use super::workload_file::split_reference;
+use references::{References, normal, seems_secret};
+
+/// The directory of the copies in a run.
+pub(crate) const INPUTS: &str = "inputs";
+const INDEX: &str = "inputs.json";
+const MAX_FILE_BYTES: u64 = 1 << 20;
+const MAX_FILES: usize = 100;
+/// The files of `stormglass new` that a compiler finds without their names.
+const IMPLIED: [&str; 4] = ["go.mod", "client.go", "stormglass/stormglass.go", "Stormglass.java"];
+const SCRIPTS: [&str; 5] = ["py", "js", "mjs", "sh", "rb"];
+
+/// The contents of `inputs.json`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Index {
+    /// The path of each copy below [`INPUTS`], by the path in the run's command.
+    pub(crate) named: BTreeMap<String, PathBuf>,
+    /// Why each other file has no copy.
+    pub(crate) withheld: BTreeMap<PathBuf, String>,
+}
+
+/// Returns the words among the arguments that can be paths of input files.
+pub(crate) fn named_by(args: &RunArgs) -> Vec<String> {
+    let files = args.fault_file.iter().chain(&args.opt_file).map(|path| path.display().to_string());
+    let places =
+        [&args.target].into_iter().chain(&args.workload).map(|name| split_reference(name).0.to_owned());
+    let client = args.client.iter().filter_map(|command| shlex::split(command)).flatten();
+    // An absolute path in a command is that of an installed program.
+    let words = places.chain(files).chain(client.filter(|word| !word.starts_with('/')));
+    words.filter(|word| word.contains(['.', '/'])).collect()
+}
+
+/// Copies the `named` files, and those that they refer to, into a run. No copy has one of the `secrets`.
+pub(crate) fn keep(run: &Path, named: &[String], secrets: &[&str]) -> io::Result<()> {
+    let cwd = std::env::current_dir()?;
+    let mut found = References::default();
+    found.files.extend(named.iter().map(|word| cwd.join(word)).filter(|path| path.is_file()));
+    found.follow();
+    add_imports(&mut found);
+    let files: BTreeSet<PathBuf> = found.files.iter().map(|path| normal(path)).collect();
+    let holds_all = |dir: &&Path| files.iter().all(|file| file.starts_with(dir));
+    let Some(root) = files.first().and_then(|file| file.ancestors().skip(1).find(holds_all)) else {
+        return Ok(());
+    };
+    let mut index = Index::default();
+    for (number, file) in files.iter().enumerate() {
+        let below = file.strip_prefix(root).unwrap_or(file);
+        if let Some(reason) = reason_to_withhold(file, number, secrets)? {
+            index.withheld.insert(below.to_owned(), reason.to_owned());
+            continue;
+        }
+        let copy = run.join(INPUTS).join(below);
+        std::fs::create_dir_all(copy.parent().unwrap_or(run))?;
+        std::fs::copy(file, copy)?;
+        let words = named.iter().filter(|word| normal(&cwd.join(word)) == *file);
+        index.named.extend(words.map(|word| (word.clone(), below.to_owned())));
+    }
+    write_json_atomic(run, INDEX, &index).map_err(io::Error::other)
+}
+
+fn reason_to_withhold(file: &Path, number: usize, secrets: &[&str]) -> io::Result<Option<&'static str>> {
+    if number >= MAX_FILES {
+        return Ok(Some("a run keeps at most 100 files"));
+    }
+    if file.metadata()?.len() > MAX_FILE_BYTES {
+        return Ok(Some("it exceeds 1 MiB"));
+    }
+    let bytes = std::fs::read(file)?;
+    let text = String::from_utf8_lossy(&bytes);
+    let is_secret = seems_secret(file, &bytes)
+        || secrets.iter().any(|secret| text.contains(secret))
+        || text.lines().any(spells_password);
+    Ok(is_secret.then_some("it seems to hold a password or a key"))
+}
+
+/// Recognizes `password = "text"` and URLs with passwords, unless the text is a placeholder.
+fn spells_password(line: &str) -> bool {
+    let is_literal =
+        |text: &str| !text.contains(['{', '$', '%']) && !text.contains("env:") && !text.contains("file:");
+    let lower = line.to_lowercase();
+    let assigns = |name: &&str| {
+        lower.split(name).skip(1).any(|rest| {
+            let value = rest
+                .trim_start_matches(['"', '\'', ' '])
+                .strip_prefix(['=', ':'])
+                .unwrap_or_default()
+                .trim_start();
+            let text = value.strip_prefix(['"', '\'']).and_then(|text| text.split(['"', '\'']).next());
+            text.is_some_and(|text| !text.is_empty() && is_literal(text))
+        })
+    };
+    let has_login = |word: &str| {
+        word.contains("://") && word.contains('@') && is_literal(word) && mask_urls(word) != word
+    };
+    ["password", "passwd", "secret", "api_key"].iter().any(assigns) || line.split_whitespace().any(has_login)
+}
+
+/// Adds the files that scripts name or import, such as the helper beside a client.
+fn add_imports(found: &mut References) {
+    let mut read = BTreeSet::new();
+    while let Some(script) = found.files.iter().map(|path| normal(path)).find(|path| !read.contains(path))
+        && read.len() < MAX_FILES
+    {
+        read.insert(script.clone());
+        let (Some(dir), Some(extension)) = (script.parent(), script.extension()) else { continue };
+        let is_small = script.metadata().is_ok_and(|file| file.len() <= MAX_FILE_BYTES);
+        if !is_small || !SCRIPTS.iter().any(|known| extension == *known) {
+            continue;
+        }
+        let text = std::fs::read_to_string(&script).unwrap_or_default();
+        let imports = text.lines().map(str::trim_start).filter(|line| {
+            extension == "sh"
+                || line.starts_with("import ")
+                || line.starts_with("from ")
+                || line.contains("require")
+        });
+        for line in imports {
+            found.add_words(dir, line);
+            let names =
+                line.split([' ', ',', '"', '\'']).filter(|name| !name.is_empty() && !name.starts_with('/'));
+            let modules = names.map(|name| dir.join(format!("{name}.{}", extension.display())));
+            found.files.extend(modules.filter(|path| path.is_file()));
+        }
+        if script.ends_with("client.sh") {
+            found.files.extend(IMPLIED.map(|name| dir.join(name)).into_iter().filter(|path| path.is_file()));
+        }
+    }
+}
+
+impl Index {
+    /// Reads the index of a run. It is empty if the run has none.
+    pub(crate) fn read(run: &Path) -> Self {
+        serde_json::from_slice(&read_file(&run.join(INDEX)).unwrap_or_default()).unwrap_or_default()
+    }
+}
+
+/// Replaces the paths that do not exist on this machine by the copies in `run`. The originals come first, so that
+/// a fix in them is tested.
+pub(crate) fn with_copies(run: &Path, mut words: Vec<String>) -> Vec<String> {
+    let mut index = Index::read(run);
+    index.named.retain(|path, _| !Path::new(path).exists());
+    let replaced = |word: &str| {
+        let (place, _) = split_reference(word);
+        Some(format!("{}{}", run.join(INPUTS).join(index.named.get(place)?).display(), &word[place.len()..]))
+    };
+    for at in 0..words.len() {
+        if at > 0 && words[at - 1] == "--client" {
+            let parts = shlex::split(&words[at]).unwrap_or_default();
+            if parts.iter().any(|part| replaced(part).is_some()) {
+                words[at] = shell_words(&Vec::from_iter(
+                    parts.into_iter().map(|part| replaced(&part).unwrap_or(part)),
+                ));
+            }
+        } else if let Some(copy) = replaced(&words[at]) {
+            words[at] = copy;
+        }
+    }
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeps_what_a_target_needs_and_withholds_secrets() {
+        let (source, run) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        for (name, text) in [
+            ("target.toml", "a = ['{{ here }}/server.py', 'client.py', 'login.py', 'typed.conf', 'o.toml']"),
+            ("server.py", "print(1)"),
+            ("client.py", "from helper import run\nurl = f'redis://u:{password}@host'"),
+            ("helper.py", "password = os.environ['PASSWORD']"),
+            ("login.py", "connect(password='hunter2')"),
+            ("typed.conf", "auth s3same"),
+            ("o.toml", "options.key = { default = 'hunter2', secret = true }"),
+            ("unrelated.py", ""),
+        ] {
+            std::fs::write(source.path().join(name), text).unwrap();
+        }
+        let target = source.path().join("target.toml").display().to_string();
+        keep(run.path(), std::slice::from_ref(&target), &["s3same"]).unwrap();
+        let kept = run.path().join(INPUTS).read_dir().unwrap().map(|entry| entry.unwrap().file_name());
+        assert_eq!(
+            BTreeSet::from_iter(kept),
+            ["client.py", "helper.py", "server.py", "target.toml"].map(Into::into).into()
+        );
+        assert_eq!(Index::read(run.path()).withheld.len(), 3);
+
+        assert_eq!(with_copies(run.path(), vec![target.clone()]), [target.as_str()]);
+        drop(source);
+        assert_eq!(
+            with_copies(run.path(), vec![target]),
+            [run.path().join("inputs/target.toml").display().to_string()]
+        );
+    }
+}

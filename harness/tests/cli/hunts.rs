@@ -1,0 +1,196 @@
+//! `hunt`. The tests end by `--runs` or `--first`, so that they do not depend on the speed of the machine.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use nix::sys::signal::Signal;
+use serde_json::Value as Json;
+
+use crate::program::{Ended, LIMIT, Running, TestDir, finish, stormglass};
+
+const SIMULATED: &str = "--backend simulated --budget 1h --seed 1 --jobs 1 --no-shrink";
+/// Small runs, since the tests have a debug build.
+const SMALL: &str = "-n 3 -t 3s -r 50";
+const LOSES_WRITES: &str = "raft-kv --bug raft.reply-before-fsync";
+
+#[track_caller]
+fn execute(dir: &Path, args: &str) -> Ended {
+    let mut command = stormglass(args.split_whitespace());
+    command.current_dir(dir);
+    finish(command)
+}
+
+fn fingerprints(hunt: &Json) -> Vec<&str> {
+    hunt["findings"].as_array().unwrap().iter().map(|it| it["fingerprint"].as_str().unwrap()).collect()
+}
+
+fn folder(dir: &Path, hunt: &Json, finding: usize) -> PathBuf {
+    dir.join(hunt["directory"].as_str().unwrap()).join(hunt["findings"][finding]["folder"].as_str().unwrap())
+}
+
+/// Creates a project whose server first executes `code`, and whose target file ends with `table`.
+fn project(dir: &TestDir, code: &str, table: &str) -> PathBuf {
+    let _ = execute(dir.path(), "new store --ci none").with_code(0);
+    let project = dir.path().join("store");
+    let edit = |name: &str, change: &dyn Fn(String) -> String| {
+        fs::write(project.join(name), change(fs::read_to_string(project.join(name)).unwrap())).unwrap();
+    };
+    edit("store.py", &|text| format!("import json, os, sys\n{code}\n{text}"));
+    edit("target.toml", &|text| format!("version = ['echo', '7.1-beta']\n{text}\n{table}"));
+    project
+}
+
+#[test]
+fn a_bug_is_found_without_its_flags_and_its_folder_confirms_a_fix() {
+    let dir = TestDir::new();
+    let hunt = format!("hunt {LOSES_WRITES} {SIMULATED} --first --json --junit junit.xml");
+    let hunt = execute(dir.path(), &hunt).with_code(1).json();
+    assert_eq!(fingerprints(&hunt)[0], "lost: set", "{hunt:#}");
+    assert!(hunt["cells"]["set"]["disk:lose-unsynced"]["failed"] == 1, "{hunt:#}");
+    assert!(fs::read_to_string(dir.path().join("junit.xml")).unwrap().contains(r#"name="lost: set""#));
+    let rerun = hunt["findings"][0]["rerun"].as_str().unwrap();
+    let _ = execute(dir.path(), rerun.split_once(' ').unwrap().1).with_code(1);
+
+    let folder = folder(dir.path(), &hunt, 0);
+    let issue = fs::read_to_string(folder.join("ISSUE.md")).unwrap();
+    assert!(issue.contains("lose-unsynced") && issue.contains("## Does the damage last?\n\nYes."), "{issue}");
+    assert!(execute(&folder, "confirm . --jobs 1").with_code(1).stdout.starts_with("not fixed"));
+    let _ = execute(&folder, "confirm . --jobs 1 --without-bugs --confidence 50").with_code(0);
+}
+
+#[test]
+fn a_correct_system_passes_only_after_enough_runs_and_given_flags_stay() {
+    let dir = TestDir::new();
+    let hunt = |runs| format!("hunt raft-kv {SIMULATED} {SMALL} -w set -f pause --runs {runs} --json");
+    let few = execute(dir.path(), &hunt(3)).with_code(2).json();
+    let more = execute(dir.path(), &format!("{} --resume", hunt(9))).with_code(0).json();
+    assert_eq!(few["directory"], more["directory"]);
+    assert!(more["runs"].as_u64() > few["runs"].as_u64(), "{more:#}");
+    let names = |object: &Json| Vec::from_iter(object.as_object().unwrap().keys().cloned());
+    assert_eq!(names(&more["cells"]), ["set"]);
+    assert_eq!(names(&more["cells"]["set"]), ["any", "none", "pause"]);
+    let said =
+        execute(dir.path(), &format!("{} --resume --opt election-timeout=1s", hunt(9))).with_code(254).stderr;
+    assert!(said.contains("no hunt with these flags"), "{said}");
+}
+
+#[test]
+fn shards_of_a_suite_file_merge_by_fingerprint_and_known_findings_pass() {
+    let dir = TestDir::new();
+    let hunt =
+        format!("hunt = '{LOSES_WRITES} {SIMULATED} {SMALL} -w set -f disk:lose-unsynced@all --runs 7'\n");
+    dir.file("hunt.toml", &hunt);
+    let shard = |file: &str, index, code| {
+        let suite = format!("suite {file}.toml --campaign {file} --shard {index}/2 --resume --json");
+        execute(dir.path(), &suite).with_code(code).json()
+    };
+    let count = |hunt: &Json| {
+        let lost = fingerprints(hunt).iter().position(|name| *name == "lost: set").unwrap();
+        hunt["findings"][lost]["count"].as_u64().unwrap()
+    };
+    let [one, two] = [1, 2].map(|index| shard("hunt", index, 1));
+    assert_ne!(one["findings"][0]["rerun"], two["findings"][0]["rerun"]);
+    let merged = execute(dir.path(), "merge runs --campaign hunt --out merged --json").with_code(1).json();
+    assert_eq!(count(&merged), count(&one) + count(&two));
+    assert!(folder(dir.path(), &merged, 0).join("run/report.html").is_file());
+
+    let known =
+        |until| format!("{hunt}[[known]]\nfinding = '*'\nlink = 'https://example.org/7'\nuntil = {until}");
+    dir.file("known.toml", &known("2999-01-01"));
+    dir.file("expired.toml", &known("'2020-01-01'"));
+    shard("known", 1, 0);
+    shard("expired", 1, 1);
+    let partial = execute(dir.path(), "merge runs --campaign known --out partial").with_code(2).stdout;
+    assert!(partial.contains("shard 2 of 2 are missing"), "{partial}");
+}
+
+#[test]
+fn an_interrupted_hunt_keeps_its_findings() {
+    let dir = TestDir::new();
+    let mut command = stormglass(format!("hunt {LOSES_WRITES} {SIMULATED} --json").split(' '));
+    command.current_dir(dir.path());
+    let mut hunting = Running::start(command);
+    hunting.await_stderr("found lost: set");
+    hunting.signal(Signal::SIGINT);
+    let hunt = hunting.end_within(LIMIT).with_code(1).json();
+    assert!(hunt["finished"] == false && folder(dir.path(), &hunt, 0).join("ISSUE.md").is_file(), "{hunt:#}");
+}
+
+#[test]
+fn a_broken_invariant_is_shrunk_and_confirmed() {
+    let dir = TestDir::new();
+    let explore = "explore raft-kv --bug raft.no-log-up-to-date-check -n 3 -t 5s -r 50 -f partition \
+                   --fault-interval 1s --seeds 30 --jobs 1 --first=broken-invariant --json";
+    let run = execute(dir.path(), explore).json()["failures"]["broken-invariant"]["run"].clone();
+    let shrink =
+        format!("shrink {} --anomaly broken-invariant --budget 1ms --out case", run.as_str().unwrap());
+    let _ = execute(dir.path(), &shrink).with_code(0);
+    let said = execute(dir.path(), "confirm case --jobs 1").with_code(1).stdout;
+    assert!(said.starts_with("not fixed: broken-invariant"), "{said}");
+}
+
+#[test]
+fn a_server_that_cannot_restart_is_repeated_from_its_folder_alone() {
+    let dir = TestDir::new();
+    let code = "if os.listdir(sys.argv[3]): sys.exit(f'fatal: lock of process {os.getpid()} is held')";
+    let project = project(&dir, code, "[hunt]\nsurvives = ['kill']");
+    let hunt = "hunt target.toml --first --no-shrink --jobs 1 -w set -t 2s -r 50 --recovery-limit 1s --budget 1h --json";
+    let hunt = execute(&project, hunt).with_code(1).json();
+    assert_eq!(fingerprints(&hunt), ["no-restart: fatal: lock of process # is held"], "{hunt:#}");
+    assert_eq!(hunt["varieties"], serde_json::json!(["none", "kill"]));
+
+    let sent = dir.path().join("sent");
+    fs::rename(folder(&project, &hunt, 0), &sent).unwrap();
+    fs::remove_dir_all(project).unwrap();
+    assert!(fs::read_to_string(sent.join("ISSUE.md")).unwrap().contains("store 7.1-beta"));
+    assert!(sent.join("run/nodes/n1/server.log").is_file() && !sent.join("run/nodes/n1/data").exists());
+    let said = execute(&sent, "confirm . --jobs 1").with_code(1).stdout;
+    assert!(said.starts_with("not fixed: no-restart"), "{said}");
+}
+
+#[test]
+fn logged_panics_and_assertions_are_findings_and_leave_the_verdict() {
+    let dir = TestDir::new();
+    let code = r#"
+print("panic: index 7 is gone\nWARN checksum 3 differs\npanic: on purpose", flush=True)
+with open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], "w") as file:
+    for message, kind in [("log is sorted", "always"), ("snapshot is sent", "sometimes")]:
+        fields = dict(message=message, assert_type=kind, hit=True, must_hit=True, condition=False)
+        print(json.dumps({"antithesis_assert": fields}), file=file)
+"#;
+    let table = "[hunt]\nsurvives = []\nlog_errors = ['checksum']\nlog_ignore = ['on purpose']";
+    let project = project(&dir, code, table);
+    let hunt = execute(&project, "hunt target.toml --runs 1 --no-shrink -r 100 --budget 1h --json")
+        .with_code(1)
+        .json();
+    let expected = [
+        "assertion: log is sorted",
+        "log-error: panic: index # is gone",
+        "log-error: WARN checksum # differs",
+    ];
+    assert_eq!(fingerprints(&hunt), expected);
+    assert_eq!(hunt["assertions"]["snapshot is sent"], false);
+    let _ = execute(&project, "run target.toml -f none -t 1s -r 100 --min-operations 100").with_code(0);
+}
+
+#[test]
+fn bad_input_is_refused_before_the_first_run() {
+    let dir = TestDir::new();
+    let project = project(&dir, "", "");
+    let target = fs::read_to_string(project.join("target.toml")).unwrap();
+    for (table, flags, text) in [
+        ("survives = ['kil']", "", "hunt.survives: unknown fault `kil`"),
+        ("vary.size = [1]", "", "there is no option `size`"),
+        ("vary.storage = ['tape']", "", "not among the values"),
+        ("log_errors = ['']", "", "is empty"),
+        ("", "--first=stael", "--first"),
+        ("", "--endpoint 127.0.0.1:1", "does not work in a hunt"),
+        ("", "--known absent.toml", "cannot read absent.toml"),
+        ("", "--opt size=1", "size"),
+    ] {
+        fs::write(project.join("target.toml"), format!("{target}[hunt]\n{table}")).unwrap();
+        let said = execute(&project, &format!("hunt target.toml {flags}")).with_code(254).stderr;
+        assert!(said.contains(text), "{said}");
+    }
+    assert!(!project.join("runs").exists());
+}
