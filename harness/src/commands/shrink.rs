@@ -52,6 +52,7 @@ pub fn shrink(args: &ShrinkArgs) -> Exit {
         limit,
         assumed_rate: None,
         out: &out,
+        scratch: None,
         interrupt,
         say: &say,
         began,

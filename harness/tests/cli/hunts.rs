@@ -174,6 +174,16 @@ with open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], "w") as file:
 }
 
 #[test]
+fn only_an_unusual_exit_after_sigterm_is_a_crash() {
+    for (status, is_crash) in [(1, false), (101, true)] {
+        let dir = TestDir::new();
+        let code = format!("import signal\nsignal.signal(signal.SIGTERM, lambda *_: os._exit({status}))");
+        let ended = execute(&project(&dir, &code, ""), "run target.toml -f terminate=30s -t 2s -r 50 --json");
+        assert_eq!(ended.json()["checkers"].get("servers").is_some(), is_crash, "{}", ended.stderr);
+    }
+}
+
+#[test]
 fn bad_input_is_refused_before_the_first_run() {
     let dir = TestDir::new();
     let project = project(&dir, "", "");

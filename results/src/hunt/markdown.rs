@@ -21,7 +21,7 @@ impl Hunt {
                 blocks.push(text(&finding.sentence));
                 let facts = [
                     ("Seen in", Some(self.frequency(finding))),
-                    ("Shrunk", finding.shrunk.clone()),
+                    ("Shrunk", finding.shrinking().map(str::to_owned)),
                     ("Files", finding.folder.clone()),
                 ];
                 let fact =

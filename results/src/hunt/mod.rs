@@ -59,6 +59,8 @@ pub struct Hunt {
     pub measured: Option<Measured>,
     /// The workloads to test.
     pub workloads: Vec<String>,
+    /// Whether no faults were asked for.
+    pub has_no_faults: bool,
     /// The fault varieties to test.
     pub varieties: Vec<String>,
     /// The varieties that are not tested, by reason.
@@ -79,6 +81,8 @@ pub struct Hunt {
 pub struct Measured {
     /// The time that a run takes besides its load.
     pub overhead_seconds: f64,
+    /// The cores that a real run keeps busy.
+    pub cores_per_run: f64,
     /// Without faults and without a limit on the rate.
     pub operations_per_second: f64,
     /// The 99th percentile in that run.
@@ -110,7 +114,7 @@ pub enum Weight {
     Counts,
     /// The system does not promise to survive a fault of the run.
     Unpromised,
-    /// The system did not recover beside other runs, but did when the run was repeated alone.
+    /// The system did not recover beside other runs, and no repetition of the run alone has shown that.
     OnlyUnderLoad,
 }
 
@@ -136,8 +140,10 @@ pub struct Finding {
     pub rerun: String,
     /// Its files, relative to the hunt's directory.
     pub folder: Option<String>,
-    /// The size and the rate of the shrunk case, or why there is none. `None` until shrinking was tried.
+    /// The size and the rate of the shrunk case.
     pub shrunk: Option<String>,
+    /// Why shrinking has failed.
+    pub not_shrunk: Option<String>,
 }
 
 impl Cell {
@@ -156,13 +162,18 @@ impl Finding {
         self.remark().is_none()
     }
 
+    /// Returns the result of shrinking, if it was tried.
+    pub fn shrinking(&self) -> Option<&str> {
+        self.shrunk.as_deref().or(self.not_shrunk.as_deref())
+    }
+
     /// Returns why the hunt does not fail because of it.
     pub fn remark(&self) -> Option<String> {
         match (self.weight, &self.known) {
             (Weight::Unpromised, _) => {
                 Some("under a fault that the system does not promise to survive".into())
             }
-            (Weight::OnlyUnderLoad, _) => Some("only beside other runs; alone, the system recovered".into()),
+            (Weight::OnlyUnderLoad, _) => Some("seen only beside other runs, which can starve it".into()),
             (Weight::Counts, Some(known)) if !known.expired => {
                 Some(format!("known until {}: {}", known.until, known.link))
             }
@@ -219,7 +230,6 @@ impl Hunt {
     pub fn doubt(&self) -> Option<String> {
         let Hunt { tested, runs, .. } = *self;
         let because = self.first_untested.as_ref().map(|reason| format!(" The first said: {reason}"));
-        let has_faults = self.varieties.iter().any(|variety| variety != NO_FAULTS);
         Some(if let Some(problem) = self.problems.first() {
             format!("{}.", crate::coverage::capitalized(problem))
         } else if !self.finished {
@@ -228,7 +238,7 @@ impl Hunt {
             format!("{} of {runs} runs tested nothing.{}", runs - tested, because.unwrap_or_default())
         } else if tested < MIN_TESTED {
             format!("Only {} tested the system; raise --budget.", counted(tested, "run"))
-        } else if has_faults && self.total(Self::ANY).faults == 0 {
+        } else if !self.has_no_faults && self.total(Self::ANY).faults == 0 {
             "No fault took effect.".to_owned()
         } else {
             return None;

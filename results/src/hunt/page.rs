@@ -16,7 +16,7 @@ impl Hunt {
                 "sentence": visible(&finding.sentence),
                 "remark": finding.remark().as_deref().map(visible),
                 "frequency": self.frequency(finding),
-                "shrunk": finding.shrunk.as_deref().map(visible),
+                "shrunk": finding.shrinking().map(visible),
                 "rerun": visible_command(&finding.rerun),
                 // A stored name must not become a link to another site.
                 "folder": finding.folder.as_ref().map(|folder| format!("./{}", address(folder))),

@@ -102,6 +102,8 @@ pub struct ServerProcess {
     /// The signal that requests a graceful exit.
     stop: Signal,
     expected: Arc<AtomicBool>,
+    /// Whether it has received its stop signal.
+    asked_to_stop: Arc<AtomicBool>,
 }
 
 /// A cloneable handle for signalling and inspecting a server process.
@@ -232,15 +234,17 @@ impl ServerProcess {
             .transpose()
             .map_err(|source| ProcessError::Clock { program: program.display().to_string(), source })?;
         let (ended_tx, ended) = watch::channel(None);
-        let expected = Arc::new(AtomicBool::new(false));
+        let [expected, asked_to_stop] = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
         tokio::spawn({
-            let expected = Arc::clone(&expected);
+            let (expected, asked_to_stop) = (Arc::clone(&expected), Arc::clone(&asked_to_stop));
             async move {
                 let status = child.wait().await.unwrap_or_else(|_| ExitStatus::from_raw(0));
                 // Kill any orphaned children, which could hold the server's port.
                 let _ = killpg(pid, Signal::SIGKILL);
                 // A server that crashed just before the harness signalled it still counts as a crash.
-                let requested = expected.load(SeqCst) && is_requested_exit(status);
+                let requested = expected.load(SeqCst) && is_requested_exit(status)
+                    // Nomad and Consul end an orderly shutdown with this code. Panics have others.
+                    || asked_to_stop.load(SeqCst) && status.code() == Some(1);
                 if !requested {
                     tag.kill_all();
                     if let Some(copied) = copied {
@@ -256,7 +260,10 @@ impl ServerProcess {
             StopSignal::Interrupt => Signal::SIGINT,
             StopSignal::Quit => Signal::SIGQUIT,
         };
-        Ok((ServerProcess { handle: ProcessHandle { pid, tag, ended }, stop, expected }, clock))
+        Ok((
+            ServerProcess { handle: ProcessHandle { pid, tag, ended }, stop, expected, asked_to_stop },
+            clock,
+        ))
     }
 
     /// Returns the pid as seen inside the sandbox.
@@ -293,6 +300,7 @@ impl ServerProcess {
         grace_period: impl Future<Output = ()>,
     ) -> Result<Option<String>, ProcessError> {
         self.expected.store(true, SeqCst);
+        self.asked_to_stop.store(true, SeqCst);
         let processes = self.handle.processes();
         self.handle.signal(self.stop)?;
         tokio::select! {

@@ -100,10 +100,11 @@ impl Sample {
 
     /// Returns the failure that an anomaly, a kind of failure or a fingerprint names.
     pub(crate) fn shown(&self, wanted: &str) -> Option<&Failure> {
+        let anomaly = wanted.split(':').next().unwrap_or(wanted);
         self.failures.iter().find(|failure| {
             failure.name == wanted
                 || failure.fingerprint() == wanted
-                || failure.is_anomaly() && self.anomalies.iter().any(|name| anomaly_matches(wanted, name))
+                || failure.is_anomaly() && self.anomalies.iter().any(|name| anomaly_matches(anomaly, name))
         })
     }
 

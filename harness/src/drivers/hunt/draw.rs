@@ -11,6 +11,7 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use results::internal::{Measured, NO_FAULTS};
 
+use super::appeal::Appeal;
 use super::menu::{Choice, Menu};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
@@ -29,6 +30,7 @@ const MIN_FAILOVER: f64 = 0.4;
 const LONG_ONE_IN: u32 = 16;
 /// The operations of a short simulated run, whose cost follows from them.
 const SIMULATED_OPERATIONS: f64 = 3000.0;
+const POWER_FAILURE: &str = "disk:lose-unsynced";
 /// Options that change how clients contend, and not what is checked.
 const WORKLOAD_OPTIONS: [(&str, &[&str]); 6] = [
     ("keys", &["1", "2", "5", "20", "50"]),
@@ -43,9 +45,15 @@ const WORKLOAD_OPTIONS: [(&str, &[&str]); 6] = [
 #[derive(Clone)]
 pub(super) struct Drawn {
     pub(super) scenario: Scenario,
-    /// Its workload with each class of its faults.
-    pub(super) pairs: Vec<String>,
+    /// The classes of its faults.
+    pub(super) classes: Vec<String>,
     pub(super) is_promised: bool,
+}
+
+impl Drawn {
+    pub(super) fn workload(&self) -> &str {
+        self.scenario.args.workload.as_deref().unwrap_or_default()
+    }
 }
 
 /// A run whose workload and faults are set, and which has the usual values otherwise.
@@ -93,7 +101,8 @@ fn time(seconds: f64) -> Duration {
 fn weight(class: &str) -> f64 {
     match class {
         "partition" => 6.0,
-        "disk" | "network" => 3.0,
+        "disk" => 4.0,
+        "network" => 3.0,
         "kill" | "clock" | "membership" | "drill" | "command" => 2.0,
         "pause" | "crash-loop" | "isolate-leader-kill-rest" => 1.5,
         _ => 0.5,
@@ -105,18 +114,13 @@ impl Drawer<'_> {
         !self.args.given.contains(flag)
     }
 
-    /// Draws a valid run. `appeal` says from 0 to 1 how much a workload with a class of faults is still worth.
-    pub(super) fn draw(
-        &self,
-        seed: u64,
-        mut classic: Option<&Classic>,
-        appeal: &dyn Fn(&str) -> f64,
-    ) -> Drawn {
+    /// Draws a valid run.
+    pub(super) fn draw(&self, seed: u64, mut classic: Option<&Classic>, appeal: &Appeal) -> Drawn {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         random.set_stream(STREAM);
         for _ in 0..REDRAWS {
             let drawn = self.attempt(seed, classic, &mut random);
-            let chance = drawn.pairs.iter().map(|pair| appeal(pair)).fold(1.0, f64::min);
+            let chance = appeal.of(drawn.workload(), &drawn.classes);
             let is_usable = |plan: Plan| {
                 plan.refusal.is_none() && (plan.impossible.is_empty() || self.menu.has_fixed_faults)
             };
@@ -146,7 +150,7 @@ impl Drawer<'_> {
         if scenario.plan().is_err() {
             scenario.args.nodes = self.base.args.nodes;
         }
-        Drawn { scenario, pairs: Vec::new(), is_promised: true }
+        Drawn { scenario, classes: Vec::new(), is_promised: true }
     }
 
     /// Returns the cluster sizes to draw from, the usual one first.
@@ -196,12 +200,12 @@ impl Drawer<'_> {
         let classes = faults.iter().map(Choice::class).chain(faults.is_empty().then_some(NO_FAULTS));
         Drawn {
             scenario,
-            pairs: classes.map(|class| format!("{workload} {class}")).collect(),
+            classes: classes.map(str::to_owned).collect(),
             is_promised: faults.iter().all(|choice| choice.is_promised),
         }
     }
 
-    /// Draws one to three varieties, or for one run in ten none.
+    /// Draws one to three varieties. One run in ten has none, and one in ten many.
     fn faults(&self, plan: &Plan, random: &mut ChaCha8Rng) -> Vec<Choice> {
         let menu = &self.menu.faults;
         let share = |choice: &Choice| {
@@ -211,11 +215,19 @@ impl Drawer<'_> {
                 ["primaries", "rolling", "lose-unsynced"].iter().any(|name| choice.entry.ends_with(name));
             weight(choice.class()) / siblings as f64 * if is_classic { 3.0 } else { 1.0 }
         };
-        let count = *[0, 1, 1, 1, 2, 2, 2, 3, 3, 3].choose(random).unwrap_or(&1);
+        let count = *[0, 1, 1, 1, 2, 2, 2, 3, 3, 8].choose(random).unwrap_or(&1);
         let mut chosen: Vec<Choice> = Vec::new();
         for _ in 0..count {
             let choice = menu.choose_weighted(random, share).ok();
             chosen.extend(choice.filter(|new| chosen.iter().all(|known| known.entry != new.entry)).cloned());
+        }
+        // A server can hide a failed write until its cache is lost.
+        let hides_damage = |choice: &Choice| choice.entry.ends_with("-error") || choice.entry == "disk:full";
+        if chosen.iter().any(hides_damage)
+            && chosen.iter().all(|it| it.entry != POWER_FAILURE)
+            && random.random_ratio(2, 3)
+        {
+            chosen.extend(menu.iter().find(|choice| choice.entry == POWER_FAILURE).cloned());
         }
         let leader = if plan.target.elects_primary() { "primaries" } else { "one" };
         for choice in chosen.iter_mut().filter(|choice| !choice.entry.contains('@')) {
@@ -274,14 +286,23 @@ impl Drawer<'_> {
         is_classic: bool,
         random: &mut ChaCha8Rng,
     ) {
-        let Measured { overhead_seconds, operations_per_second: capacity, latency_seconds, failover_seconds } =
-            self.measured;
+        let Measured {
+            overhead_seconds,
+            operations_per_second: capacity,
+            latency_seconds,
+            failover_seconds,
+            ..
+        } = self.measured;
         let (is_simulated, args) = (scenario.repeats_exactly(), &mut scenario.args);
         let failover = failover_seconds.unwrap_or(UNKNOWN_FAILOVER).max(MIN_FAILOVER);
         // A fault lasts from 0.4 to 1.2 intervals, so it causes a failover from about two upwards.
         let interval = match random.random_range(0..10) {
             _ if !self.is_free("fault_interval") => args.fault_interval.as_secs_f64(),
-            _ if is_classic => 2.5 * failover,
+            // Only an isolation must outlast a failover.
+            _ if is_classic && args.faults.as_ref().is_some_and(|it| it.starts_with("partition")) => {
+                2.5 * failover
+            }
+            _ if is_classic => 2.5 * failover.min(UNKNOWN_FAILOVER),
             0 => log_uniform(random, 0.02, failover),
             1 | 2 => log_uniform(random, failover / 2.0, 2.0 * failover),
             3 | 4 => log_uniform(random, 5.0 * failover, 12.0 * failover),
@@ -299,7 +320,14 @@ impl Drawer<'_> {
         let seconds = if is_classic { seconds } else { seconds.max(1.5 * overhead_seconds) };
         let seconds = if is_long { 4.0 * seconds } else { seconds }.min(self.longest);
         if self.is_free("time_limit") {
-            args.time_limit = time(seconds);
+            // The steps of a file have their own times.
+            let ends = plan
+                .schedule
+                .steps
+                .iter()
+                .filter(|_| args.schedule.is_some())
+                .map(|step| step.at_ms + step.for_ms);
+            args.time_limit = ends.max().map_or(time(seconds), |end| Duration::from_millis(end + 1000));
         }
         let seconds = args.time_limit.as_secs_f64();
         if self.is_free("fault_interval") && has_faults && args.schedule.is_none() {

@@ -1,19 +1,17 @@
 //! The folder of a finding: a case that `confirm` repeats, its run, and the text of an issue.
 
 use std::fs;
-use std::io;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use results::internal::Finding;
 use results::store::RunDir;
-use results::store::file::NODES;
 use sha2::{Digest, Sha256};
-use targets::internal::holds_assertions;
 
 use super::Hunter;
 use super::issue::{self, Issue};
+use super::store::SCRATCH;
 use crate::drivers::failure_search::pool::{self, Order};
 use crate::drivers::failure_search::sample::{Sample, Sampler};
 use crate::drivers::failure_search::scenario::Scenario;
@@ -26,6 +24,8 @@ type AnyError = Box<dyn std::error::Error>;
 
 /// The share of a finding's time that is left for its files, and for a run that shows whether the damage lasts.
 const RESERVE: f64 = 0.15;
+/// A failure in one of the first runs says little about its rate, so the estimate assumes this many runs.
+const MIN_RUNS: u64 = 20;
 const MAX_NAME_CHARS: usize = 40;
 
 /// Returns the folder of a fingerprint, which is the same in every hunt.
@@ -40,29 +40,21 @@ pub(super) fn name(fingerprint: &str) -> String {
     )
 }
 
-/// Copies a directory. Of a node's files, it takes the logs: data and rendered configuration can hold secrets.
-pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir_all(to)?;
-    let is_node = from.parent().is_some_and(|parent| {
-        parent.ends_with(NODES) && parent.with_file_name(results::store::file::PLAN).exists()
-    });
-    for entry in from.read_dir()? {
-        let entry = entry?;
-        let name = entry.file_name();
-        let (kind, text) = (entry.file_type()?, name.to_string_lossy());
-        if kind.is_dir() && !is_node {
-            copy(&entry.path(), &to.join(&name))?;
-        } else if kind.is_file() && (!is_node || text.ends_with(".log") || holds_assertions(&text)) {
-            fs::copy(entry.path(), to.join(&name))?;
-        }
-    }
-    Ok(())
+/// Estimates the rate of a case that has none by the share of all runs that showed its failure. That is usually
+/// lower, so `confirm` errs towards more runs.
+fn rate(hunter: &Hunter<'_>, finding: &Finding) -> Rate {
+    let runs = hunter.hunt.runs.max(finding.count).max(MIN_RUNS).try_into().unwrap_or(u32::MAX);
+    Rate { failures: finding.count.try_into().unwrap_or(runs), runs }
 }
 
-/// The share of all runs that showed a finding. It understates the rate of its case, so `confirm` errs towards more runs.
-fn rate(hunter: &Hunter<'_>, finding: &Finding) -> Rate {
-    let runs = hunter.hunt.runs.max(finding.count).try_into().unwrap_or(u32::MAX);
-    Rate { failures: finding.count.try_into().unwrap_or(runs), runs }
+/// Replaces the estimate in a case by that of the whole hunt.
+pub(super) fn update_rate(hunter: &Hunter<'_>, finding: &Finding) {
+    let estimate = rate(hunter, finding);
+    // A case that did not recur in its own runs fails more rarely than the hunt suggests.
+    let failures = if finding.not_shrunk.is_some() { 1 } else { estimate.failures };
+    let runs =
+        if finding.not_shrunk.is_some() { estimate.runs.max(5 * MIN_RUNS as u32) } else { estimate.runs };
+    case::replace_estimate(&hunter.dir.join(name(&finding.fingerprint)), Rate { failures, runs });
 }
 
 /// Writes the folder from the first run with a failure, so that an interruption loses nothing.
@@ -76,7 +68,7 @@ pub(super) fn create(
     let out = hunter.dir.join(&folder);
     let _ = fs::remove_dir_all(&out);
     match &sample.files {
-        Some((files, _)) => copy(files, &out.join(RUN))?,
+        Some((files, _)) => case::copy_without_data(files, &out.join(RUN))?,
         None => case::keep_simulated(&out, scenario)?,
     }
     finding.folder = Some(folder);
@@ -99,6 +91,7 @@ pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> 
     // After an interrupted attempt, the run may show the same anomaly or outage under another fingerprint.
     let read = |wanted| Start::read(&out.join(RUN), wanted, &hunter.base.args.opt);
     let start = read(Some(&finding.fingerprint)).or_else(|_| read(finding.fingerprint.split(':').next()))?;
+    let scratch = hunter.dir.join(SCRATCH);
     let limit = time.mul_f64(1.0 - RESERVE);
     let shrinker = Shrinker {
         start: &start,
@@ -107,18 +100,12 @@ pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> 
         limit,
         assumed_rate: Some(rate(hunter, finding)),
         out: &out,
+        scratch: Some(&scratch),
         interrupt: hunter.interrupt,
         say: &|line| hunter.display.status(line),
         began,
     };
-    let best = shrinker.run();
-    for run in [RUN, case::CLEAN_RUN].map(|name| out.join(name)).iter().filter(|run| run.exists()) {
-        let whole = out.join("whole-run");
-        fs::rename(run, &whole)?;
-        copy(&whole, run)?;
-        fs::remove_dir_all(whole)?;
-    }
-    let best = best?;
+    let best = shrinker.run()?;
     let told = case::finish(&out, &start.wanted, &best)?;
     let shrunk = [Some(best.size()), best.frequency(), best.advice.clone()]
         .into_iter()
@@ -126,18 +113,17 @@ pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> 
         .collect::<Vec<_>>()
         .join("; ");
     let aftermath = issue::aftermath(&told.results, &told.history)
-        .or_else(|| run_to_the_end(hunter, &best, &out, began + time));
+        .or_else(|| run_to_the_end(hunter, &best, &scratch, began + time));
     Issue { hunter, finding, told: &told, shrunk: Some(&shrunk), aftermath }.write(&out)?;
     Ok(shrunk)
 }
 
 /// Repeats a case that ended at the proof of its violation, to see what remains after healing.
-fn run_to_the_end(hunter: &Hunter<'_>, best: &Best, out: &Path, deadline: Instant) -> Option<String> {
+fn run_to_the_end(hunter: &Hunter<'_>, best: &Best, scratch: &Path, deadline: Instant) -> Option<String> {
     let (mut scenario, found) = (best.scenario.clone(), std::sync::OnceLock::new());
     scenario.args.keep_going = true;
     let is_cancelled = || found.get().is_some() || Instant::now() >= deadline;
-    let sampler =
-        Sampler { stop_at: &[], scratch: out, interrupt: hunter.interrupt, is_cancelled: &is_cancelled };
+    let sampler = Sampler { stop_at: &[], scratch, interrupt: hunter.interrupt, is_cancelled: &is_cancelled };
     let seeds = (0..2 * hunter.jobs() as u64).map(|n| scenario.with_seed(scenario.seed().wrapping_add(n)));
     pool::each(
         seeds,

@@ -94,9 +94,7 @@ impl Issue<'_> {
         let plan = &self.told.results.plan;
         let system = match Vec::from_iter(versions).join(", ") {
             _ if self.hunter.base.repeats_exactly() => "simulated servers".to_owned(),
-            versions if versions.is_empty() => {
-                "a system of unknown version; `version` in a target file records it".to_owned()
-            }
+            versions if versions.is_empty() => "a version that the target file does not state".to_owned(),
             versions => versions,
         };
         let list = |field: &str| {
@@ -128,7 +126,7 @@ impl Issue<'_> {
             false => "The servers keep running, keep their own invariants, and serve again once all faults are healed.".to_owned(),
         };
         let faults = match self.finding.remark().filter(|_| self.finding.known.is_none()) {
-            Some(remark) => format!("This failure occurred {remark}."),
+            Some(remark) => format!("This finding is listed apart: {remark}."),
             None => "The test assumes that this holds under the faults below. Compare that with the system's documentation.".to_owned(),
         };
         escaped(&format!("{guarantee} {faults}"))

@@ -93,6 +93,14 @@ impl Menu {
         Ok(menu)
     }
 
+    /// Returns whether the user or the target has asked for no faults at all.
+    pub(super) fn has_no_faults(&self) -> bool {
+        match self.has_fixed_faults {
+            true => self.plan().schedule.steps.is_empty() && self.plan().impossible.is_empty(),
+            false => self.settings.survives.is_empty(),
+        }
+    }
+
     pub(super) fn plan(&self) -> &Plan {
         &self.workloads[0].1
     }

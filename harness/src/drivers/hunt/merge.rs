@@ -5,11 +5,13 @@ use std::path::{Path, PathBuf};
 
 use machines::exit::Exit;
 use machines::output::print_error;
+use results::compose::exit_code;
 use results::internal::{HUNT, Hunt};
 use results::suite::campaign::shard_directories;
 
 use super::summary::{self, Form};
 use super::{Stop, folder, store};
+use crate::drivers::failure_search::shrink::case::copy_without_data;
 use crate::drivers::flags::MergeArgs;
 
 const MAX_DEPTH: usize = 5;
@@ -64,11 +66,12 @@ fn merge(args: &MergeArgs, shards: &[PathBuf], mut problems: Vec<String>) -> Res
             ));
         }
         let Some(hunt) = Hunt::read(dir).map_err(|error| problems.push(error)).ok() else { continue };
-        let key = (hunt.shard.map(|shard| (shard.count, shard.index)), hunt.seed, hunt.command.clone());
-        if distinct
-            .get(&key)
-            .is_none_or(|(_, known)| (known.runs, known.finished) < (hunt.runs, hunt.finished))
-        {
+        // Without a campaign, equal flags do not make two hunts copies.
+        let place = hunt.campaign.is_none().then(|| dir.canonicalize().ok());
+        let key =
+            (hunt.shard.map(|shard| (shard.count, shard.index)), hunt.seed, hunt.command.clone(), place);
+        let rank = |hunt: &Hunt| (hunt.exit_code == exit_code::INVALID, hunt.runs, hunt.finished);
+        if distinct.get(&key).is_none_or(|(_, known)| rank(known) < rank(&hunt)) {
             distinct.insert(key, (dir, hunt));
         }
     }
@@ -113,8 +116,8 @@ fn merge(args: &MergeArgs, shards: &[PathBuf], mut problems: Vec<String>) -> Res
             // The stored path is not trusted.
             let (finding, name) = (&all.findings[at], folder::name(&all.findings[at].fingerprint));
             let _ = std::fs::remove_dir_all(args.out.join(&name));
-            let is_copied =
-                finding.folder.is_some() && folder::copy(&dir.join(&name), &args.out.join(&name)).is_ok();
+            let is_copied = finding.folder.is_some()
+                && copy_without_data(&dir.join(&name), &args.out.join(&name)).is_ok();
             all.findings[at].folder = is_copied.then_some(name);
         }
     }

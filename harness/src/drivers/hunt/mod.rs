@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `menu` | the workloads and faults to choose from |
 //! | `measure`, `draw` | the first runs, which set the time scales; the flags of each later run |
+//! | `appeal` | which kinds of run to draw less often |
 //! | `search` | performs the runs and counts them |
 //! | `folder`, `issue` | the files of a finding, and its `ISSUE.md` |
 //! | `store`, `merge` | the directory and reports of a hunt; those of several shards |
 //! | `file` | a hunt in a suite file, and known findings |
 //! | `display`, `summary` | the progress, and the end |
 
+mod appeal;
 mod display;
 mod draw;
 pub(crate) mod file;
@@ -36,6 +38,8 @@ use crate::drivers::failure_search::failure::KINDS;
 use crate::drivers::failure_search::sample::Sample;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::{HuntArgs, NOT_FOR_HUNT};
+use crate::engine::backend::BackendKind;
+use crate::engine::flags::defaults::backend_kind;
 use display::Display;
 use draw::{Drawer, Drawn};
 use menu::Menu;
@@ -65,8 +69,9 @@ const REAL: Times = Times {
 const SHRINKING_PART: u32 = 3;
 /// The load of a real run takes at most this part of the budget.
 const LOAD_PART: f64 = 6.0;
-/// Servers that start faster are light, and their runs mostly wait.
-const QUICK_START_SECONDS: f64 = 2.5;
+/// Real runs mostly wait. They are added until they use this share of the cores, up to this many for each core.
+const CPU_SHARE: f64 = 0.75;
+const MAX_JOBS_PER_CORE: usize = 3;
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
 struct Hunter<'a> {
@@ -128,9 +133,10 @@ pub(crate) fn hunt(
         hunt.varieties.clone_from(&menu.varieties);
     }
     (hunt.left_out, hunt.finished) = (menu.left_out.clone(), false);
-    for finding in &mut hunt.findings {
-        finding.known = known.iter().find(|known| file::accepts(known, &finding.fingerprint)).cloned();
-    }
+    hunt.problems.clear();
+    hunt.has_no_faults = menu.has_no_faults();
+    // A real run would end at a known anomaly, and never show a new one.
+    base.args.keep_going |= !known.is_empty() && !base.repeats_exactly();
     let (display, spent_before) =
         (Display::start(args.run.quiet), Duration::try_from_secs_f64(hunt.seconds).unwrap_or_default());
     display.say(&format!(
@@ -139,8 +145,6 @@ pub(crate) fn hunt(
         rough_time(times.budget.as_secs()),
         hunt.seed
     ));
-    let has_first =
-        args.first.as_ref().is_some_and(Vec::is_empty) && hunt.findings.iter().any(Finding::fails);
     let (base, menu) = (&base, &menu);
     let mut hunter = Hunter {
         args,
@@ -155,10 +159,11 @@ pub(crate) fn hunt(
         began,
         spent_before,
         saved: began,
-        has_first,
+        has_first: false,
     };
     let ended = hunter.run();
     hunter.display.stop();
+    hunter.hunt.findings.iter().for_each(|finding| folder::update_rate(&hunter, finding));
     let _ = std::fs::remove_dir_all(hunter.dir.join(store::SCRATCH));
     hunter.hunt.finished = ended.is_ok() && !interrupt.is_raised();
     let saved = hunter.save();
@@ -167,6 +172,12 @@ pub(crate) fn hunt(
 
 impl Hunter<'_> {
     fn run(&mut self) -> Result<(), Stop> {
+        for at in 0..self.hunt.findings.len() {
+            let known = self.entry_for(&self.hunt.findings[at].fingerprint).cloned();
+            (self.hunt.findings[at].known, self.hunt.findings[at].not_shrunk) = (known, None);
+        }
+        self.has_first = self.args.first.as_ref().is_some_and(Vec::is_empty)
+            && self.hunt.findings.iter().any(Finding::fails);
         self.save()?;
         if self.hunt.measured.is_none_or(|measured| measured.operations_per_second == 0.0) && !self.has_first
         {
@@ -187,6 +198,11 @@ impl Hunter<'_> {
         }
     }
 
+    /// Returns the `[[known]]` table that names a fingerprint, preferably one that has not expired.
+    fn entry_for(&self, fingerprint: &str) -> Option<&KnownIssue> {
+        self.known.iter().filter(|known| file::accepts(known, fingerprint)).min_by_key(|known| known.expired)
+    }
+
     fn spent(&self) -> Duration {
         self.spent_before + self.began.elapsed()
     }
@@ -197,7 +213,7 @@ impl Hunter<'_> {
 
     fn to_shrink(&self) -> Vec<usize> {
         let waits =
-            |finding: &Finding| finding.fails() && finding.folder.is_some() && finding.shrunk.is_none();
+            |finding: &Finding| finding.fails() && finding.folder.is_some() && finding.shrinking().is_none();
         (0..self.hunt.findings.len())
             .filter(|at| !self.args.no_shrink && waits(&self.hunt.findings[*at]))
             .collect()
@@ -226,11 +242,12 @@ impl Hunter<'_> {
                 self.spent().as_secs_f64(),
                 finding.fingerprint
             ));
-            let shrunk =
-                folder::shrink(self, finding, share).unwrap_or_else(|error| format!("not shrunk: {error}"));
+            let shrunk = folder::shrink(self, finding, share).map_err(|error| format!("not shrunk: {error}"));
             if !self.interrupt.is_raised() {
-                self.display.say(&format!("{:6.1}s  {shrunk}", self.spent().as_secs_f64()));
-                self.hunt.findings[*at].shrunk = Some(shrunk);
+                let (Ok(line) | Err(line)) = &shrunk;
+                self.display.say(&format!("{:6.1}s  {line}", self.spent().as_secs_f64()));
+                let finding = &mut self.hunt.findings[*at];
+                (finding.not_shrunk, finding.shrunk) = (shrunk.clone().err(), shrunk.ok());
             }
             self.save()?;
         }
@@ -238,13 +255,18 @@ impl Hunter<'_> {
     }
 
     fn jobs(&self) -> usize {
-        let is_light =
-            self.hunt.measured.is_some_and(|measured| measured.overhead_seconds < QUICK_START_SECONDS);
-        let doubles = is_light
-            && self.args.jobs.is_none()
-            && self.base.args.hosts.is_empty()
-            && !self.base.repeats_exactly();
-        self.base.jobs(self.args.jobs).unwrap_or(1) * if doubles { 2 } else { 1 }
+        let jobs = self.base.jobs(self.args.jobs).unwrap_or(1);
+        // The servers of other backends are no children of this process, so their load is not known.
+        let is_free = self.args.jobs.is_none() && backend_kind(&self.base.args) == BackendKind::Local;
+        match self
+            .hunt
+            .measured
+            .map(|measured| measured.cores_per_run)
+            .filter(|cores| is_free && *cores > 0.0)
+        {
+            Some(cores) => ((jobs as f64 * CPU_SHARE / cores) as usize).clamp(jobs, jobs * MAX_JOBS_PER_CORE),
+            None => jobs,
+        }
     }
 
     /// Returns the number of this shard's first run among those of all shards, and the step to its next.

@@ -1,18 +1,23 @@
 //! Performs the runs of a hunt, and enters each in its results.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use machines::interrupt::Interrupt;
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike;
 use results::compose::exit_code;
 use results::internal::{Finding, Hunt, Measured, Weight};
 
+use super::appeal::Appeal;
 use super::draw::{Classic, Drawn, classics};
 use super::measure::SHORT_FAULT;
 use super::{Hunter, Stop, folder};
-use crate::drivers::failure_search::failure::{Failure, NOT_RECOVERED};
+use crate::drivers::failure_search::failure::{BROKEN_INVARIANT, Failure, NOT_RECOVERED};
 use crate::drivers::failure_search::pool::{self, Search};
 use crate::drivers::failure_search::sample::{Sample, Sampler};
 
@@ -24,10 +29,9 @@ const MEASURING_RUNS: u64 = 2;
 const MIN_OPERATIONS: usize = 20;
 /// A real run with less load is not worth its start, in seconds.
 const MIN_LOAD: f64 = 2.0;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Bounds the folders of a system whose messages never repeat.
 const MAX_FINDINGS: usize = 100;
-/// A workload with a class of faults that always fails is still drawn this often.
-const MIN_APPEAL: f64 = 0.05;
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Purpose {
@@ -36,11 +40,17 @@ pub(super) enum Purpose {
     Search,
 }
 
+/// What happened when a run that did not recover was repeated alone.
+enum Alone {
+    NotNeeded,
+    CutShort,
+    Repeated(Box<Sample>),
+}
+
 pub(super) struct Ended {
     sample: Sample,
     seconds: f64,
-    /// Whether the system did not recover, but did when the run was repeated alone.
-    is_only_under_load: bool,
+    alone: Alone,
 }
 
 struct Searcher<'h, 'a> {
@@ -49,8 +59,7 @@ struct Searcher<'h, 'a> {
     queue: Vec<(Purpose, Drawn)>,
     draws: bool,
     classics: Vec<Classic>,
-    /// The runs, and those that repeated a finding, by workload and class of faults.
-    repeats: BTreeMap<String, (u32, u32)>,
+    appeal: Appeal,
     /// When the search must end, in ms since it began.
     end_ms: &'h AtomicU64,
     result: Result<(), Stop>,
@@ -63,7 +72,19 @@ pub(super) fn measure(hunter: &mut Hunter<'_>) -> Result<(), Stop> {
     let mut queue =
         Vec::from_iter(drawer.failover(seeds[1], SHORT_FAULT).map(|drawn| (Purpose::Failover, drawn)));
     queue.push((Purpose::Throughput, drawer.healthy(seeds[0])));
-    perform(hunter, queue, false)
+    let (runs, began, cpu_before) = (queue.len().min(hunter.jobs()), Instant::now(), cpu_seconds_of_runs());
+    perform(hunter, queue, false)?;
+    if let Some(measured) = &mut hunter.hunt.measured {
+        measured.cores_per_run =
+            (cpu_seconds_of_runs() - cpu_before) / began.elapsed().as_secs_f64() / runs as f64;
+    }
+    Ok(())
+}
+
+/// Returns the CPU time of the real runs that have ended, with their servers and clients.
+fn cpu_seconds_of_runs() -> f64 {
+    let usage = getrusage(UsageWho::RUSAGE_CHILDREN);
+    usage.map_or(0.0, |usage| (usage.user_time() + usage.system_time()).num_milliseconds() as f64 / 1000.0)
 }
 
 /// Draws and performs runs until only the time for shrinking is left.
@@ -76,22 +97,20 @@ pub(super) fn search(hunter: &mut Hunter<'_>) -> Result<(), Stop> {
 fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -> Result<(), Stop> {
     let (began, jobs, order) = (hunter.began, hunter.jobs(), hunter.base.order(WINDOW));
     let end_ms = AtomicU64::new(hunter.search_end().as_millis() as u64);
-    let is_cancelled = || began.elapsed() >= Duration::from_millis(end_ms.load(Relaxed));
+    let user = hunter.interrupt;
+    let is_cancelled = || user.is_raised() || began.elapsed() >= Duration::from_millis(end_ms.load(Relaxed));
     let (scratch, stop_at) =
         (hunter.dir.join(super::store::SCRATCH), hunter.args.first.clone().unwrap_or_default());
-    let sampler = Sampler {
-        stop_at: &stop_at,
-        scratch: &scratch,
-        interrupt: hunter.interrupt,
-        is_cancelled: &is_cancelled,
-    };
+    let stop = Interrupt::default();
+    let sampler =
+        Sampler { stop_at: &stop_at, scratch: &scratch, interrupt: &stop, is_cancelled: &is_cancelled };
     let (machine, confirmed) = (RwLock::new(()), Mutex::new(BTreeSet::new()));
     let work = |(_, drawn): &(Purpose, Drawn)| {
         let shared = machine.read().ok().filter(|_| !is_cancelled());
         let began = Instant::now();
         let sample = shared.and_then(|_shared| sampler.take(&drawn.scenario))?;
         let seconds = began.elapsed().as_secs_f64();
-        let mut is_only_under_load = false;
+        let mut alone = Alone::NotNeeded;
         // Runs that share few cores can starve each other.
         if let Some(fingerprint) = sample.shown(NOT_RECOVERED).map(Failure::fingerprint)
             && jobs > 1
@@ -101,11 +120,13 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
             let is_new = || !known().contains(&fingerprint);
             if let Some(_alone) = is_new().then(|| machine.write()).filter(|_| is_new()) {
                 let again = sampler.take(&drawn.scenario).filter(Sample::has_verdict);
-                is_only_under_load = again.is_some_and(|again| again.exit_code != exit_code::NOT_RECOVERED);
-                known().extend((!is_only_under_load).then_some(fingerprint.clone()));
+                known().extend(
+                    again.as_ref().and_then(|again| again.shown(NOT_RECOVERED)).map(|_| fingerprint.clone()),
+                );
+                alone = again.map_or(Alone::CutShort, |again| Alone::Repeated(Box::new(again)));
             }
         }
-        Some(Ended { sample, seconds, is_only_under_load })
+        Some(Ended { sample, seconds, alone })
     };
     let classics = classics(hunter.menu);
     let mut searcher = Searcher {
@@ -113,11 +134,20 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
         queue,
         draws,
         classics,
-        repeats: BTreeMap::new(),
+        appeal: Appeal::default(),
         end_ms: &end_ms,
         result: Ok(()),
     };
-    pool::run(&mut searcher, jobs, order, work);
+    std::thread::scope(|scope| {
+        // A simulated run ends only by an interrupt. Dropping the sender also ends this thread after a panic.
+        let (_alive, ended) = std::sync::mpsc::channel::<()>();
+        let (stop, is_cancelled) = (&stop, &is_cancelled);
+        scope.spawn(move || {
+            while !is_cancelled() && ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {}
+            stop.raise();
+        });
+        pool::run(&mut searcher, jobs, order, work);
+    });
     searcher.result
 }
 
@@ -146,12 +176,7 @@ impl Search for Searcher<'_, '_> {
         let seed = hunter.next_seed();
         let mut drawer = hunter.drawer();
         drawer.longest = drawer.longest.min(room);
-        // A finding that recurs would hide the others.
-        let appeal = |pair: &str| {
-            let (runs, repeats) = self.repeats.get(pair).copied().unwrap_or_default();
-            (1.0 - f64::from(repeats) / f64::from(runs + 1)).max(MIN_APPEAL)
-        };
-        Some((Purpose::Search, drawer.draw(seed, classic, &appeal)))
+        Some((Purpose::Search, drawer.draw(seed, classic, &self.appeal)))
     }
 
     fn take(&mut self, (purpose, drawn): Self::Job, ended: Option<Ended>) -> ControlFlow<()> {
@@ -174,20 +199,44 @@ impl Searcher<'_, '_> {
         }
         note_speed(hunt, purpose, drawn, ended);
         count(hunt, drawn, sample);
+        let (again, may_have_starved) = match &ended.alone {
+            Alone::NotNeeded => (None, false),
+            Alone::Repeated(again) if again.shown(NOT_RECOVERED).is_some() => (None, false),
+            Alone::Repeated(again) => (Some(&**again), true),
+            Alone::CutShort => {
+                let problem =
+                    "a run did not recover, and the hunt ended before it was repeated alone; raise --budget";
+                hunt.problems = vec![problem.to_owned()];
+                (None, true)
+            }
+        };
         let mut is_repeat = false;
-        for failure in &sample.failures {
-            let weight = match drawn.is_promised {
-                false => Weight::Unpromised,
-                true if ended.is_only_under_load && failure.name == NOT_RECOVERED => Weight::OnlyUnderLoad,
-                true => Weight::Counts,
-            };
-            is_repeat |= self.note_failure(drawn, sample, failure, weight)?;
+        for sample in [sample].into_iter().chain(again) {
+            for failure in sample.failures.iter().chain(&self.hidden_anomaly(sample)) {
+                let weight = match drawn.is_promised {
+                    false => Weight::Unpromised,
+                    true if may_have_starved && failure.name == NOT_RECOVERED => Weight::OnlyUnderLoad,
+                    true => Weight::Counts,
+                };
+                // A broken invariant is only the first sign of what clients may see later.
+                is_repeat |=
+                    self.note_failure(drawn, sample, failure, weight)? && failure.name != BROKEN_INVARIANT;
+            }
         }
-        for pair in &drawn.pairs {
-            let (runs, repeats) = self.repeats.entry(pair.clone()).or_default();
-            (*runs, *repeats) = (*runs + 1, *repeats + u32::from(is_repeat));
-        }
+        // The events of a simulation stand for its time, which must not depend on the machine.
+        let cost = if drawn.scenario.repeats_exactly() { sample.trace.events as f64 } else { ended.seconds };
+        self.appeal.note(drawn.workload(), &drawn.classes, cost, is_repeat);
         self.hunter.show(purpose != Purpose::Search)
+    }
+
+    /// Returns another anomaly of a run whose strongest one is known, so that accepting one does not accept all.
+    fn hidden_anomaly(&self, sample: &Sample) -> Option<Failure> {
+        let is_known =
+            |failure: &Failure| self.hunter.entry_for(&failure.fingerprint()).is_some_and(|it| !it.expired);
+        let strongest =
+            sample.failures.first().filter(|failure| failure.is_anomaly() && is_known(failure))?;
+        let mut others = sample.reported.iter().map(|(name, sentence)| strongest.renamed(name, sentence));
+        others.find(|other| !is_known(other))
     }
 
     /// Returns whether the hunt knew the failure.
@@ -199,8 +248,12 @@ impl Searcher<'_, '_> {
         weight: Weight,
     ) -> Result<bool, Stop> {
         let (hunter, fingerprint) = (&mut *self.hunter, failure.fingerprint());
-        let known = hunter.known.iter().find(|known| super::file::accepts(known, &fingerprint)).cloned();
-        let is_named = |name: &String| sample.shown(name).is_some_and(|it| it.fingerprint() == fingerprint);
+        let known = hunter.entry_for(&fingerprint).cloned();
+        let is_named = |name: &String| {
+            sample
+                .shown(name)
+                .is_some_and(|it| it.name == failure.name || it.is_anomaly() && failure.is_anomaly())
+        };
         let counts = weight == Weight::Counts && known.as_ref().is_none_or(|known| known.expired);
         hunter.has_first |= counts
             && hunter.args.first.as_ref().is_some_and(|names| names.is_empty() || names.iter().any(is_named));
@@ -212,7 +265,7 @@ impl Searcher<'_, '_> {
             }
             // The same failure now counts against the system.
             findings.remove(at);
-        } else if findings.iter().filter(|finding| finding.weight <= weight).count() >= MAX_FINDINGS {
+        } else if findings.iter().filter(|finding| !counts || finding.fails()).count() >= MAX_FINDINGS {
             return Ok(true);
         }
         let mut finding = Finding {
@@ -278,7 +331,7 @@ fn count(hunt: &mut Hunt, drawn: &Drawn, sample: &Sample) {
         return;
     }
     hunt.tested += 1;
-    let row = hunt.cells.entry(drawn.scenario.args.workload.clone().unwrap_or_default()).or_default();
+    let row = hunt.cells.entry(drawn.workload().to_owned()).or_default();
     for (variety, cell) in &sample.activity.cells {
         let total = row.entry(variety.clone()).or_default();
         total.add(*cell);

@@ -54,7 +54,7 @@ fn summary(hunt: &Hunt, dir: &Path) -> String {
                 &finding.remark().unwrap_or_else(|| shorten(&finding.sentence, MAX_SENTENCE_CHARS)),
             ));
             lines.push(row("seen in", &hunt.frequency(finding)));
-            lines.extend(finding.shrunk.iter().map(|shrunk| row("shrunk", shrunk)));
+            lines.extend(finding.shrinking().map(|shrunk| row("shrunk", shrunk)));
             lines.push(output::wrapped_command("  run again  ", 15, &visible(&finding.rerun)));
             lines.extend(
                 finding

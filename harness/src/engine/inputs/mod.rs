@@ -22,6 +22,9 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 const MAX_FILES: usize = 100;
 /// The files of `stormglass new` that a compiler finds without their names.
 const IMPLIED: [&str; 4] = ["go.mod", "client.go", "stormglass/stormglass.go", "Stormglass.java"];
+/// In these files, a word without quotes is a variable.
+const CODE: [&str; 6] = ["py", "js", "mjs", "rb", "go", "java"];
+const SECRET_NAMES: [&str; 4] = ["password", "passwd", "secret", "api_key"];
 const SCRIPTS: [&str; 5] = ["py", "js", "mjs", "sh", "rb"];
 
 /// The contents of `inputs.json`.
@@ -82,32 +85,43 @@ fn reason_to_withhold(file: &Path, number: usize, secrets: &[&str]) -> io::Resul
     }
     let bytes = std::fs::read(file)?;
     let text = String::from_utf8_lossy(&bytes);
+    let is_code = file.extension().is_some_and(|extension| CODE.iter().any(|known| extension == *known));
     let is_secret = seems_secret(file, &bytes)
         || secrets.iter().any(|secret| text.contains(secret))
-        || text.lines().any(spells_password);
+        || text.lines().any(|line| spells_password(line, is_code))
+        || file.file_name().is_some_and(|name| {
+            SECRET_NAMES.iter().any(|it| name.to_string_lossy().to_lowercase().contains(it))
+        });
     Ok(is_secret.then_some("it seems to hold a password or a key"))
 }
 
-/// Recognizes `password = "text"` and URLs with passwords, unless the text is a placeholder.
-fn spells_password(line: &str) -> bool {
+/// Recognizes `password = "text"`, `--password text` and URLs with passwords, unless the text is a placeholder.
+fn spells_password(line: &str, is_code: bool) -> bool {
     let is_literal =
         |text: &str| !text.contains(['{', '$', '%']) && !text.contains("env:") && !text.contains("file:");
     let lower = line.to_lowercase();
-    let assigns = |name: &&str| {
-        lower.split(name).skip(1).any(|rest| {
-            let value = rest
-                .trim_start_matches(['"', '\'', ' '])
-                .strip_prefix(['=', ':'])
-                .unwrap_or_default()
-                .trim_start();
-            let text = value.strip_prefix(['"', '\'']).and_then(|text| text.split(['"', '\'']).next());
-            text.is_some_and(|text| !text.is_empty() && is_literal(text))
-        })
+    let gives_value = |(at, name): (usize, &str)| {
+        let is_flag = lower[..at].ends_with("--");
+        let rest = lower[at + name.len()..].trim_start_matches(['"', '\'']).trim_start();
+        let value = rest
+            .strip_prefix(['=', ':'])
+            .or(is_flag.then(|| rest.trim_start_matches(',')))
+            .unwrap_or_default()
+            .trim_start();
+        let text = match value.strip_prefix(['"', '\'']) {
+            Some(quoted) => quoted.split(['"', '\'']).next(),
+            None => value
+                .split([' ', ',', '"', '\'', ']', '}'])
+                .next()
+                .filter(|word| !is_code && !["true", "false"].contains(word)),
+        };
+        text.is_some_and(|text| !text.is_empty() && !text.starts_with('-') && is_literal(text))
     };
     let has_login = |word: &str| {
         word.contains("://") && word.contains('@') && is_literal(word) && mask_urls(word) != word
     };
-    ["password", "passwd", "secret", "api_key"].iter().any(assigns) || line.split_whitespace().any(has_login)
+    SECRET_NAMES.iter().flat_map(|name| lower.match_indices(name)).any(gives_value)
+        || line.split_whitespace().any(has_login)
 }
 
 /// Adds the files that scripts name or import, such as the helper beside a client.
@@ -176,6 +190,27 @@ pub(crate) fn with_copies(run: &Path, mut words: Vec<String>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tells_a_password_from_a_placeholder() {
+        for line in [
+            "export DB_PASSWORD=x1",
+            "password: x1",
+            r#"["--password", "x1"]"#,
+            "db --password=x1",
+            "redis://u:x1@db",
+        ] {
+            assert!(spells_password(line, false), "{line}");
+        }
+        for line in [
+            r#"["--password", "{{ opt.key }}"]"#,
+            "--password={{ opt.key }}",
+            "password = { secret = true }",
+            "# the password is",
+        ] {
+            assert!(!spells_password(line, false), "{line}");
+        }
+    }
 
     #[test]
     fn keeps_what_a_target_needs_and_withholds_secrets() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// An outage that lasts this many failovers will not end before its fault does.
 const FAILOVERS_TO_WAIT: u32 = 2;
-const MIN_PATIENCE: Duration = Duration::from_secs(1);
+pub(super) const MIN_PATIENCE: Duration = Duration::from_secs(1);
 /// The faults of a slow system last at most this many times as long as planned.
 const MAX_STRETCH: f64 = 4.0;
 
@@ -12,34 +12,36 @@ const MAX_STRETCH: f64 = 4.0;
 pub(super) struct Failover {
     /// When the current outage began, or a fault was last healed during it.
     since: Option<Duration>,
+    was_helped: bool,
     /// The longest time from then until the system served again.
-    longest: Option<Duration>,
+    longest: Duration,
+    /// Whether an outage has ended without a heal. Only that includes the time to notice a fault.
+    is_seen: bool,
 }
 
 impl Failover {
     /// `outage` is the length of the current one.
     pub(super) fn observe(&mut self, now: Duration, outage: Option<Duration>) {
-        match outage {
-            Some(outage) => _ = self.since.get_or_insert(now.saturating_sub(outage)),
-            None => self.longest = self.longest.max(self.since.take().map(|since| now.saturating_sub(since))),
+        if let Some(outage) = outage {
+            self.since.get_or_insert(now.saturating_sub(outage));
+        } else if let Some(since) = self.since.take() {
+            self.longest = self.longest.max(now.saturating_sub(since));
+            self.is_seen |= !std::mem::take(&mut self.was_helped);
         }
     }
 
     pub(super) fn note_healing(&mut self, now: Duration) {
-        self.since = self.since.map(|_| now);
+        (self.was_helped, self.since) = (self.since.is_some(), self.since.map(|_| now));
     }
 
-    /// Returns the length of an outage after which its faults are healed.
-    pub(super) fn patience(&self, interval: Duration) -> Duration {
-        // A system that recovers at once after a heal has not shown how long it needs to notice a fault.
-        let shown = self.longest.filter(|longest| *longest * 10 >= MIN_PATIENCE);
-        shown.map_or(interval / 2, |longest| longest * FAILOVERS_TO_WAIT).max(MIN_PATIENCE)
+    /// Returns the length of an outage after which its faults are healed, once a failover has been seen.
+    pub(super) fn patience(&self) -> Option<Duration> {
+        self.is_seen.then(|| (self.longest * FAILOVERS_TO_WAIT).max(MIN_PATIENCE))
     }
 
     /// Returns the factor that makes a fault of this interval outlast a failover.
     pub(super) fn stretch(&self, interval: Duration) -> f64 {
-        let wanted = self.longest.unwrap_or_default() * FAILOVERS_TO_WAIT;
-        wanted.div_duration_f64(interval).clamp(1.0, MAX_STRETCH)
+        (self.longest * FAILOVERS_TO_WAIT).div_duration_f64(interval).clamp(1.0, MAX_STRETCH)
     }
 }
 
@@ -48,18 +50,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quick_system_gets_short_outages_and_a_slow_one_long_faults() {
+    fn only_a_failover_shortens_outages_and_a_slow_system_gets_long_faults() {
         let seconds = Duration::from_secs_f64;
-        for (needed, patience, stretch) in
-            [(0.01, 2.5, 1.0), (0.3, 1.0, 1.0), (5.0, 10.0, 2.0), (60.0, 120.0, 4.0)]
-        {
+        for (is_healed, needed, patience, stretch) in [
+            (true, 0.25, None, 1.0),
+            (false, 0.25, Some(1.0), 1.0),
+            (false, 5.0, Some(10.0), 2.0),
+            (true, 60.0, None, 4.0),
+        ] {
             let mut failover = Failover::default();
-            failover.observe(seconds(1.0), Some(seconds(0.2)));
-            failover.note_healing(seconds(3.0));
+            failover.observe(seconds(3.0), Some(Duration::ZERO));
+            if is_healed {
+                failover.note_healing(seconds(3.0));
+            }
             failover.observe(seconds(3.0 + needed), None);
             assert_eq!(
-                (failover.patience(seconds(5.0)), failover.stretch(seconds(5.0))),
-                (seconds(patience), stretch)
+                (failover.patience(), failover.stretch(seconds(5.0))),
+                (patience.map(seconds), stretch)
             );
         }
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
-use super::failover::Failover;
+use super::failover::{Failover, MIN_PATIENCE};
 use super::uptime::Uptime;
 use crate::faults::class::FaultClass;
 use crate::faults::schedule::Step;
@@ -187,10 +187,15 @@ impl Pacer {
     pub(super) fn to_heal_early(&self, now: Duration) -> impl Iterator<Item = u64> {
         let outage = self.uptime.as_ref().and_then(Uptime::outage);
         let is_over = self.is_downtime_used_up(now) && outage.is_some();
-        let is_futile = self.pacing.adapted_interval.zip(outage).is_some_and(|(interval, outage)| {
-            outage.min(now.saturating_sub(self.last_start)) >= self.failover.patience(interval)
-        });
-        let ends = move |step: &&Step| is_over && !self.is_required(step) || is_futile && !awaits_event(step);
+        let waited = outage
+            .filter(|_| self.pacing.adapted_interval.is_some())
+            .map(|it| it.min(now.saturating_sub(self.last_start)));
+        let is_futile = move |step: &Step| {
+            let patience =
+                if leaves_no_majority(step) { Some(MIN_PATIENCE) } else { self.failover.patience() };
+            waited.zip(patience).is_some_and(|(waited, patience)| waited >= patience) && !awaits_event(step)
+        };
+        let ends = move |step: &&Step| is_over && !self.is_required(step) || is_futile(step);
         self.running.iter().filter(ends).map(|step| step.id)
     }
 
@@ -319,6 +324,12 @@ impl Pacer {
 /// system is available.
 fn awaits_event(step: &Step) -> bool {
     step.after.is_some() || selects_recovering(step)
+}
+
+/// No failover can end the outage that such a fault causes.
+fn leaves_no_majority(step: &Step) -> bool {
+    matches!(step.fault.class(), FaultClass::Kill | FaultClass::Pause)
+        && matches!(step.fault.selector(), Some(NodeSelector::Majority | NodeSelector::All))
 }
 
 fn selects_recovering(step: &Step) -> bool {

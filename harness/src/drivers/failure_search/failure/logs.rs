@@ -32,7 +32,12 @@ const ANYWHERE: [&str; 9] = [
     ": runtime error: ",
 ];
 /// Servers often leave these uncaught in the thread of one connection, and faults cause them.
-const CAUSED_BY_FAULTS: [&str; 10] = [
+const CAUSED_BY_FAULTS: [&str; 14] = [
+    // A kill has cut the traceback off before its exception.
+    PYTHON,
+    "ConnectionError",
+    "IncompleteRead",
+    "socket.timeout",
     "ConnectionResetError",
     "ConnectionRefusedError",
     "ConnectionAbortedError",
@@ -67,11 +72,8 @@ pub(super) fn find(log: &str, rules: &HuntSettings) -> Vec<LogError> {
     let has = |line: &str, texts: &[String]| texts.iter().any(|text| line.contains(text));
     let (mut lines, mut errors) = (log.lines(), Vec::<LogError>::new());
     while let Some(first) = lines.next().filter(|_| errors.len() < MAX_ERRORS) {
-        // The lines of a node's further processes begin with `[NAME] `.
-        let bare =
-            first.strip_prefix('[').and_then(|rest| rest.split_once("] ")).map_or(first, |(_, rest)| rest);
         let is_wanted = has(first, &rules.log_errors);
-        let is_known = AT_START.iter().any(|text| bare.starts_with(text))
+        let is_known = AT_START.iter().any(|text| bare(first).starts_with(text))
             || ANYWHERE.iter().any(|text| first.contains(text)) && !first.contains("SUMMARY: ");
         if !is_wanted && !is_known {
             continue;
@@ -86,10 +88,24 @@ pub(super) fn find(log: &str, rules: &HuntSettings) -> Vec<LogError> {
     errors
 }
 
+/// Removes the `[NAME] ` with which the lines of a node's further processes begin.
+fn bare(line: &str) -> &str {
+    line.strip_prefix('[').and_then(|rest| rest.split_once("] ")).map_or(line, |(_, rest)| rest)
+}
+
+/// Recognizes the last line of a Python traceback, also among the lines of other threads.
+fn names_exception(line: &str) -> bool {
+    let name = bare(line).split(':').next().unwrap_or_default();
+    let is_name = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._".contains(&byte));
+    is_name
+        && (name.contains('.') || name.contains(|c: char| c.is_ascii_lowercase()))
+        && name.starts_with(char::is_alphabetic)
+}
+
 fn describe(first: &str, rest: &[&str], has_trace: bool) -> LogError {
     let (line, length) = if first.contains(PYTHON) {
-        let exception = rest.iter().position(|line| !line.starts_with(' '));
-        exception.map_or((first.to_owned(), rest.len()), |at| (rest[at].to_owned(), at + 1))
+        let exception = rest.iter().position(|line| names_exception(line));
+        exception.map_or((PYTHON.to_owned(), rest.len()), |at| (bare(rest[at]).to_owned(), at + 1))
     } else if let Some(at) = first.find(RUST) {
         // The name of the thread varies, and the message follows on the next line.
         let message = rest.first().filter(|_| first.ends_with(':')).unwrap_or(&"");
@@ -169,6 +185,7 @@ mod tests {
     fn ordinary_errors_are_no_findings_unless_the_target_says_so() {
         let log = "ERROR lost peer 2\nlevel=info msg=\"recovered from panic: none\"\nWARN checksum mismatch in 7\n\
                    Traceback (most recent call last):\n  File \"a.py\", line 1\nBrokenPipeError: [Errno 32]\n\
+                   [b] Traceback (most recent call last):\n[b]   File \"a.py\"\n[b] -----\n[b] socket.timeout\n\
                    panic: on purpose\n";
         let mut rules = HuntSettings::default();
         assert_eq!(fingerprints(log, &rules), ["panic: on purpose"]);

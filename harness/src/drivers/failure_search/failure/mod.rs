@@ -63,6 +63,11 @@ impl Failure {
         format!("{}: {}", self.name, self.detail)
     }
 
+    /// Returns another anomaly of the same run.
+    pub(crate) fn renamed(&self, name: &str, sentence: &str) -> Self {
+        Failure { name: name.to_owned(), sentence: sentence.to_owned(), ..self.clone() }
+    }
+
     /// Returns what a smaller run must show. The clients' errors change with the faults, so they are left out.
     pub(crate) fn to_keep(&self) -> String {
         if self.is_anomaly() || self.name == NOT_RECOVERED { self.name.clone() } else { self.fingerprint() }

@@ -8,6 +8,7 @@ use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::{RunDir, file, write_atomic};
 use serde_json::json;
+use targets::internal::holds_assertions;
 
 use super::{Best, story};
 use crate::drivers::failure_search::failure::{Failure, KINDS, NOT_RECOVERED};
@@ -21,7 +22,8 @@ use crate::engine::result_files::{results_json, write_pages};
 pub(crate) const CASE: &str = "case.toml";
 /// How the name of the case with the scenario before shrinking ends.
 pub(crate) const ORIGINAL: &str = "-before-shrinking";
-pub(crate) const CLEAN_RUN: &str = "clean-run";
+const ESTIMATE: &str = "# A low estimate from the hunt, for `stormglass confirm`.\nrate = \"";
+const CLEAN_RUN: &str = "clean-run";
 /// A real case has enough runs to miss its failure at most this often.
 const MISS: f64 = 0.01;
 const MAX_RUNS: u32 = 100;
@@ -54,7 +56,11 @@ pub(crate) fn write(out: &Path, wanted: &str, best: &Best, assumed: Option<Rate>
         // The runs that accepted a cut overstate its rate.
         let rate = best.is_measured.then_some(best.rate).or(assumed);
         text += &table(&out.join(SCHEDULE), name, wanted, &best.scenario, rate.unwrap_or(best.rate))?;
-        text += &rate.map(rate_line).unwrap_or_default();
+        text += &match rate {
+            Some(rate) if best.is_measured => rate_line(rate),
+            Some(rate) => format!("{ESTIMATE}{rate}\"\n"),
+            None => String::new(),
+        };
         if let Some((scenario, rate)) = &best.original {
             text +=
                 &table(&out.join(ORIGINAL_SCHEDULE), &format!("{name}{ORIGINAL}"), wanted, scenario, *rate)?;
@@ -65,6 +71,16 @@ pub(crate) fn write(out: &Path, wanted: &str, best: &Best, assumed: Option<Rate>
         Ok(write_atomic(out, CASE, text.as_bytes())?)
     };
     write().map_err(failed(out))
+}
+
+/// Replaces a rate that is not measured. The old one stays if the file cannot be written.
+pub(crate) fn replace_estimate(out: &Path, rate: Rate) {
+    let text = std::fs::read_to_string(out.join(CASE)).unwrap_or_default();
+    if let Some((before, (_, after))) =
+        text.split_once(ESTIMATE).and_then(|(before, rest)| Some((before, rest.split_once('"')?)))
+    {
+        let _ = write_atomic(out, CASE, format!("{before}{ESTIMATE}{rate}\"{after}").as_bytes());
+    }
 }
 
 fn rate_line(rate: Rate) -> String {
@@ -111,9 +127,28 @@ fn table(
 }
 
 /// Makes the run in `files` the one that shows the case.
-pub(crate) fn keep_run(out: &Path, files: &Path) -> Result<(), String> {
+pub(super) fn keep_run(out: &Path, files: &Path) -> Result<(), String> {
     let _ = std::fs::remove_dir_all(out.join(RUN));
     std::fs::rename(files, out.join(RUN)).map_err(|error| failed(out)(error.into()))
+}
+
+/// Copies a directory. Of a node's files, it takes the logs: data and rendered configuration can hold secrets.
+pub(crate) fn copy_without_data(from: &Path, to: &Path) -> std::io::Result<()> {
+    std::fs::create_dir_all(to)?;
+    let is_node = from
+        .parent()
+        .is_some_and(|parent| parent.ends_with(file::NODES) && parent.with_file_name(file::PLAN).exists());
+    for entry in from.read_dir()? {
+        let entry = entry?;
+        let name = entry.file_name();
+        let (kind, text) = (entry.file_type()?, name.to_string_lossy());
+        if kind.is_dir() && !is_node {
+            copy_without_data(&entry.path(), &to.join(&name))?;
+        } else if kind.is_file() && (!is_node || text.ends_with(".log") || holds_assertions(&text)) {
+            std::fs::copy(entry.path(), to.join(&name))?;
+        }
+    }
+    Ok(())
 }
 
 /// Keeps the run in `files` as one that did not fail, and returns its path. Replaces only an earlier run.

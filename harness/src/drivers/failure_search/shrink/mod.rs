@@ -20,17 +20,20 @@ pub(crate) mod start;
 mod story;
 
 use std::ops::ControlFlow;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use machines::interrupt::Interrupt;
 
-use super::failure::Moment;
+use super::failure::{KINDS, Moment, NOT_RECOVERED};
 use super::pool;
 use super::sample::{Sample, Sampler};
 use super::scenario::Scenario;
 use crate::drivers::suite::rate::Rate;
 use start::Start;
+
+/// A crash or a logged error shows without waiting for a cluster that it has stopped.
+const SHORT_RECOVERY: Duration = Duration::from_secs(5);
 
 pub(crate) struct Shrinker<'a> {
     pub(crate) start: &'a Start,
@@ -42,6 +45,8 @@ pub(crate) struct Shrinker<'a> {
     pub(crate) assumed_rate: Option<Rate>,
     /// The directory of the result.
     pub(crate) out: &'a Path,
+    /// Another directory for the attempts, if the result is for others and must have no data of the nodes.
+    pub(crate) scratch: Option<&'a Path>,
     pub(crate) interrupt: &'a Interrupt,
     pub(crate) say: &'a dyn Fn(&str),
     pub(crate) began: Instant,
@@ -97,11 +102,21 @@ impl Shrinker<'_> {
         let (decided, interrupt, began) = (Interrupt::default(), self.interrupt, self.began);
         let is_cancelled = || decided.is_raised() || began.elapsed() >= until;
         let stop_at = [self.start.wanted.clone()];
-        let sampler =
-            Sampler { stop_at: &stop_at, scratch: self.out, interrupt, is_cancelled: &is_cancelled };
+        let sampler = Sampler {
+            stop_at: &stop_at,
+            scratch: self.scratch.unwrap_or(self.out),
+            interrupt,
+            is_cancelled: &is_cancelled,
+        };
+        let kind =
+            self.start.wanted.split(':').next().filter(|name| KINDS.contains(name) && *name != NOT_RECOVERED);
+        let skips_recovery = kind.is_some() && !self.start.drawn.repeats_exactly();
         let work = |(_, scenario): &(T, Scenario)| {
-            let began = Instant::now();
-            Some((sampler.take(scenario)?, began.elapsed().as_secs_f64()))
+            let (began, mut scenario) = (Instant::now(), scenario.clone());
+            if skips_recovery {
+                scenario.args.recovery_limit = scenario.args.recovery_limit.min(SHORT_RECOVERY);
+            }
+            Some((sampler.take(&scenario)?, began.elapsed().as_secs_f64()))
         };
         let runs = runs.take_while(|_| !interrupt.is_raised() && !is_cancelled());
         pool::each(runs, self.jobs, self.start.drawn.order(self.jobs), work, |(label, scenario), done| {
@@ -129,12 +144,21 @@ impl Shrinker<'_> {
         }
     }
 
+    fn files_to_keep(&self, files: &Path) -> Result<PathBuf, String> {
+        if self.scratch.is_none() {
+            return Ok(files.to_owned());
+        }
+        let copy = files.with_extension("copy");
+        case::copy_without_data(files, &copy).map_err(|error| format!("cannot copy a run: {error}"))?;
+        Ok(copy)
+    }
+
     fn accept(&self, name: &str, Tried { rate, failure, .. }: Tried) -> Result<Option<Best>, String> {
         let Some((scenario, sample)) = failure else { return Ok(None) };
         let best = Best { rate, ..Best::new(scenario, self.moment(&sample).cloned().unwrap_or_default()) };
         self.write(&best)?;
         if let Some((files, _)) = &sample.files {
-            case::keep_run(self.out, files)?;
+            case::keep_run(self.out, &self.files_to_keep(files)?)?;
         }
         self.note(&format!("{name}: {}", best.size()));
         Ok(Some(best))

@@ -61,7 +61,7 @@ pub(super) fn shrink(shrinker: &Shrinker<'_>) -> Result<Best, String> {
     }
     let is_reduced = !real.is_best(&original);
     let advice = match needed {
-        _ if shrinker.interrupt.is_raised() => None,
+        _ if shrinker.interrupt.is_raised() || is_reduced && real.best.faults() <= 1 => None,
         Some(needed) if is_reduced => Some(format!(
             "the budget ended before all large cuts were tried; they need about --budget {needed}"
         )),
@@ -178,7 +178,9 @@ impl Real<'_> {
             let is_decided = failures >= needed || runs - failures > 1 + REPEATS - needed;
             if is_decided { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
-        if tried.rate.failures >= needed
+        // With no time to repeat it, a smaller run that failed is still better than none.
+        let is_only_failure = !self.has_recurred && tried.rate.runs == 1;
+        if (tried.rate.failures >= needed || is_only_failure)
             && let Some(better) = shrinker.accept(&format!("accepted {}", cut.name), tried)?
         {
             (self.best, self.has_recurred) = (better, true);
@@ -196,12 +198,18 @@ impl Real<'_> {
             runs.splice(4..4, [("before shrinking", original); ORIGINAL_RUNS as usize]);
         }
         let [mut result, mut before] = <[Tried; 2]>::default();
+        // Failing runs end sooner, so a run counts only once all before it have ended.
+        let (mut ended, mut next) = (HashMap::new(), 0);
         self.attempt(shrinker.budget, &runs, &mut |at, scenario, sample| {
-            shrinker.count(
-                if std::ptr::eq(runs[at].1, original) { &mut before } else { &mut result },
-                scenario,
-                sample,
-            );
+            ended.insert(at, (scenario, sample));
+            while let Some((scenario, sample)) = ended.remove(&next) {
+                shrinker.count(
+                    if std::ptr::eq(runs[next].1, original) { &mut before } else { &mut result },
+                    scenario,
+                    sample,
+                );
+                next += 1;
+            }
             ControlFlow::Continue(())
         });
         let rate = result.rate;
@@ -243,11 +251,15 @@ impl Real<'_> {
                 ),
             };
         };
-        let kept =
-            case::keep_clean_run(out, files).map(|path| format!("; {path} is a run that did not fail"));
+        let kept = self
+            .shrinker
+            .files_to_keep(files)
+            .ok()
+            .and_then(|files| case::keep_clean_run(out, &files))
+            .map(|path| format!("; {path} is a run that did not fail"));
         format!(
             "{} did not recur often enough in {}; use {}, or shrink a run that fails more often{}",
-            start.wanted,
+            start.wanted.split(':').next().unwrap_or_default(),
             rough_time(began.elapsed().as_secs()),
             needed.map_or("a higher --budget".to_owned(), |needed| format!("--budget {needed}")),
             kept.unwrap_or_default()

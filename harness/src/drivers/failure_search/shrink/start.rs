@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use checkers::registry::anomaly_matches;
 use results::store::RunDir;
 use results::store::file::SCHEDULE;
 
@@ -64,12 +65,17 @@ impl Start {
             let names = Vec::from_iter(sample.anomalies.iter().cloned().chain(others));
             format!("the run has no anomaly `{}`; it has {}", asked.unwrap_or_default(), names.join(", "))
         })?;
-        let is_other_name = |name: &&str| failure.is_anomaly() && *name != failure.fingerprint();
-        let wanted = asked.filter(is_other_name).map_or_else(|| failure.to_keep(), str::to_owned);
+        let name = asked.and_then(|asked| asked.split(':').next()).filter(|_| failure.is_anomaly());
+        let (wanted, mut moment) =
+            (name.map_or_else(|| failure.to_keep(), str::to_owned), failure.moment.clone());
+        // Only the strongest anomaly has a known time, and another may need the rest of the run.
+        if name.is_some_and(|name| !anomaly_matches(name, &failure.name)) {
+            moment.at_ms = sample.duration.as_millis() as u64;
+        }
         drawn.jobs(None)?;
         Ok(Start {
             wanted,
-            moment: failure.moment.clone(),
+            moment,
             scenarios: with_schedules(&drawn, &dir)?,
             drawn,
             overhead_seconds: (sample.duration.as_secs_f64() - sample.activity.load_seconds).max(0.0) + 1.0,
