@@ -72,7 +72,8 @@ fn help_has_each_command_once_under_its_task() {
         let rows = help.lines().filter(|line| line.starts_with(&format!("  {} ", command.get_name())));
         assert_eq!(rows.count(), usize::from(!command.is_hide_set()), "{} in\n{help}", command.get_name());
     }
-    let places = ["Test a system:\n  run ", "Find and fix a bug:\n  explore ", "  shrink ", "  confirm "];
+    let places =
+        ["Test a system:\n  run ", "Find and fix a bug:\n  hunt ", "  explore ", "  shrink ", "  confirm "];
     assert!(places.map(|text| help.find(text).expect(text)).is_sorted(), "{help}");
 }
 

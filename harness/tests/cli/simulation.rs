@@ -1,9 +1,9 @@
 //! Simulated runs: `explore`, exact replay, and the guarantees of the built-in stores.
 
 use checkers::registry::anomaly_matches;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
-use crate::program::{Ended, TestDir, finish, is_installed, stormglass};
+use crate::program::{Ended, TestDir, finish, is_installed, schedule, stormglass};
 
 /// A short run with many faults.
 const SHORT: &str = "-t 3s -r 50 --fault-interval 500ms";
@@ -198,4 +198,21 @@ fn a_lock_that_is_held_beyond_the_recovery_limit_is_valid() {
     );
     let ended = finish(dir.run(&args)).with_code(0);
     assert!(!ended.stdout.contains("served almost nothing"), "{}", ended.stdout);
+}
+
+#[test]
+fn primary_backup_elects_a_primary_when_all_servers_restart_at_different_positions() {
+    let dir = TestDir::new();
+    let delay = json!({"delay": {"mean-us": 101_080, "jitter-us": 25_270, "distribution": "uniform"}, "reorder": 0.12});
+    let network = json!({"class": "network", "kind": "mixed", "aim": "primaries", "conditions": delay});
+    let kill = json!({"class": "kill", "aim": "all", "nodes": ["n1", "n2", "n3", "n4"]});
+    let steps = [
+        json!({"id": 0, "at_ms": 10, "for_ms": 28, "fault": network}),
+        json!({"id": 1, "at_ms": 38, "for_ms": 30, "fault": kill}),
+    ];
+    let file = dir.file("steps.json", &schedule(&steps));
+    let found =
+        explore(&dir, &format!("primary-backup -n 4 -c 2 -r 75 -t 80ms --schedule {file} --seeds 150"))
+            .json();
+    assert_eq!(found["failures"].get("not-recovered"), None);
 }

@@ -8,7 +8,7 @@ import {dirname, join} from "node:path";
 import {test} from "node:test";
 
 import {assertAccessible, open} from "./browser.js";
-import {PROGRAM, reportOf, scratch} from "./program.js";
+import {PROGRAM, reportOf, scratch, stormglass} from "./program.js";
 
 const RELEASED = new URL("../../../harness/tests/released/2a1217b/suite-suite/runs/", import.meta.url);
 const released = run => JSON.parse(readFileSync(new URL(run + "/results.json", RELEASED), "utf8"));
@@ -199,4 +199,18 @@ test("serve follows a run and stops it as Ctrl-C does", LIMIT, async t => {
   assert.match(readFileSync(join(root, "latest/history.jsonl"), "utf8"), /"outcome":"healed"/);
   await page.getByRole("link", {name: "Runs", exact: true}).click();
   await page.locator("td .badge", {hasText: "interrupted"}).waitFor();
+});
+
+test("a hunt is listed, and its page leads to the report of its finding", LIMIT, async t => {
+  const root = scratch();
+  const hunt = "hunt raft-kv --bug raft.reply-before-fsync --backend simulated --seed 1 --first --no-shrink --budget 1h --out";
+  assert.equal(stormglass([...hunt.split(" "), root], {env: {...process.env, GITHUB_STEP_SUMMARY: ""}}).status, 1);
+  const page = await open(t, (await serve(t, root)).address, {hash: "#hunts"});
+  await assertAccessible(page);
+  await page.getByRole("link", {name: /^hunt-raft-kv-/}).click();
+  await page.getByRole("heading", {name: "lost: set"}).waitFor();
+  assert.match(await page.innerText("#tested tr:has-text('disk:lose-unsynced')"), /1 failed/);
+  await assertAccessible(page);
+  await page.getByRole("link", {name: "Open report"}).first().click();
+  await page.getByRole("heading", {name: /^Lost set element/}).first().waitFor();
 });

@@ -126,6 +126,9 @@ impl Node {
         if has_live_primary {
             return;
         }
+        // Other members may vote for this epoch even if this one does not. Its own candidacy must outbid that, or
+        // lagging candidates keep the only server that can win behind forever.
+        self.election.newest = self.election.newest.max(epoch);
         if epoch <= self.epoch {
             return self.send(from, Message::Refused { epoch: self.epoch });
         }

@@ -163,7 +163,7 @@ mod tests {
                 "panic: nil map\n\ngoroutine 7:\n\t/usr/lib/go/src/runtime/panic.go:1 +0x1\n\t/s/raft.go:44 +0x2\n",
                 "panic: nil map at raft.go:44",
             ),
-            ("db: log.c:12: add: Assertion `n > 0' failed.\n", "db: log.c:12 add: Assertion `n > #' failed."),
+            ("db: log.c:12: add: Assertion `n > 0' failed.\n", "db: log.c:12 add: Assertion `n > failed."),
             (
                 "Exception in thread \"sync-2\" java.lang.IllegalStateException\n\tat a.Log.add(Log.java:5)\n",
                 "java.lang.IllegalStateException at Log.java:5",

@@ -1,7 +1,5 @@
 //! Removes from a message what differs between runs: times, addresses, numbers, node names and directories.
 
-use results::text::shorten;
-
 const MAX_CHARS: usize = 160;
 const MAX_WORDS: usize = 200;
 const DATES: [&str; 19] = [
@@ -21,7 +19,7 @@ pub(super) fn stable(message: &str) -> String {
             words.push(word);
         }
     }
-    shorten(&words.join(" "), MAX_CHARS)
+    words.join(" ").chars().take(MAX_CHARS).collect()
 }
 
 /// Returns `log.rs:12` for a word such as `src/log.rs:12:5:`.
@@ -93,7 +91,7 @@ mod tests {
         let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(1);
         for length in 0..500 {
             let text: String = (0..length).map(|_| parts[random.random_range(0..parts.len())]).collect();
-            assert!(stable(&text).chars().count() <= MAX_CHARS + 1, "{text}");
+            assert!(stable(&text).chars().count() <= MAX_CHARS, "{text}");
         }
     }
 }
