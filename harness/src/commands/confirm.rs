@@ -83,6 +83,11 @@ fn confirm_case(
 ) -> Result<ControlFlow<Exit, Answer>, (Exit, String)> {
     let bad = |error| (Exit::BadInput, error);
     let mut base = Scenario::parse(&case.run).map_err(bad)?;
+    if let Some(option) = base.args.opt.iter().find(|option| option.ends_with("=***")) {
+        return Err(bad(format!(
+            "the case has `--opt {option}`; replace the stars in its file by the secret"
+        )));
+    }
     base.args.out.clone_from(&args.out);
     if args.without_bugs {
         base.args.bug.clear();

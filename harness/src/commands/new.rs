@@ -83,7 +83,7 @@ fn next_steps(args: &NewArgs, place: &Path) -> String {
   stormglass try target.toml
   stormglass run target.toml --faults kill --time-limit 10s
   stormglass suite suite.toml
-  stormglass hunt target.toml --budget 1m
+  stormglass hunt target.toml --budget 2m
 
 Then test your own system (see docs/own/first-steps.md):
 

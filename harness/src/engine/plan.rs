@@ -309,6 +309,15 @@ impl Plan {
         self.fault_classes.iter().chain(others).map(|class| class.name()).collect()
     }
 
+    /// Returns the values of the secret options.
+    pub(crate) fn secrets(&self) -> Vec<&str> {
+        let options = self.target.options();
+        let is_secret = |name: &str| options.iter().any(|option| option.secret && option.name == name);
+        let secrets =
+            self.options.options.iter().filter(|(name, value)| is_secret(name) && !value.is_empty());
+        secrets.map(|(_, value)| value.as_str()).collect()
+    }
+
     /// Returns the options for the workload's generators.
     pub(crate) fn workload_options(&self) -> WorkloadOptions {
         WorkloadOptions {

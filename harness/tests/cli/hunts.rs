@@ -174,6 +174,26 @@ with open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], "w") as file:
 }
 
 #[test]
+fn a_logged_secret_is_in_no_file_and_pods_get_the_client_helper() {
+    let dir = TestDir::new();
+    let project = project(&dir, "print('panic: bad key', os.environ['KEY'], flush=True)", "");
+    let target = fs::read_to_string(project.join("target.toml")).unwrap();
+    let target = target
+        .replace("[node]\n", "key = { default = '', secret = true }\n[node]\nenv.KEY = '{{ opt.key }}'\n");
+    fs::write(project.join("target.toml"), target).unwrap();
+    let hunt = "hunt target.toml --opt key=Zq9sekret --runs 1 --no-shrink -r 100 --budget 1h --json";
+    let hunt = execute(&project, hunt).with_code(1).json();
+    let holders =
+        std::process::Command::new("grep").args(["-rl", "Zq9sekret", "runs"]).current_dir(&project).output();
+    assert_eq!(String::from_utf8_lossy(&holders.unwrap().stdout), "");
+    let said = execute(&folder(&project, &hunt, 0), "confirm .").with_code(254).stderr;
+    assert!(said.contains("replace the stars"), "{said}");
+
+    let manifest = execute(&project, "suite hunt.toml --on kubernetes --image x --print").with_code(0).stdout;
+    assert!(manifest.contains("stormglass.py"), "{manifest}");
+}
+
+#[test]
 fn only_an_unusual_exit_after_sigterm_is_a_crash() {
     for (status, is_crash) in [(1, false), (101, true)] {
         let dir = TestDir::new();

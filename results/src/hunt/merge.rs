@@ -10,6 +10,7 @@ impl Hunt {
         self.runs = self.runs.saturating_add(other.runs);
         self.tested = self.tested.saturating_add(other.tested);
         self.aborted = self.aborted.saturating_add(other.aborted);
+        self.cut_off = self.cut_off.saturating_add(other.cut_off);
         self.first_untested = self.first_untested.take().or(other.first_untested);
         self.measured = self.measured.or(other.measured);
         self.has_no_faults |= other.has_no_faults;

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::compose::exit_code;
 use crate::store::read_file;
 use crate::suite::{KnownIssue, Shard};
+use crate::text::shorten;
 
 /// The file that has a [`Hunt`].
 pub const HUNT: &str = "hunt.json";
@@ -20,6 +21,7 @@ pub const HUNT: &str = "hunt.json";
 pub const NO_FAULTS: &str = "none";
 /// Fewer runs than this say nothing about a system.
 const MIN_TESTED: u64 = 5;
+const MAX_REASON_CHARS: usize = 120;
 
 /// The contents of `hunt.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -53,6 +55,8 @@ pub struct Hunt {
     pub tested: u64,
     /// Those in which the harness failed or the system did not start.
     pub aborted: u64,
+    /// The runs that the end of the search has cut off. They are not among `runs`.
+    pub cut_off: u64,
     /// The reason of the first run that tested nothing.
     pub first_untested: Option<String>,
     /// How fast the system is.
@@ -81,7 +85,7 @@ pub struct Hunt {
 pub struct Measured {
     /// The time that a run takes besides its load.
     pub overhead_seconds: f64,
-    /// The cores that a real run keeps busy.
+    /// The busy cores of the machine, for each run.
     pub cores_per_run: f64,
     /// Without faults and without a limit on the rate.
     pub operations_per_second: f64,
@@ -234,10 +238,16 @@ impl Hunt {
             format!("{}.", crate::coverage::capitalized(problem))
         } else if !self.finished {
             "The hunt has not finished; --resume continues it.".to_owned()
+        } else if self.findings.iter().any(Finding::fails) {
+            return None;
         } else if tested < runs.div_ceil(2) {
             format!("{} of {runs} runs tested nothing.{}", runs - tested, because.unwrap_or_default())
         } else if tested < MIN_TESTED {
-            format!("Only {} tested the system; raise --budget.", counted(tested, "run"))
+            format!(
+                "{} tested the system, and {} did not end in time; raise --budget.",
+                counted(tested, "run"),
+                self.cut_off
+            )
         } else if !self.has_no_faults && self.total(Self::ANY).faults == 0 {
             "No fault took effect.".to_owned()
         } else {
@@ -279,6 +289,12 @@ impl Hunt {
             ("faults never reached".to_owned(), varieties.cloned().collect()),
             ("assertions never reached".to_owned(), assertions.map(|(message, _)| message.clone()).collect()),
         ];
+        let untested =
+            format!("{} tested nothing, such as", counted(self.runs.saturating_sub(self.tested), "run"));
+        gaps.push((
+            untested,
+            Vec::from_iter(self.first_untested.as_deref().map(|reason| shorten(reason, MAX_REASON_CHARS))),
+        ));
         gaps.extend(self.left_out.clone());
         gaps.retain(|(_, names)| !names.is_empty());
         gaps

@@ -30,6 +30,9 @@ const MIN_FAILOVER: f64 = 0.4;
 const LONG_ONE_IN: u32 = 16;
 /// The operations of a short simulated run, whose cost follows from them.
 const SIMULATED_OPERATIONS: f64 = 3000.0;
+/// A run of a slow system lasts until it could have served this many operations, but at most this many seconds.
+const MIN_OPERATIONS: f64 = 60.0;
+const MAX_STRETCHED: f64 = 30.0;
 const POWER_FAILURE: &str = "disk:lose-unsynced";
 /// Options that change how clients contend, and not what is checked.
 const WORKLOAD_OPTIONS: [(&str, &[&str]); 6] = [
@@ -318,6 +321,7 @@ impl Drawer<'_> {
         };
         // A start is worth a load that takes longer than it does.
         let seconds = if is_classic { seconds } else { seconds.max(1.5 * overhead_seconds) };
+        let seconds = seconds.max((MIN_OPERATIONS / capacity).min(MAX_STRETCHED));
         let seconds = if is_long { 4.0 * seconds } else { seconds }.min(self.longest);
         if self.is_free("time_limit") {
             // The steps of a file have their own times.

@@ -26,6 +26,8 @@ type AnyError = Box<dyn std::error::Error>;
 const RESERVE: f64 = 0.15;
 /// A failure in one of the first runs says little about its rate, so the estimate assumes this many runs.
 const MIN_RUNS: u64 = 20;
+/// A shorter value would also match ordinary text.
+const MIN_SECRET_BYTES: usize = 6;
 const MAX_NAME_CHARS: usize = 40;
 
 /// Returns the folder of a fingerprint, which is the same in every hunt.
@@ -82,7 +84,8 @@ pub(super) fn create(
         finding.rerun = told.results.rerun().unwrap_or_default().to_owned();
     }
     let aftermath = issue::aftermath(&told.results, &told.history);
-    Issue { hunter, finding, told: &told, shrunk: None, aftermath }.write(&out)
+    Issue { hunter, finding, told: &told, shrunk: None, aftermath }.write(&out)?;
+    Ok(mask_files(hunter, &out)?)
 }
 
 /// Replaces the case by a small one. Returns its size and its rate.
@@ -105,7 +108,9 @@ pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> 
         say: &|line| hunter.display.status(line),
         began,
     };
-    let best = shrinker.run()?;
+    let best = shrinker.run();
+    mask_files(hunter, &out)?;
+    let best = best?;
     let told = case::finish(&out, &start.wanted, &best)?;
     let shrunk = [Some(best.size()), best.frequency(), best.advice.clone()]
         .into_iter()
@@ -115,7 +120,34 @@ pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> 
     let aftermath = issue::aftermath(&told.results, &told.history)
         .or_else(|| run_to_the_end(hunter, &best, &scratch, began + time));
     Issue { hunter, finding, told: &told, shrunk: Some(&shrunk), aftermath }.write(&out)?;
+    mask_files(hunter, &out)?;
     Ok(shrunk)
+}
+
+/// Replaces the values of secret options by as many stars, so that positions in logs stay right.
+pub(super) fn masked(hunter: &Hunter<'_>, mut bytes: Vec<u8>) -> Vec<u8> {
+    for secret in hunter.menu.plan().secrets().into_iter().filter(|secret| secret.len() >= MIN_SECRET_BYTES) {
+        for at in 0..bytes.len() {
+            if bytes[at..].starts_with(secret.as_bytes()) {
+                bytes[at..at + secret.len()].fill(b'*');
+            }
+        }
+    }
+    bytes
+}
+
+/// A server can write a secret to its log, which the reports quote.
+fn mask_files(hunter: &Hunter<'_>, dir: &Path) -> std::io::Result<()> {
+    if hunter.menu.plan().secrets().is_empty() {
+        return Ok(());
+    }
+    for entry in dir.read_dir()? {
+        match entry?.path() {
+            path if path.is_dir() => mask_files(hunter, &path)?,
+            path => fs::write(&path, masked(hunter, fs::read(&path)?))?,
+        }
+    }
+    Ok(())
 }
 
 /// Repeats a case that ended at the proof of its violation, to see what remains after healing.

@@ -170,7 +170,7 @@ impl Issue<'_> {
         let mut text = format!(
             "Install the system and Stormglass, and run this in the folder. It says `not fixed` until the failure is gone.\n\n\
              {}\n{} The hunt first saw the failure in this run:\n\n{}\n\
-             `run/report.html` shows the case, and `run/nodes/` has the logs.",
+             `run/report.html` shows the case, and `run/nodes/` has the logs; read them before you pass this on.",
             fenced("sh", "stormglass confirm ."),
             escaped(&case),
             fenced("sh", &visible_lines(&self.finding.rerun)),

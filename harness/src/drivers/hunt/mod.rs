@@ -62,7 +62,7 @@ const SIMULATED: Times = Times {
 };
 const REAL: Times = Times {
     budget: Duration::from_secs(600),
-    shrinking: [Duration::from_secs(120), Duration::from_secs(30), Duration::from_secs(180)],
+    shrinking: [Duration::from_secs(120), Duration::from_secs(20), Duration::from_secs(180)],
     check_limit: Duration::from_secs(20),
 };
 /// Shrinking takes at most this part of the budget from the search.
@@ -164,6 +164,10 @@ pub(crate) fn hunt(
     let ended = hunter.run();
     hunter.display.stop();
     hunter.hunt.findings.iter().for_each(|finding| folder::update_rate(&hunter, finding));
+    for at in hunter.to_shrink() {
+        hunter.hunt.findings[at].not_shrunk =
+            Some("not shrunk: no time was left; --resume with a higher --budget shrinks it".to_owned());
+    }
     let _ = std::fs::remove_dir_all(hunter.dir.join(store::SCRATCH));
     hunter.hunt.finished = ended.is_ok() && !interrupt.is_raised();
     let saved = hunter.save();
@@ -256,7 +260,7 @@ impl Hunter<'_> {
 
     fn jobs(&self) -> usize {
         let jobs = self.base.jobs(self.args.jobs).unwrap_or(1);
-        // The servers of other backends are no children of this process, so their load is not known.
+        // The servers of other backends can be on other machines, whose load is not known.
         let is_free = self.args.jobs.is_none() && backend_kind(&self.base.args) == BackendKind::Local;
         match self
             .hunt

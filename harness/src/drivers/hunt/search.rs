@@ -8,8 +8,6 @@ use std::sync::{Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use machines::interrupt::Interrupt;
-use nix::sys::resource::{UsageWho, getrusage};
-use nix::sys::time::TimeValLike;
 use results::compose::exit_code;
 use results::internal::{Finding, Hunt, Measured, Weight};
 
@@ -29,6 +27,8 @@ const MEASURING_RUNS: u64 = 2;
 const MIN_OPERATIONS: usize = 20;
 /// A real run with less load is not worth its start, in seconds.
 const MIN_LOAD: f64 = 2.0;
+/// A machine that was less busy than this has starved no run.
+const STARVING_SHARE: f64 = 0.5;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Bounds the folders of a system whose messages never repeat.
 const MAX_FINDINGS: usize = 100;
@@ -72,19 +72,26 @@ pub(super) fn measure(hunter: &mut Hunter<'_>) -> Result<(), Stop> {
     let mut queue =
         Vec::from_iter(drawer.failover(seeds[1], SHORT_FAULT).map(|drawn| (Purpose::Failover, drawn)));
     queue.push((Purpose::Throughput, drawer.healthy(seeds[0])));
-    let (runs, began, cpu_before) = (queue.len().min(hunter.jobs()), Instant::now(), cpu_seconds_of_runs());
+    let (runs, before) = (queue.len().min(hunter.jobs()), cpu_ticks());
     perform(hunter, queue, false)?;
-    if let Some(measured) = &mut hunter.hunt.measured {
-        measured.cores_per_run =
-            (cpu_seconds_of_runs() - cpu_before) / began.elapsed().as_secs_f64() / runs as f64;
+    if let Some((measured, busy)) = hunter.hunt.measured.as_mut().zip(busy_share_since(before)) {
+        measured.cores_per_run = busy * pool::cores() as f64 / runs as f64;
     }
     Ok(())
 }
 
-/// Returns the CPU time of the real runs that have ended, with their servers and clients.
-fn cpu_seconds_of_runs() -> f64 {
-    let usage = getrusage(UsageWho::RUSAGE_CHILDREN);
-    usage.map_or(0.0, |usage| (usage.user_time() + usage.system_time()).num_milliseconds() as f64 / 1000.0)
+/// Returns the idle and the total time of the machine. The time of the runs alone would be low on a busy machine,
+/// and add runs just where they starve.
+fn cpu_ticks() -> Option<(f64, f64)> {
+    let stat = std::fs::read_to_string("/proc/stat").ok()?;
+    let ticks: Vec<f64> =
+        stat.lines().next()?.split_whitespace().filter_map(|word| word.parse().ok()).collect();
+    Some((*ticks.get(3)?, ticks.iter().take(8).sum()))
+}
+
+fn busy_share_since(before: Option<(f64, f64)>) -> Option<f64> {
+    let ((idle, all), (idle_now, all_now)) = before.zip(cpu_ticks())?;
+    Some(1.0 - (idle_now - idle) / (all_now - all).max(1.0))
 }
 
 /// Draws and performs runs until only the time for shrinking is left.
@@ -107,7 +114,7 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
     let (machine, confirmed) = (RwLock::new(()), Mutex::new(BTreeSet::new()));
     let work = |(_, drawn): &(Purpose, Drawn)| {
         let shared = machine.read().ok().filter(|_| !is_cancelled());
-        let began = Instant::now();
+        let (began, ticks) = (Instant::now(), (!drawn.scenario.repeats_exactly()).then(cpu_ticks).flatten());
         let sample = shared.and_then(|_shared| sampler.take(&drawn.scenario))?;
         let seconds = began.elapsed().as_secs_f64();
         let mut alone = Alone::NotNeeded;
@@ -115,6 +122,7 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
         if let Some(fingerprint) = sample.shown(NOT_RECOVERED).map(Failure::fingerprint)
             && jobs > 1
             && !drawn.scenario.repeats_exactly()
+            && busy_share_since(ticks).is_none_or(|busy| busy > STARVING_SHARE)
         {
             let known = || confirmed.lock().unwrap_or_else(PoisonError::into_inner);
             let is_new = || !known().contains(&fingerprint);
@@ -180,8 +188,9 @@ impl Search for Searcher<'_, '_> {
     }
 
     fn take(&mut self, (purpose, drawn): Self::Job, ended: Option<Ended>) -> ControlFlow<()> {
-        if let Some(ended) = ended {
-            self.result = self.enter(purpose, &drawn, &ended);
+        match ended {
+            Some(ended) => self.result = self.enter(purpose, &drawn, &ended),
+            None => self.hunter.hunt.cut_off += 1,
         }
         let is_over = self.result.is_err() || self.hunter.has_first || self.hunter.interrupt.is_raised();
         self.end_ms.store(if is_over { 0 } else { self.hunter.search_end().as_millis() as u64 }, Relaxed);
@@ -271,7 +280,8 @@ impl Searcher<'_, '_> {
         let mut finding = Finding {
             fingerprint,
             anomalies: if failure.is_anomaly() { sample.anomalies.clone() } else { Vec::new() },
-            sentence: failure.sentence.clone(),
+            sentence: String::from_utf8_lossy(&folder::masked(hunter, failure.sentence.clone().into_bytes()))
+                .into_owned(),
             weight,
             known,
             count: 1,

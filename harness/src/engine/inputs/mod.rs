@@ -20,12 +20,9 @@ pub(crate) const INPUTS: &str = "inputs";
 const INDEX: &str = "inputs.json";
 const MAX_FILE_BYTES: u64 = 1 << 20;
 const MAX_FILES: usize = 100;
-/// The files of `stormglass new` that a compiler finds without their names.
-const IMPLIED: [&str; 4] = ["go.mod", "client.go", "stormglass/stormglass.go", "Stormglass.java"];
 /// In these files, a word without quotes is a variable.
 const CODE: [&str; 6] = ["py", "js", "mjs", "rb", "go", "java"];
 const SECRET_NAMES: [&str; 4] = ["password", "passwd", "secret", "api_key"];
-const SCRIPTS: [&str; 5] = ["py", "js", "mjs", "sh", "rb"];
 
 /// The contents of `inputs.json`.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -54,7 +51,6 @@ pub(crate) fn keep(run: &Path, named: &[String], secrets: &[&str]) -> io::Result
     let mut found = References::default();
     found.files.extend(named.iter().map(|word| cwd.join(word)).filter(|path| path.is_file()));
     found.follow();
-    add_imports(&mut found);
     let files: BTreeSet<PathBuf> = found.files.iter().map(|path| normal(path)).collect();
     let holds_all = |dir: &&Path| files.iter().all(|file| file.starts_with(dir));
     let Some(root) = files.first().and_then(|file| file.ancestors().skip(1).find(holds_all)) else {
@@ -122,38 +118,6 @@ fn spells_password(line: &str, is_code: bool) -> bool {
     };
     SECRET_NAMES.iter().flat_map(|name| lower.match_indices(name)).any(gives_value)
         || line.split_whitespace().any(has_login)
-}
-
-/// Adds the files that scripts name or import, such as the helper beside a client.
-fn add_imports(found: &mut References) {
-    let mut read = BTreeSet::new();
-    while let Some(script) = found.files.iter().map(|path| normal(path)).find(|path| !read.contains(path))
-        && read.len() < MAX_FILES
-    {
-        read.insert(script.clone());
-        let (Some(dir), Some(extension)) = (script.parent(), script.extension()) else { continue };
-        let is_small = script.metadata().is_ok_and(|file| file.len() <= MAX_FILE_BYTES);
-        if !is_small || !SCRIPTS.iter().any(|known| extension == *known) {
-            continue;
-        }
-        let text = std::fs::read_to_string(&script).unwrap_or_default();
-        let imports = text.lines().map(str::trim_start).filter(|line| {
-            extension == "sh"
-                || line.starts_with("import ")
-                || line.starts_with("from ")
-                || line.contains("require")
-        });
-        for line in imports {
-            found.add_words(dir, line);
-            let names =
-                line.split([' ', ',', '"', '\'']).filter(|name| !name.is_empty() && !name.starts_with('/'));
-            let modules = names.map(|name| dir.join(format!("{name}.{}", extension.display())));
-            found.files.extend(modules.filter(|path| path.is_file()));
-        }
-        if script.ends_with("client.sh") {
-            found.files.extend(IMPLIED.map(|name| dir.join(name)).into_iter().filter(|path| path.is_file()));
-        }
-    }
 }
 
 impl Index {

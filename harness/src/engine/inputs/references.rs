@@ -12,6 +12,13 @@ use toml::Value;
 use crate::engine::secrets::mask_command;
 use crate::engine::workload_file::split_reference;
 
+/// The files of `stormglass new` that a compiler finds without their names.
+const IMPLIED: [&str; 4] = ["go.mod", "client.go", "stormglass/stormglass.go", "Stormglass.java"];
+const SCRIPTS: [&str; 5] = ["py", "js", "mjs", "sh", "rb"];
+/// Bounds the search for imports.
+const MAX_SCRIPTS: usize = 100;
+const MAX_SCRIPT_BYTES: u64 = 1 << 20;
+
 #[derive(Default)]
 pub(crate) struct References {
     pub(crate) files: BTreeSet<PathBuf>,
@@ -37,11 +44,13 @@ impl References {
         }
     }
 
-    /// Adds the files that target, workload, option and fault files name, relative to themselves.
+    /// Adds the files that target, workload, option and fault files name, relative to themselves, and what
+    /// their scripts import.
     pub(crate) fn follow(&mut self) {
         for file in self.files.clone() {
             self.add_value(&file, "", &read_toml(&file));
         }
+        add_imports(self);
     }
 
     fn add(&mut self, dir: &Path, path: &str) {
@@ -50,7 +59,7 @@ impl References {
         }
     }
 
-    pub(super) fn add_words(&mut self, dir: &Path, text: &str) {
+    fn add_words(&mut self, dir: &Path, text: &str) {
         // `{{ here }}/a` becomes `a`.
         for part in text.split("}}/") {
             let quoted = part.split(['\'', '"']);
@@ -73,6 +82,38 @@ impl References {
                 }
             }
             _ => {}
+        }
+    }
+}
+
+/// Adds the files that scripts name or import, such as the helper beside a client.
+fn add_imports(found: &mut References) {
+    let mut read = BTreeSet::new();
+    while let Some(script) = found.files.iter().map(|path| normal(path)).find(|path| !read.contains(path))
+        && read.len() < MAX_SCRIPTS
+    {
+        read.insert(script.clone());
+        let (Some(dir), Some(extension)) = (script.parent(), script.extension()) else { continue };
+        let is_small = script.metadata().is_ok_and(|file| file.len() <= MAX_SCRIPT_BYTES);
+        if !is_small || !SCRIPTS.iter().any(|known| extension == *known) {
+            continue;
+        }
+        let text = std::fs::read_to_string(&script).unwrap_or_default();
+        let imports = text.lines().map(str::trim_start).filter(|line| {
+            extension == "sh"
+                || line.starts_with("import ")
+                || line.starts_with("from ")
+                || line.contains("require")
+        });
+        for line in imports {
+            found.add_words(dir, line);
+            let names =
+                line.split([' ', ',', '"', '\'']).filter(|name| !name.is_empty() && !name.starts_with('/'));
+            let modules = names.map(|name| dir.join(format!("{name}.{}", extension.display())));
+            found.files.extend(modules.filter(|path| path.is_file()));
+        }
+        if script.ends_with("client.sh") {
+            found.files.extend(IMPLIED.map(|name| dir.join(name)).into_iter().filter(|path| path.is_file()));
         }
     }
 }

@@ -171,12 +171,7 @@ impl Storage for Directory<'_> {
         }
         self.dir.write_plan(record)?;
         self.dir.write_schedule(&serde_json::to_value(&plan.schedule)?)?;
-        let options = plan.target.options();
-        let is_secret = |name: &str| options.iter().any(|option| option.secret && option.name == name);
-        let secrets =
-            plan.options.options.iter().filter(|(name, value)| is_secret(name) && !value.is_empty());
-        let secrets: Vec<&str> = secrets.map(|(_, value)| value.as_str()).collect();
-        if let Err(error) = inputs::keep(self.dir.path(), &plan.inputs, &secrets) {
+        if let Err(error) = inputs::keep(self.dir.path(), &plan.inputs, &plan.secrets()) {
             tracing::warn!(%error, "cannot keep copies of the input files");
         }
         Ok(())

@@ -57,8 +57,12 @@ impl Assertions {
         };
         if has_failed {
             let location = &assertion["location"];
-            let place =
-                location["file"].as_str().map(|file| format!(" at {file}:{}", location["begin_line"]));
+            // A program that was copied to the node has the path of one run.
+            let in_node = format!("/{NODES}/{node}/");
+            let place = location["file"]
+                .as_str()
+                .and_then(|file| file.rsplit(&in_node).next())
+                .map(|file| format!(" at {file}:{}", location["begin_line"]));
             let details =
                 Some(&assertion["details"]).filter(|it| it.as_object().is_some_and(|it| !it.is_empty()));
             let details = details.map(|it| format!(", with {it}"));

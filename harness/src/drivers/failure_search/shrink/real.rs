@@ -194,8 +194,9 @@ impl Real<'_> {
             (self.shrinker, self.best.scenario.clone(), !self.is_best(original));
         let mut runs = vec![("the result", &best); RUNS as usize];
         if is_reduced {
-            // In the middle, so that both get a rate if the time is short.
-            runs.splice(4..4, [("before shrinking", original); ORIGINAL_RUNS as usize]);
+            // In turns, so that both get a rate if the time is short.
+            (0..ORIGINAL_RUNS as usize)
+                .for_each(|turn| runs.insert(2 * turn + 1, ("before shrinking", original)));
         }
         let [mut result, mut before] = <[Tried; 2]>::default();
         // Failing runs end sooner, so a run counts only once all before it have ended.
