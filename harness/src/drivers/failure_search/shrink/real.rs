@@ -69,7 +69,7 @@ pub(super) fn shrink(shrinker: &Shrinker<'_>) -> Result<Best, String> {
             "not reduced, except for what followed the failure; the large cuts need about --budget {needed}"
         )),
         None => (!is_reduced).then(|| {
-            "not reduced, except for what followed the failure: no smaller run failed twice".to_owned()
+            "not reduced, except for what followed the failure: no smaller run failed often enough".to_owned()
         }),
     };
     Ok(Best { advice, ..real.best })
@@ -213,7 +213,12 @@ impl Real<'_> {
             }
             ControlFlow::Continue(())
         });
-        let rate = result.rate;
+        // The runs that accepted the cuts may have been luck.
+        let is_lost = result.rate.runs >= RUNS / 2 && result.rate.failures == 0 && before.failure.is_some();
+        if is_lost {
+            (result, self.has_recurred) = (std::mem::take(&mut before), false);
+        }
+        let (rate, is_reduced) = (result.rate, is_reduced && !is_lost);
         if !self.has_recurred {
             self.best.rate = rate;
             if let Some(best) = shrinker.accept("the schedule of the run", result)? {
