@@ -122,6 +122,7 @@ pub struct Scan {
     /// The directory, the title and the shard of each suite.
     pub suites: Vec<(String, String, Option<Shard>)>,
     /// The directory of each hunt.
+    #[doc(hidden)]
     pub hunts: Vec<String>,
     /// Whether the list was truncated.
     pub cut: bool,

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::commands::cli::ShrinkArgs;
 use crate::drivers::failure_search::shrink::Shrinker;
-use crate::drivers::failure_search::shrink::case::{self, Told};
+use crate::drivers::failure_search::shrink::case::{self, CaseRun};
 use crate::drivers::failure_search::shrink::start::Start;
 use crate::engine::flags::rerun::program;
 use crate::engine::flags::shell::shell_words;
@@ -62,7 +62,7 @@ pub fn shrink(args: &ShrinkArgs) -> Exit {
         Err(_) if interrupt.is_raised() => return Exit::Interrupted,
         Err(error) => return print_error(Exit::Unknown, &error),
     };
-    let Told { story, report, .. } = match case::finish(&out, anomaly, &best) {
+    let CaseRun { story, report, .. } = match case::finish(&out, anomaly, &best) {
         Ok(finished) => finished,
         Err(error) => return print_error(Exit::HarnessFailure, &error),
     };

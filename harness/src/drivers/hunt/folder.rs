@@ -79,12 +79,12 @@ pub(super) fn create(
     let kept = start.scenarios.first().filter(|_| !scenario.repeats_exactly()).unwrap_or(scenario);
     let best = Best::new(kept.clone(), start.moment.clone());
     case::write(&out, &start.wanted, &best, Some(rate(hunter, finding)))?;
-    let told = case::tell(&out, &start.wanted, &best, false)?;
+    let case_run = case::tell(&out, &start.wanted, &best, false)?;
     if scenario.args.replayed.is_some() {
-        finding.rerun = told.results.rerun().unwrap_or_default().to_owned();
+        finding.rerun = case_run.results.rerun().unwrap_or_default().to_owned();
     }
-    let aftermath = issue::aftermath(&told.results, &told.history);
-    Issue { hunter, finding, told: &told, shrunk: None, aftermath }.write(&out)?;
+    let aftermath = issue::aftermath(&case_run.results, &case_run.history);
+    Issue { hunter, finding, case_run: &case_run, shrunk: None, aftermath }.write(&out)?;
     Ok(mask_files(hunter, &out)?)
 }
 
@@ -111,15 +111,15 @@ pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> 
     let best = shrinker.run();
     mask_files(hunter, &out)?;
     let best = best?;
-    let told = case::finish(&out, &start.wanted, &best)?;
+    let case_run = case::finish(&out, &start.wanted, &best)?;
     let shrunk = [Some(best.size()), best.frequency(), best.advice.clone()]
         .into_iter()
         .flatten()
         .collect::<Vec<_>>()
         .join("; ");
-    let aftermath = issue::aftermath(&told.results, &told.history)
+    let aftermath = issue::aftermath(&case_run.results, &case_run.history)
         .or_else(|| run_to_the_end(hunter, &best, &scratch, began + time));
-    Issue { hunter, finding, told: &told, shrunk: Some(&shrunk), aftermath }.write(&out)?;
+    Issue { hunter, finding, case_run: &case_run, shrunk: Some(&shrunk), aftermath }.write(&out)?;
     mask_files(hunter, &out)?;
     Ok(shrunk)
 }

@@ -14,7 +14,7 @@ use results::store::write_atomic;
 use results::text::visible_lines;
 
 use super::Hunter;
-use crate::drivers::failure_search::shrink::case::Told;
+use crate::drivers::failure_search::shrink::case::CaseRun;
 use crate::drivers::suite::shrunk::RUN;
 use crate::engine::inputs::Index;
 
@@ -26,7 +26,7 @@ const MAX_STEPS: usize = 30;
 pub(super) struct Issue<'a> {
     pub(super) hunter: &'a Hunter<'a>,
     pub(super) finding: &'a Finding,
-    pub(super) told: &'a Told,
+    pub(super) case_run: &'a CaseRun,
     pub(super) shrunk: Option<&'a str>,
     pub(super) aftermath: Option<String>,
 }
@@ -87,11 +87,11 @@ impl Issue<'_> {
     }
 
     fn versions(&self) -> String {
-        let log = NemesisLog::of(&self.told.history);
+        let log = NemesisLog::of(&self.case_run.history);
         let servers = log.marks_of::<ServerEvent>().filter_map(|mark| ServerEvent::from_value(&mark.value));
         let versions: BTreeSet<String> =
             servers.filter_map(|it| Some(format!("{} {}", it.product?, it.version?))).collect();
-        let plan = &self.told.results.plan;
+        let plan = &self.case_run.results.plan;
         let system = match Vec::from_iter(versions).join(", ") {
             _ if self.hunter.base.repeats_exactly() => "simulated servers".to_owned(),
             versions if versions.is_empty() => "a version that the target file does not state".to_owned(),
@@ -114,7 +114,7 @@ impl Issue<'_> {
     }
 
     fn promise(&self) -> String {
-        let Told { results, failure, .. } = self.told;
+        let CaseRun { results, failure, .. } = self.case_run;
         let workload = results.plan_text("workload").unwrap_or_default();
         let summary = workloads::by_name(workload)
             .map_or("is defined in a workload file", |entry| (entry.build)().summary());
@@ -133,14 +133,14 @@ impl Issue<'_> {
     }
 
     fn events(&self) -> String {
-        let Told { results, history, failure, .. } = self.told;
+        let CaseRun { results, history, failure, .. } = self.case_run;
         if failure.is_anomaly() {
             let explained = Explanation::of(results, history).markdown(results);
             // The later sections replace its command and its facts.
             return format!("#{}", explained.split("\n\nRun it again:").next().unwrap_or_default());
         }
         let excerpt = Some(&failure.excerpt).filter(|text| !text.trim().is_empty());
-        let last = self.told.story.last().map_or("", String::as_str);
+        let last = self.case_run.story.last().map_or("", String::as_str);
         format!(
             "{}\n\n{}",
             escaped(last),
@@ -149,7 +149,7 @@ impl Issue<'_> {
     }
 
     fn steps(&self) -> String {
-        let story = &self.told.story;
+        let story = &self.case_run.story;
         let omitted = story.len().saturating_sub(MAX_STEPS);
         let note = if omitted > 0 {
             format!("The report has the first {omitted} steps.\n\n")

@@ -169,8 +169,8 @@ pub(crate) fn keep_simulated(out: &Path, scenario: &Scenario) -> Result<(), AnyE
     Ok(keep_run(out, store_simulated(&scenario)?.dir.path())?)
 }
 
-/// The run of a case, with what is told about it.
-pub(crate) struct Told {
+/// The stored run of a case, with its failure and its story.
+pub(crate) struct CaseRun {
     pub(crate) story: Vec<String>,
     pub(crate) report: PathBuf,
     pub(crate) failure: Failure,
@@ -179,7 +179,7 @@ pub(crate) struct Told {
 }
 
 /// Stores the run of the result, and adds the story to its report.
-pub(crate) fn finish(out: &Path, wanted: &str, best: &Best) -> Result<Told, AnyError> {
+pub(crate) fn finish(out: &Path, wanted: &str, best: &Best) -> Result<CaseRun, AnyError> {
     if best.scenario.repeats_exactly() {
         keep_simulated(out, &best.scenario)?;
     }
@@ -187,7 +187,7 @@ pub(crate) fn finish(out: &Path, wanted: &str, best: &Best) -> Result<Told, AnyE
 }
 
 /// Gives the stored run the command of the case, and the story if it `is_shrunk`.
-pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Result<Told, AnyError> {
+pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Result<CaseRun, AnyError> {
     let dir = RunDir::open(&out.join(RUN))?;
     let mut results = dir.read_results()?.ok_or("the smallest run has no results")?;
     let (history, _) = dir.read_history()?.unwrap_or_default();
@@ -204,5 +204,5 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
     dir.write_plan(&results.plan)?;
     dir.write_file(file::RESULTS, &results_json(&results, &overview)?)?;
     write_pages(&dir, &results, || &overview, &history)?;
-    Ok(Told { story, report: dir.join(file::REPORT), failure, results, history })
+    Ok(CaseRun { story, report: dir.join(file::REPORT), failure, results, history })
 }
