@@ -242,7 +242,7 @@ impl Hunt {
             return None;
         } else if tested < runs.div_ceil(2) {
             format!("{} of {runs} runs tested nothing.{}", runs - tested, because.unwrap_or_default())
-        } else if tested < MIN_TESTED {
+        } else if tested < MIN_TESTED.max(self.cut_off) {
             format!(
                 "{} tested the system, and {} did not end in time; raise --budget.",
                 counted(tested, "run"),

@@ -31,6 +31,7 @@ fn passes_only_after_enough_tests_and_fails_junit_otherwise() {
     let cases = [
         (tested(9), 0),
         (tested(4), 2),
+        (Hunt { cut_off: 6, ..tested(5) }, 2),
         (Hunt { runs: 19, ..tested(9) }, 2),
         (Hunt { runs: 19, aborted: 10, ..tested(9) }, 255),
         (Hunt { finished: false, ..tested(9) }, 2),
