@@ -216,3 +216,10 @@ fn primary_backup_elects_a_primary_when_all_servers_restart_at_different_positio
             .json();
     assert_eq!(found["failures"].get("not-recovered"), None);
 }
+
+#[test]
+fn the_resize_drill_does_not_add_servers_that_a_membership_fault_has_wiped() {
+    let faults = "-f drill:resize,membership:remove,membership:replace --fault-interval 450ms";
+    let run = format!("raft-kv -n 4 -t 3s -r 100 {faults} --opt election-timeout=150ms --seed 170 --seeds 1");
+    assert_eq!(explore(&TestDir::new(), &run).json()["failures"].get("not-recovered"), None);
+}

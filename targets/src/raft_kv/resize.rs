@@ -30,9 +30,9 @@ pub(super) async fn perform(cluster: &[NodeAddress], choice: u64) -> DrillOutcom
     }
     let mut servers = Vec::new();
     for node in cluster {
-        match in_repo::ask_status::<RaftServer>(node, Request::Status).await {
-            Ok(Response::Status(status)) => servers.push((status.id, node)),
-            _ => return DrillOutcome::NotNow(format!("{} does not answer", node.name)),
+        match identity(node).await {
+            Some(id) => servers.push((id, node)),
+            None => return DrillOutcome::NotNow(format!("{} does not answer", node.name)),
         }
     }
     let end = Instant::now() + DURATION;
@@ -49,6 +49,13 @@ pub(super) async fn perform(cluster: &[NodeAddress], choice: u64) -> DrillOutcom
     }
 }
 
+async fn identity(node: &NodeAddress) -> Option<NodeId> {
+    match in_repo::ask_status::<RaftServer>(node, Request::Status).await {
+        Ok(Response::Status(status)) => Some(status.id),
+        _ => None,
+    }
+}
+
 /// Sends changes to one server whenever it leads. Returns how many it has committed.
 async fn change_until(end: Instant, servers: &[(NodeId, &NodeAddress)], at: usize, mut turn: usize) -> usize {
     let (node, mut changes) = (servers[at].1, 0);
@@ -60,6 +67,8 @@ async fn change_until(end: Instant, servers: &[(NodeId, &NodeAddress)], at: usiz
         };
         turn += 1;
         let request = match servers.iter().find(|(id, _)| !status.members.contains_key(id)) {
+            // A membership fault may have wiped it. Members that never return would cost the majority for good.
+            Some((id, absent)) if identity(absent).await != Some(*id) => continue,
             Some((id, absent)) => Request::AddServer { id: *id, address: in_repo::peer_address(absent) },
             None => {
                 Request::RemoveServer { id: servers[(at + 1 + turn % (servers.len() - 1)) % servers.len()].0 }

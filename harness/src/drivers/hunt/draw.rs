@@ -224,10 +224,6 @@ impl Drawer<'_> {
             let choice = menu.choose_weighted(random, share).ok();
             chosen.extend(choice.filter(|new| chosen.iter().all(|known| known.entry != new.entry)).cloned());
         }
-        // A drill may count on a member whose data a membership fault is wiping.
-        if chosen.iter().any(|choice| choice.class() == "membership") {
-            chosen.retain(|choice| choice.class() != "drill");
-        }
         // A server can hide a failed write until its cache is lost.
         let hides_damage = |choice: &Choice| choice.entry.ends_with("-error") || choice.entry == "disk:full";
         if chosen.iter().any(hides_damage)
