@@ -49,6 +49,32 @@ const CAUSED_BY_FAULTS: [&str; 14] = [
     "java.net.",
     "java.io.",
 ];
+/// Python prints the same traceback for an exception that a server catches and logs. These precede an uncaught one.
+const UNCAUGHT: [&str; 7] = [
+    "Exception in thread",
+    "Exception in callback",
+    "Exception occurred during",
+    "exception was never retrieved",
+    "Process Process-",
+    "nhandled exception",
+    "ncaught exception",
+];
+/// Both texts that join the tracebacks of a chain have this.
+const CHAINED: &str = "above exception";
+/// The lines that may stand between such a text and its traceback.
+const HEADING_LINES: usize = 3;
+/// Python's exceptions that show a mistake in the code, caught or not.
+const MISTAKES: [&str; 9] = [
+    "AssertionError",
+    "AttributeError",
+    "IndexError",
+    "KeyError",
+    "NameError",
+    "RecursionError",
+    "TypeError",
+    "UnboundLocalError",
+    "ZeroDivisionError",
+];
 /// Frames that are not in the server's own code.
 const RUNTIMES: [&str; 5] = ["/runtime/", "/rustc/", "sanitizer", "java.base/", "/asan/"];
 
@@ -56,6 +82,8 @@ pub(super) struct LogError {
     pub(super) fingerprint: String,
     pub(super) line: String,
     pub(super) excerpt: String,
+    /// Whether a server that goes on running may have caught it on purpose.
+    pub(super) may_be_handled: bool,
 }
 
 pub(super) fn read(node: &Path, rules: &HuntSettings) -> Vec<LogError> {
@@ -71,18 +99,32 @@ pub(super) fn read(node: &Path, rules: &HuntSettings) -> Vec<LogError> {
 pub(super) fn find(log: &str, rules: &HuntSettings) -> Vec<LogError> {
     let has = |line: &str, texts: &[String]| texts.iter().any(|text| line.contains(text));
     let (mut lines, mut errors) = (log.lines(), Vec::<LogError>::new());
+    let (mut since_heading, mut is_uncaught) = (usize::MAX, false);
     while let Some(first) = lines.next().filter(|_| errors.len() < MAX_ERRORS) {
+        let is_heading =
+            UNCAUGHT.iter().any(|text| first.contains(text)) || is_uncaught && first.contains(CHAINED);
+        since_heading = if is_heading { 0 } else { since_heading.saturating_add(1) };
         let is_wanted = has(first, &rules.log_errors);
         let is_known = AT_START.iter().any(|text| bare(first).starts_with(text))
             || ANYWHERE.iter().any(|text| first.contains(text)) && !first.contains("SUMMARY: ");
         if !is_wanted && !is_known {
             continue;
         }
-        let error = describe(first, &Vec::from_iter(lines.clone().take(REPORT_LINES)), is_known);
+        let mut error = describe(first, &Vec::from_iter(lines.clone().take(REPORT_LINES)), is_known);
+        is_uncaught = since_heading <= HEADING_LINES;
+        error.may_be_handled = first.contains(PYTHON)
+            && !is_uncaught
+            && !is_wanted
+            && !has(&error.line, &rules.log_errors)
+            && !MISTAKES.iter().any(|name| error.line.starts_with(name));
         let is_harmless = !is_wanted && CAUSED_BY_FAULTS.iter().any(|text| error.line.contains(text));
         let is_ignored = has(first, &rules.log_ignore) || has(&error.line, &rules.log_ignore);
-        if !is_harmless && !is_ignored && errors.iter().all(|known| known.fingerprint != error.fingerprint) {
-            errors.push(error);
+        if !is_harmless && !is_ignored {
+            // Only the last can explain a crash, and the others must not use up the limit.
+            errors.retain(|known| !known.may_be_handled);
+            if errors.iter().all(|known| known.fingerprint != error.fingerprint) {
+                errors.push(error);
+            }
         }
     }
     errors
@@ -129,7 +171,7 @@ fn describe(first: &str, rest: &[&str], has_trace: bool) -> LogError {
     }
     let excerpt =
         [first].iter().chain(&rest[..length]).map(|line| shorten(line, MAX_LINE_CHARS) + "\n").collect();
-    LogError { fingerprint, line, excerpt }
+    LogError { fingerprint, line, excerpt, may_be_handled: false }
 }
 
 /// Returns the line that most likely says why a server has exited.
@@ -178,6 +220,22 @@ mod tests {
             ),
         ] {
             assert_eq!(fingerprints(&log.repeat(2), &HuntSettings::default()), [expected]);
+        }
+    }
+
+    #[test]
+    fn a_python_exception_may_be_handled_unless_it_ends_a_thread_or_shows_a_mistake() {
+        let chain = format!("{PYTHON}\n  File\n  x\nOSError: 5\n\nDuring handling of the above exception:\n");
+        for (heading, exception, may_be_handled) in [
+            ("12:00 ERROR: request failed", "etcd.EtcdException: put failed", true),
+            ("12:00 ERROR: request failed", "KeyError: 'term'", false),
+            ("Exception in thread Thread-2 (run):", "store.Gap: 7", false),
+            ("Task exception was never retrieved\nfuture: <Task>", "store.Gap: 7", false),
+            (&format!("Exception in thread w:\n{chain}"), "store.Gap: 7", false),
+            (&format!("12:00 ERROR: request failed\n{chain}"), "store.Gap: 7", true),
+        ] {
+            let log = format!("{heading}\n{PYTHON}\n  File \"a.py\", line 1\n{exception}\n");
+            assert_eq!(find(&log, &HuntSettings::default())[0].may_be_handled, may_be_handled, "{log}");
         }
     }
 

@@ -175,11 +175,11 @@ impl Run<'_> {
         let survivors = nodes.filter(|node| self.log.crashes.iter().all(|crash| crash.node != *node));
         let errors =
             survivors.flat_map(|node| self.errors_in_log(node).into_iter().map(move |error| (node, error)));
-        let describe = |(node, LogError { fingerprint, line, excerpt })| Failure {
+        let describe = |(node, LogError { fingerprint, line, excerpt, .. })| Failure {
             excerpt,
             ..self.failure(LOG_ERROR, fingerprint, format!("the log of {node} says: {line}"), None)
         };
-        errors.take(MAX_OF_KIND).map(describe).collect()
+        errors.filter(|(_, error)| !error.may_be_handled).take(MAX_OF_KIND).map(describe).collect()
     }
 
     fn broken_invariant(&self) -> Option<Failure> {
