@@ -4,14 +4,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use nix::sys::signal::Signal;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
-use crate::program::{Ended, LIMIT, Running, TestDir, finish, stormglass};
+use crate::program::{Ended, LIMIT, Running, TestDir, finish, lasting, schedule, stormglass};
 
 const SIMULATED: &str = "--backend simulated --budget 1h --seed 1 --jobs 1 --no-shrink";
 /// Small runs, since the tests have a debug build.
 const SMALL: &str = "-n 3 -t 3s -r 50";
 const LOSES_WRITES: &str = "raft-kv --bug raft.reply-before-fsync";
+const REFUSES_RESTART: &str =
+    "if os.listdir(sys.argv[3]): sys.exit(f'fatal: lock of process {os.getpid()} is held')";
 
 #[track_caller]
 fn execute(dir: &Path, args: &str) -> Ended {
@@ -36,7 +38,7 @@ fn project(dir: &TestDir, code: &str, table: &str) -> PathBuf {
         fs::write(project.join(name), change(fs::read_to_string(project.join(name)).unwrap())).unwrap();
     };
     edit("store.py", &|text| format!("import json, os, sys\n{code}\n{text}"));
-    edit("target.toml", &|text| format!("version = ['echo', '7.1-beta']\n{text}\n{table}"));
+    edit("target.toml", &|text| format!("version = ['echo', 'Store version 7.1-beta']\n{text}\n{table}"));
     project
 }
 
@@ -117,6 +119,39 @@ fn an_interrupted_hunt_keeps_its_findings() {
 }
 
 #[test]
+fn a_killed_hunt_leaves_no_server_and_resumes() {
+    let dir = TestDir::new();
+    let hunt = format!("hunt raft-kv {SMALL} -f none --jobs 1 --budget 1h --out {}", dir.out().display());
+    let mut hunting = Running::start(stormglass(hunt.split(' ')));
+    hunting.await_some("a server", |_| dir.server("n1"));
+    hunting.signal(Signal::SIGKILL);
+    let _ = hunting.end_within(LIMIT);
+    dir.assert_nothing_is_left();
+    let resumed = execute(dir.path(), &format!("{hunt} --resume --runs 1 --json")).with_code(2).json();
+    assert!(!dir.path().join(resumed["directory"].as_str().unwrap()).join("running").exists());
+}
+
+#[test]
+fn a_real_failure_is_shrunk_to_the_fault_that_causes_it() {
+    let dir = TestDir::new();
+    let project = project(&dir, REFUSES_RESTART, "");
+    let step = |id: u64, class| json!({"id": id, "at_ms": 200 + 600 * id, "for_ms": 200, "fault": {"class": class, "aim": "one", "nodes": ["n1"]}});
+    let steps = dir.file("steps.json", &schedule(&[step(0, "pause"), step(1, "pause"), step(2, "kill")]));
+    let _ = execute(
+        &project,
+        &format!("run target.toml -w set -t 2s -r 50 --recovery-limit 1s --schedule {steps}"),
+    );
+    let mut command = stormglass("shrink runs/latest --jobs 1 --budget 1h --out case".split(' '));
+    command.current_dir(&project);
+    let mut shrinking = Running::start(command);
+    shrinking.await_stderr(": 1 fault, ");
+    shrinking.signal(Signal::SIGINT);
+    let _ = shrinking.end_within(LIMIT);
+    let kept = fs::read_to_string(project.join("case/case-schedule.json")).unwrap();
+    assert!(kept.contains("kill") && !kept.contains("pause"), "{kept}");
+}
+
+#[test]
 fn a_broken_invariant_is_shrunk_and_confirmed() {
     let dir = TestDir::new();
     let explore = "explore raft-kv --bug raft.no-log-up-to-date-check -n 3 -t 5s -r 50 -f partition \
@@ -132,12 +167,11 @@ fn a_broken_invariant_is_shrunk_and_confirmed() {
 #[test]
 fn a_server_that_cannot_restart_is_repeated_from_its_folder_alone() {
     let dir = TestDir::new();
-    let code = "if os.listdir(sys.argv[3]): sys.exit(f'fatal: lock of process {os.getpid()} is held')";
-    let project = project(&dir, code, "[hunt]\nsurvives = ['kill']");
+    let project = project(&dir, REFUSES_RESTART, "[hunt]\nsurvives = ['kill']");
     let hunt = "hunt target.toml --first --no-shrink --jobs 1 -w set -t 2s -r 50 --recovery-limit 1s --budget 1h --json";
     let hunt = execute(&project, hunt).with_code(1).json();
     assert_eq!(fingerprints(&hunt), ["no-restart: fatal: lock of process # is held"], "{hunt:#}");
-    assert_eq!(hunt["varieties"], serde_json::json!(["none", "kill"]));
+    assert_eq!(hunt["varieties"], json!(["none", "kill"]));
 
     let sent = dir.path().join("sent");
     fs::rename(folder(&project, &hunt, 0), &sent).unwrap();
@@ -204,6 +238,28 @@ fn only_an_unusual_exit_after_sigterm_is_a_crash() {
 }
 
 #[test]
+fn the_client_of_a_dead_node_pauses_between_attempts() {
+    let dir = TestDir::new();
+    let project = project(&dir, "", "");
+    let kill = lasting(json!({"class": "kill", "aim": "one", "nodes": ["n1"]}));
+    let run =
+        format!("run target.toml -c 1 -r 0 -t 1h --schedule {}", dir.file("steps.json", &schedule(&[kill])));
+    let mut command = stormglass(run.split(' '));
+    command.current_dir(&project).arg("--out").arg(dir.out());
+    let mut running = Running::start(command);
+    let times = running.await_some("ten refusals", |_| {
+        let refused =
+            dir.history().into_iter().filter(|event| event["error"].to_string().contains("refused"));
+        Some(Vec::from_iter(refused.filter_map(|event| event["time"].as_u64())))
+            .filter(|times| times.len() >= 10)
+    });
+    running.signal(Signal::SIGINT);
+    let _ = running.end_within(LIMIT);
+    // A slow machine can only make the pause longer.
+    assert!(times[9] - times[8] >= 200_000_000, "{times:?}");
+}
+
+#[test]
 fn bad_input_is_refused_before_the_first_run() {
     let dir = TestDir::new();
     let project = project(&dir, "", "");
@@ -211,7 +267,7 @@ fn bad_input_is_refused_before_the_first_run() {
     for (table, flags, text) in [
         ("survives = ['kil']", "", "hunt.survives: unknown fault `kil`"),
         ("vary.size = [1]", "", "there is no option `size`"),
-        ("vary.storage = ['tape']", "", "not among the values"),
+        ("vary.storage = [7]", "", "`7` is not among the values"),
         ("log_errors = ['']", "", "is empty"),
         ("", "--first=stael", "--first"),
         ("", "--endpoint 127.0.0.1:1", "does not work in a hunt"),

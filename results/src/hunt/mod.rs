@@ -19,7 +19,7 @@ use crate::text::shorten;
 pub const HUNT: &str = "hunt.json";
 /// The variety of a run without faults.
 pub const NO_FAULTS: &str = "none";
-/// Fewer runs than this say nothing about a system.
+/// Fewer runs or faults than this say nothing about a system.
 const MIN_TESTED: u64 = 5;
 const MAX_REASON_CHARS: usize = 120;
 
@@ -177,7 +177,10 @@ impl Finding {
             (Weight::Unpromised, _) => {
                 Some("under a fault that the system does not promise to survive".into())
             }
-            (Weight::OnlyUnderLoad, _) => Some("seen only beside other runs, which can starve it".into()),
+            (Weight::OnlyUnderLoad, _) => Some(
+                "not confirmed by a run alone; the system may be starved, or slower than --recovery-limit"
+                    .into(),
+            ),
             (Weight::Counts, Some(known)) if !known.expired => {
                 Some(format!("known until {}: {}", known.until, known.link))
             }
@@ -233,6 +236,7 @@ impl Hunt {
     /// Returns why the absence of findings would mean little.
     pub fn doubt(&self) -> Option<String> {
         let Hunt { tested, runs, .. } = *self;
+        let faults = self.total(Self::ANY).faults;
         let because = self.first_untested.as_ref().map(|reason| format!(" The first said: {reason}"));
         Some(if let Some(problem) = self.problems.first() {
             format!("{}.", crate::coverage::capitalized(problem))
@@ -241,15 +245,15 @@ impl Hunt {
         } else if self.findings.iter().any(Finding::fails) {
             return None;
         } else if tested < runs.div_ceil(2) {
-            format!("{} of {runs} runs tested nothing.{}", runs - tested, because.unwrap_or_default())
+            format!("{} of {runs} runs do not count as tested.{}", runs - tested, because.unwrap_or_default())
         } else if tested < MIN_TESTED.max(self.cut_off) {
             format!(
                 "{} tested the system, and {} did not end in time; raise --budget.",
                 counted(tested, "run"),
                 self.cut_off
             )
-        } else if !self.has_no_faults && self.total(Self::ANY).faults == 0 {
-            "No fault took effect.".to_owned()
+        } else if !self.has_no_faults && faults < MIN_TESTED {
+            format!("{} took effect, which is too few; raise --budget.", counted(faults, "fault"))
         } else {
             return None;
         })
@@ -289,8 +293,10 @@ impl Hunt {
             ("faults never reached".to_owned(), varieties.cloned().collect()),
             ("assertions never reached".to_owned(), assertions.map(|(message, _)| message.clone()).collect()),
         ];
-        let untested =
-            format!("{} tested nothing, such as", counted(self.runs.saturating_sub(self.tested), "run"));
+        let untested = format!(
+            "{} not counted as tested, such as",
+            counted(self.runs.saturating_sub(self.tested), "run")
+        );
         gaps.push((
             untested,
             Vec::from_iter(self.first_untested.as_deref().map(|reason| shorten(reason, MAX_REASON_CHARS))),

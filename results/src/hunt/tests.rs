@@ -35,7 +35,7 @@ fn passes_only_after_enough_tests_and_fails_junit_otherwise() {
         (Hunt { runs: 19, ..tested(9) }, 2),
         (Hunt { runs: 19, aborted: 10, ..tested(9) }, 255),
         (Hunt { finished: false, ..tested(9) }, 2),
-        (Hunt { cells: BTreeMap::new(), ..tested(9) }, 2),
+        (Hunt { cells: tested(4).cells, ..tested(9) }, 2),
         (Hunt { problems: vec!["shard 2 is missing".to_owned()], ..tested(9) }, 2),
         (with(finding("lost: set", Weight::Counts)), 1),
         (Hunt { finished: false, ..with(finding("lost: set", Weight::Counts)) }, 1),

@@ -42,7 +42,16 @@ impl FileTarget {
         let words = self.templates.render_all(&self.definition.version, scope).ok()?;
         let output = command::run(&words, &self.base_dir, VERSION_LIMIT).await.ok()?;
         output.status.filter(ExitStatus::success)?;
-        [output.stdout, output.stderr].iter().find_map(|text| Some(text.trim().lines().next()?.to_owned()))
+        let line =
+            [&output.stdout, &output.stderr].into_iter().find_map(|text| text.trim().lines().next())?;
+        // Reports put the name before the version.
+        let is_label = |word: &&str| {
+            [&self.definition.name, "version"]
+                .iter()
+                .any(|it| it.eq_ignore_ascii_case(word.trim_end_matches(':')))
+        };
+        Some(Vec::from_iter(line.split_whitespace().skip_while(is_label)).join(" "))
+            .filter(|text| !text.is_empty())
     }
 
     /// Names the option that causes `error`, if the error goes away without that option.

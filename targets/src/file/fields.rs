@@ -209,6 +209,16 @@ impl<'d> Field<'d> {
         Ok(Text { text: text.to_owned(), location })
     }
 
+    /// Returns a list of strings or decimal numbers as texts.
+    pub fn words(&self) -> Result<Vec<String>, FileError> {
+        let word = |item: &Field| match item.value.get_ref() {
+            DeValue::Integer(number) if number.radix() == 10 => Ok(number.as_str().to_owned()),
+            DeValue::Float(number) => Ok(number.as_str().to_owned()),
+            _ => Ok(item.text()?.text),
+        };
+        self.list()?.iter().map(word).collect()
+    }
+
     /// Looks the value up in `words`. The error lists the valid choices.
     pub fn one_of<T: Copy>(&self, words: &[(&str, T)]) -> Result<T, FileError> {
         let known = || words.iter().map(|(word, _)| *word).collect::<Vec<_>>().join(", ");

@@ -37,7 +37,7 @@ fn values(name: &str, field: &Field, options: &[OptionDefinition]) -> Result<Vec
     if option.secret {
         return error(format!("`{name}` is secret, so a finding could not state its value; remove it"));
     }
-    let values = texts(field)?;
+    let values = field.words()?;
     match values.iter().find(|value| !option.values.is_empty() && option.listed(value).is_none()) {
         Some(value) => error(format!("`{value}` is not among the values: {}", option.values.join(", "))),
         None => Ok(values),

@@ -49,7 +49,7 @@ pub(super) fn aftermath(results: &RunResults, history: &History) -> Option<Strin
     let when = if has_faults { "After all faults were healed" } else { "After the load" };
     Some(match (results.recovery.recovered, late, lasting) {
         (Some(false), ..) => format!(
-            "Yes. {when}, the system did not recover: {}.",
+            "For as long as the run waited. {when}, the system did not recover within --recovery-limit: {}.",
             results.recovery.reason.trim_end_matches('.')
         ),
         (_, Some(evidence), _) => format!("Yes. {when}: {}.", evidence.sentence().trim_end_matches('.')),
@@ -94,7 +94,7 @@ impl Issue<'_> {
         let plan = &self.case_run.results.plan;
         let system = match Vec::from_iter(versions).join(", ") {
             _ if self.hunter.base.repeats_exactly() => "simulated servers".to_owned(),
-            versions if versions.is_empty() => "a version that the target file does not state".to_owned(),
+            versions if versions.is_empty() => "an unknown version".to_owned(),
             versions => versions,
         };
         let list = |field: &str| {
@@ -122,6 +122,10 @@ impl Issue<'_> {
             results.plan["workload_options"].as_array().into_iter().flatten().filter_map(|it| it.as_str());
         let settings = Some(settings.collect::<Vec<_>>().join(", ")).filter(|text| !text.is_empty());
         let guarantee = match failure.is_anomaly() {
+            // The summary of a workload names its strongest guarantee.
+            true if let Some(text) = settings.as_ref().filter(|text| text.contains("promise=")) => {
+                format!("The workload {workload} checks the guarantee that its options name ({text}).")
+            }
             true => format!("The workload {workload} {summary}{}.", settings.map(|text| format!(" ({text})")).unwrap_or_default()),
             false => "The servers keep running, keep their own invariants, and serve again once all faults are healed.".to_owned(),
         };
@@ -140,7 +144,7 @@ impl Issue<'_> {
             return format!("#{}", explained.split("\n\nRun it again:").next().unwrap_or_default());
         }
         let excerpt = Some(&failure.excerpt).filter(|text| !text.trim().is_empty());
-        let last = self.case_run.story.last().map_or("", String::as_str);
+        let last = self.case_run.story.last().map_or("", |step| step.trim_start_matches("At the end: "));
         format!(
             "{}\n\n{}",
             escaped(last),

@@ -29,6 +29,8 @@ const MIN_OPERATIONS: usize = 20;
 const MIN_LOAD: f64 = 2.0;
 /// A machine that was less busy than this has starved no run.
 const STARVING_SHARE: f64 = 0.5;
+/// The recovery limit of a run that is repeated alone. Many systems reconnect or elect only after 30 s.
+const PATIENT_RECOVERY: Duration = Duration::from_secs(45);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Bounds the folders of a system whose messages never repeat.
 const MAX_FINDINGS: usize = 100;
@@ -112,6 +114,8 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
     let sampler =
         Sampler { stop_at: &stop_at, scratch: &scratch, interrupt: &stop, is_cancelled: &is_cancelled };
     let (machine, confirmed) = (RwLock::new(()), Mutex::new(BTreeSet::new()));
+    let least_recovery =
+        if hunter.args.given.contains("recovery_limit") { Duration::ZERO } else { PATIENT_RECOVERY };
     let work = |(_, drawn): &(Purpose, Drawn)| {
         let shared = machine.read().ok().filter(|_| !is_cancelled());
         let (began, ticks) = (Instant::now(), (!drawn.scenario.repeats_exactly()).then(cpu_ticks).flatten());
@@ -127,7 +131,9 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
             let known = || confirmed.lock().unwrap_or_else(PoisonError::into_inner);
             let is_new = || !known().contains(&fingerprint);
             if let Some(_alone) = is_new().then(|| machine.write()).filter(|_| is_new()) {
-                let again = sampler.take(&drawn.scenario).filter(Sample::has_verdict);
+                let mut patient = drawn.scenario.clone();
+                patient.args.recovery_limit = patient.args.recovery_limit.max(least_recovery);
+                let again = sampler.take(&patient).filter(Sample::has_verdict);
                 known().extend(
                     again.as_ref().and_then(|again| again.shown(NOT_RECOVERED)).map(|_| fingerprint.clone()),
                 );
