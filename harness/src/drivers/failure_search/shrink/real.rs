@@ -18,10 +18,15 @@ const RUNS: u32 = 10;
 const ORIGINAL_RUNS: u32 = 2;
 /// At most this share of the budget is set aside for them.
 const MAX_RESERVE: f64 = 0.35;
-/// A cut that has failed gets this many more runs. A large one must fail in one of them, and a small one in all.
+/// A cut that has failed gets this many more runs. A large cut of the faults must fail in one of them. Any other
+/// must fail in all, since less load is not worth a rarer failure.
 const REPEATS: u32 = 2;
 /// A large cut gets this many first runs before it is given up. A small one gets one, after two of these.
 const CHANCES: u32 = 3;
+/// A shorter load saves nothing beside the start of the servers.
+const MIN_LOAD: Duration = Duration::from_secs(1);
+/// Runs end this long before the budget does, which leaves time to stop them and to write the result.
+const TIME_TO_END: Duration = Duration::from_millis(1500);
 
 struct Real<'a> {
     shrinker: &'a Shrinker<'a>,
@@ -98,6 +103,16 @@ impl Real<'_> {
         self.cost(&self.best.scenario, RUNS) + self.cost(original, ORIGINAL_RUNS)
     }
 
+    /// Identifies a cut. All that remove every fault share their chances, or each new best would repeat them.
+    fn key(&self, cut: &Cut) -> String {
+        let removes_all = cut.scenario.steps().is_empty() && !self.best.scenario.steps().is_empty();
+        if removes_all { String::new() } else { cut.key() }
+    }
+
+    fn tries_of(&self, cut: &Cut) -> u32 {
+        self.tries.get(&self.key(cut)).copied().unwrap_or(0)
+    }
+
     /// Returns the cuts that have a chance left, the most promising first.
     fn cuts(&self) -> Vec<Cut> {
         let Best { scenario, moment, .. } = &self.best;
@@ -106,9 +121,11 @@ impl Real<'_> {
         let mut ranked = std::collections::BTreeMap::new();
         let mut seen = std::collections::HashSet::new();
         for (place, cut) in all.into_iter().enumerate() {
-            let tries = self.tries.get(&cut.key()).copied().unwrap_or(0);
+            let tries = self.tries_of(&cut);
             let turn = if cut.is_large { tries } else { CHANCES - 1 + tries };
-            if turn < CHANCES && seen.insert(cut.key()) && cut.scenario.plan().is_ok() {
+            let is_long_enough = cut.scenario.args.time_limit >= MIN_LOAD.min(scenario.args.time_limit);
+            if turn < CHANCES && is_long_enough && seen.insert(self.key(&cut)) && cut.scenario.plan().is_ok()
+            {
                 ranked.insert((turn, place), cut);
             }
         }
@@ -167,11 +184,14 @@ impl Real<'_> {
             shrinker.count(&mut tried, scenario, sample);
             ControlFlow::Break(())
         });
-        ended.iter().for_each(|cut| *self.tries.entry(cut.key()).or_default() += 1);
+        for cut in &ended {
+            *self.tries.entry(self.key(cut)).or_default() += 1;
+        }
         let Some(cut) = ended.last().filter(|_| tried.failure.is_some()) else {
             return Ok(!ended.is_empty());
         };
-        let needed = if cut.is_large { 2 } else { 1 + REPEATS };
+        let removes_faults = cut.scenario.steps().len() < self.best.scenario.steps().len();
+        let needed = if cut.is_large && removes_faults { 2 } else { 1 + REPEATS };
         self.attempt(until, &[("again", &cut.scenario); REPEATS as usize], &mut |_, scenario, sample| {
             shrinker.count(&mut tried, scenario, sample);
             let Rate { failures, runs } = tried.rate;
@@ -201,7 +221,7 @@ impl Real<'_> {
         let [mut result, mut before] = <[Tried; 2]>::default();
         // Failing runs end sooner, so a run counts only once all before it have ended.
         let (mut ended, mut next) = (HashMap::new(), 0);
-        self.attempt(shrinker.budget, &runs, &mut |at, scenario, sample| {
+        self.attempt(shrinker.budget.saturating_sub(TIME_TO_END), &runs, &mut |at, scenario, sample| {
             ended.insert(at, (scenario, sample));
             while let Some((scenario, sample)) = ended.remove(&next) {
                 shrinker.count(
@@ -237,9 +257,7 @@ impl Real<'_> {
     /// Returns a budget for one more run of each large cut that is left, or `None` if none is.
     fn needed_budget(&self, original: &Scenario) -> Option<String> {
         let cuts = self.cuts();
-        let left = cuts.iter().filter(|cut| {
-            cut.is_large && self.tries.get(&cut.key()).is_none_or(|tries| *tries < CHANCES - 1)
-        });
+        let left = cuts.iter().filter(|cut| cut.is_large && self.tries_of(cut) < CHANCES - 1);
         let seconds: f64 = left.map(|cut| self.cost(&cut.scenario, 1) / self.shrinker.jobs as f64).sum();
         let total = self.shrinker.began.elapsed().as_secs_f64() + seconds + self.measuring_cost(original);
         (seconds > 0.0).then(|| format!("{}m", (total / 60.0).ceil()))
