@@ -65,6 +65,8 @@ impl Scenario {
         (args.faults, args.profile, args.max_faults, args.when, args.schedule) = Default::default();
         (args.grudge, args.at_elections, args.fault_interval) = (Vec::new(), false, Duration::ZERO);
         steps.sort_by_key(|step| step.at_ms);
+        // A search may have made a step shorter than its delay.
+        steps.iter_mut().for_each(|step| step.delay_ms = step.delay_ms.min(step.for_ms.saturating_sub(1)));
         args.replayed = Some(Schedule::new(steps));
         Scenario { args }
     }

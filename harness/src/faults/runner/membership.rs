@@ -27,6 +27,8 @@ pub(super) struct Members {
     processes: Arc<Processes>,
     expected_crashes: Arc<ExpectedCrashes>,
     absent: Mutex<BTreeMap<String, AbsentMember>>,
+    /// Held while a node leaves or joins. Otherwise a join that ends late would forget a newer removal.
+    turns: BTreeMap<String, tokio::sync::Mutex<()>>,
 }
 
 #[derive(Clone, Copy)]
@@ -48,7 +50,9 @@ impl Members {
         processes: Arc<Processes>,
         expected_crashes: Arc<ExpectedCrashes>,
     ) -> Self {
-        Members { cluster, processes, expected_crashes, absent: Mutex::default() }
+        let turns =
+            cluster.addresses().iter().map(|node| (node.name.to_string(), Default::default())).collect();
+        Members { cluster, processes, expected_crashes, absent: Mutex::default(), turns }
     }
 
     /// Removes a node so that a later step can add it.
@@ -178,6 +182,7 @@ impl Members {
 
     async fn remove(&self, id: u64, membership: &dyn Membership, name: &str) -> Result<Json, String> {
         let address = self.address(name)?;
+        let _turn = self.turns[name].lock().await;
         let all = self.cluster.addresses();
         // The server may exit when it learns of its removal, so note its pid.
         let server =
@@ -205,10 +210,11 @@ impl Members {
 
     /// Makes an absent node a member again.
     async fn rejoin(&self, membership: &dyn Membership, name: &str) -> Result<Json, String> {
+        let (address, all) = (self.address(name)?, self.cluster.addresses());
+        let _turn = self.turns[name].lock().await;
         let Some(AbsentMember { step, wiped, .. }) = self.lock().get(name).copied() else {
             return Ok(json!({"node": name, "is": "a member"}));
         };
-        let (address, all) = (self.address(name)?, self.cluster.addresses());
         // An unconfirmed removal may have completed since, and a removed node must not return with its
         // old data.
         if !wiped
