@@ -9,6 +9,7 @@ import {logsSection} from "./logs.js";
 import {pictureSection} from "./picture/section.js";
 import {availabilitySection} from "./sections/availability.js";
 import {coverageSection} from "./sections/coverage.js";
+import {crashesSection} from "./sections/crashes.js";
 import {errorsSection} from "./sections/errors.js";
 import {filesSection} from "./sections/files.js";
 import {navigationBar} from "./sections/navigation.js";
@@ -30,6 +31,7 @@ function main() {
     rerunSection(data),
     timelineSection(data),
     chartsSection(data),
+    crashesSection(data),
     logsSection(data),
     coverageSection(data),
     availabilitySection(data),

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::disk::Disk;
 use super::error::DiskError;
+use super::point::{FilePoint, Operation};
 
 /// How long each measurement takes.
 const LENGTH: Duration = Duration::from_millis(500);
@@ -30,10 +31,41 @@ pub struct Speed {
 /// # Errors
 /// Fails if the disk cannot be mounted or files cannot be written.
 pub fn compare(directory: &Path) -> Result<(Speed, Speed), DiskError> {
-    let failed = |source| DiskError::Files { action: "write the benchmark files", source };
     let plain = measure(directory).map_err(failed)?;
-    let _disk = Disk::mount(directory, 0)?;
+    let _disk = mount_watched(directory)?;
     Ok((plain, measure(directory).map_err(failed)?))
+}
+
+/// Measures an empty `directory` on a [`Disk`] with a trap that counts every write and catches none.
+///
+/// # Errors
+/// Fails if the disk cannot be mounted or files cannot be written.
+#[doc(hidden)]
+pub fn measure_armed(directory: &Path) -> Result<Speed, DiskError> {
+    let disk = mount_watched(directory)?;
+    let files = "**/sp*".to_owned();
+    disk.arm(
+        0,
+        &FilePoint {
+            is_after: true,
+            operation: Operation::Write,
+            files,
+            occurrence: u32::MAX,
+            restarts: false,
+        },
+    )?;
+    measure(directory).map_err(failed)
+}
+
+fn failed(source: io::Error) -> DiskError {
+    DiskError::Files { action: "write the benchmark files", source }
+}
+
+/// The disk treats this process's calls as a server's only on a file that another process has used.
+fn mount_watched(directory: &Path) -> Result<Disk, DiskError> {
+    let disk = Disk::mount(directory, 0)?;
+    std::process::Command::new("touch").arg(directory.join("speed")).status().map_err(failed)?;
+    Ok(disk)
 }
 
 fn measure(directory: &Path) -> io::Result<Speed> {

@@ -161,6 +161,14 @@ impl Content {
         self.changes.iter().map(|change| change.sequences.0)
     }
 
+    pub(super) fn unsynced_bytes(&self) -> u64 {
+        let written = |change: &Change| match &change.kind {
+            ChangeKind::Write(range) => range.end - range.start,
+            ChangeKind::Resize(_) => 0,
+        };
+        self.changes.iter().map(written).sum()
+    }
+
     pub(super) fn write(&mut self, file: &File, at: u64, data: &[u8]) -> io::Result<()> {
         let range = at..at + data.len() as u64;
         let is_mapped = self.needs_journal() || (range.end <= self.size(file)? && is_written(file, &range));

@@ -24,7 +24,7 @@ type Job = Box<dyn FnOnce(&mut Mounted) + Send>;
 #[derive(Debug)]
 pub struct Disk {
     directory: PathBuf,
-    device: Arc<Device>,
+    pub(super) device: Arc<Device>,
     jobs: Mutex<Option<Sender<Job>>>,
     thread: Option<JoinHandle<()>>,
 }

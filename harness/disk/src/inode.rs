@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use nix::sys::stat::{FileStat, SFlag};
 
 use super::backing_file::{BackingFile, FileId, kind};
+use super::calls::Place;
 use super::content::{Content, Journal};
 
 /// The root's inode number in the FUSE protocol.
@@ -36,6 +37,8 @@ pub(super) struct Inode {
     content: Mutex<Content>,
     /// The generation of the conditions under which an fsync of this file last failed.
     pub failed_generation: AtomicU64,
+    /// Its path, and the number of renames on the disk when that was read.
+    pub place: Mutex<Option<(u64, Arc<Place>)>>,
 }
 
 impl Inode {
@@ -49,6 +52,7 @@ impl Inode {
             is_scratch: false,
             content: Mutex::new(Content::new(journal)),
             failed_generation: AtomicU64::new(0),
+            place: Mutex::default(),
         }
     }
 

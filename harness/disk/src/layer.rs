@@ -22,8 +22,9 @@ use super::content::Journal;
 use super::helper_thread::HelperThread;
 use super::inode::{Inode, Inodes, ROOT};
 use super::names::Names;
-use super::pending::{PendingRequests, Release};
+use super::pending::{Cause, PendingRequests, Release};
 use super::remount;
+use super::trap::Watch;
 
 /// The state of a disk that persists across power failures.
 #[derive(Debug)]
@@ -41,6 +42,7 @@ pub(super) struct Device {
     pub helper_thread: HelperThread,
     /// The number of blocked fsyncs of scratch files.
     pub waiting_observers: AtomicUsize,
+    pub watch: Mutex<Watch>,
 }
 
 impl Device {
@@ -56,6 +58,7 @@ impl Device {
             scratch_directory: Mutex::default(),
             helper_thread: HelperThread::start()?,
             waiting_observers: AtomicUsize::new(0),
+            watch: Mutex::default(),
         })
     }
 
@@ -75,7 +78,11 @@ pub(super) struct Layer {
     handles: AtomicU64,
     /// Set by a power failure. Every request fails from then on.
     off: AtomicBool,
-    pending: Arc<PendingRequests>,
+    pub pending: Arc<PendingRequests>,
+    /// The path of the backing directory.
+    pub location: std::path::PathBuf,
+    /// Counts the renames, which outdate the paths that inodes have cached.
+    pub renames: AtomicU64,
     /// Every modification holds this for reading. Snapshots and power failures hold it for writing to
     /// exclude modifications.
     pub mutation_lock: RwLock<()>,
@@ -105,12 +112,12 @@ pub(super) fn errno(code: i32) -> io::Error {
 impl Layer {
     /// Creates a layer on top of `root`.
     pub(super) fn new(device: Arc<Device>, root: BackingFile) -> io::Result<Self> {
-        let stat = root.stat()?;
+        let (stat, location) = (root.stat()?, root.location());
         let root = Arc::new(Inode::new(ROOT, root, &stat, &device.journal));
         let pending = PendingRequests::open()?;
         // Conditions persist across a power failure.
         if device.state.conditions().fsync_hangs {
-            pending.block();
+            pending.block(Cause::Conditions);
         }
         Ok(Layer {
             inodes: Mutex::new(Inodes::new(root, Arc::clone(&device.journal))),
@@ -120,6 +127,8 @@ impl Layer {
             handles: AtomicU64::new(0),
             off: AtomicBool::new(false),
             pending,
+            location,
+            renames: AtomicU64::new(0),
             mutation_lock: RwLock::new(()),
         })
     }
@@ -305,7 +314,7 @@ impl Layer {
         let layer = Arc::clone(self);
         let observers = usize::from(inode.is_scratch);
         self.device.waiting_observers.fetch_add(observers, Relaxed);
-        self.pending.push(due, caller, move |release| {
+        self.pending.push(Cause::Conditions, due, caller, move |release| {
             layer.device.waiting_observers.fetch_sub(observers, Relaxed);
             answer(match release {
                 Release::Proceed if outcome.fails => Err(layer.fail_fsync(&inode)),
@@ -336,7 +345,7 @@ impl Layer {
     }
 
     /// Fails an fsync and discards the dirty pages, so the next fsync has nothing to write.
-    fn fail_fsync(&self, inode: &Inode) -> io::Error {
+    pub(super) fn fail_fsync(&self, inode: &Inode) -> io::Error {
         self.device.state.count(inode, Event::FsyncFailed);
         if !inode.is_directory {
             let dropped = self.begin_mutation().and_then(|_guard| {
@@ -393,11 +402,11 @@ impl Layer {
     pub(super) fn set_conditions(&self, conditions: DiskConditions) {
         // This order ensures that a concurrent fsync blocks only if a later heal will release it.
         if conditions.fsync_hangs {
-            self.pending.block();
+            self.pending.block(Cause::Conditions);
         }
         let before = self.device.state.change(conditions);
         if !conditions.fsync_hangs {
-            self.pending.release_all();
+            self.pending.release(Cause::Conditions);
         }
         // Cached pages would hide a new read fault or prolong a healed one.
         if before.affects_reads() || conditions.affects_reads() {

@@ -58,12 +58,14 @@
 //! | `content`, `names` | undo logs of unsynced changes |
 //! | `power`, `survivors`, `undelete` | power failures |
 //! | `conditions`, `pending` | disk conditions and their effects; delayed requests |
+//! | `point`, `calls`, `trap` | moments among file operations; their record; stopping a server at one |
 //! | `evidence`, `scratch`, `probe` | verification that faults take effect |
 //! | `damage`, `snapshot`, `walk` | damage to files at rest |
 
 mod attributes;
 mod backing_file;
 pub mod bench;
+mod calls;
 mod compat;
 mod conditions;
 mod content;
@@ -78,6 +80,7 @@ mod layer;
 mod mount;
 mod names;
 mod pending;
+mod point;
 mod power;
 mod probe;
 mod ranges;
@@ -86,6 +89,7 @@ mod scratch;
 mod server;
 mod snapshot;
 mod survivors;
+mod trap;
 mod tree;
 mod undelete;
 mod walk;
@@ -101,3 +105,12 @@ pub use probe::probe;
 
 #[doc(hidden)]
 pub use compat::*;
+
+/// Items for the other crates of Stormglass. They can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::bench::measure_armed;
+    pub use crate::calls::CallCount;
+    pub use crate::point::{FilePoint, Operation};
+    pub use crate::trap::{Fate, LastCalls};
+}

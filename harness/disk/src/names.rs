@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::ffi::{OsStr, OsString};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::backing_file::{BackingFile, FileId};
@@ -109,6 +109,20 @@ impl Names {
 
     pub(super) fn sequences(&self) -> impl Iterator<Item = u64> {
         self.changes.iter().map(|(sequence, _)| *sequence)
+    }
+
+    /// Describes each change. `shown` turns a backing path into text.
+    pub(super) fn describe(&self, shown: &dyn Fn(&Path) -> String) -> Vec<String> {
+        let path = |entry: &EntryName| shown(&entry.directory.backing.location().join(&entry.name));
+        let describe = |(_, change): &(u64, NameChange)| match change {
+            NameChange::Added { entry, .. } => format!("the creation of {}", path(entry)),
+            NameChange::Removed { entry, .. } => format!("the deletion of {}", path(entry)),
+            NameChange::Moved { from, to, .. }
+            | NameChange::Exchanged { first: (from, _), second: (to, _) } => {
+                format!("the rename of {} to {}", path(from), path(to))
+            }
+        };
+        self.changes.iter().map(describe).collect()
     }
 
     /// Returns the unlinked inodes that a power failure may restore.

@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 /// How often to check whether the callers have been killed.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// A write that waits keeps its pages locked. Another fault may need those before the trap can be released.
+const MAX_TRAPPED: Duration = Duration::from_secs(60);
 /// The bit of SIGKILL in a set of signals.
 const KILLED: u64 = 1 << (libc::SIGKILL - 1);
 
@@ -20,10 +22,22 @@ pub(super) enum Release {
     PowerLost,
 }
 
+/// Why a request waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// The disk is slow or hangs.
+    Conditions,
+    /// A trap has caught it.
+    Caught,
+    /// A trap has caught an earlier request.
+    Behind,
+}
+
 /// The callback that completes a request.
 type Answer = Box<dyn FnOnce(Release) + Send>;
 
 struct PendingRequest {
+    cause: Cause,
     /// `None` blocks the request until the fault is healed.
     due: Option<Instant>,
     /// The thread that made the request.
@@ -40,8 +54,8 @@ pub(super) struct PendingRequests {
 #[derive(Default)]
 struct State {
     waiting: Vec<PendingRequest>,
-    /// Whether a fault that blocks requests is active.
-    has_fault: bool,
+    /// Whether each cause blocks requests now.
+    blocks: [bool; 3],
     closed: bool,
 }
 
@@ -64,6 +78,7 @@ impl PendingRequests {
     /// runs on another thread, or immediately if the queue is closed.
     pub(super) fn push(
         &self,
+        cause: Cause,
         due: Option<Instant>,
         caller: u32,
         answer: impl FnOnce(Release) + Send + 'static,
@@ -74,8 +89,9 @@ impl PendingRequests {
             return answer(Release::PowerLost);
         }
         // The fault may have been healed since the caller checked.
-        let due = due.or_else(|| (!state.has_fault).then(Instant::now));
-        state.waiting.push(PendingRequest { due, caller, answer: Box::new(answer) });
+        let due = due.or_else(|| (!state.blocks[cause as usize]).then(Instant::now));
+        let due = due.or_else(|| (cause != Cause::Conditions).then(|| Instant::now() + MAX_TRAPPED));
+        state.waiting.push(PendingRequest { cause, due, caller, answer: Box::new(answer) });
         self.changed.notify_all();
     }
 
@@ -84,15 +100,15 @@ impl PendingRequests {
     }
 
     /// Starts blocking requests that have no due time.
-    pub(super) fn block(&self) {
-        self.state().has_fault = true;
+    pub(super) fn block(&self, cause: Cause) {
+        self.state().blocks[cause as usize] = true;
     }
 
-    /// Releases all pending requests, including those that are not yet due.
-    pub(super) fn release_all(&self) {
+    /// Releases the requests of one cause, including those that are not yet due.
+    pub(super) fn release(&self, cause: Cause) {
         let mut state = self.state();
-        state.has_fault = false;
-        for waiting in &mut state.waiting {
+        state.blocks[cause as usize] = false;
+        for waiting in state.waiting.iter_mut().filter(|waiting| waiting.cause == cause) {
             waiting.due = Some(Instant::now());
         }
         drop(state);

@@ -20,6 +20,8 @@ use super::attributes;
 use super::backing_file::{kind, permissions};
 use super::inode::Inode;
 use super::layer::{Layer, SyncCall, errno};
+use super::point::Operation::{self, Create, Delete, Fsync, Rename, Truncate, Write};
+use super::trap::{Change, Reply, Subject};
 use super::tree::{Lookup, NewAttributes};
 
 /// How long the kernel may cache a reply. Files change behind its back only while the disk is unmounted.
@@ -64,7 +66,7 @@ impl Filesystem for Server {
 
     fn setattr(
         &self,
-        _: &Request,
+        request: &Request,
         ino: INodeNo,
         mode: Option<u32>,
         uid: Option<u32>,
@@ -81,8 +83,8 @@ impl Filesystem for Server {
         kill_suid_gid: bool,
         reply: ReplyAttr,
     ) {
-        let set = || {
-            let inode = self.0.inode(ino.0)?;
+        let set = move |layer: &Layer, _: &[u8]| {
+            let inode = layer.inode(ino.0)?;
             if uid.is_some() || gid.is_some() {
                 inode.backing.set_owner(uid, gid)?;
             }
@@ -90,17 +92,21 @@ impl Filesystem for Server {
                 inode.backing.set_permissions(Mode::from_bits_truncate(mode & 0o7777))?;
             }
             if let Some(size) = size {
-                self.0.resize(&inode, fh.map(|handle| handle.0), size)?;
+                layer.resize(&inode, fh.map(|handle| handle.0), size)?;
             }
             if atime.is_some() || mtime.is_some() {
                 inode.backing.set_times(&time_spec(atime), &time_spec(mtime))?;
             }
             if kill_suid_gid {
-                self.0.drop_privileges(&inode)?;
+                layer.drop_privileges(&inode)?;
             }
-            self.attributes(ino)
+            Ok(describe(&inode, &inode.backing.stat()?))
         };
-        answer!(reply, set(), attributes => reply.attr(&TTL, &attributes));
+        let send = move |done: io::Result<FileAttr>| answer!(reply, done, attributes => reply.attr(&TTL, &attributes));
+        match size {
+            Some(_) => self.change(change(request, Truncate, Subject::File(ino.0)), set, send),
+            None => send(set(&self.0, &[])),
+        }
     }
 
     fn readlink(&self, _: &Request, ino: INodeNo, reply: ReplyData) {
@@ -125,7 +131,7 @@ impl Filesystem for Server {
 
     fn mkdir(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -133,34 +139,56 @@ impl Filesystem for Server {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let made = self.0.create_directory(parent.0, name, NewAttributes { mode, owner });
-        answer!(reply, made, found => entry(reply, &found));
+        let (change, name) = (change(request, Create, Subject::Entry(parent.0, name)), name.to_owned());
+        self.change(
+            change,
+            move |layer, _| layer.create_directory(parent.0, &name, NewAttributes { mode, owner }),
+            move |done| answer!(reply, done, found => entry(reply, &found)),
+        );
     }
 
-    fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer!(reply, self.0.remove(parent.0, name), () => reply.ok());
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let (change, name) = (change(request, Delete, Subject::Entry(parent.0, name)), name.to_owned());
+        self.change(
+            change,
+            move |layer, _| layer.remove(parent.0, &name),
+            move |done| answer!(reply, done, () => reply.ok()),
+        );
     }
 
-    fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer!(reply, self.0.remove_directory(parent.0, name), () => reply.ok());
+    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let (change, name) = (change(request, Delete, Subject::Entry(parent.0, name)), name.to_owned());
+        self.change(
+            change,
+            move |layer, _| layer.remove_directory(parent.0, &name),
+            move |done| answer!(reply, done, () => reply.ok()),
+        );
     }
 
     fn symlink(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         link_name: &OsStr,
         target: &Path,
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let made = self.0.create_symlink(parent.0, link_name, target.as_os_str(), owner);
-        answer!(reply, made, found => entry(reply, &found));
+        let (change, link_name, target) = (
+            change(request, Create, Subject::Entry(parent.0, link_name)),
+            link_name.to_owned(),
+            target.to_owned(),
+        );
+        self.change(
+            change,
+            move |layer, _| layer.create_symlink(parent.0, &link_name, target.as_os_str(), owner),
+            move |done| answer!(reply, done, found => entry(reply, &found)),
+        );
     }
 
     fn rename(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         newparent: INodeNo,
@@ -169,12 +197,23 @@ impl Filesystem for Server {
         _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
-        let renamed = self.0.rename((parent.0, name), (newparent.0, newname), flags.bits());
-        answer!(reply, renamed, () => reply.ok());
+        let subject = Subject::Renamed { from: (parent.0, name), to: (newparent.0, newname) };
+        let (from, to) = (name.to_owned(), newname.to_owned());
+        self.change(
+            change(request, Rename, subject),
+            move |layer, _| layer.rename((parent.0, &from), (newparent.0, &to), flags.bits()),
+            move |done| answer!(reply, done, () => reply.ok()),
+        );
     }
 
-    fn link(&self, _: &Request, ino: INodeNo, newparent: INodeNo, newname: &OsStr, reply: ReplyEntry) {
-        answer!(reply, self.0.link(ino.0, newparent.0, newname), found => entry(reply, &found));
+    fn link(&self, request: &Request, ino: INodeNo, newparent: INodeNo, newname: &OsStr, reply: ReplyEntry) {
+        let (change, newname) =
+            (change(request, Create, Subject::Entry(newparent.0, newname)), newname.to_owned());
+        self.change(
+            change,
+            move |layer, _| layer.link(ino.0, newparent.0, &newname),
+            move |done| answer!(reply, done, found => entry(reply, &found)),
+        );
     }
 
     fn open(&self, _: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
@@ -184,7 +223,7 @@ impl Filesystem for Server {
 
     fn create(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -194,8 +233,12 @@ impl Filesystem for Server {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let made = self.0.create(parent.0, name, NewAttributes { mode, owner });
-        answer!(reply, made, (found, handle) => created(reply, &found, handle));
+        let (change, name) = (change(request, Create, Subject::Entry(parent.0, name)), name.to_owned());
+        self.change(
+            change,
+            move |layer, _| layer.create(parent.0, &name, NewAttributes { mode, owner }),
+            move |done| answer!(reply, done, (found, handle) => created(reply, &found, handle)),
+        );
     }
 
     fn tmpfile(
@@ -229,8 +272,8 @@ impl Filesystem for Server {
 
     fn write(
         &self,
-        _: &Request,
-        _: INodeNo,
+        request: &Request,
+        ino: INodeNo,
         fh: FileHandle,
         offset: u64,
         data: &[u8],
@@ -239,14 +282,15 @@ impl Filesystem for Server {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let write = || {
-            self.0.write(fh.0, offset, data, synchronous(flags.0))?;
+        let write = move |layer: &Layer, data: &[u8]| {
+            layer.write(fh.0, offset, data, synchronous(flags.0))?;
             if write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
-                self.0.drop_privileges(&self.0.handle(fh.0)?.inode)?;
+                layer.drop_privileges(&layer.handle(fh.0)?.inode)?;
             }
-            Ok::<_, io::Error>(data.len() as u32)
+            Ok(data.len() as u32)
         };
-        answer!(reply, write(), length => reply.written(length));
+        let change = Change { data, ..change(request, Write, Subject::File(ino.0)) };
+        self.change(change, write, move |done| answer!(reply, done, length => reply.written(length)));
     }
 
     fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
@@ -349,15 +393,19 @@ impl Filesystem for Server {
 
     fn fallocate(
         &self,
-        _: &Request,
-        _: INodeNo,
+        request: &Request,
+        ino: INodeNo,
         fh: FileHandle,
         offset: u64,
         length: u64,
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        answer!(reply, self.0.allocate(fh.0, offset, length, mode), () => reply.ok());
+        self.change(
+            change(request, Truncate, Subject::File(ino.0)),
+            move |layer, _| layer.allocate(fh.0, offset, length, mode),
+            move |done| answer!(reply, done, () => reply.ok()),
+        );
     }
 
     fn lseek(&self, _: &Request, _: INodeNo, fh: FileHandle, offset: i64, whence: i32, reply: ReplyLseek) {
@@ -372,12 +420,23 @@ impl Server {
     }
 
     fn sync(&self, request: &Request, ino: INodeNo, call: SyncCall, reply: ReplyEmpty) {
-        match self.0.inode(ino.0) {
-            Ok(inode) => {
-                self.0.fsync(inode, call, request.pid(), move |done| answer!(reply, done, () => reply.ok()));
-            }
-            Err(error) => reply.error(error.into()),
-        }
+        let caller = request.pid();
+        let sync = move |layer: &Arc<Layer>, _: &[u8], reply: Reply<()>| match layer.inode(ino.0) {
+            Ok(inode) => layer.fsync(inode, call, caller, reply),
+            Err(error) => reply(Err(error)),
+        };
+        let change = change(request, Fsync, Subject::File(ino.0));
+        self.0.pass(change, sync, move |done| answer!(reply, done, () => reply.ok()));
+    }
+
+    /// Performs a change that needs no delay of its own. A trap may still hold it.
+    fn change<T: Send + 'static>(
+        &self,
+        change: Change<'_>,
+        perform: impl FnOnce(&Layer, &[u8]) -> io::Result<T> + Send + 'static,
+        reply: impl FnOnce(io::Result<T>) + Send + 'static,
+    ) {
+        self.0.pass(change, move |layer, data, reply| reply(perform(layer, data)), reply);
     }
 
     fn list(&self, handle: u64, offset: u64, reply: &mut ReplyDirectory) -> io::Result<()> {
@@ -404,6 +463,10 @@ impl Server {
         }
         Ok(())
     }
+}
+
+fn change<'a>(request: &Request, operation: Operation, subject: Subject<'a>) -> Change<'a> {
+    Change { caller: request.pid(), operation, subject, data: &[] }
 }
 
 /// Returns the sync that these open flags imply for each write.

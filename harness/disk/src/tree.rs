@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use fuser::Owner;
 use nix::sys::stat::{FileStat, Mode};
@@ -218,6 +219,7 @@ impl Layer {
             replaced => Some(replaced?),
         };
         directory.backing.rename(name, &new_directory.backing, new_name, flags)?;
+        self.renames.fetch_add(1, Relaxed);
         let (from, to) = (EntryName::new(&directory, name), EntryName::new(&new_directory, new_name));
         let change = match replaced {
             // rename(2) does nothing if both names refer to the same file.

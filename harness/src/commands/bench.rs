@@ -50,16 +50,16 @@ fn measure_disk() -> Result<(), AnyError> {
     sandbox::enter(&sandbox::Options::default())?;
     let dir = std::env::temp_dir().join(format!("stormglass-bench-{}", std::process::id()));
     std::fs::create_dir_all(&dir)?;
-    let compared = disk::bench::compare(&dir);
+    let (compared, armed) = (disk::bench::compare(&dir), disk::internal::measure_armed(&dir));
     std::fs::remove_dir_all(&dir)?;
-    let (plain, layered) = compared?;
-    println!("{:<34}{:>14}{:>14}", "", "plain", "FUSE disk");
+    let ((plain, layered), armed) = (compared?, armed?);
+    println!("{:<34}{:>14}{:>14}{:>14}", "", "plain", "FUSE disk", "with trigger");
     for (what, speed) in [
-        ("MiB/s, 128 KiB writes", [plain.sequential_mib, layered.sequential_mib]),
-        ("appends/s of 100 bytes", [plain.appends, layered.appends]),
-        ("appends/s with fdatasync", [plain.synced_appends, layered.synced_appends]),
+        ("MiB/s, 128 KiB writes", [plain.sequential_mib, layered.sequential_mib, armed.sequential_mib]),
+        ("appends/s of 100 bytes", [plain.appends, layered.appends, armed.appends]),
+        ("appends/s with fdatasync", [plain.synced_appends, layered.synced_appends, armed.synced_appends]),
     ] {
-        println!("{what:<34}{:>14.0}{:>14.0}", speed[0], speed[1]);
+        println!("{what:<34}{:>14.0}{:>14.0}{:>14.0}", speed[0], speed[1], speed[2]);
     }
     Ok(())
 }

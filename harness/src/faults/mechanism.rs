@@ -1,7 +1,9 @@
 //! The mechanisms with which the runner injects and heals faults.
 
 use disk::DiskConditions;
+use disk::internal::Fate;
 use machines::nodes::Task;
+use machines::nodes::node::FileTask;
 use network::{Conditions, Partition};
 
 use super::kinds::client::ClientFault;
@@ -59,6 +61,12 @@ impl NodeFault {
 
 impl Mechanism<'_> {
     pub(super) fn of_disk(kind: &str, disk: &DiskFault) -> Self {
+        if let Some(fate) = super::kinds::disk::fate(kind) {
+            // A node has one trap, and it belongs to the step that injects this fault.
+            let [task, undo] = [fate, Fate::Proceed].map(|fate| Task::Files(FileTask::Resolve(None, fate)));
+            let crash_reason = Some(format!("its disk was faulty ({kind})"));
+            return Mechanism::Node(NodeFault { crash_reason, ..NodeFault::new(task, undo) });
+        }
         let may_crash = disk.may_crash();
         match disk {
             DiskFault::PowerFailure(failure) => Mechanism::StopAndAlterFiles {

@@ -13,6 +13,7 @@
 //! | [`spec`] | the syntax of `--faults` |
 //! | [`profile`] | predefined sets of faults |
 //! | [`schedule`] | when each fault starts and how long it lasts, drawn from the seed |
+//! | `trigger` | the events that a step can wait for |
 //! | [`simulated`] | how faults differ on simulated servers |
 //! | [`runner`] | executes a schedule and records evidence |
 //!
@@ -33,11 +34,13 @@ pub(crate) mod selector;
 pub(crate) mod shape;
 pub(crate) mod simulated;
 pub(crate) mod spec;
+mod trigger;
 
 pub(crate) use class::FaultClass;
 pub(crate) use fault::Fault;
 pub(crate) use runner::FaultRunner;
-pub(crate) use schedule::{Schedule, ScheduleOptions, Step, Trigger};
+pub(crate) use schedule::{Schedule, ScheduleOptions, Step};
 pub(crate) use selector::NodeSelector;
 pub(crate) use shape::PartitionKind;
 pub(crate) use spec::{FaultSpec, NodeFaultSpec, Pattern};
+pub(crate) use trigger::Trigger;

@@ -10,6 +10,7 @@
 //! | `step` | injects, holds and heals the fault of one step |
 //! | `selection` | resolves node selectors at injection |
 //! | `triggers` | waits for elections, restarts and log lines |
+//! | `file_points` | stops servers at a file operation |
 //! | `partitions`, `link_faults` | active partitions and link conditions |
 //! | `connections` | the same faults between clients and existing servers |
 //! | `processes`, `named_processes` | killed and paused servers, and single processes of a node |
@@ -30,6 +31,7 @@ mod events;
 pub mod expected_crashes;
 mod failover;
 mod failpoints;
+mod file_points;
 mod link_faults;
 mod load;
 mod membership;
@@ -46,6 +48,7 @@ mod triggers;
 mod uptime;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -80,6 +83,7 @@ use events::describe;
 pub use events::record;
 pub(crate) use events::record_event;
 use expected_crashes::{CrashScope, ExpectedCrashes};
+pub(crate) use file_points::{FILE_OPERATIONS, POINT};
 use link_faults::LinkFaults;
 pub(crate) use load::{Delays, LoadStatus};
 use membership::Members;
@@ -136,6 +140,8 @@ pub struct FaultRunner {
     waiting: Mutex<Option<pacer::Wait>>,
     /// The steps that have begun, with their actual times.
     begun: Mutex<Vec<Step>>,
+    /// Whether the nodes have simulated disks, which count the servers' file operations.
+    counts_calls: AtomicBool,
     /// Once raised, every step ends where it is, without healing.
     pub(crate) frozen: machines::interrupt::Interrupt,
 }
@@ -180,6 +186,7 @@ impl FaultRunner {
             changing_faults: Mutex::default(),
             waiting: Mutex::default(),
             begun: Mutex::default(),
+            counts_calls: AtomicBool::default(),
             frozen: Default::default(),
         }
     }
@@ -249,7 +256,15 @@ impl FaultRunner {
             let runner = Arc::clone(&self);
             tokio::spawn(async move { runner.watch_clocks().await })
         });
+        let has_disks =
+            schedule.needs_disks() && self.recorder.is_stored() && !serving::simulator::is_active();
+        if has_disks {
+            self.count_calls().await;
+        }
         let result = self.dispatch(schedule.steps, &stop, load.as_deref()).await;
+        if has_disks {
+            self.store_calls().await;
+        }
         if let Some(clocks) = clocks {
             clocks.abort();
             self.record_clock_offsets(&mut BTreeMap::new()).await;

@@ -10,12 +10,14 @@ pub(crate) mod read;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use disk::internal::FilePoint;
 use serde::{Deserialize, Serialize};
 
 use super::class::FaultClass;
 use super::fault::Fault;
 use super::kinds::membership::Change;
 use super::spec::FaultSpec;
+use super::trigger::Trigger;
 
 /// The version of `schedule.json` that this program writes.
 pub const FORMAT: u32 = 1;
@@ -65,49 +67,15 @@ impl Step {
         Step { id, at_ms, for_ms, after: None, delay_ms: 0, fault }
     }
 
+    /// Returns the file operation that the step waits for.
+    pub(crate) fn file_point(&self) -> Option<&FilePoint> {
+        if let Some(Trigger::File(point)) = &self.after { Some(point) } else { None }
+    }
+
     /// Returns the seed for the choices made while the step runs, which a replay repeats.
     pub(crate) fn seed(&self) -> u64 {
         // The step's times depend on the run's seed. Its id alone would be the same in all runs.
         self.id ^ (self.at_ms << 20) ^ (self.for_ms << 42)
-    }
-}
-
-/// A cluster event that a step waits for before it injects its fault.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Trigger {
-    /// A node becomes primary, or reports a new term as primary, after the step begins to wait.
-    NewPrimary,
-    /// A server that was down is started.
-    Recovery,
-    /// A server writes this text to its log.
-    Logged(String),
-}
-
-/// Parses `election`, `recovery` or `log:TEXT`.
-impl std::str::FromStr for Trigger {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text.split_once(':') {
-            None if text == "election" => Ok(Trigger::NewPrimary),
-            None if text == "recovery" => Ok(Trigger::Recovery),
-            Some(("log", wanted)) if !wanted.is_empty() => Ok(Trigger::Logged(wanted.to_owned())),
-            _ => Err(format!(
-                "unknown trigger `{text}`; use `election`, `recovery`, or `log:TEXT` to wait for TEXT \
-                 in a server log"
-            )),
-        }
-    }
-}
-
-impl std::fmt::Display for Trigger {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Trigger::NewPrimary => f.write_str("election"),
-            Trigger::Recovery => f.write_str("recovery"),
-            Trigger::Logged(text) => write!(f, "log:{text}"),
-        }
     }
 }
 
@@ -148,6 +116,11 @@ impl Schedule {
     /// Returns the fault of each step.
     pub(crate) fn faults(&self) -> impl Iterator<Item = &Fault> {
         self.steps.iter().map(|step| &step.fault)
+    }
+
+    /// Returns whether the nodes' data must be on simulated disks.
+    pub(crate) fn needs_disks(&self) -> bool {
+        self.steps.iter().any(|step| step.fault.class() == FaultClass::Disk || step.file_point().is_some())
     }
 
     /// Returns the distinct classes of the standard faults, sorted.

@@ -16,6 +16,8 @@ pub(crate) const UNSIMULATED: &[(FaultClass, &str)] = &[
     (FaultClass::Disk, "truncate"),
     (FaultClass::Disk, "rollback"),
     (FaultClass::Disk, "restore"),
+    (FaultClass::Disk, "fail-call"),
+    (FaultClass::Disk, "stall-call"),
 ];
 pub(crate) const NO_BYTES: &str = "the simulation has no bytes or files to damage; use real nodes";
 const NO_LIMITS: &str = "simulated servers have no memory or files to limit; use real nodes";

@@ -46,6 +46,7 @@ impl Hunt {
             });
         }
         blocks.push(table);
+        blocks.extend(self.point_coverage().map(|line| capitalized(&line) + "."));
         let gap = |(label, names): (String, Vec<String>)| {
             format!("- {}: {}\n", text(&capitalized(&label)), text(&names.join(", ")))
         };

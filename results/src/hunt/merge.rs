@@ -27,6 +27,12 @@ impl Hunt {
         for (message, is_reached) in other.assertions {
             *self.assertions.entry(message).or_default() |= is_reached;
         }
+        for (name, point) in other.points {
+            let own = self.points.entry(name).or_default();
+            own.calls = own.calls.saturating_add(point.calls);
+            own.tried = own.tried.saturating_add(point.tried);
+            own.reached = own.reached.saturating_add(point.reached);
+        }
         let mut taken = Vec::new();
         for mut finding in other.findings {
             let Some(at) = self.findings.iter().position(|own| own.fingerprint == finding.fingerprint) else {

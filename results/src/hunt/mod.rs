@@ -73,6 +73,8 @@ pub struct Hunt {
     pub cells: BTreeMap<String, BTreeMap<String, Cell>>,
     /// Whether each assertion that the system should reach was reached, by message.
     pub assertions: BTreeMap<String, bool>,
+    /// The moments among the servers' file operations, each as a trigger.
+    pub points: BTreeMap<String, Point>,
     /// In the order of their discovery.
     pub findings: Vec<Finding>,
     /// Why the results are incomplete.
@@ -107,6 +109,18 @@ pub struct Cell {
     pub operations: u64,
     /// The runs with a failure.
     pub failed: u64,
+}
+
+/// What a hunt has done at one moment among the file operations.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Point {
+    /// How often servers have passed it.
+    pub calls: u64,
+    /// The faults that have waited for it.
+    pub tried: u64,
+    /// Those that struck there.
+    pub reached: u64,
 }
 
 /// Whether a finding counts against the system.
@@ -288,10 +302,16 @@ impl Hunt {
         let workloads = self.workloads.iter().filter(|name| !self.cells.contains_key(*name));
         let varieties = self.varieties.iter().filter(|name| self.total(name).runs == 0);
         let assertions = self.assertions.iter().filter(|(_, is_reached)| !**is_reached);
+        let points = |is_tried: bool| {
+            let missed = self.points.iter().filter(|(_, it)| it.reached == 0 && (it.tried > 0) == is_tried);
+            missed.map(|(name, _)| name.clone()).collect()
+        };
         let mut gaps = vec![
             ("workloads never reached".to_owned(), workloads.cloned().collect()),
             ("faults never reached".to_owned(), varieties.cloned().collect()),
             ("assertions never reached".to_owned(), assertions.map(|(message, _)| message.clone()).collect()),
+            ("points never reached".to_owned(), points(true)),
+            ("points not tried".to_owned(), points(false)),
         ];
         let untested = format!(
             "{} not counted as tested, such as",
@@ -304,6 +324,18 @@ impl Hunt {
         gaps.extend(self.left_out.clone());
         gaps.retain(|(_, names)| !names.is_empty());
         gaps
+    }
+
+    /// Returns how many points among the file operations were tested, if any were seen.
+    pub fn point_coverage(&self) -> Option<String> {
+        let tried = || self.points.values().filter(|point| point.tried > 0);
+        let (seen, missed) = (self.points.len(), tried().filter(|point| point.reached == 0).count());
+        (seen > 0).then(|| {
+            format!(
+                "points at file operations: {seen} seen, {} tried, {missed} of these never reached",
+                tried().count()
+            )
+        })
     }
 
     /// Returns the measurements as a sentence.

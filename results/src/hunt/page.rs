@@ -31,6 +31,7 @@ impl Hunt {
             "seed": self.seed.to_string(),
             "effort": effort,
             "speed": self.speed(),
+            "points": self.point_coverage().map(|line| crate::coverage::capitalized(&line) + "."),
             "doubt": self.doubt().as_deref().map(visible),
             "findings": self.findings.iter().map(finding).collect::<Vec<Value>>(),
             "workloads": self.workloads,

@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use disk::internal::Fate;
 use disk::{Damage, Disk, DiskConditions, DiskCounts, DiskError, NameRule};
 use serde_json::json;
 
-use super::node::Answer;
+use super::node::{Answer, FileTask};
 
 /// The reason for skipping a disk fault on a node without a simulated disk.
 pub(super) const NO_DISK: &str =
@@ -72,6 +73,7 @@ impl NodeDisk {
                 since: Default::default(),
             });
         }
+        self.mounted().inspect(|disk| disk.note_start());
         match self {
             NodeDisk::Mounted(MountedDisk { disk, options, .. }) if options.keeps_copies => {
                 let disk = Arc::clone(disk);
@@ -126,6 +128,35 @@ impl NodeDisk {
             evidence["server"] = json!({"suffered": server.affected(), "counts": server});
         }
         Ok(Answer::Done(evidence))
+    }
+
+    pub(super) async fn watch(&self, task: FileTask) -> Result<Answer, DiskError> {
+        let Some(disk) = self.mounted() else { return Ok(Answer::Cannot(NO_DISK.to_owned())) };
+        let nothing = |reason: &str| Answer::Nothing(reason.to_owned());
+        Ok(match task {
+            FileTask::Arm(step, point) if disk.arm(step, &point)? => {
+                Answer::Done(json!({"call": disk.caught(step)}))
+            }
+            FileTask::Arm(..) => nothing("another fault waits for a file operation"),
+            FileTask::Resolve(step, fate) => match blocking(move || disk.resolve(step, fate)).await {
+                false if fate != Fate::Proceed => nothing("no call of the server is caught"),
+                _ => Answer::Done(json!({})),
+            },
+            FileTask::Ready => {
+                disk.note_ready();
+                Answer::Done(json!({}))
+            }
+            FileTask::TakeCounts => Answer::Done(json!({"counts": disk.take_call_counts()})),
+        })
+    }
+
+    /// Adds to the evidence of a kill what the server did last, and what is not durable.
+    pub(super) async fn describe_crash(&self, killed: &mut Answer) {
+        if let (Some(disk), Answer::Done(evidence)) = (self.mounted(), killed)
+            && let Ok(calls) = blocking(move || disk.last_calls()).await
+        {
+            evidence["file_operations"] = json!(calls);
+        }
     }
 
     /// Returns a reason to skip disk faults if the server has never written to the disk.

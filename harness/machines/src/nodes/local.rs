@@ -101,6 +101,12 @@ impl LocalNode {
         NodeError { node: self.config.name.clone(), reason: error.to_string() }
     }
 
+    async fn kill(&self, state: &mut State) -> Result<Answer, NodeError> {
+        let mut killed = state.processes.kill().await.map_err(|error| self.error(error))?;
+        state.disk.describe_crash(&mut killed).await;
+        Ok(killed)
+    }
+
     /// Kills the server if it is running, then runs `work` on its disk.
     async fn without_server(
         &self,
@@ -108,7 +114,7 @@ impl LocalNode {
         work: impl FnOnce(&Disk) -> Result<Json, DiskError> + Send + 'static,
     ) -> Result<Answer, NodeError> {
         let Some(disk) = state.disk.mounted() else { return Ok(Answer::Cannot(NO_DISK.to_owned())) };
-        let killed = state.processes.kill().await.map_err(|error| self.error(error))?;
+        let killed = self.kill(state).await?;
         // The files of an `init` command that has just succeeded may not be durable yet.
         state.processes.forget_init();
         let done = tokio::task::spawn_blocking(move || work(&disk)).await;
@@ -160,7 +166,7 @@ impl Node for LocalNode {
             Task::Process { name, step, action } => {
                 answer(state.processes.act(&name, step, action, kills).await)
             }
-            Task::Kill => answer(state.processes.kill().await),
+            Task::Kill => self.kill(&mut state).await,
             Task::Terminate { grace_ms } => answer(state.processes.terminate(grace_ms, kills).await),
             Task::Pause => answer(state.processes.pause().await),
             Task::Resume => answer(state.processes.resume().await),
@@ -198,6 +204,7 @@ impl Node for LocalNode {
                 Ok(Answer::Done(json!({"offset_ms": offset as f64 / 1e6})))
             }
             Task::Disk(conditions) => state.disk.change(conditions).await.map_err(|error| self.error(error)),
+            Task::Files(task) => state.disk.watch(task).await.map_err(|error| self.error(error)),
             Task::PowerFailure(failure) => {
                 if let Some(reason) = state.disk.never_written() {
                     return Ok(Answer::Cannot(reason));

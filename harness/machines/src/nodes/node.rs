@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use clock::ClockFault;
+use disk::internal::{Fate, FilePoint};
 use disk::{Damage, DiskConditions, PowerFailure};
 use network::Conditions;
 use serde::{Deserialize, Serialize};
@@ -105,6 +106,9 @@ pub enum Task {
     PowerFailure(PowerFailure),
     /// Kills the server if it is running, and damages its files.
     Damage(Damage),
+    /// Watches the file operations of the server.
+    #[doc(hidden)]
+    Files(FileTask),
     /// Empties the data directory. The server must be down.
     Wipe,
     /// Stores or restores the data of a kept cluster.
@@ -122,6 +126,21 @@ impl Task {
     pub(super) fn kills(&self) -> bool {
         matches!(self, Task::Kill | Task::PowerFailure(_) | Task::Damage(_))
     }
+}
+
+/// The work that a node's disk does for faults at file operations. A number is the id of a step.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FileTask {
+    /// Sets a trap unless the step has one, and returns the call that it has caught.
+    Arm(u64, FilePoint),
+    /// Decides on the caught call. `None` stands for any step.
+    Resolve(Option<u64>, Fate),
+    /// Notes that a restarted server is ready.
+    Ready,
+    /// Returns the counts of calls since the last such task.
+    TakeCounts,
 }
 
 /// The parameters of [`Task::Launch`].

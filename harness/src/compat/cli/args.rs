@@ -20,12 +20,12 @@ pub use crate::commands::cli::{
 use crate::compat::backend::BackendKind;
 #[doc(hidden)]
 pub use crate::compat::commands::args::*;
+use crate::compat::nemesis::Trigger;
 use crate::drivers;
 pub use crate::drivers::flags::Keep;
 pub use crate::drivers::flags::shard::shard;
 use crate::engine::flags;
 pub use crate::engine::flags::{Concurrency, LoginArgs, duration};
-use crate::faults::Trigger;
 use crate::faults::profile::Profile;
 
 /// Inject faults into a distributed system and check its consistency guarantees

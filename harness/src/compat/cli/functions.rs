@@ -24,11 +24,11 @@ macro_rules! joined {
 pub(in crate::compat) fn run_args(args: &RunArgs, options: &RunOptions) -> flags::RunArgs {
     let backend =
         options.is_simulated.then_some(BackendKind::Simulated).or(args.backend.map(|it| it.current()));
-    let replayed = None;
+    let (replayed, when) = (None, args.when.as_ref().map(|when| when.current()));
     joined!(flags::RunArgs,
         args {
             target, workload, nodes, endpoint, concurrency, rate, time_limit, faults, profile, max_faults,
-            require_faults, fault_interval, grudge, when, at_elections, schedule, seed, bug, opt, hosts, login,
+            require_faults, fault_interval, grudge, at_elections, schedule, seed, bug, opt, hosts, login,
             allow_host_clock, image, mtu, op_timeout, recovery_limit, check_limit, out, pcap, json, verbose,
             quiet
         }
@@ -36,7 +36,7 @@ pub(in crate::compat) fn run_args(args: &RunArgs, options: &RunOptions) -> flags
             client, opt_file, fresh, connect_timeout, fault_file, no_proxy, initial, resilience, keep_going,
             min_operations, stop_at, metrics_file, junit
         },
-        with { backend, replayed }
+        with { backend, replayed, when }
     )
 }
 

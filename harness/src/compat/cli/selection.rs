@@ -94,6 +94,9 @@ pub(super) fn select(
     for arg in args.iter_mut().filter(|arg| arg.get_id() == BACKEND) {
         *arg = arg.clone().value_parser(clap::value_parser!(BackendKind));
     }
+    for arg in args.iter_mut().filter(|arg| arg.get_id() == "when") {
+        *arg = arg.clone().value_parser(clap::value_parser!(crate::compat::nemesis::Trigger));
+    }
     command
         .group(ArgGroup::new(name).multiple(true).args(args.iter().map(Arg::get_id)))
         .groups(whole.get_groups().filter(|group| ids.contains(&group.get_id().as_str())).cloned())

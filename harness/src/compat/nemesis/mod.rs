@@ -12,6 +12,7 @@ pub mod schedule;
 pub mod spec;
 #[cfg(test)]
 mod tests;
+mod trigger;
 
 pub use class::FaultClass;
 pub use fault::Fault;

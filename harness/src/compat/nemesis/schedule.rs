@@ -9,10 +9,11 @@ use serde::{Deserialize, Serialize};
 use super::class::FaultClass;
 use super::fault::Fault;
 use super::spec::FaultSpec;
+pub use super::trigger::Trigger;
 use crate::faults;
+pub use crate::faults::schedule::FORMAT;
 pub use crate::faults::schedule::read::ScheduleError;
 use crate::faults::schedule::read::read_json;
-pub use crate::faults::schedule::{FORMAT, Trigger};
 
 /// The faults of a run and their timing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -66,11 +67,19 @@ pub struct ScheduleOptions {
     pub impossible: &'static [(FaultClass, &'static str)],
 }
 
+fn released(faults::Step { id, at_ms, for_ms, after, fault, .. }: faults::Step) -> Option<Step> {
+    let after = match after {
+        Some(trigger) => Some(Trigger::of(trigger)?),
+        None => None,
+    };
+    Some(Step { id, at_ms, for_ms, after, fault: Fault::of(fault)? })
+}
+
 impl Schedule {
     /// Returns the program's schedule.
     pub(crate) fn current(&self) -> faults::Schedule {
         let step = |step: &Step| faults::Step {
-            after: step.after.clone(),
+            after: step.after.as_ref().map(Trigger::current),
             ..faults::Step::new(step.id, step.at_ms, step.for_ms, step.fault.current())
         };
         faults::Schedule { format: self.format, steps: self.steps.iter().map(step).collect() }
@@ -78,10 +87,7 @@ impl Schedule {
 
     /// Converts the program's schedule, without the steps and the delays that this type cannot hold.
     pub(crate) fn of(schedule: faults::Schedule) -> Self {
-        let step = |faults::Step { id, at_ms, for_ms, after, fault, .. }| {
-            Some(Step { id, at_ms, for_ms, after, fault: Fault::of(fault)? })
-        };
-        Schedule { format: schedule.format, steps: schedule.steps.into_iter().filter_map(step).collect() }
+        Schedule { format: schedule.format, steps: schedule.steps.into_iter().filter_map(released).collect() }
     }
 
     /// Returns the program's schedule with these steps, and with what [`Schedule::of`] left out of `whole`.
@@ -91,9 +97,7 @@ impl Schedule {
         for step in &mut schedule.steps {
             step.delay_ms = delays.get(&step.id).copied().unwrap_or(0);
         }
-        schedule
-            .steps
-            .extend(whole.steps.iter().filter(|step| Fault::of(step.fault.clone()).is_none()).cloned());
+        schedule.steps.extend(whole.steps.iter().filter(|step| released((*step).clone()).is_none()).cloned());
         schedule.sort();
         schedule
     }
@@ -110,7 +114,7 @@ impl Schedule {
             faults: options.faults.iter().map(FaultSpec::current).collect(),
             interval: options.interval,
             time_limit: options.time_limit,
-            after: options.after.clone(),
+            after: options.after.as_ref().map(Trigger::current),
             most_at_once: options.most_at_once,
             failpoints: options.failpoints.clone(),
             clients: options.clients,

@@ -11,6 +11,7 @@
 //! | `shrink` | the smallest scenario that still fails |
 
 pub(crate) mod activity;
+pub(crate) mod calls;
 pub(crate) mod explore;
 pub(crate) mod failure;
 mod guide;

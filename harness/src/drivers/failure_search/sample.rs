@@ -21,6 +21,7 @@ use targets::adapter::HuntSettings;
 use tempfile::TempDir;
 
 use super::activity::Activity;
+use super::calls::Calls;
 use super::failure::assertions::Assertions;
 use super::failure::{Failure, Run};
 use super::scenario::Scenario;
@@ -56,6 +57,7 @@ pub(crate) struct Sample {
     pub(crate) failures: Vec<Failure>,
     pub(crate) activity: Activity,
     pub(crate) assertions: Assertions,
+    pub(crate) calls: Calls,
     /// Empty for a real run.
     pub(crate) trace: Trace,
     /// The files of a real run, and the directory that holds them until it is dropped.
@@ -90,6 +92,7 @@ impl Sample {
             failures: Run { results, history, log: &log, files }.failures(&assertions),
             activity: Activity::of(history, &log),
             assertions,
+            calls: files.map(|(dir, _)| Calls::of(dir, &log)).unwrap_or_default(),
             ..Sample::default()
         }
     }

@@ -252,7 +252,7 @@ impl Drawer<'_> {
     }
 
     /// Draws values for the options that the user has not set. Each also keeps its default at times.
-    fn options(&self, plan: &Plan, random: &mut ChaCha8Rng) -> Vec<String> {
+    pub(super) fn options(&self, plan: &Plan, random: &mut ChaCha8Rng) -> Vec<String> {
         let is_set =
             |name: &str, options: &[String]| options.iter().any(|it| it.split('=').next() == Some(name));
         let is_of_workload = |name: &str| {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `menu` | the workloads and faults to choose from |
 //! | `measure`, `draw` | the first runs, which set the time scales; the flags of each later run |
+//! | `points` | the runs with faults at file operations |
 //! | `appeal` | which kinds of run to draw less often |
 //! | `search` | performs the runs and counts them |
 //! | `folder`, `issue` | the files of a finding, and its `ISSUE.md` |
@@ -20,6 +21,7 @@ mod issue;
 mod measure;
 mod menu;
 pub(crate) mod merge;
+mod points;
 mod search;
 mod store;
 pub(crate) mod summary;
@@ -43,6 +45,7 @@ use crate::engine::flags::defaults::backend_kind;
 use display::Display;
 use draw::{Drawer, Drawn};
 use menu::Menu;
+use points::Points;
 
 /// Why a hunt ends without results.
 pub(crate) type Stop = (Exit, String);
@@ -84,6 +87,7 @@ struct Hunter<'a> {
     display: Display,
     dir: PathBuf,
     hunt: Hunt,
+    points: Points,
     began: Instant,
     /// The time that was spent before `--resume`.
     spent_before: Duration,
@@ -156,6 +160,7 @@ pub(crate) fn hunt(
         display,
         dir,
         hunt,
+        points: Points::default(),
         began,
         spent_before,
         saved: began,
@@ -174,7 +179,7 @@ pub(crate) fn hunt(
     ended.and(saved).map(|()| (hunter.hunt, hunter.dir))
 }
 
-impl Hunter<'_> {
+impl<'a> Hunter<'a> {
     fn run(&mut self) -> Result<(), Stop> {
         for at in 0..self.hunt.findings.len() {
             let known = self.entry_for(&self.hunt.findings[at].fingerprint).cloned();
@@ -284,7 +289,7 @@ impl Hunter<'_> {
         self.hunt.seed.wrapping_add(first + (self.hunt.drawn - 1) * step)
     }
 
-    fn drawer(&self) -> Drawer<'_> {
+    fn drawer(&self) -> Drawer<'a> {
         let longest = if self.base.repeats_exactly() {
             f64::MAX
         } else {

@@ -190,10 +190,13 @@ impl Search for Searcher<'_, '_> {
         let seed = hunter.next_seed();
         let mut drawer = hunter.drawer();
         drawer.longest = drawer.longest.min(room);
-        Some((Purpose::Search, drawer.draw(seed, classic, &self.appeal)))
+        let at_points = classic.is_none().then(|| hunter.points.draw(seed, &drawer, &hunter.hunt)).flatten();
+        Some((Purpose::Search, at_points.unwrap_or_else(|| drawer.draw(seed, classic, &self.appeal))))
     }
 
     fn take(&mut self, (purpose, drawn): Self::Job, ended: Option<Ended>) -> ControlFlow<()> {
+        let sample = ended.as_ref().map(|ended| &ended.sample).filter(|_| drawn.is_promised);
+        self.hunter.points.note(&drawn.scenario, sample, &mut self.hunter.hunt);
         match ended {
             Some(ended) => self.result = self.enter(purpose, &drawn, &ended),
             None => self.hunter.hunt.cut_off += 1,

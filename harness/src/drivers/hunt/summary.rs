@@ -76,6 +76,7 @@ fn summary(hunt: &Hunt, dir: &Path) -> String {
             hunt.varieties.len()
         ));
     }
+    lines.extend(hunt.point_coverage().map(|line| text("", 2, &line)));
     for (label, names) in hunt.gaps() {
         let more = names
             .len()

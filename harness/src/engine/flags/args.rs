@@ -152,8 +152,8 @@ pub(crate) struct RunArgs {
     /// place of a node name to cut off the clients.
     #[arg(long = "partition", alias = "grudge", value_name = "LINKS", help_heading = "Faults")]
     pub(crate) grudge: Vec<Partition>,
-    /// Delay each fault until an event: `election`, `recovery` (a server restarts) or `log:TEXT` (a
-    /// server logs TEXT)
+    /// Delay each fault until an event: `election`, `recovery` (a server restarts), `log:TEXT` (a
+    /// server logs TEXT), or a file operation such as `after:rename(snap/*)#2`
     #[arg(long, value_name = "EVENT", help_heading = "Faults")]
     pub(crate) when: Option<Trigger>,
     /// Same as `--when election`

@@ -66,7 +66,7 @@ pub(super) fn configure(
         seed: options.seed,
         mtu: args.mtu,
         capture: args.pcap.clone(),
-        disks: fault_plan.classes.contains(&FaultClass::Disk),
+        disks: fault_plan.classes.contains(&FaultClass::Disk) || fault_plan.schedule.needs_disks(),
         disk_copies: fault_plan.schedule.steps.iter().any(|step| step.fault.needs_copies()),
         disk_names: match fault_plan
             .schedule

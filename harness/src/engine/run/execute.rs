@@ -46,7 +46,7 @@ use crate::engine::plan::Plan;
 use crate::engine::workload_file::Generators;
 use crate::faults::runner::expected_crashes::ExpectedCrashes;
 use crate::faults::runner::{LoadStatus, MAX_EXTENSION, Unhealed, record_event};
-use crate::faults::{FaultClass, FaultRunner, runner};
+use crate::faults::{FaultRunner, runner};
 use crate::recorder::Recorder;
 
 /// The random stream for the workload. The schedule uses other streams of the same seed.
@@ -115,7 +115,7 @@ pub(crate) fn execute(
     });
     monitor.abort();
     pacing::store_actual(recorder, plan, &runner);
-    if runner.frozen.is_raised() && plan.fault_classes.contains(&FaultClass::Disk) {
+    if runner.frozen.is_raised() && plan.schedule.needs_disks() {
         fault_runtime.block_on(proof::release_disks(&cluster));
     }
     versions.abort();

@@ -10,8 +10,10 @@ use checkers::initial::Initial;
 use checkers::internal::{Facts, Standing, UndoneBy};
 use checkers::jsonl::{self, TruncatedTail};
 use checkers::registry::anomaly_matches;
+use disk::internal::Fate;
 use machines::interrupt::Interrupt;
 use machines::nodes::cluster::futures_all;
+use machines::nodes::node::FileTask;
 use machines::nodes::{Cluster, Task};
 use nix::time::{ClockId, clock_gettime};
 use results::nemesis::events::{Payload, ProofEvent};
@@ -142,8 +144,9 @@ async fn freeze(cluster: &Cluster) -> Json {
 
 /// Ends the disk faults of a frozen cluster, because a server in a hanging fsync cannot be killed.
 pub(super) async fn release_disks(cluster: &Cluster) {
-    futures_all(cluster.names().iter().map(|name| cluster.perform(name, Task::Disk(Default::default()))))
-        .await;
+    for task in [Task::Files(FileTask::Resolve(None, Fate::Proceed)), Task::Disk(Default::default())] {
+        futures_all(cluster.names().iter().map(|name| cluster.perform(name, task.clone()))).await;
+    }
 }
 
 #[cfg(test)]

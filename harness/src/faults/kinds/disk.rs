@@ -1,5 +1,6 @@
 //! Varieties of the `disk` fault.
 
+use disk::internal::Fate;
 use disk::{Damage, DiskConditions, FsyncError, PowerFailure};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -29,6 +30,10 @@ enum Effect {
 
 /// The name of the variety that requires POSIX durability rules from the start of the run.
 pub const LOSE_NAMES: &str = "lose-names";
+
+/// The varieties that act on the one call at which their trigger has stopped the server.
+pub(crate) const FAIL_CALL: &str = "fail-call";
+pub(crate) const STALL_CALL: &str = "stall-call";
 
 /// The varieties of `disk`.
 pub const VARIETIES: &[Variety] = &varieties::<_, { TABLE.len() }>(TABLE);
@@ -139,7 +144,28 @@ const TABLE: &[Definition<Effect>] = &[
         None,
         Effect::Damage(|files, _, _| Damage::Restore { files }),
     ),
+    Definition::opt_in(
+        FAIL_CALL,
+        "fails the one call that --when names, and restarts the server at healing",
+        None,
+        Effect::Conditions(|_, _| DiskConditions::default()),
+    ),
+    Definition::opt_in(
+        STALL_CALL,
+        "blocks the one call that --when names until the fault is healed",
+        None,
+        Effect::Conditions(|_, _| DiskConditions::default()),
+    ),
 ];
+
+/// Returns what a variety does to a caught call, if it needs one.
+pub(crate) fn fate(variety: &str) -> Option<Fate> {
+    match variety {
+        FAIL_CALL => Some(Fate::Fail),
+        STALL_CALL => Some(Fate::Stall),
+        _ => None,
+    }
+}
 
 impl DiskFault {
     /// Returns whether a correct server may crash, or refuse to start, because of this fault.

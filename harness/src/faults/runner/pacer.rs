@@ -323,7 +323,7 @@ impl Pacer {
 /// Returns whether the step targets an event, such as an election or a restart, that is over once the
 /// system is available.
 fn awaits_event(step: &Step) -> bool {
-    step.after.is_some() || selects_recovering(step)
+    step.after.is_some() && step.file_point().is_none() || selects_recovering(step)
 }
 
 /// No failover can end the outage that such a fault causes.

@@ -25,15 +25,26 @@ impl FaultRunner {
     /// Injects a fault, holds it for its duration and heals it. Returns whether it took effect.
     pub(super) async fn run_step(
         &self,
-        step: Step,
+        mut step: Step,
         waited: Duration,
         mut stop: watch::Receiver<bool>,
     ) -> bool {
         // Waiting for a trigger does not move the end, so a step never overlaps the next one of its
         // class.
         let mut end = Instant::now() + Duration::from_millis(step.for_ms);
-        let mut seen_at = None;
-        if let Some(trigger) = &step.after {
+        let (mut seen_at, mut caught) = (None, None);
+        if let Some(point) = step.file_point().cloned() {
+            match self.catch(&mut step, &point, end, &stop).await {
+                Ok(server) => caught = Some(server),
+                Err(reason) => {
+                    self.note_ready(self.cluster.names()).await;
+                    self.report_install(&step, &step.fault, Injection::Skipped(reason), None);
+                    return false;
+                }
+            }
+            // The pacer makes the next step wait for this one.
+            end = end.max(Instant::now() + Duration::from_millis(step.for_ms / 4));
+        } else if let Some(trigger) = &step.after {
             let triggered = async {
                 triggers::wait_for(&self.cluster, trigger).await;
                 seen_at = Some(Instant::now());
@@ -59,6 +70,9 @@ impl FaultRunner {
         );
         let half = end - Duration::from_millis(step.for_ms / 2);
         let (fault, mut injection, began) = self.inject_with_retries(half, &step, &stop).await;
+        if let Some(caught) = caught {
+            self.release(&step, caught, &mut injection).await;
+        }
         if let (Some(seen_at), Injection::Installed(Json::Object(evidence))) = (seen_at, &mut injection) {
             let took_ms = seen_at.elapsed().as_secs_f64() * 1000.0;
             evidence.insert("in_force_ms_after_trigger".to_owned(), json!(took_ms));
@@ -96,6 +110,7 @@ impl FaultRunner {
         self.show_change(&step, Some("healing"));
         let healing_began = self.recorder.now();
         let mut healing = self.heal(step.id, &fault).await;
+        self.heal_files(&step, &fault, &mut healing).await;
         if again > 0 {
             healing.evidence["killed_again"] = json!(again);
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use machines::nodes::{Answer, Cluster, Task};
 
 use super::selection;
-use crate::faults::schedule::Trigger;
+use crate::faults::Trigger;
 
 /// How often the server logs are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -20,6 +20,8 @@ pub(super) async fn wait_for(cluster: &Cluster, trigger: &Trigger) {
         }
         Trigger::Recovery => cluster.next_start().await,
         Trigger::Logged(text) => logged(cluster, text).await,
+        // `file_points` waits for it, because it must also release the server.
+        Trigger::File(_) => {}
     }
 }
 

@@ -47,7 +47,7 @@ impl Schedule {
         let outages_wait = match options.after {
             Some(Trigger::Recovery) => false,
             Some(Trigger::NewPrimary) => steps.iter().all(|step| step.fault.brings_down()),
-            Some(Trigger::Logged(_)) | None => true,
+            _ => true,
         };
         for step in steps.iter_mut().filter(|step| outages_wait || !step.fault.brings_down()) {
             step.after.clone_from(&options.after);

@@ -1,9 +1,10 @@
 //! When a failure showed, and what had happened by then.
 
 use checkers::History;
+use disk::internal::FilePoint;
 use results::headline::Headline;
 use results::nemesis::events::phase;
-use results::nemesis::{NemesisLog, Outcome};
+use results::nemesis::{Attempt, NemesisLog, Outcome};
 
 /// Times are in milliseconds since the start of the load.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +20,8 @@ pub(crate) struct Moment {
     pub(crate) began_ms: Vec<(u64, u64)>,
     pub(crate) elections_ms: Vec<u64>,
     pub(crate) restarts_ms: Vec<u64>,
+    /// The last file operation of each server that a step killed, with the id of that step.
+    pub(crate) crashed_at: Vec<(u64, FilePoint)>,
 }
 
 impl Moment {
@@ -46,7 +49,13 @@ impl Moment {
             .windows(2)
             .filter(|pair| pair[1].claims.iter().any(|it| !pair[0].claims.contains(it)));
         let restarted = installed.clone().filter(|it| ["kill", "terminate"].contains(&it.class.as_str()));
+        let crashed_at = |attempt: &Attempt| {
+            let (id, nodes) = (attempt.id? as u64, attempt.evidence.as_ref()?["nodes"].as_array()?);
+            let point = |node: &serde_json::Value| node["file_operations"]["point"].as_str()?.parse().ok();
+            Some(Vec::from_iter(nodes.iter().filter_map(point).map(|point| (id, point))))
+        };
         Moment {
+            crashed_at: installed.clone().filter_map(crashed_at).flatten().collect(),
             time: None,
             at_ms: ms(last),
             since_ms: ms(since.unwrap_or(last)),

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use disk::internal::Operation;
 use serde_json::{Value as Json, json};
 
 use crate::drivers::failure_search::failure::Moment;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::engine::flags::Concurrency;
-use crate::faults::{Fault, Step, Trigger};
+use crate::faults::{Fault, FaultClass, Step, Trigger};
 
 /// Shorter times are not cut further, in milliseconds.
 const MIN_TIME: u64 = 20;
@@ -101,9 +102,7 @@ pub(super) fn few_faults(scenario: &Scenario, moment: &Moment) -> Vec<Cut> {
             steps.windows(size).enumerate().map(|(at, window)| ((distance(window), at), window)),
         );
         for ((_, at), window) in ranked.into_iter().take(MAX_WINDOWS) {
-            let last = window.iter().map(end).max().unwrap_or(0);
-            let alone = without_time(&scenario.with_steps(window.to_vec()), last + MARGIN, u64::MAX);
-            let alone = without_time(&alone, MARGIN.min(window[0].at_ms), window[0].at_ms);
+            let alone = alone(scenario, window);
             let name = match size {
                 1 => format!("only fault {}, {}", at + 1, window[0].fault.label()),
                 _ => format!("only faults {} to {}", at + 1, at + size),
@@ -116,6 +115,51 @@ pub(super) fn few_faults(scenario: &Scenario, moment: &Moment) -> Vec<Cut> {
     if !steps.is_empty() {
         let end = moment.at_ms.clamp(MARGIN, 5 * MARGIN) + MARGIN;
         cuts.insert(0, cut("no faults", without_time(&scenario.with_steps(Vec::new()), end, u64::MAX), true));
+    }
+    cuts
+}
+
+/// Keeps only these steps, with a margin on each side.
+fn alone(scenario: &Scenario, steps: &[Step]) -> Scenario {
+    let (first, last) = (steps[0].at_ms, steps.iter().map(end).max().unwrap_or(0));
+    without_time(
+        &without_time(&scenario.with_steps(steps.to_vec()), last + MARGIN, u64::MAX),
+        MARGIN.min(first),
+        first,
+    )
+}
+
+/// Keeps one timed crash, and ties it to the file operation that it followed. A run without simulated disks does not
+/// know that operation, so each kind is tried.
+pub(super) fn at_file_operations(scenario: &Scenario, moment: &Moment) -> Vec<Cut> {
+    let is_crash = |step: &&Step| {
+        let kills = matches!(step.fault.class(), FaultClass::Kill | FaultClass::CrashLoop | FaultClass::Disk);
+        kills && step.fault.brings_down() && step.after.is_none()
+    };
+    let distance =
+        |step: &Step| (moment.since_ms.abs_diff(moment.since_ms.clamp(step.at_ms, end(step))), step.id);
+    let crashes =
+        BTreeMap::from_iter(scenario.steps().iter().filter(is_crash).map(|step| (distance(step), step)));
+    let (mut cuts, mut tried) = (Vec::new(), Vec::new());
+    for step in crashes.into_values() {
+        let seen = moment.crashed_at.iter().filter(|(id, _)| *id == step.id).map(|(_, point)| point.clone());
+        let any = Operation::ALL.iter().rev().filter_map(|it| format!("after:{}", it.name()).parse().ok());
+        for point in seen.chain(any.filter(|_| moment.crashed_at.is_empty())) {
+            if tried.len() < Operation::ALL.len() && !tried.contains(&point) {
+                let name = format!("only {} at `{point}`", step.fault.label());
+                tried.push(point.clone());
+                // The operation may be rare.
+                let step = Step {
+                    after: Some(Trigger::File(point)),
+                    for_ms: step.for_ms.max(MARGIN),
+                    ..step.clone()
+                };
+                let mut longer = scenario.clone();
+                longer.args.time_limit =
+                    longer.args.time_limit.max(Duration::from_millis(end(&step) + MARGIN));
+                cuts.push(cut(name, alone(&longer, &[step]), true));
+            }
+        }
     }
     cuts
 }
@@ -331,6 +375,7 @@ mod tests {
             began_ms,
             elections_ms: vec![2095],
             restarts_ms: vec![3000],
+            crashed_at: Vec::new(),
         }
     }
 

@@ -117,6 +117,10 @@ impl Real<'_> {
     fn cuts(&self) -> Vec<Cut> {
         let Best { scenario, moment, .. } = &self.best;
         let mut all = cuts::few_faults(scenario, moment);
+        // A trigger needs FUSE, which a failure that recurs anyway can do without.
+        if !self.has_recurred || self.best.rate.failures < self.best.rate.runs || scenario.steps().len() > 1 {
+            all.extend(cuts::at_file_operations(scenario, moment));
+        }
         all.extend(CUTS.iter().flat_map(|cuts| cuts(scenario, moment)));
         let mut ranked = std::collections::BTreeMap::new();
         let mut seen = std::collections::HashSet::new();

@@ -40,6 +40,7 @@ pub(super) fn tell(
                 Trigger::NewPrimary => "an election".to_owned(),
                 Trigger::Recovery => "a restart".to_owned(),
                 Trigger::Logged(text) => format!("a server logs `{text}`"),
+                Trigger::File(point) => return Some(format!(", at `{point}`")),
             };
             Some(format!(", {} ms after {event}", step.delay_ms))
         });

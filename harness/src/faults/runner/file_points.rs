@@ -1,0 +1,234 @@
+//! Stops servers at a file operation, so that a fault strikes exactly there.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use disk::internal::{Fate, FilePoint, Operation};
+use machines::nodes::Task;
+use machines::nodes::cluster::futures_all;
+use machines::nodes::node::FileTask;
+use results::nemesis::events::{Action, FaultEvent};
+use serde_json::{Value as Json, json};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use super::expected_crashes::CrashScope;
+use super::outcome::{Answers, Healing, Injection};
+use super::{FaultRunner, NO_PRIMARY, selection};
+use crate::faults::kinds::disk::fate;
+use crate::faults::kinds::process::ProcessClass;
+use crate::faults::mechanism::Mechanism;
+use crate::faults::{Fault, Step};
+
+/// The file of a run that says how often each server made each kind of call during the load.
+pub(crate) const FILE_OPERATIONS: &str = "file-operations.json";
+/// The keys in a fault's evidence for the point at which it struck, and for the call there.
+pub(crate) const POINT: &str = "trigger";
+const CALL: &str = "call";
+/// The name of the kill that `@restart` begins with. It must not count as the requested fault.
+const RESTART: &str = "restart";
+/// The servers then stay down for this part of the step, so that they have something to catch up on.
+const DOWN_PART: u64 = 3;
+/// Only the fault waits for this. The server is stopped at once.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A server that waits in a file operation.
+pub(super) struct Caught {
+    /// The nodes whose traps are released once the fault is in force.
+    held: Vec<String>,
+    node: String,
+    call: String,
+}
+
+impl FaultRunner {
+    /// Waits until one of the step's servers reaches the point, and fixes the nodes of its fault.
+    ///
+    /// # Errors
+    /// Returns the reason to skip the step.
+    pub(super) async fn catch(
+        &self,
+        step: &mut Step,
+        point: &FilePoint,
+        end: Instant,
+        stop: &watch::Receiver<bool>,
+    ) -> Result<Caught, String> {
+        let is_late = || Instant::now() >= end || *stop.borrow();
+        let nodes = self.nodes_to_watch(step, is_late).await?;
+        let mut starting = None;
+        if point.restarts {
+            starting = Some(self.restart_into_trap(step, point, &nodes, stop).await?);
+        }
+        let found = loop {
+            let answers = self.watch_files(&nodes, FileTask::Arm(step.id, point.clone())).await;
+            let call =
+                |seen: &Json| Some((seen["node"].as_str()?.to_owned(), seen[CALL].as_str()?.to_owned()));
+            let found = answers.evidence.iter().find_map(call);
+            if let Some(start) =
+                starting.take_if(|start| start.is_finished() || found.is_some() || *stop.borrow())
+            {
+                let started = if start.is_finished() { start.await.ok() } else { None };
+                let (outcome, evidence) =
+                    started.unwrap_or(Healing::done(json!({"starting": true}))).into_record();
+                self.note(RESTART, &restart_event(step, Action::Heal, &nodes), outcome, evidence);
+            }
+            // A slow start must not use up the step.
+            if found.is_some() || is_late() && starting.is_none() {
+                break found;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        };
+        let (mut held, mut released) = (Vec::new(), nodes);
+        match &found {
+            Some((node, _)) if acts_on_call(&step.fault).is_some() => {
+                released.retain(|other| other != node);
+                step.fault = step.fault.clone().on(vec![node.clone()]);
+            }
+            Some(_) if strikes_waiting_server(&step.fault) => std::mem::swap(&mut held, &mut released),
+            _ => {}
+        }
+        self.watch_files(&released, FileTask::Resolve(Some(step.id), Fate::Proceed)).await;
+        let (node, call) =
+            found.ok_or_else(|| format!("the trigger `{point}` did not occur during this step"))?;
+        if point.operation == Operation::Fsync && acts_on_call(&step.fault) == Some(Fate::Fail) {
+            let reason = "a failed fsync damaged its files (disk:fail-call)";
+            self.expected_crashes.begin(step.id, std::slice::from_ref(&node), reason, &CrashScope::Hole);
+        }
+        Ok(Caught { held, node, call })
+    }
+
+    /// Resolves roles before the trap is set, because a caught server may not report its role.
+    async fn nodes_to_watch(
+        &self,
+        step: &mut Step,
+        is_late: impl Fn() -> bool,
+    ) -> Result<Vec<String>, String> {
+        loop {
+            let fault = match step.fault.is_standard() {
+                true => selection::resolve(&self.cluster, step.id, step.fault.clone()).await,
+                false => step.fault.clone(),
+            };
+            let (names, absent) = (self.cluster.names(), self.members.absent());
+            let mut nodes = fault.nodes().unwrap_or(names).to_vec();
+            nodes.retain(|name| names.contains(name) && !absent.contains(name));
+            if !nodes.is_empty() {
+                step.fault = fault;
+                return Ok(nodes);
+            }
+            if is_late() {
+                return Err(NO_PRIMARY.to_owned());
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Kills the servers, sets their traps, and begins to start them.
+    async fn restart_into_trap(
+        &self,
+        step: &Step,
+        point: &FilePoint,
+        nodes: &[String],
+        stop: &watch::Receiver<bool>,
+    ) -> Result<JoinHandle<Healing>, String> {
+        let began = Some(self.recorder.now());
+        let (outcome, evidence) = match self.processes.bring_down(step.id, nodes, &Task::Kill).await {
+            Injection::Skipped(reason) | Injection::Refused(reason) => return Err(reason),
+            killed => killed.into_record(),
+        };
+        self.note(
+            RESTART,
+            &FaultEvent { began, ..restart_event(step, Action::Install, nodes) },
+            outcome,
+            evidence,
+        );
+        let down = Duration::from_millis(step.for_ms / DOWN_PART);
+        let _ = tokio::time::timeout(down, stop.clone().wait_for(|stop| *stop)).await;
+        self.watch_files(nodes, FileTask::Arm(step.id, point.clone())).await;
+        let (processes, id) = (Arc::clone(&self.processes), step.id);
+        Ok(tokio::spawn(async move { processes.restart(id).await }))
+    }
+
+    /// Lets the servers go on that have survived the injection, and adds the point to its evidence.
+    pub(super) async fn release(
+        &self,
+        step: &Step,
+        Caught { mut held, node, call }: Caught,
+        injection: &mut Injection,
+    ) {
+        match injection {
+            Injection::Installed(evidence) if evidence.is_object() => {
+                (evidence[POINT], evidence[CALL]) =
+                    (json!(step.file_point()), json!(format!("{node} {call}")));
+            }
+            _ => held.push(node),
+        }
+        self.watch_files(&held, FileTask::Resolve(Some(step.id), Fate::Proceed)).await;
+    }
+
+    /// Completes the healing of any step.
+    pub(super) async fn heal_files(&self, step: &Step, fault: &Fault, healing: &mut Healing) {
+        // A server that has ignored the error still has the data in its memory.
+        if acts_on_call(fault) == Some(Fate::Fail) && healing.evidence["died_of_it"].is_null() {
+            self.processes.bring_down(step.id, fault.nodes().unwrap_or_default(), &Task::Kill).await;
+            let restarted = self.processes.restart(step.id).await;
+            healing.evidence["restarted"] = restarted.evidence;
+            healing.error = healing.error.take().or(restarted.error);
+        }
+        self.note_ready(fault.nodes().unwrap_or(self.cluster.names())).await;
+    }
+
+    pub(super) async fn note_ready(&self, nodes: &[String]) {
+        if self.counts_calls.load(Relaxed) {
+            self.watch_files(nodes, FileTask::Ready).await;
+        }
+    }
+
+    /// Begins to count the servers' calls. Those of the deployment are dropped, since no fault can strike there.
+    pub(super) async fn count_calls(&self) {
+        self.counts_calls.store(true, Relaxed);
+        self.watch_files(self.cluster.names(), FileTask::TakeCounts).await;
+    }
+
+    pub(super) async fn store_calls(&self) {
+        let counts = self.watch_files(self.cluster.names(), FileTask::TakeCounts).await.evidence;
+        // Only a hunt reads this file, and it can do without.
+        if !counts.is_empty()
+            && let Err(error) =
+                std::fs::write(self.recorder.beside(FILE_OPERATIONS), format!("{:#}\n", json!(counts)))
+        {
+            tracing::warn!(%error, "cannot write {FILE_OPERATIONS}");
+        }
+    }
+
+    async fn watch_files(&self, nodes: &[String], task: FileTask) -> Answers {
+        let answers = nodes.iter().map(|name| self.cluster.perform(name, Task::Files(task.clone())));
+        futures_all(answers).await.into_iter().collect()
+    }
+}
+
+fn restart_event(step: &Step, action: Action, nodes: &[String]) -> FaultEvent {
+    FaultEvent {
+        id: Some(step.id as i64),
+        action: Some(action),
+        nodes: Some(Some(nodes.to_vec())),
+        ..FaultEvent::default()
+    }
+}
+
+fn acts_on_call(fault: &Fault) -> Option<Fate> {
+    if let Fault::Disk { kind, .. } = fault { fate(kind) } else { None }
+}
+
+/// The other faults need the server's help, or its disk's.
+fn strikes_waiting_server(fault: &Fault) -> bool {
+    match fault.mechanism() {
+        Mechanism::Stop(task) => task == Task::Kill,
+        Mechanism::Process(process) => process.class != ProcessClass::Terminate,
+        Mechanism::StopAndAlterFiles { .. }
+        | Mechanism::Pause
+        | Mechanism::Partition(_)
+        | Mechanism::Links(_) => true,
+        _ => false,
+    }
+}
