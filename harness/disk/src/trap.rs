@@ -43,6 +43,8 @@ struct Trap {
     caught: Option<Call>,
     /// Whether the caught call waits. One that is caught afterwards first takes effect.
     is_reached: bool,
+    /// Whether the caught call has ended with its server.
+    is_spent: bool,
     holds_others: bool,
 }
 
@@ -98,6 +100,15 @@ impl Device {
     fn watch(&self) -> MutexGuard<'_, Watch> {
         self.watch.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    /// Returns whether the released call must fail.
+    fn note_release(&self, cause: Cause, release: Release) -> bool {
+        let mut watch = self.watch();
+        if cause == Cause::Caught && release != Release::Proceed {
+            watch.trap.iter_mut().for_each(|trap| trap.is_spent = trap.caught.is_some());
+        }
+        cause == Cause::Caught && std::mem::take(&mut watch.fails)
+    }
 }
 
 impl Layer {
@@ -114,30 +125,33 @@ impl Layer {
             Admission::After => {
                 // Even a killed caller gets the true result, because the kernel caches it.
                 let hold = move |result| {
-                    layer.pending.push(Cause::Caught, None, caller, move |_| reply(result));
                     layer
                         .device
                         .watch()
                         .trap
                         .iter_mut()
                         .for_each(|trap| trap.is_reached = trap.caught.is_some());
+                    let device = Arc::clone(&layer.device);
+                    layer.pending.push(Cause::Caught, None, caller, move |release| {
+                        device.note_release(Cause::Caught, release);
+                        reply(result);
+                    });
                 };
                 perform(self, change.data, Box::new(hold));
             }
             Admission::Before(cause, call) => {
                 let (data, file) = (change.data.to_vec(), self.file_of(change.subject));
-                self.pending.push(cause, None, caller, move |release| match release {
-                    Release::Proceed
-                        if cause == Cause::Caught && std::mem::take(&mut layer.device.watch().fails) =>
-                    {
-                        reply(Err(layer.fail(call.operation, file)));
+                self.pending.push(cause, None, caller, move |release| {
+                    let fails = layer.device.note_release(cause, release);
+                    match release {
+                        Release::Proceed if fails => reply(Err(layer.fail(call.operation, file))),
+                        Release::Proceed => {
+                            layer.device.watch().calls.note(&call);
+                            perform(&layer, &data, Box::new(reply));
+                        }
+                        Release::CallerKilled => reply(Err(errno(libc::EINTR))),
+                        Release::PowerLost => reply(Err(errno(libc::EIO))),
                     }
-                    Release::Proceed => {
-                        layer.device.watch().calls.note(&call);
-                        perform(&layer, &data, Box::new(reply));
-                    }
-                    Release::CallerKilled => reply(Err(errno(libc::EINTR))),
-                    Release::PowerLost => reply(Err(errno(libc::EIO))),
                 });
             }
         }
@@ -262,14 +276,28 @@ impl Disk {
         let files = Pattern::new(&point.files)
             .map_err(|source| DiskError::Glob { glob: point.files.clone(), source })?;
         let (point, left) = (point.clone(), point.occurrence);
-        let new = Trap { owner, point, files, left, caught: None, is_reached: false, holds_others: false };
+        let new = Trap {
+            owner,
+            point,
+            files,
+            left,
+            caught: None,
+            is_reached: false,
+            is_spent: false,
+            holds_others: false,
+        };
+        // Another fault has killed the caught server first.
+        if self.device.watch().trap.as_ref().is_some_and(|trap| trap.is_spent) {
+            self.resolve(Some(owner), Fate::Proceed);
+        }
         Ok(self.device.watch().trap.get_or_insert(new).owner == owner)
     }
 
     /// Describes the call that waits in the owner's trap.
     pub fn caught(&self, owner: u64) -> Option<String> {
         let watch = self.device.watch();
-        let trap = watch.trap.as_ref().filter(|trap| trap.owner == owner && trap.is_reached)?;
+        let trap =
+            watch.trap.as_ref().filter(|trap| trap.owner == owner && trap.is_reached && !trap.is_spent)?;
         Some(format!("{} {}", if trap.point.is_after { "after" } else { "before" }, trap.caught.as_ref()?))
     }
 
@@ -281,7 +309,7 @@ impl Disk {
             else {
                 return false;
             };
-            let is_caught = trap.is_reached;
+            let is_caught = trap.is_reached && !trap.is_spent;
             if is_caught || fate == Fate::Proceed {
                 (trap.holds_others, *fails) = (false, *fails || fate == Fate::Fail);
                 layer.pending.release(Cause::Behind);
@@ -299,8 +327,6 @@ impl Disk {
     pub fn note_start(&self) {
         let mut watch = self.device.watch();
         watch.calls.note_start();
-        // The call that was to fail has ended with its server.
-        watch.fails = false;
         watch.trap.iter_mut().for_each(|trap| trap.holds_others = false);
     }
 

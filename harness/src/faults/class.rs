@@ -376,12 +376,15 @@ impl Fault {
                 glob::Pattern::new(files).map_err(|error| format!("invalid glob `{files}`: {error}"))?;
                 (true, "")
             }
-            Fault::Disk { disk: DiskFault::Conditions(conditions), .. } => {
+            Fault::Disk { kind, disk: DiskFault::Conditions(conditions), .. } => {
                 let shares = [conditions.read_error, conditions.write_error, conditions.flip_on_read];
                 if let Some(share) = shares.iter().find(|share| !(0.0..=1.0).contains(*share)) {
                     return Err(format!("invalid probability {share}; use a number from 0 to 1"));
                 }
-                (*conditions != DiskConditions::default(), "no disk condition is set")
+                (
+                    *conditions != DiskConditions::default() || disk::fate(kind).is_some(),
+                    "no disk condition is set",
+                )
             }
             Fault::Partition { .. }
             | Fault::Kill { .. }

@@ -62,8 +62,13 @@ impl NodeFault {
 impl Mechanism<'_> {
     pub(super) fn of_disk(kind: &str, disk: &DiskFault) -> Self {
         if let Some(fate) = super::kinds::disk::fate(kind) {
-            // A node has one trap, and it belongs to the step that injects this fault.
-            let [task, undo] = [fate, Fate::Proceed].map(|fate| Task::Files(FileTask::Resolve(None, fate)));
+            // A node has one trap. It belongs to this fault's step until the call has failed or gone on.
+            let task = Task::Files(FileTask::Resolve(None, fate));
+            let undo = Task::Files(if fate == Fate::Stall {
+                FileTask::Resolve(None, Fate::Proceed)
+            } else {
+                FileTask::Ready
+            });
             let crash_reason = Some(format!("its disk was faulty ({kind})"));
             return Mechanism::Node(NodeFault { crash_reason, ..NodeFault::new(task, undo) });
         }

@@ -83,7 +83,7 @@ use events::describe;
 pub use events::record;
 pub(crate) use events::record_event;
 use expected_crashes::{CrashScope, ExpectedCrashes};
-pub(crate) use file_points::{FILE_OPERATIONS, POINT};
+pub(crate) use file_points::{CALL, FILE_OPERATIONS, POINT};
 use link_faults::LinkFaults;
 pub(crate) use load::{Delays, LoadStatus};
 use membership::Members;

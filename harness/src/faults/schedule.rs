@@ -47,12 +47,15 @@ pub(crate) struct Step {
     /// The duration of the fault.
     pub(crate) for_ms: u64,
     /// An event to wait for, starting at `at_ms`. The step is skipped if the event does not occur within
-    /// `for_ms`.
+    /// `for_ms`. A file operation has `within_ms` instead, and its fault then lasts for the whole of `for_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) after: Option<Trigger>,
     /// The time from the trigger to the injection.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) delay_ms: u64,
+    /// How long to wait for a file operation; by default, as long as the load lasts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) within_ms: Option<u64>,
     /// The fault to inject.
     pub(crate) fault: Fault,
 }
@@ -64,7 +67,7 @@ fn is_zero(ms: &u64) -> bool {
 impl Step {
     /// Creates a step that waits for no trigger.
     pub(crate) fn new(id: u64, at_ms: u64, for_ms: u64, fault: Fault) -> Self {
-        Step { id, at_ms, for_ms, after: None, delay_ms: 0, fault }
+        Step { id, at_ms, for_ms, after: None, delay_ms: 0, within_ms: None, fault }
     }
 
     /// Returns the file operation that the step waits for.

@@ -28,6 +28,7 @@
 //! | `http_targets` | the `http` protocol, and changed settings in results |
 //! | `scaffold` | `new`, the helper files and other test frameworks |
 //! | `workload_files` | the documented workload files on built-in clients |
+//! | `file_points` | faults at file operations |
 //! | `signals` | SIGKILL and Ctrl-C during a run |
 //! | `terminal` | progress, summaries and the context of a run |
 //! | `servers` | unexpected server crashes |
@@ -57,6 +58,7 @@ mod databases;
 mod documentation;
 mod endpoints;
 mod explain;
+mod file_points;
 mod files;
 mod final_reads;
 mod fixtures;

@@ -3,7 +3,7 @@
 import {el} from "../dom.js";
 import {statusBadge} from "./top.js";
 
-const SHORT_NAMES = new Map(Object.entries({violations: "Violations", rerun: "Run again", charts: "Charts", logs: "Logs"}));
+const SHORT_NAMES = new Map(Object.entries({violations: "Violations", rerun: "Run again", charts: "Charts", crashes: "Crashes", logs: "Logs"}));
 
 /** Accepts only a relative path, so that a crafted link cannot lead to another site. */
 function wayBack() {

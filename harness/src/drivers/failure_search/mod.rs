@@ -6,6 +6,7 @@
 //! | `sample` | performs a run, in memory or in a child process |
 //! | `failure` | the kinds of failure that a run can show, and their fingerprints |
 //! | `activity` | the faults and successes of a run |
+//! | `calls` | the file operations of a real run |
 //! | `pool` | performs runs side by side |
 //! | `explore`, `guide` | many simulated seeds, and schedules that lead to new states |
 //! | `shrink` | the smallest scenario that still fails |

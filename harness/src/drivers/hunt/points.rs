@@ -25,18 +25,22 @@ const SHARE_OF_ONE_NODE: f64 = 0.75;
 const SHARE_OF_CLUSTER: f64 = 0.2;
 /// One in this many of them records another workload and other options.
 const RECORDING_ONE_IN: usize = 6;
+/// A system that shows no point in this many recordings keeps no files.
+const FIRST_RECORDINGS: usize = 3;
 /// Beyond this many, a run is remembered only if it shows a new point.
 const USUAL_LOADS: usize = 16;
 const MAX_POINTS: usize = 2000;
 const MAX_STEPS: usize = 10;
 const MAX_OCCURRENCE: f64 = 12.0;
-/// In seconds: the load around each fault, the least and the most that a step waits, and the least load of a run.
-const PAUSE: f64 = 0.4;
-const MIN_WAIT: f64 = 0.4;
+/// A step waits this many times as long as its point usually takes to come.
+const PATIENCE: f64 = 4.0;
+/// In seconds: the load around each fault, and the least load of a run.
+const PAUSE: f64 = 0.3;
+const MIN_LOAD: f64 = 8.0;
+/// In seconds: how long a fault on a single node lasts, the most that a step waits, and the time to catch up.
+const BRIEF: f64 = 0.1;
 const MAX_WAIT: f64 = 10.0;
-const MIN_LOAD: f64 = 6.0;
-/// A step that waits for a server to catch up lasts this long.
-const CATCH_UP: f64 = 4.0;
+const CATCH_UP: f64 = 2.0;
 
 /// A run that has shown points.
 struct Load {
@@ -82,7 +86,9 @@ impl Points {
         if is_fixed || drawer.base.repeats_exactly() || !random.random_bool(share) {
             return None;
         }
-        let scenario = match self.drawn.is_multiple_of(RECORDING_ONE_IN) {
+        let scenario = match self.drawn.is_multiple_of(RECORDING_ONE_IN)
+            || self.loads.is_empty() && self.recordings < FIRST_RECORDINGS
+        {
             true => self.recording(seed, drawer, &mut random)?,
             false => self.trial(drawer, hunt, &mut random)?.with_seed(seed),
         };
@@ -106,15 +112,19 @@ impl Points {
         scenario.args.workload = Some(workload.clone());
         scenario.args.opt.extend(drawer.options(plan, random));
         if !drawer.args.given.contains("rate") {
-            scenario.args.rate = (drawer.measured.operations_per_second / 2.0).clamp(5.0, 500.0).round();
+            scenario.args.rate = (drawer.measured.operations_per_second / 2.0).clamp(5.0, 1000.0).round();
         }
         let nodes = scenario.plan().ok()?.nodes;
         let entry = ["kill@one", "disk:lose-unsynced@one"].into_iter().find(|it| drawer.menu.promises(it))?;
         let fault = entry.parse::<FaultSpec>().ok()?.draw(&nodes, 0, &[], random);
-        let down = if nodes.len() == 1 { MIN_WAIT } else { CATCH_UP / 2.0 };
-        let after = Some(Trigger::File("after:write".parse().ok()?));
-        scenario.args.time_limit = Duration::from_millis(ms(down + CATCH_UP));
-        Some(scenario.with_steps(vec![Step { after, ..Step::new(0, ms(CATCH_UP / 2.0), ms(down), fault) }]))
+        let down = if nodes.len() == 1 { BRIEF } else { CATCH_UP };
+        let (after, within_ms) = (Some(Trigger::File("after:write".parse().ok()?)), Some(ms(CATCH_UP)));
+        scenario.args.time_limit = Duration::from_millis(ms(down + 2.0 * CATCH_UP + PAUSE));
+        Some(scenario.with_steps(vec![Step {
+            after,
+            within_ms,
+            ..Step::new(0, ms(CATCH_UP), ms(down), fault)
+        }]))
     }
 
     fn trial(&self, drawer: &Drawer<'_>, hunt: &Hunt, random: &mut ChaCha8Rng) -> Option<Scenario> {
@@ -131,15 +141,17 @@ impl Points {
         let ranked = BTreeMap::from_iter(load.points.iter().map(|(name, seen)| ((rank(name), name), seen)));
         let start_time = drawer.measured.overhead_seconds / 2.0;
         let length = (8.0 * start_time).max(MIN_LOAD).min(drawer.longest);
-        let (mut steps, mut at) = (Vec::new(), 2.0 * PAUSE);
+        // The waits and the restarts are not in the schedule. They delay the later steps, and so extend the load.
+        let (mut steps, mut at, mut delay) = (Vec::new(), 2.0 * PAUSE, 0.0);
         for (((tries, _), _), seen) in ranked.into_iter().take(MAX_STEPS) {
-            if at + steps.len() as f64 * start_time > length {
-                break;
-            }
             let Some(step) = step_at(seen, tries, &load.nodes, drawer, random) else { continue };
             let step = Step { id: steps.len() as u64, at_ms: ms(at), ..step };
             at += step.for_ms as f64 / 1000.0 + PAUSE;
+            delay += start_time + step.within_ms.unwrap_or(0) as f64 / 1000.0 / PATIENCE;
             steps.push(step);
+            if at + delay > length {
+                break;
+            }
         }
         let mut scenario = (!steps.is_empty()).then(|| load.scenario.with_steps(steps))?;
         scenario.args.time_limit = Duration::from_millis(ms(at + PAUSE));
@@ -211,24 +223,35 @@ fn step_at(
     random: &mut ChaCha8Rng,
 ) -> Option<Step> {
     let (point, menu) = (&seen.point, drawer.menu);
-    let error = if point.operation == Operation::Fsync { "disk:fsync-error" } else { "disk:write-error" };
+    let error = match point.operation {
+        Operation::Fsync => Some("disk:fsync-error"),
+        Operation::Write => Some("disk:write-error"),
+        _ => None,
+    };
     // Each fault, with the promise that covers it.
     let same = |fault| Some((fault, fault));
-    let faults = [
+    let mut faults = [
         same("disk:lose-unsynced"),
-        (!point.is_after).then_some(("disk:fail-call", error)),
-        same("kill"),
         same("disk:lose-names"),
         same("disk:torn"),
         same("disk:reordered"),
         (nodes.len() > 1).then_some(("disk:stall-call", "disk:slow-fsync")),
+        error.filter(|_| !point.is_after).map(|error| ("disk:fail-call", error)),
+        same("kill"),
     ];
+    // A crash before a call is much like one after the previous call, so the two begin with different faults.
+    faults.rotate_right(if point.is_after { 0 } else { 2 });
     let aims: &[&str] = match menu.plan().target.elects_primary() && nodes.len() > 1 {
         true => &["all", "all", "primaries", "one"],
         false => &["all", "one"],
     };
     let mut aimed = |(fault, promise): (&str, &str)| {
-        let promised = Vec::from_iter(aims.iter().filter(|aim| menu.promises(&format!("{promise}@{aim}"))));
+        let promises = |entry: &str, aim: &str| menu.promises(&format!("{entry}@{aim}"));
+        // A restart and the healing of a failed call kill servers too.
+        let kills = point.restarts || fault == "disk:fail-call";
+        let promised = Vec::from_iter(aims.iter().filter(|aim| {
+            promises(promise, aim) && (!kills || promises("kill", aim) || promises("disk:lose-unsynced", aim))
+        }));
         Some(format!("{fault}@{}", promised.choose(random)?))
     };
     let entries = Vec::from_iter(faults.into_iter().flatten().filter_map(&mut aimed));
@@ -242,12 +265,12 @@ fn step_at(
         .clamp(1.0, MAX_OCCURRENCE) as u32;
     let occurrence = if tries < 2 { most.min(tries as u32 + 1) } else { random.random_range(1..=most) };
     let failover = drawer.measured.failover_seconds.unwrap_or(1.0);
-    let least = if nodes.len() == 1 { MIN_WAIT } else { (1.5 * failover).clamp(1.0, MAX_WAIT) };
+    let lasts = if nodes.len() == 1 { BRIEF } else { (1.5 * failover).clamp(1.0, MAX_WAIT) };
     let wait = match point.restarts {
         true if seen.is_catch_up => CATCH_UP,
-        true => least,
-        false => 2.0 * f64::from(occurrence) / seen.calls,
+        true => BRIEF,
+        false => (PATIENCE * f64::from(occurrence) / seen.calls).clamp(1.0, MAX_WAIT),
     };
     let after = Some(Trigger::File(FilePoint { occurrence, ..point.clone() }));
-    Some(Step { after, ..Step::new(0, 0, ms(wait.clamp(least, MAX_WAIT)), fault) })
+    Some(Step { after, within_ms: Some(ms(wait)), ..Step::new(0, 0, ms(lasts), fault) })
 }

@@ -18,7 +18,8 @@ use super::expected_crashes::CrashScope;
 use super::outcome::{Answers, Healing, Injection};
 use super::{FaultRunner, NO_PRIMARY, selection};
 use crate::faults::kinds::disk::fate;
-use crate::faults::kinds::process::ProcessClass;
+use crate::faults::kinds::named::NamedFault;
+use crate::faults::kinds::process::{ProcessClass, ProcessFault};
 use crate::faults::mechanism::Mechanism;
 use crate::faults::{Fault, Step};
 
@@ -26,11 +27,11 @@ use crate::faults::{Fault, Step};
 pub(crate) const FILE_OPERATIONS: &str = "file-operations.json";
 /// The keys in a fault's evidence for the point at which it struck, and for the call there.
 pub(crate) const POINT: &str = "trigger";
-const CALL: &str = "call";
+pub(crate) const CALL: &str = "call";
 /// The name of the kill that `@restart` begins with. It must not count as the requested fault.
 const RESTART: &str = "restart";
 /// The servers then stay down for this part of the step, so that they have something to catch up on.
-const DOWN_PART: u64 = 3;
+const DOWN_PART: u64 = 2;
 /// Only the fault waits for this. The server is stopped at once.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -51,11 +52,12 @@ impl FaultRunner {
         &self,
         step: &mut Step,
         point: &FilePoint,
-        end: Instant,
         stop: &watch::Receiver<bool>,
     ) -> Result<Caught, String> {
-        let is_late = || Instant::now() >= end || *stop.borrow();
-        let nodes = self.nodes_to_watch(step, is_late).await?;
+        let within = step.within_ms.map_or(Duration::MAX, Duration::from_millis);
+        let is_late = |since: Instant| since.elapsed() >= within || *stop.borrow();
+        let mut since = Instant::now();
+        let nodes = self.nodes_to_watch(step, move || is_late(since)).await?;
         let mut starting = None;
         if point.restarts {
             starting = Some(self.restart_into_trap(step, point, &nodes, stop).await?);
@@ -72,9 +74,13 @@ impl FaultRunner {
                 let (outcome, evidence) =
                     started.unwrap_or(Healing::done(json!({"starting": true}))).into_record();
                 self.note(RESTART, &restart_event(step, Action::Heal, &nodes), outcome, evidence);
+                if found.is_none() {
+                    self.note_ready(&nodes).await;
+                }
+                since = Instant::now();
             }
             // A slow start must not use up the step.
-            if found.is_some() || is_late() && starting.is_none() {
+            if found.is_some() || is_late(since) && starting.is_none() {
                 break found;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -89,8 +95,9 @@ impl FaultRunner {
             _ => {}
         }
         self.watch_files(&released, FileTask::Resolve(Some(step.id), Fate::Proceed)).await;
-        let (node, call) =
-            found.ok_or_else(|| format!("the trigger `{point}` did not occur during this step"))?;
+        let (node, call) = found.ok_or_else(|| {
+            format!("the trigger `{point}` did not occur; {FILE_OPERATIONS} lists the calls")
+        })?;
         if point.operation == Operation::Fsync && acts_on_call(&step.fault) == Some(Fate::Fail) {
             let reason = "a failed fsync damaged its files (disk:fail-call)";
             self.expected_crashes.begin(step.id, std::slice::from_ref(&node), reason, &CrashScope::Hole);
@@ -105,10 +112,18 @@ impl FaultRunner {
         is_late: impl Fn() -> bool,
     ) -> Result<Vec<String>, String> {
         loop {
-            let fault = match step.fault.is_standard() {
-                true => selection::resolve(&self.cluster, step.id, step.fault.clone()).await,
-                false => step.fault.clone(),
-            };
+            let mut fault = step.fault.clone();
+            match &mut fault {
+                Fault::Process(ProcessFault { aim, nodes: nodes @ None, .. })
+                | Fault::Command(NamedFault { aim: Some(aim), nodes: nodes @ None, .. })
+                | Fault::Drill(NamedFault { aim: Some(aim), nodes: nodes @ None, .. }) => {
+                    *nodes = Some(selection::select(&self.cluster, *aim).await);
+                }
+                fault if fault.is_standard() => {
+                    *fault = selection::resolve(&self.cluster, step.id, fault.clone()).await
+                }
+                _ => {}
+            }
             let (names, absent) = (self.cluster.names(), self.members.absent());
             let mut nodes = fault.nodes().unwrap_or(names).to_vec();
             nodes.retain(|name| names.contains(name) && !absent.contains(name));
@@ -144,9 +159,16 @@ impl FaultRunner {
         );
         let down = Duration::from_millis(step.for_ms / DOWN_PART);
         let _ = tokio::time::timeout(down, stop.clone().wait_for(|stop| *stop)).await;
-        self.watch_files(nodes, FileTask::Arm(step.id, point.clone())).await;
+        let refusal = self.watch_files(nodes, FileTask::Arm(step.id, point.clone())).await.nothing.pop();
         let (processes, id) = (Arc::clone(&self.processes), step.id);
-        Ok(tokio::spawn(async move { processes.restart(id).await }))
+        let Some(reason) = refusal else {
+            return Ok(tokio::spawn(async move { processes.restart(id).await }));
+        };
+        // A later call would pass for one of the restart.
+        self.watch_files(nodes, FileTask::Resolve(Some(id), Fate::Proceed)).await;
+        let (outcome, evidence) = processes.restart(id).await.into_record();
+        self.note(RESTART, &restart_event(step, Action::Heal, nodes), outcome, evidence);
+        Err(reason)
     }
 
     /// Lets the servers go on that have survived the injection, and adds the point to its evidence.
@@ -159,7 +181,7 @@ impl FaultRunner {
         match injection {
             Injection::Installed(evidence) if evidence.is_object() => {
                 (evidence[POINT], evidence[CALL]) =
-                    (json!(step.file_point()), json!(format!("{node} {call}")));
+                    (json!(step.file_point()), json!(format!("{call} on {node}")));
             }
             _ => held.push(node),
         }
@@ -178,7 +200,7 @@ impl FaultRunner {
         self.note_ready(fault.nodes().unwrap_or(self.cluster.names())).await;
     }
 
-    pub(super) async fn note_ready(&self, nodes: &[String]) {
+    async fn note_ready(&self, nodes: &[String]) {
         if self.counts_calls.load(Relaxed) {
             self.watch_files(nodes, FileTask::Ready).await;
         }

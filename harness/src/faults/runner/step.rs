@@ -34,16 +34,15 @@ impl FaultRunner {
         let mut end = Instant::now() + Duration::from_millis(step.for_ms);
         let (mut seen_at, mut caught) = (None, None);
         if let Some(point) = step.file_point().cloned() {
-            match self.catch(&mut step, &point, end, &stop).await {
+            match self.catch(&mut step, &point, &stop).await {
                 Ok(server) => caught = Some(server),
                 Err(reason) => {
-                    self.note_ready(self.cluster.names()).await;
                     self.report_install(&step, &step.fault, Injection::Skipped(reason), None);
                     return false;
                 }
             }
             // The pacer makes the next step wait for this one.
-            end = end.max(Instant::now() + Duration::from_millis(step.for_ms / 4));
+            end = Instant::now() + Duration::from_millis(step.for_ms);
         } else if let Some(trigger) = &step.after {
             let triggered = async {
                 triggers::wait_for(&self.cluster, trigger).await;

@@ -23,6 +23,9 @@ const MONITOR_LAG: u64 = 125;
 const MARGIN: u64 = 1000;
 /// Of the single faults, and of the pairs and triples of neighbors, this many each are tried alone.
 const MAX_WINDOWS: usize = 5;
+/// This many file operations are tried as the trigger of a crash, each with this wait in milliseconds.
+const MAX_POINTS: usize = 8;
+const POINT_WAIT: u64 = 5000;
 
 pub(super) struct Cut {
     pub(super) name: String,
@@ -143,21 +146,25 @@ pub(super) fn at_file_operations(scenario: &Scenario, moment: &Moment) -> Vec<Cu
     let (mut cuts, mut tried) = (Vec::new(), Vec::new());
     for step in crashes.into_values() {
         let seen = moment.crashed_at.iter().filter(|(id, _)| *id == step.id).map(|(_, point)| point.clone());
-        let any = Operation::ALL.iter().rev().filter_map(|it| format!("after:{}", it.name()).parse().ok());
-        for point in seen.chain(any.filter(|_| moment.crashed_at.is_empty())) {
-            if tried.len() < Operation::ALL.len() && !tried.contains(&point) {
-                let name = format!("only {} at `{point}`", step.fault.label());
+        // A crash loop kills servers while they recover, and has evidence of its first kill only.
+        let (fault, suffix) = match step.fault.clone() {
+            Fault::CrashLoop { aim, nodes, .. } => (Fault::Kill { aim, nodes }, "@restart"),
+            fault => (fault, ""),
+        };
+        let any =
+            Operation::ALL.iter().rev().filter_map(|it| format!("after:{}{suffix}", it.name()).parse().ok());
+        for point in seen.chain(any.filter(|_| moment.crashed_at.is_empty() || !suffix.is_empty())) {
+            if tried.len() < MAX_POINTS && !tried.contains(&point) {
+                let name = format!("only {} at `{point}`", fault.label());
                 tried.push(point.clone());
-                // The operation may be rare.
+                let within_ms = Some(if point.restarts { MARGIN } else { POINT_WAIT });
                 let step = Step {
                     after: Some(Trigger::File(point)),
-                    for_ms: step.for_ms.max(MARGIN),
+                    within_ms,
+                    fault: fault.clone(),
                     ..step.clone()
                 };
-                let mut longer = scenario.clone();
-                longer.args.time_limit =
-                    longer.args.time_limit.max(Duration::from_millis(end(&step) + MARGIN));
-                cuts.push(cut(name, alone(&longer, &[step]), true));
+                cuts.push(cut(name, alone(scenario, &[step]), true));
             }
         }
     }

@@ -8,6 +8,7 @@ use results::run_results::RunResults;
 use crate::drivers::failure_search::failure::Failure;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::faults::Trigger;
+use crate::faults::runner::CALL;
 
 /// The later elections are left out.
 const MAX_ELECTIONS: usize = 6;
@@ -40,7 +41,13 @@ pub(super) fn tell(
                 Trigger::NewPrimary => "an election".to_owned(),
                 Trigger::Recovery => "a restart".to_owned(),
                 Trigger::Logged(text) => format!("a server logs `{text}`"),
-                Trigger::File(point) => return Some(format!(", at `{point}`")),
+                // The kill that `@restart` begins with has the same step.
+                Trigger::File(_) => {
+                    return Some(format!(
+                        ", with a server stopped {}",
+                        attempt.evidence.as_ref()?[CALL].as_str()?
+                    ));
+                }
             };
             Some(format!(", {} ms after {event}", step.delay_ms))
         });

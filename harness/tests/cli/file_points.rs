@@ -1,0 +1,133 @@
+//! Faults at file operations, on the stores of `examples/crash-points`.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::{Value as Json, json};
+
+use crate::program::{Ended, LIMIT, Running, TestDir, finish, is_installed, schedule, stormglass};
+
+const TARGET: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/crash-points/target.toml");
+
+fn lacks_fuse() -> bool {
+    let lacks = fs::File::options().write(true).open("/dev/fuse").is_err();
+    if lacks {
+        println!("skipped: /dev/fuse is unavailable");
+    }
+    lacks
+}
+
+fn step(id: u64, fault: &str, point: &str) -> Json {
+    let mut step = json!({"id": id, "at_ms": 100 + 100 * id, "for_ms": 50, "after": {"file": point}});
+    step["fault"] = match fault {
+        "kill" => json!({"class": "kill"}),
+        "fail-call" | "stall-call" => json!({"class": "disk", "kind": fault, "disk": {"conditions": {}}}),
+        _ => json!({"class": "disk", "kind": fault, "disk": {"power-failure": "lose-unsynced"}}),
+    };
+    (step["fault"]["aim"], step["fault"]["nodes"]) = (json!("one"), json!(["n1"]));
+    step
+}
+
+/// The load lasts until every step has ended.
+fn run(dir: &TestDir, options: &str, steps: &[Json]) -> Ended {
+    let steps = dir.file("schedule.json", &schedule(steps));
+    finish(
+        dir.run(&format!(
+            "{TARGET} {options} --schedule {steps} -t 1s -r 400 -c 2 --min-operations 30 --json"
+        )),
+    )
+}
+
+/// Each mistake with a fault and a point that show it. Only a restart compacts the log at once.
+const MISTAKES: [(&str, &str, &str); 6] = [
+    ("rename-before-fsync", "lose-unsynced", "before:fsync(snapshot)@restart"),
+    ("truncate-and-rewrite", "kill", "after:truncate(snapshot)@restart"),
+    ("two-files", "kill", "after:rename(snapshot)@restart"),
+    ("ignored-fsync-error", "fail-call", "before:fsync(snapshot.new)@restart"),
+    ("unsafe-recovery", "kill", "after:truncate(log)@restart"),
+    ("no-directory-fsync", "lose-names", "after:fsync(log)@restart"),
+];
+
+#[test]
+fn each_mistake_loses_data_at_its_point() {
+    for (mistake, fault, point) in MISTAKES.into_iter().filter(|_| !lacks_fuse()) {
+        let dir = TestDir::new();
+        // The first step moves some elements into the snapshot.
+        let steps = [step(0, "kill", "before:write(log)#3"), step(1, fault, point)];
+        let results = run(&dir, &format!("--opt mistake={mistake}"), &steps).with_code(1).json();
+        assert_eq!(results["headline"]["anomaly"], "lost", "{mistake}");
+    }
+}
+
+#[test]
+fn the_correct_store_survives_all_those_points_and_the_evidence_shows_its_files() {
+    if lacks_fuse() {
+        return;
+    }
+    let dir = TestDir::new();
+    let faults = [
+        ("lose-unsynced", "after:rename(snapshot)@restart"),
+        ("kill", "before:fsync(log)#2"),
+        ("fail-call", "before:fsync(snapshot.new)@restart"),
+        ("fail-call", "before:write"),
+        ("stall-call", "after:write"),
+        ("kill", "after:truncate(log)@restart"),
+    ];
+    let steps = Vec::from_iter((0..).zip(faults).map(|(id, (fault, point))| step(id, fault, point)));
+    let _ = run(&dir, "", &steps).without_violation();
+    let history = dir.history();
+    let struck = history.iter().filter(|event| is_installed(event, "kill") || is_installed(event, "disk"));
+    let evidence = Vec::from_iter(struck.map(|event| &event["evidence"]));
+    assert_eq!(Vec::from_iter(evidence.iter().map(|it| &it["trigger"])), faults.map(|(_, point)| point));
+    assert_eq!(evidence[0]["call"], "after rename snapshot.new to snapshot on n1");
+    let files = |step: usize| &evidence[step]["nodes"][0]["file_operations"];
+    assert_eq!(files(0)["not_durable"], json!(["the rename of snapshot.new to snapshot"]));
+    assert_eq!(files(1)["last"].as_array().unwrap().last().unwrap(), "write log");
+    assert!(files(1)["not_durable"][0].as_str().unwrap().ends_with("bytes of log"), "{}", files(1));
+    assert_eq!(dir.json("results.json")["recovery"]["recovered"], true);
+}
+
+#[test]
+fn a_run_whose_point_never_comes_is_not_valid() {
+    if lacks_fuse() {
+        return;
+    }
+    let mut never = step(0, "kill", "after:delete(nothing)@restart");
+    never["within_ms"] = json!(10);
+    let results = run(&TestDir::new(), "", &[never]).with_code(2).json();
+    assert!(results["coverage"]["reason"].as_str().unwrap().contains("did not occur"), "{results:#}");
+}
+
+#[test]
+fn what_cannot_work_is_refused() {
+    for (flags, reason) in [
+        ("-f kill --when after:move", "`move` is not one of write, fsync"),
+        ("-f kill --when after:write --backend simulated", "use `--backend local`"),
+        ("-f disk:stall-call", "add, for example, `--when before:fsync`"),
+        ("-f disk:fail-call --when after:fsync", "write `before:`"),
+    ] {
+        let stderr = finish(TestDir::new().run(&format!("raft-kv {flags}"))).with_code(254).stderr;
+        assert!(
+            stderr.split_whitespace().collect::<Vec<_>>().join(" ").contains(reason) || lacks_fuse(),
+            "{stderr}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn a_hunt_finds_a_crash_point_by_itself_and_shrinks_it_to_one_fault() {
+    if lacks_fuse() {
+        return;
+    }
+    let dir = TestDir::new();
+    let mut command =
+        stormglass(["hunt", TARGET, "--opt=mistake=ignored-fsync-error", "--first", "--json", "--seed=1"]);
+    command.arg("--out").arg(dir.out());
+    let hunt = Running::start(command).end_within(11 * LIMIT).with_code(1).json();
+    assert!(hunt["points"].as_object().unwrap().values().any(|point| point["reached"] != 0), "{hunt:#}");
+    let folder =
+        Path::new(hunt["directory"].as_str().unwrap()).join(hunt["findings"][0]["folder"].as_str().unwrap());
+    let case: Json = serde_json::from_slice(&fs::read(folder.join("case-schedule.json")).unwrap()).unwrap();
+    assert_eq!(case["steps"].as_array().unwrap().len(), 1, "{case:#}");
+}
