@@ -7,7 +7,11 @@ pub mod cold {
 
 pub use crate::exercise::{Accesses, Exercise, is_untested};
 #[cfg(feature = "invariants")]
+pub use crate::invariants::bank::GrowingBank;
+#[cfg(feature = "invariants")]
 pub use crate::invariants::commit_termination::{TERMINATION_IF_LISTED, TERMINATION_OF_RUN};
+#[cfg(feature = "invariants")]
+pub use crate::invariants::counter::FinalCounter;
 #[cfg(feature = "invariants")]
 pub use crate::invariants::final_reads::{LastRound, whereabouts};
 #[cfg(feature = "registry")]

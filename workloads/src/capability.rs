@@ -142,7 +142,7 @@ impl Capability {
             Capability::Set => {
                 "set set-full set-full-per-element set-full-linearizable model:set convergence causal-order"
             }
-            Capability::Counters => "counter model:counter model:kv convergence",
+            Capability::Counters => "counter final-counter model:counter model:kv convergence",
             Capability::Queue => "queue total-queue model:fifo-queue model:unordered-queue",
             Capability::Transactions => "list-append",
             Capability::RegisterTransactions => "rw-register long-fork model:multi-register",

@@ -4,6 +4,7 @@ mod decided;
 
 use std::time::Duration;
 
+use checkers::internal::GrowingBank;
 use checkers::invariants::{Bank, LongFork, PerKeyChecker};
 use checkers::registry::{self, CHECKERS, MODELS, OBJECT_CONSISTENCY};
 use checkers::sequential::Scope;
@@ -156,13 +157,14 @@ impl Selection {
                 let options = self.take(&["consistency", "anomalies"]);
                 Box::new(ClosedPredicate { promise: guarantee(&options.consistency, &options)? })
             }
-            "bank" => {
+            "bank" | "growing-bank" => {
                 let options = self.take(&["total_amount", "negative_balances"]);
-                Box::new(Bank {
+                let bank = Bank {
                     total: options.total_amount,
                     negative_balances: options.negative_balances,
                     ..Bank::default()
-                })
+                };
+                if name == "bank" { Box::new(bank) } else { Box::new(GrowingBank(bank)) }
             }
             "long-fork" => Box::new(LongFork { group_size: self.take(&["group_size"]).group_size }),
             "staleness" => self.staleness(),

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use checkers::internal::FinalCounter;
 use checkers::invariants;
 use checkers::stats::StatsChecker;
 use checkers::{Checker, Name, Value};
@@ -118,6 +119,14 @@ impl Workload for ConfigurableCounter {
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         vec![lagging(self.settle, bounds()), Box::new(StatsChecker)]
+    }
+
+    /// Another tool may have read during its load, while the replicas lagged.
+    fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
+        if self.settle.is_none() {
+            return self.checkers();
+        }
+        vec![Box::new(invariants::PerKeyChecker::new(Box::<FinalCounter>::default())), Box::new(StatsChecker)]
     }
 }
 

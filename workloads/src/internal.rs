@@ -38,6 +38,7 @@ pub fn left_out(workload: &dyn Workload) -> Vec<String> {
         _ => None,
     };
     let whole = whole.map(|checker| match checker.name() {
+        "per-key-counter" => "the reads before the final ones".to_owned(),
         "stats" => "that every kind of operation succeeded (`stats`)".to_owned(),
         name => format!("`{name}`"),
     });

@@ -75,6 +75,16 @@ pub(super) fn counter(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> C
     }
 }
 
+pub(super) fn counter_order(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Compared {
+    let is_count = |(_, count): (_, ValueRef<'_>)| count.is_nil() && f == "read" || count.as_int().is_some();
+    let fits = answer.as_map().is_some_and(|mut counts| counts.all(is_count));
+    shaped(fits, "a map from keys to integers", f, answer)?;
+    let is_asked = |(key, _)| Key::of(key) == Key::of(request);
+    let names_one_key = f == "inc" && (request.as_int().is_some() || request.as_str().is_some());
+    let same = !names_one_key || answer.as_map().is_some_and(|mut counts| counts.any(is_asked));
+    keeps(same, "have the key that was requested", f, request, answer)
+}
+
 #[inline]
 pub(super) fn register(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Compared {
     if f == "write" { repeated(f, request, answer) } else { Ok(()) }
@@ -85,8 +95,9 @@ pub(super) fn causal(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Co
     if request.is_nil() { Ok(()) } else { register(f, request, answer) }
 }
 
+/// In a bank that `grows`, the answer may name another destination.
 #[inline]
-pub(super) fn bank(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Compared {
+pub(super) fn bank(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>, grows: bool) -> Compared {
     if f != "transfer" || answer == request || answer.is_nil() {
         return Ok(());
     }
@@ -97,7 +108,9 @@ pub(super) fn bank(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Comp
             Key::of(asked) == Key::of(answered) || first == Some(asked)
         })
     };
-    keeps(["from", "to", "amount"].iter().all(same), "have the same accounts and amount", f, request, answer)
+    keeps(["from", "amount"].iter().all(same), "have the same accounts and amount", f, request, answer)?;
+    let rule = "have the same accounts; if clients create the destination, use the checker `growing-bank`";
+    keeps(grows || same(&"to"), rule, f, request, answer)
 }
 
 pub(super) fn monotonic(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Compared {

@@ -22,6 +22,9 @@
 //! Different sums are a violation whichever is correct, so this choice only affects which reads are
 //! reported. The **accounts** are those in the first completed read, plus those
 //! named by a transfer.
+//!
+//! In `growing-bank`, as in YugabyteDB's `bank-improved`, a client may pay into a new account instead of the
+//! requested one, and names it in its answer. Each transfer without an answer may have created one account.
 
 use std::collections::HashMap;
 
@@ -65,6 +68,10 @@ pub struct Bank {
     pub negative_balances: bool,
 }
 
+/// A [`Bank`] whose transfers may create their destination.
+#[derive(Clone, Debug, Default)]
+pub struct GrowingBank(pub Bank);
+
 type Table<'h, V> = HashMap<Key<'h>, V, FastHash>;
 
 /// A successful read.
@@ -81,14 +88,7 @@ impl Checker for Bank {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        validate_operations(self, history, "a bank", FUNCTIONS)?;
-        history.operations().try_for_each(|operation| {
-            match (operation.invocation.f.as_str(), operation.status(), operation.ret()) {
-                ("read", OpStatus::Ok, Some(ret)) => take_read(history, operation.call, ret).map(drop),
-                ("transfer", OpStatus::Ok | OpStatus::Info, _) => transfer(history, operation.call).map(drop),
-                _ => Ok(()),
-            }
-        })
+        validate(self, history)
     }
 
     fn state(&self) -> Option<State> {
@@ -96,12 +96,42 @@ impl Checker for Bank {
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
-        super::answers::bank(f, request, answer)
+        super::answers::bank(f, request, answer, false)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        or_unknown(ALGORITHM, self.try_check(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget, false))
     }
+}
+
+impl Checker for GrowingBank {
+    fn name(&self) -> &str {
+        "growing-bank"
+    }
+
+    fn understands(&self, history: &History) -> Result<(), DecodeError> {
+        validate(self, history)
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::bank(f, request, answer, true)
+    }
+
+    fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
+        let valid = validate_operations(self, history, "a bank", FUNCTIONS).map_err(Undecided::from);
+        or_unknown(ALGORITHM, valid.and_then(|()| self.0.try_check(history, budget, true)))
+    }
+}
+
+fn validate(checker: &impl Checker, history: &History) -> Result<(), DecodeError> {
+    validate_operations(checker, history, "a bank", FUNCTIONS)?;
+    history.operations().try_for_each(|operation| {
+        match (operation.invocation.f.as_str(), operation.status(), operation.ret()) {
+            ("read", OpStatus::Ok, Some(ret)) => take_read(history, operation.call, ret).map(drop),
+            ("transfer", OpStatus::Ok | OpStatus::Info, _) => transfer(history, operation.call).map(drop),
+            _ => Ok(()),
+        }
+    })
 }
 
 /// Returns the source, the destination and the amount of the transfer invoked at `call`.
@@ -140,13 +170,22 @@ fn take_read(history: &History, call: usize, ret: usize) -> Result<Read<'_>, Dec
 }
 
 impl Bank {
-    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
-        validate_operations(self, history, "a bank", FUNCTIONS)?;
+    fn try_check(
+        &self,
+        history: &History,
+        budget: &Budget<'_>,
+        grows: bool,
+    ) -> Result<CheckResult, Undecided> {
+        if !grows {
+            validate_operations(self, history, "a bank", FUNCTIONS)?;
+        }
         let mut meter = BudgetMeter::for_scan(budget);
         let mut reads = Vec::new();
         // Transfers that may have taken effect, in invocation order.
         let mut transfers = Vec::new();
         let mut acknowledged = 0_usize;
+        // The invocations of the transfers that may have created an account that no answer names.
+        let mut unanswered = Vec::new();
         let mut accesses = Accesses::new(history);
         // The first balance that a read returned for each account, until one differs.
         let mut first_seen: Table<'_, Option<i64>> = Table::default();
@@ -166,8 +205,18 @@ impl Bank {
                         accesses.saw_change();
                     }
                 }
-                ("transfer", status, _) if status != OpStatus::Fail => {
-                    let (from, to, amount) = transfer(history, operation.call)?;
+                ("transfer", status, ret) if status != OpStatus::Fail => {
+                    let (from, mut to, amount) = transfer(history, operation.call)?;
+                    match ret.filter(|_| status == OpStatus::Ok) {
+                        _ if !grows => {}
+                        Some(ret) => {
+                            // Some clients return `[account, balances…]` instead of the account.
+                            let named = field(history.event(ret).value, "to");
+                            let first = named.and_then(|named| named.as_list()?.next());
+                            to = first.or(named).map_or(to, Key::of);
+                        }
+                        None => unanswered.push(operation.call),
+                    }
                     transfers.push((operation.call, (from, to, amount)));
                     if status == OpStatus::Ok && from != to && amount != 0 {
                         accesses.change((), operation.call);
@@ -248,7 +297,8 @@ impl Bank {
                 }
             }
             meter.scanned(read.balances.len())?;
-            self.check_read(history, read, &accounts, total, &mut findings);
+            let unnamed = unanswered.partition_point(|call| *call < read.ret || history.completions_only());
+            self.check_read(history, read, (&accounts, unnamed), total, &mut findings);
         }
         let result = findings.conclude(ALGORITHM, || {
             let reason = (reads.len() == usize::from(setup.is_some()))
@@ -260,18 +310,21 @@ impl Bank {
         Ok(result.with("account_count", accounts.len()).with("total", total))
     }
 
-    /// Reports the first rule that `read` violates. `total` comes with the words that name its source.
+    /// Reports the first rule that `read` violates. It may have this many `unnamed` accounts besides the known ones.
+    /// `total` comes with the words that name its source.
     fn check_read(
         &self,
         history: &History,
         read: &Read<'_>,
-        accounts: &Table<'_, Account>,
+        (accounts, unnamed): (&Table<'_, Account>, usize),
         total: Option<(i128, &str)>,
         findings: &mut Findings<'_>,
     ) {
         let at = history.origin(read.ret);
         let calls = [read.call];
-        if let Some((key, _)) = read.balances.iter().find(|(key, _)| !accounts.contains_key(key)) {
+        if let Some((key, _)) =
+            read.balances.iter().filter(|(key, _)| !accounts.contains_key(key)).nth(unnamed)
+        {
             findings.add("unexpected-key", &calls, || {
                 format!("the read completed at event {at} contains account {key}, which does not exist")
             });

@@ -10,9 +10,13 @@
 //!
 //! The bounds are necessary for linearizability but not sufficient: a value within them may still be
 //! impossible.
+//!
+//! `final-counter` applies them only to the [final reads](super::final_reads), as Maelstrom does for counters
+//! whose replicas lag.
 
 use std::collections::HashMap;
 
+use super::final_reads::{FinalReads, node_of};
 use super::findings::{Findings, valid_unless};
 use super::shape::{Undecided, or_unknown, require_invocations, shape_error, validate_operations};
 use crate::answers::Mismatch;
@@ -35,6 +39,10 @@ pub struct CounterBounds {
     /// The value before the first operation.
     pub initial: i64,
 }
+
+/// [`CounterBounds`] for the last read of each replica. Earlier reads may be stale.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FinalCounter(pub CounterBounds);
 
 /// Sums of increments and of decrements (as a negative number).
 #[derive(Clone, Copy, Default)]
@@ -67,7 +75,34 @@ impl Checker for CounterBounds {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        or_unknown(ALGORITHM, self.try_check(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget, None))
+    }
+}
+
+impl Checker for FinalCounter {
+    fn name(&self) -> &str {
+        "final-counter"
+    }
+
+    fn understands(&self, history: &History) -> Result<(), DecodeError> {
+        self.0.understands(history)
+    }
+
+    fn state(&self) -> Option<State> {
+        self.0.state()
+    }
+
+    fn needs_the_end(&self) -> bool {
+        true
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        self.0.compare_answer(f, request, answer)
+    }
+
+    fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
+        let finals = FinalReads::select(history, "read", 0, node_of);
+        or_unknown(ALGORITHM, self.0.try_check(history, budget, Some(&finals)))
     }
 }
 
@@ -104,7 +139,13 @@ impl CounterBounds {
         accesses.exercise()
     }
 
-    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    /// Judges only the `finals` if they are given, and otherwise every read.
+    fn try_check(
+        &self,
+        history: &History,
+        budget: &Budget<'_>,
+        finals: Option<&FinalReads>,
+    ) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
         let mut meter = BudgetMeter::for_scan(budget);
@@ -118,6 +159,9 @@ impl CounterBounds {
         let mut range: Option<(i64, i64)> = None;
         // The latest change before an event, for the evidence.
         let mut last_change = None;
+        let last_reads: HashMap<_, _, FastHash> =
+            finals.iter().flat_map(|it| it.reads.iter().chain(&it.unread)).map(|it| (it.call, it)).collect();
+        let mut doubt = None;
         for (position, event) in history.events().enumerate() {
             if event.process.is_nemesis() {
                 continue;
@@ -142,16 +186,26 @@ impl CounterBounds {
                             .as_int()
                             .or(untouched)
                             .ok_or_else(|| shape_error(history, position, "an integer as its answer"))?;
-                        reads += 1;
+                        let initial = i128::from(self.initial);
+                        let least = initial + known.up + possible.down;
+                        let most = initial + possible.up + known.down;
+                        match last_reads.get(&call) {
+                            None if finals.is_some() => continue,
+                            Some(read) if read.is_early => {
+                                if !(least..=most).contains(&i128::from(answer)) {
+                                    let problem = format!("returned {answer}, not {least} to {most}");
+                                    doubt.get_or_insert_with(|| read.doubt(history, &problem));
+                                }
+                                continue;
+                            }
+                            _ => reads += 1,
+                        }
                         // After a correct read, the initial value is not the likely cause.
                         let hint = if reads == 1 {
                             "; if the counter started at another value, say so with --initial"
                         } else {
                             ""
                         };
-                        let initial = i128::from(self.initial);
-                        let least = initial + known.up + possible.down;
-                        let most = initial + possible.up + known.down;
                         let (low, high) = range.unwrap_or((answer, answer));
                         range = Some((low.min(answer), high.max(answer)));
                         let calls: Vec<usize> = last_change.into_iter().chain([call]).collect();
@@ -194,14 +248,17 @@ impl CounterBounds {
             }
         }
         let result = findings.conclude(ALGORITHM, || {
-            let reason = if reads == 0 {
+            let reason = if reads == 0 && finals.is_some() {
+                Some("no read succeeded after the last update; read each node at the end")
+            } else if reads == 0 {
                 Some("no read succeeded, so the counter was never observed")
             } else if adds == 0 {
                 Some("nothing was added to the counter")
             } else {
                 None
             };
-            self.exercise(history).qualify(valid_unless(ALGORITHM, reason.map(str::to_owned)))
+            let reason = doubt.or(reason.map(str::to_owned)).or_else(|| finals?.unanswered.clone());
+            self.exercise(history).qualify(valid_unless(ALGORITHM, reason))
         });
         Ok(result.with("read_count", reads).with("add_count", adds).with("range", range))
     }

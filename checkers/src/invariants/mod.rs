@@ -15,8 +15,11 @@
 //! | enqueues and dequeues in any order | [`Queue`] `queue` | Jepsen, `checker/queue` |
 //! | the same, drained at the end | [`TotalQueue`] `total-queue` | Jepsen, `checker/total-queue` |
 //! | increments, decrements, reads | [`CounterBounds`] `counter` | Jepsen, `checker/counter` |
+//! | the same, if only the final reads must be current | `final-counter` | Maelstrom, `pn-counter` |
+//! | increments of single counters, reads of several | `counter-order` | TiDB's `monotonic` |
 //! | a source of ids | [`UniqueIds`] `unique-ids` | Jepsen, `checker/unique-ids` |
 //! | transfers between accounts, reads of all | [`Bank`] `bank` | Jepsen, `tests/bank` |
+//! | the same, if transfers create accounts | `growing-bank` | YugabyteDB's `bank-improved` |
 //! | single inserts, reads of groups of keys | [`LongFork`] `long-fork` | Jepsen, `tests/long-fork`; Sovran et al., SOSP 2011 |
 //! | five operations in causal order, per key | [`Causal`] `causal` | Jepsen, `tests/causal` |
 //! | inserts, reads of everything | [`CausalReverse`] `causal-reverse`, `comments` | Jepsen, `tests/causal-reverse`; CockroachDB's `comments` |
@@ -38,13 +41,14 @@
 mod adya_g2;
 mod answers;
 mod atomic_commit;
-mod bank;
+pub(crate) mod bank;
 mod causal;
 mod causal_reverse;
 pub(crate) mod commit_termination;
 mod compose;
 mod convergence;
-mod counter;
+pub(crate) mod counter;
+pub(crate) mod counter_order;
 mod durability;
 pub(crate) mod final_reads;
 mod findings;

@@ -180,6 +180,32 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         || Box::new(invariants::CounterBounds::default()),
     ),
     Entry::new(
+        "final-counter",
+        "counter, but only for the last read of each node, so replicas may lag",
+        Facts {
+            subject: Subject::Totals,
+            keys: Keys::One,
+            undone_by: UndoneBy::Anything,
+            final_reads: FinalReads::Decide,
+            clients: Clients::Free,
+            requests: Requests::of("add increment decrement", "read").bare_reads(),
+        },
+        || Box::new(invariants::counter::FinalCounter::default()),
+    ),
+    Entry::new(
+        "counter-order",
+        "no two reads see the increments of several counters in opposite orders",
+        Facts {
+            subject: Subject::Other,
+            keys: Keys::One,
+            undone_by: UndoneBy::Nothing,
+            final_reads: FinalReads::Unused,
+            clients: Clients::Free,
+            requests: Requests::of("inc", "read"),
+        },
+        || Box::new(invariants::counter_order::CounterOrder),
+    ),
+    Entry::new(
         "unique-ids",
         "no id is issued twice",
         Facts {
@@ -204,6 +230,19 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
             requests: Requests::of("transfer", "read"),
         },
         || Box::new(invariants::Bank::default()),
+    ),
+    Entry::new(
+        "growing-bank",
+        "bank, but the answer to a transfer may name a new account as the destination",
+        Facts {
+            subject: Subject::Totals,
+            keys: Keys::One,
+            undone_by: UndoneBy::FinalReads,
+            final_reads: FinalReads::DecideIfPresent,
+            clients: Clients::Free,
+            requests: Requests::of("transfer", "read"),
+        },
+        || Box::new(invariants::bank::GrowingBank::default()),
     ),
     Entry::new(
         "long-fork",

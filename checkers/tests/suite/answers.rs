@@ -75,6 +75,8 @@ fn every_checker_compares_answer_and_request() {
         ("causal causal-reverse sequential-writes convergence durability staleness", "write 1 2"),
         ("sequential-writes", "read 1 [2,[1]]"),
         ("bank", r#"transfer {"from":0,"to":1,"amount":1} {"from":0,"to":2,"amount":1}"#),
+        ("bank growing-bank", r#"transfer {"from":0,"to":1,"amount":1} {"from":2,"to":1,"amount":1}"#),
+        ("counter-order", r#"inc 1 {"2":1}"#),
         ("long-fork", r#"read [["r",1,null],["r",2,null]] [["r",1,1]]"#),
         // When encoded, 200 ends like nil and 456 begins like 200.
         ("long-fork rw-register", r#"txn [["w",1,200]] [["w",1,456]]"#),

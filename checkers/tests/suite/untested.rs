@@ -68,9 +68,15 @@ const OF_CHECKERS: &[Row] = &[
         "read null [1]",
     ],
     ["queue total-queue", "enqueue 1 1", "dequeue null null", "dequeue null 1"],
-    ["counter", "add 1 1", "read null 0", "read null 1"],
+    ["counter final-counter", "add 1 1", "read null 0", "read null 1"],
+    ["counter-order", r#"inc 1 {"1":1}"#, r#"read null {"1":0,"2":0}"#, r#"read null {"1":1,"2":0}"#],
     ["unique-ids", "generate null 1", "", "generate null 2"],
-    ["bank", r#"transfer {"from":0,"to":1,"amount":1} null"#, "read null [5,5]", "read null [4,6]"],
+    [
+        "bank growing-bank",
+        r#"transfer {"from":0,"to":1,"amount":1} null"#,
+        "read null [5,5]",
+        "read null [4,6]",
+    ],
     row("long-fork rw-register", REGISTERS),
     row("list-append", LISTS),
     [

@@ -95,7 +95,9 @@ impl Check {
             {
                 "it ignores the argument of a read; omit it, or write [key, \"$null\"] with a `per-key-` checker"
             }
-            "counter" if f != "read" && value.as_int().is_none() && (f == "add" || !value.is_nil()) => {
+            "counter" | "final-counter"
+                if f != "read" && value.as_int().is_none() && (f == "add" || !value.is_nil()) =>
+            {
                 "it needs an integer; for [key, amount], use `per-key-counter`"
             }
             "bank" if f == "transfer" && !value["from"].is_nil() && value["from"] == value["to"] => {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use checkers::evidence::QuotedOperation;
 use checkers::history::{HistoryBuilder, Rules};
+use checkers::internal::GrowingBank;
 use checkers::invariants::Bank;
 use checkers::registry::checker_by_name;
 use checkers::{Budget, CheckResult, Checker, EventRef, Evidence, History, Operation, Value, Verdict};
@@ -24,8 +25,8 @@ enum Needs {
 fn needs(checker: &str, problem: &str) -> Needs {
     match (checker, problem) {
         // The bounds of a counter depend on all updates.
-        ("counter", _) => Needs::Others(|operation| operation.invocation.f != "read"),
-        ("bank", "unexpected-key" | "unexplained-balance") => Needs::Everything,
+        ("counter" | "final-counter", _) => Needs::Others(|operation| operation.invocation.f != "read"),
+        ("bank" | "growing-bank", "unexpected-key" | "unexplained-balance") => Needs::Everything,
         ("causal", _) => Needs::Everything,
         // Unwritten values are only reported if the history has a write.
         ("long-fork", "unwritten-value") => Needs::Others(|operation| operation.invocation.f != "read"),
@@ -77,7 +78,7 @@ pub fn assert_sound(checker: &dyn Checker, history: &History, result: &CheckResu
         let part = part(history, kept);
         let again = if problem == "wrong-total" {
             let total = result.details["total"].as_int();
-            Bank { total, ..Bank::default() }.check(&part, &Budget::default())
+            GrowingBank(Bank { total, ..Bank::default() }).check(&part, &Budget::default())
         } else {
             checker.check(&part, &Budget::default())
         };

@@ -19,6 +19,7 @@ const FUNCTIONS: &[&str] = &[
     "dequeue",
     "drain",
     "increment",
+    "inc",
     "decrement",
     "generate",
     "transfer",

@@ -17,6 +17,7 @@ mod malformed;
 mod mutation;
 pub mod oracle;
 mod oracle_coordination;
+mod oracle_counters;
 mod oracle_databases;
 mod oracle_locks;
 mod oracle_sets;

@@ -3,6 +3,7 @@
 use checkers::history::Operation;
 use checkers::internal::{Facts, Keys};
 use checkers::model::DecodeError;
+use checkers::registry::checker_by_name;
 use checkers::{Checker, History};
 use serde_json::Value as Json;
 use workloads::Workload;
@@ -35,6 +36,19 @@ pub(super) struct Chosen {
 }
 
 impl Chosen {
+    /// Lets the workload `counter` judge another tool's history of a single counter, which has no keys.
+    pub(super) fn fit_single_counter(&mut self, history: &History) {
+        if history.operations().any(|operation| operation.invocation.value.as_pair().is_some()) {
+            return;
+        }
+        for checker in &mut self.checkers {
+            let inner = checker.name().strip_prefix("per-key-").filter(|name| name.ends_with("counter"));
+            if let Some(single) = inner.and_then(checker_by_name) {
+                *checker = single;
+            }
+        }
+    }
+
     /// Verifies that every checker can decode the history. A failure is bad input, not an `unknown`
     /// verdict.
     pub(super) fn understands(&self, history: &History) -> Result<(), PlanError> {
@@ -302,8 +316,8 @@ mod tests {
         ("--wfr-keys", "rw-register"),
         ("--sequential-keys", "rw-register"),
         ("--linearizable-keys", "rw-register"),
-        ("--total-amount=1", "bank"),
-        ("--negative-balances", "bank"),
+        ("--total-amount=1", "bank growing-bank"),
+        ("--negative-balances", "bank growing-bank"),
         ("--group-size=2", "long-fork"),
         ("--max-k=2", "staleness"),
         ("--max-stale=1s", "staleness"),

@@ -121,7 +121,10 @@ impl Subject {
         if !history.warnings().is_empty() {
             plan["warnings"] = json!(history.warnings());
         }
-        let chosen = choose(args, &plan, is_exported)?;
+        let mut chosen = choose(args, &plan, is_exported)?;
+        if !is_exported && args.workload.as_deref() == Some("counter") {
+            chosen.fit_single_counter(&history);
+        }
         let is_run = is_exported && chosen.is_workload;
         Ok(Subject { path, history: history.into(), chosen, plan, run: None, is_run, stored: None })
     }
