@@ -2,7 +2,8 @@
 //!
 //! Based on M. Kleppmann, *How to do distributed locking* (2016). Clients acquire the lock, write to the
 //! resource that it protects, and release it. Some holders stall for longer than their lease, as in a
-//! garbage collection pause, and then continue unaware. Others crash.
+//! garbage collection pause, and then continue unaware. Others crash, or with `keep-one-in` renew their lease
+//! for a long time, as an elected leader does.
 //!
 //! | Operation | Argument | Result |
 //! |---|---|---|
@@ -137,6 +138,10 @@ const SETTINGS: &[Setting] = &[
         name: "read-write",
         summary: "whether two of three clients are readers that share the lock: true or false (default)",
     },
+    Setting {
+        name: "keep-one-in",
+        summary: "one in N holders keeps the lock for 4 to 16 leases by renewing it (default: 0, for none)",
+    },
 ];
 
 impl Workload for Lock {
@@ -172,6 +177,7 @@ impl Workload for Lock {
             "stalls" => return Err(format!("{name}={value}: expected stop or idle")),
             "stall-one-in" => self.options.stall_one_in = number()?,
             "renew-one-in" => self.options.renew_one_in = number()?,
+            "keep-one-in" => self.variant.keep_one_in = number()?,
             "crash-one-in" => self.options.crash_one_in = number()?,
             "slow-clocks" => {
                 let percent = value.parse().ok().filter(|percent| *percent <= 90);

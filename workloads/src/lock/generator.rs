@@ -14,6 +14,12 @@ use crate::generator::{Context, Generator, Next, Thread, earlier, nanoseconds};
 
 /// The duration of a stall, in thousandths of the lease.
 const STALL_PER_MILLE: std::ops::RangeInclusive<u64> = 1_500..=3_000;
+/// The number of leases for which a holder keeps the lock. It must outlast a fault that causes a failover.
+const KEPT_LEASES: std::ops::RangeInclusive<u64> = 4..=16;
+/// The limit for long leases. The recovery waits for the holder.
+const MAX_KEPT: Duration = Duration::from_secs(16);
+/// etcd's and Consul's own clients renew two or three times per lease.
+const RENEWALS_PER_LEASE: u64 = 3;
 /// The mean pause after a release is this value times the number of clients per permit. Without it, the
 /// releasing client would reacquire before the waiting ones, and some would starve.
 const REST_PER_CLIENT: Duration = Duration::from_millis(50);
@@ -28,6 +34,8 @@ enum Behavior {
     Stalls(u64),
     /// Stalls within its next operation of this name.
     StallsIn(&'static str, u64),
+    /// Only renews for this many leases, and then works.
+    Keeps(u64),
     Crashes,
 }
 
@@ -57,6 +65,8 @@ struct Hold {
     renews_first: bool,
     /// Whether the next step is a crash.
     crashes: bool,
+    /// The time until which the holder only renews, and the pause between those renewals.
+    keeps: Option<(u64, u64)>,
 }
 
 pub(super) struct LockGenerator {
@@ -110,6 +120,8 @@ impl LockGenerator {
             }
         } else if one_in(rng, self.options.crash_one_in) {
             Behavior::Crashes
+        } else if self.options.renew_one_in > 0 && one_in(rng, self.variant.keep_one_in) {
+            Behavior::Keeps(rng.random_range(KEPT_LEASES))
         } else {
             Behavior::Works
         }
@@ -135,6 +147,10 @@ impl LockGenerator {
                 contender.hold = None;
                 contender.pause = rest;
                 return Some(Op::new(CRASH, Value::Nil));
+            }
+            Some(Hold { keeps: Some((_, interval)), .. }) => {
+                contender.pause = *interval;
+                "renew"
             }
             Some(Hold { steps_left: 0, depth: 1, .. }) => {
                 // The client stops acting as the holder regardless of the outcome.
@@ -200,7 +216,7 @@ impl Contender {
         let token = event.value.as_int().map_or_else(|| event.value["token"].clone(), Value::Int);
         // No RNG is available here, so the randomly drawn `pause` picks the number of steps.
         let steps_left = 1 + self.pause as u32 % steps.max(1);
-        let mut hold = Hold { token, steps_left, depth: 1, renews_first: false, crashes: false };
+        let mut hold = Hold { token, steps_left, depth: 1, renews_first: false, crashes: false, keeps: None };
         match (self.behavior, lease) {
             (Behavior::Stalls(per_mille), Some(lease)) => {
                 hold.renews_first = per_mille % 2 == 0;
@@ -212,6 +228,11 @@ impl Contender {
                 self.stall = Some((f, length(lease, per_mille)));
             }
             (Behavior::Crashes, Some(_)) => hold.crashes = true,
+            (Behavior::Keeps(leases), Some(_)) => {
+                let (lease, most) = (ns("lease_ms").unwrap_or(0), nanoseconds(MAX_KEPT));
+                let until = event.time + lease.saturating_mul(leases).min(most);
+                hold.keeps = Some((until, lease.min(most) / RENEWALS_PER_LEASE));
+            }
             // Without a lease the lock might never be free again after a crash.
             _ => {}
         }
@@ -250,8 +271,9 @@ impl Generator for LockGenerator {
         match (event.event_type, &mut contender.hold) {
             (EventType::Ok, Some(hold)) if acquires => hold.depth += 1,
             (EventType::Ok, None) if acquires => contender.hold(event, steps),
+            (EventType::Ok, Some(hold)) => hold.keeps = hold.keeps.filter(|(until, _)| event.time < *until),
             // After a failure, the client releases the lock.
-            (EventType::Fail, Some(hold)) => hold.steps_left = 0,
+            (EventType::Fail, Some(hold)) => (hold.steps_left, hold.keeps) = (0, None),
             // The process has crashed, and the thread continues as a new one.
             (EventType::Info, _) => (contender.hold, contender.stall) = (None, None),
             _ => {}

@@ -1,10 +1,10 @@
-//! The settings of the `lock` workload that only client programs support.
+//! The settings of the `lock` workload that `LockOptions` lacks. Most of them need a client program.
 
 use std::num::NonZeroU16;
 
 use checkers::Value;
 
-/// The kind of lock, and how its clients stall.
+/// The kind of lock, and how its clients stall and keep it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Variant {
     pub(super) reentrant: bool,
@@ -12,11 +12,19 @@ pub(super) struct Variant {
     pub(super) read_write: bool,
     /// Whether a stall stops the client's process.
     pub(super) stops: bool,
+    /// One in this many holders keeps the lock for many leases. Zero disables that.
+    pub(super) keep_one_in: u32,
 }
 
 impl Default for Variant {
     fn default() -> Self {
-        Variant { reentrant: false, permits: NonZeroU16::MIN, read_write: false, stops: false }
+        Variant {
+            reentrant: false,
+            permits: NonZeroU16::MIN,
+            read_write: false,
+            stops: false,
+            keep_one_in: 0,
+        }
     }
 }
 

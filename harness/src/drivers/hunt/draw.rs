@@ -35,13 +35,14 @@ const MIN_OPERATIONS: f64 = 60.0;
 const MAX_STRETCHED: f64 = 30.0;
 const POWER_FAILURE: &str = "disk:lose-unsynced";
 /// Options that change how clients contend, and not what is checked.
-const WORKLOAD_OPTIONS: [(&str, &[&str]); 6] = [
+const WORKLOAD_OPTIONS: [(&str, &[&str]); 7] = [
     ("keys", &["1", "2", "5", "20", "50"]),
     ("accounts", &["2", "20"]),
     ("group-size", &["10"]),
     ("max-steps", &["2", "8"]),
     ("stall-one-in", &["4"]),
     ("crash-one-in", &["10"]),
+    ("keep-one-in", &["5", "20"]),
 ];
 
 /// A run to perform.

@@ -8,6 +8,7 @@ pub(super) const AUTH_DISABLED: &str = "etcdserver: authentication is not enable
 pub(super) const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 pub(super) const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
 pub(super) const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
+pub(super) const LEADER_CHANGED: &str = "etcdserver: leader changed";
 pub(super) const NOT_ELECTED: &str = "election: no leader";
 const NO_USER: &str = "etcdserver: user name is empty";
 const USER_WITHOUT_PASSWORD: &str = "auth: authentication failed";

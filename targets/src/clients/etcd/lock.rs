@@ -11,7 +11,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use super::api::{Compare, KeyValue, PUT, Put, Txn, UNLOCK, Unlock, WRITE_TXN};
-use super::errors::{self, LEASE_NOT_FOUND};
+use super::errors::{self, LEADER_CHANGED, LEASE_NOT_FOUND};
 use super::session::Session;
 use super::{Etcd, EtcdClient, Locks, services};
 use crate::clients::connect_limit;
@@ -21,6 +21,9 @@ use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost,
 /// The key that stores the name of the elected client.
 const LEADER: &str = "leader";
 const RESOURCE: &str = "resource";
+/// One in this many attempts on a key does not read it first. The transaction must then refuse a held lock, and the
+/// cluster keeps writing to its disks while a holder only renews.
+const BLIND_ONE_IN: u32 = 32;
 
 /// One client's handle to a lock in an etcd cluster.
 pub struct EtcdLock {
@@ -32,6 +35,7 @@ pub struct EtcdLock {
     name: Vec<u8>,
     /// The key by which this client holds the lock.
     held: Option<KeyValue>,
+    attempts: u32,
 }
 
 impl EtcdLock {
@@ -42,7 +46,7 @@ impl EtcdLock {
 
     pub(super) fn with_client(address: &str, name: &str, client: EtcdClient) -> Self {
         let name = client.key(&format!("{name}lock"));
-        EtcdLock { address: address.to_owned(), client, session: None, name, held: None }
+        EtcdLock { address: address.to_owned(), client, session: None, name, held: None, attempts: 0 }
     }
 
     async fn take_session(&mut self) -> Result<Session, ClientError> {
@@ -66,6 +70,13 @@ impl LockService for EtcdLock {
     async fn acquire(&mut self) -> Result<Option<Grant>, ClientError> {
         self.held = None;
         let mut session = self.take_session().await?;
+        self.attempts = self.attempts.wrapping_add(1);
+        if self.client.0.modes.locks == Locks::Keys && !self.attempts.is_multiple_of(BLIND_ONE_IN) {
+            let found = session.get(&self.name).await;
+            if !matches!(found, Ok(None)) {
+                return self.finish(session, found).map(|_| None);
+            }
+        }
         let result = acquire(&mut session, &self.name).await;
         let Some((key, lease)) = self.finish(session, result)? else { return Ok(None) };
         Ok(Some(Grant { token: self.held.insert(key).create_revision, lease, kept: None }))
@@ -115,12 +126,8 @@ async fn put_if(session: &mut Session, revision: i64, put: Put) -> Result<Option
 }
 
 async fn acquire(session: &mut Session, name: &[u8]) -> Result<Option<(KeyValue, Duration)>, ClientError> {
-    let locks = session.client.0.modes.locks;
-    if locks == Locks::Keys && session.get(name).await?.is_some() {
-        return Ok(None);
-    }
     let (lease, duration) = session.grant().await?;
-    let held = match locks {
+    let held = match session.client.0.modes.locks {
         Locks::Service => services::lock(session, name, lease).await,
         Locks::Keys => {
             let created = put_if(session, 0, Put { key: name.to_vec(), value: "held".into(), lease }).await?;
@@ -138,7 +145,12 @@ async fn acquire(session: &mut Session, name: &[u8]) -> Result<Option<(KeyValue,
 async fn renew(session: &mut Session, held: &KeyValue) -> Result<Option<Duration>, ClientError> {
     let Some(duration) = session.keep_alive(held.lease).await? else { return Ok(None) };
     // A keep-alive does not go through Raft, so a deposed leader can confirm a revoked lease.
-    Ok(session.get(&held.key).await?.filter(|key| key.lease == held.lease).map(|_| duration))
+    let found = match session.get(&held.key).await {
+        // A holder should survive a failover. The new leader has extended every lease.
+        Err(error) if errors::is(&error, LEADER_CHANGED) => session.get(&held.key).await,
+        found => found,
+    };
+    Ok(found?.filter(|key| key.lease == held.lease).map(|_| duration))
 }
 
 async fn release(session: &mut Session, held: KeyValue) -> Result<(), ClientError> {
