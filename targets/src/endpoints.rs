@@ -22,8 +22,8 @@ use checkers::Process;
 use workloads::{Capability, Client};
 
 use crate::adapter::{
-    About, Adapter, Capabilities, Drills, ExistingServers, Guarantees, Inspection, Lifecycle, UserPrograms,
-    WorkloadDefault,
+    About, Adapter, Basis, Capabilities, Drills, ExistingServers, Guarantees, Inspection, Lifecycle,
+    UserPrograms, WorkloadDefault,
 };
 use crate::clients::driver::Driver;
 use crate::clients::store_client::{Route, StoreClient};
@@ -284,7 +284,9 @@ impl ExistingServers for Endpoints {
 
 impl Guarantees for Endpoints {
     fn workload_defaults(&self, workload: &str, options: &TargetOptions) -> Vec<WorkloadDefault> {
-        own_client_defaults(workload, options)
+        let of_etcd = etcd::own_client_defaults(workload).iter().filter(|_| self.kind == Kind::Etcd);
+        let of_etcd = of_etcd.map(|(name, value)| WorkloadDefault::new(name, value, Basis::OwnClients));
+        of_etcd.chain(own_client_defaults(workload, options)).collect()
     }
 }
 

@@ -68,7 +68,7 @@ impl Redis {
 static WORKLOADS: LazyLock<Vec<&str>> = LazyLock::new(|| {
     // `set` is the default because it shows lost writes. Sentinels report elections.
     let coordination = vec![Capability::Election, Capability::Lock, Capability::NamedLocks];
-    let capabilities = [vec![Capability::Set], DRIVER.without_replica_reads(), coordination];
+    let capabilities = [vec![Capability::Set], DRIVER.capabilities.to_vec(), coordination];
     workloads::supported_by(&capabilities.concat())
 });
 
@@ -202,6 +202,16 @@ impl Adapter for Redis {
 impl Guarantees for Redis {
     fn workload_defaults(&self, workload: &str, options: &TargetOptions) -> Vec<WorkloadDefault> {
         own_client_defaults(workload, options)
+    }
+
+    fn validate_workload(&self, workload: &str, options: &TargetOptions) -> Result<(), OptionError> {
+        let is_cluster = options.options.iter().any(|(name, value)| name == "topology" && value == "cluster");
+        if workload == "convergence" && is_cluster {
+            let reason =
+                "`convergence` needs every key on every node; use --opt topology=sentinel or replicas";
+            return Err(OptionError { reason: reason.to_owned() });
+        }
+        Ok(())
     }
 }
 

@@ -24,6 +24,7 @@
 //! | `built_in_workloads` | transactions, ids and logs on real servers, and the set-up phase |
 //! | `reference` | the reference stores as real processes, and workload files that detect none of them |
 //! | `databases` | the built-in SQL databases, brokers and document stores |
+//! | `known_bugs` | long holds, watches with deletes, lagging counters and the comparison of replicas |
 //! | `answers` | values of the wrong type, and a queue that only seems empty |
 //! | `http_targets` | the `http` protocol, and changed settings in results |
 //! | `scaffold` | `new`, the helper files and other test frameworks |
@@ -65,6 +66,7 @@ mod fixtures;
 mod hostile;
 mod http_targets;
 mod hunts;
+mod known_bugs;
 mod kubernetes;
 mod listings;
 mod manual_tables;

@@ -1,6 +1,9 @@
 //! A client for Consul's key-value store. Each register and each set element is a key.
 
+mod lock;
+
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -10,15 +13,26 @@ use workloads::Capability;
 
 use super::definite::{CONSUL, ClientError};
 use super::driver::{ANY_OR_PRIMARY, Driver, one_of};
+use super::lock_service::LockService;
 use super::store::{Connection, Protocol, Request, from_text, plain, to_text};
 use super::web::{HttpRequest, WebConnection};
 use crate::types::{NodeStatus, ServerInfo};
 
 pub(crate) const DRIVER: Driver = Driver {
     name: "consul",
-    capabilities: &[Capability::Registers, Capability::Set],
-    fields: &["consistency"],
-    check_field: |_, value| one_of(value, &["consistent", "default", "stale"]),
+    capabilities: &[
+        Capability::Registers,
+        Capability::Set,
+        Capability::Lock,
+        Capability::NamedLocks,
+        Capability::ReplicaReads,
+    ],
+    fields: &["consistency", "session_seconds"],
+    check_field: |name, value| match (name, value.parse()) {
+        ("consistency", _) => one_of(value, &["consistent", "default", "stale"]),
+        (_, Ok(1..=86_400_u32)) => Ok(()),
+        _ => Err(format!("`{value}` is not a number of seconds from 1 to 86400")),
+    },
     setup_fields: None,
     read_modes: ANY_OR_PRIMARY,
     reports_primary: true,
@@ -30,17 +44,23 @@ pub(crate) const DRIVER: Driver = Driver {
             Some("stale") => "stale",
             _ => "consistent",
         };
-        Arc::new(Consul { query, leader_only: settings.reads == "primary" })
+        let seconds = settings.get("session_seconds").and_then(|text| text.parse().ok());
+        let session_ttl = seconds.map_or(MIN_SESSION_TTL, Duration::from_secs);
+        Arc::new(Consul { query, leader_only: settings.reads == "primary", session_ttl })
     },
 };
 
 const REGISTERS: &str = "/v1/kv/stormglass/register/";
 const SET: &str = "/v1/kv/stormglass/set/";
+/// The default of the servers' `session_ttl_min`.
+const MIN_SESSION_TTL: Duration = Duration::from_secs(10);
 
+#[derive(Clone, Copy)]
 struct Consul {
     /// The query parameter that selects the consistency mode.
     query: &'static str,
     leader_only: bool,
+    session_ttl: Duration,
 }
 
 impl Consul {
@@ -78,6 +98,25 @@ impl Protocol for Consul {
         let server = ServerInfo::new("Consul").with_version(agent["Config"]["Version"].as_str()?);
         Some(ServerInfo { role: agent["Stats"]["raft"]["state"].as_str().map(str::to_lowercase), ..server })
     }
+
+    fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
+        Some(Arc::new(Consul { query: "stale", leader_only: false, ..*self }))
+    }
+
+    /// A lock is safe only with consistent reads, whatever the mode of the registers.
+    fn lock(&self, address: &str, name: &str) -> Option<Box<dyn LockService>> {
+        Some(Box::new(lock::ConsulLock::new(Consul { query: "consistent", ..*self }, address, name)))
+    }
+}
+
+/// A key's state. The default is that of a missing key.
+#[derive(Default)]
+struct Entry {
+    value: Value,
+    /// The index of the last change.
+    index: u64,
+    /// The session that has locked the key.
+    session: Option<String>,
 }
 
 struct ConsulConnection {
@@ -87,12 +126,14 @@ struct ConsulConnection {
 }
 
 impl ConsulConnection {
-    /// Returns null for a key that does not exist.
+    /// Returns null for a key or a session that does not exist.
     async fn ask(&mut self, request: &HttpRequest) -> Result<Json, ClientError> {
         let response = self.web.ask(request).await?;
         match response.status {
             200 => serde_json::from_str(&response.body).map_err(ClientError::unanswered),
-            404 if request.method == "GET" => Ok(Json::Null),
+            404 if request.method == "GET" || request.path.starts_with("/v1/session/renew/") => {
+                Ok(Json::Null)
+            }
             _ => {
                 let reason = response.body.trim();
                 // Each server that forwards the request adds this prefix.
@@ -104,23 +145,30 @@ impl ConsulConnection {
 
     /// Returns a register's value and the index of its last change.
     async fn read(&mut self, key: &str) -> Result<(Value, u64), ClientError> {
-        let path = format!("{REGISTERS}{}?{}", plain(key)?, self.query);
-        let found = self.ask(&HttpRequest::get(&path)).await?;
+        let entry = self.entry(&format!("{REGISTERS}{}", plain(key)?)).await?;
+        Ok((entry.value, entry.index))
+    }
+
+    async fn entry(&mut self, path: &str) -> Result<Entry, ClientError> {
+        let found = self.ask(&HttpRequest::get(&format!("{path}?{}", self.query))).await?;
         if found.is_null() {
-            return Ok((Value::Nil, 0));
+            return Ok(Entry::default());
         }
         let bytes = found[0]["Value"].as_str().and_then(|text| BASE64_STANDARD.decode(text).ok());
         let entry = bytes.zip(found[0]["ModifyIndex"].as_u64());
         let (bytes, index) =
             entry.ok_or_else(|| ClientError::unsent(format!("unexpected answer {found}")))?;
-        Ok((from_text(&String::from_utf8_lossy(&bytes)), index))
+        let session = found[0]["Session"].as_str().map(str::to_owned);
+        Ok(Entry { value: from_text(&String::from_utf8_lossy(&bytes)), index, session })
+    }
+
+    async fn send(&mut self, path: String, body: String) -> Result<Json, ClientError> {
+        self.has_written = true;
+        self.ask(&HttpRequest { method: "PUT".to_owned(), path, body, headers: Vec::new() }).await
     }
 
     async fn put(&mut self, path: String, value: &Value) -> Result<Value, ClientError> {
-        self.has_written = true;
-        let request =
-            HttpRequest { method: "PUT".to_owned(), path, body: to_text(value), headers: Vec::new() };
-        match self.ask(&request).await? {
+        match self.send(path, to_text(value)).await? {
             Json::Bool(true) => Ok(Value::Nil),
             Json::Bool(false) => Err(ClientError::cas_mismatch()),
             other => Err(ClientError::unanswered(format!("unexpected answer {other}"))),

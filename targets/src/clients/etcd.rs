@@ -76,6 +76,11 @@ pub(crate) const DRIVER: Driver = Driver {
     build: |settings| Arc::new(EtcdClient::from_file(settings)),
 };
 
+/// Returns the options of a workload that this client supports beyond those of a client program.
+pub(crate) fn own_client_defaults(workload: &str) -> &'static [(&'static str, &'static str)] {
+    if workload == "watch" { &[("watched-keys", "4"), ("deletes", "true"), ("jumps", "true")] } else { &[] }
+}
+
 /// The configuration of an etcd client. As a [`Protocol`], it uses the JSON gateway.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Etcd {
@@ -184,7 +189,8 @@ impl Protocol for EtcdClient {
     }
 
     fn supports_custom(&self, op: &Op) -> bool {
-        Action::of(op).is_some_and(|action| DRIVER.capabilities.contains(&action.capability()))
+        op.f == *"watch"
+            || Action::of(op).is_some_and(|action| DRIVER.capabilities.contains(&action.capability()))
     }
 
     fn drills(&self) -> &'static [Drill] {

@@ -28,6 +28,7 @@ pub(crate) const DRIVER: Driver = Driver {
         Capability::RegisterTransactions,
         Capability::ConditionalInserts,
         Capability::Accounts,
+        Capability::ReplicaReads,
     ],
     fields: &["write_concern", "read_concern", "members", "election_timeout_ms"],
     check_field,
@@ -162,6 +163,11 @@ impl Protocol for MongoDb {
         let build = admin(&mut socket, "buildInfo").await.ok()?;
         let server = ServerInfo::new("MongoDB").with_version(build.get_str("version").ok()?);
         Some(ServerInfo { role: role(&mut socket).await.ok().map(str::to_owned), ..server })
+    }
+
+    fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
+        let concerns = Concerns { read: "local".to_owned(), any_member: true, ..self.concerns.clone() };
+        Some(Arc::new(MongoDb { concerns, members: None, election_timeout_ms: None }))
     }
 
     fn supports_custom(&self, op: &Op) -> bool {

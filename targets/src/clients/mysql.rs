@@ -25,6 +25,7 @@ pub(crate) const DRIVER: Driver = Driver {
         Capability::Registers,
         Capability::Set,
         Capability::Counters,
+        Capability::ReplicaReads,
     ],
     fields: &["user", "password", "database", "isolation"],
     check_field: sql::check_field,
@@ -75,6 +76,7 @@ const DIALECT: Dialect = Dialect {
     ],
 };
 
+#[derive(Clone)]
 struct MySql {
     user: String,
     password: Option<String>,
@@ -145,6 +147,10 @@ impl Protocol for MySql {
         let version = text(connection.query_first("SELECT version()").await.ok()??, 0)?;
         let server = super::describe::mysql(&version);
         Some(ServerInfo { role: galera_state(&mut connection).await.ok()?, ..server })
+    }
+
+    fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn supports_custom(&self, op: &Op) -> bool {

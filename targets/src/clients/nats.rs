@@ -3,6 +3,7 @@
 //! A bucket is a stream that keeps the last message of each subject, so each element and each message of
 //! a log has a subject of its own.
 
+mod digest;
 mod wire;
 
 use std::sync::Arc;
@@ -103,6 +104,14 @@ impl Protocol for Nats {
             ServerInfo::new("NATS")
                 .with_version(self.dial(address).await.ok()?.wire.info["version"].as_str()?),
         )
+    }
+
+    async fn digests(&self, addresses: &[String]) -> Option<Vec<Result<String, String>>> {
+        // With fewer replicas, some servers rightly have no data.
+        if usize::from(self.replicas) < addresses.len() {
+            return None;
+        }
+        Some(digest::collect(self, addresses).await)
     }
 
     fn supports_custom(&self, op: &Op) -> bool {

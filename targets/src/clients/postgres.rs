@@ -33,6 +33,7 @@ pub(crate) const DRIVER: Driver = Driver {
         Capability::RegisterTransactions,
         Capability::ConditionalInserts,
         Capability::Accounts,
+        Capability::ReplicaReads,
     ],
     fields: &["user", "password", "database", "isolation"],
     check_field: sql::check_field,
@@ -155,6 +156,12 @@ impl Protocol for Configured {
 
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         self.postgres.status(address).await
+    }
+
+    /// A standby refuses `serializable`, which may also be the server's default.
+    fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
+        let level = Some("READ COMMITTED".to_owned());
+        Some(Arc::new(Configured { postgres: self.postgres.clone(), level, primary_only: false }))
     }
 
     fn supports_custom(&self, op: &Op) -> bool {

@@ -156,6 +156,10 @@ impl Protocol for RedisProtocol {
         Ok(Box::new(RedisConnection::new(connection, self)))
     }
 
+    fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
+        Some(Arc::new(RedisProtocol { primaries_only: false, ..self.clone() }))
+    }
+
     fn supports_custom(&self, op: &Op) -> bool {
         op.f == *data::EVAL || Action::of(op).is_some()
     }

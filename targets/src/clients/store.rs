@@ -1,5 +1,7 @@
 //! The protocol-independent interface to a store.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use checkers::{Name, Value};
 use workloads::Op;
@@ -138,7 +140,10 @@ impl<'a> Request<'a> {
                 "enqueue" => Some(Request::Enqueue { element: non_nil(&op.value)? }),
                 "dequeue" if op.value.is_nil() => Some(Request::Dequeue),
                 "write" => Some(Request::Publish { value: non_nil(&op.value)? }),
-                "watch" => Some(Request::Watch { from: op.value["from"].as_int()? }),
+                // A watch of a prefix is a custom operation.
+                "watch" if op.value.get("prefix").is_none() => {
+                    Some(Request::Watch { from: op.value["from"].as_int()? })
+                }
                 _ => None,
             };
         };
@@ -232,6 +237,13 @@ pub trait Protocol: Send + Sync {
     /// Returns a digest of each server's data, or `None` if the protocol has no digests. Servers with
     /// equal data have equal digests.
     async fn digests(&self, _addresses: &[String]) -> Option<Vec<Result<String, String>>> {
+        None
+    }
+
+    /// Returns the variant of this protocol that reads the copy of the server to which it connects, whatever its
+    /// role. A `final-read` uses it, and only at the home node. Without one, that is an ordinary read.
+    #[doc(hidden)]
+    fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
         None
     }
 

@@ -69,6 +69,8 @@ pub struct StoreClient {
     /// The connection limit if the task has none.
     connect_limit: Duration,
     directory: Option<Arc<dyn Directory>>,
+    /// The client that reads the home node's own copy, once it was needed.
+    replica: Option<Box<StoreClient>>,
 }
 
 /// The most informative error of an operation that no node has served.
@@ -121,12 +123,29 @@ impl StoreClient {
             time_limit: op_timeout.mul_f64(0.75),
             connect_limit: connect_limit::for_nodes(op_timeout),
             directory: None,
+            replica: None,
         }
     }
 
     /// Lets the client use servers that `directory` finds later.
     pub(crate) fn with_directory(self, directory: Arc<dyn Directory>) -> Self {
         StoreClient { directory: Some(directory), ..self }
+    }
+
+    /// Returns the client that must perform `op`.
+    fn responsible(&mut self, op: &Op) -> &mut StoreClient {
+        if op.f != *"final-read" {
+            return self;
+        }
+        if self.replica.is_none() {
+            let Some(protocol) = self.protocol.replica_reads() else { return self };
+            let home = self.nodes.get(self.home).map(|server| (server.name.clone(), server.address.clone()));
+            let client = StoreClient::new(protocol, home, 0, Route::Home, Duration::ZERO);
+            let (time_limit, connect_limit) = (self.time_limit, self.connect_limit);
+            self.replica = Some(Box::new(StoreClient { time_limit, connect_limit, ..client }));
+        }
+        self.current = self.home;
+        self.replica.as_mut().expect("it was just created")
     }
 
     /// Performs `op`. `request` is its parsed form, or `None` for a custom operation.
@@ -355,8 +374,8 @@ impl Client for StoreClient {
         }
         let is_read_only = request.is_some_and(|request| request.is_read_only())
             || Action::of(op).is_some_and(|action| action.is_read_only())
-            || op.f == *"outcome";
-        match (self.perform_with_failover(op, request).await, request) {
+            || matches!(op.f.as_str(), "outcome" | "watch");
+        match (self.responsible(op).perform_with_failover(op, request).await, request) {
             (Ok(found), Some(Request::Read { key })) => Outcome::Ok(Value::pair(key, found)),
             (
                 Ok(found),

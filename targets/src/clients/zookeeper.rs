@@ -31,6 +31,7 @@ pub(crate) const DRIVER: Driver = Driver {
         Capability::Lock,
         Capability::NamedLocks,
         Capability::Election,
+        Capability::ReplicaReads,
     ],
     fields: &[],
     check_field: |_, _| Ok(()),
@@ -83,6 +84,10 @@ impl Protocol for ZooKeeper {
             leader: None,
             applied: last,
         })
+    }
+
+    fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
+        Some(Arc::new(ZooKeeper { sync: false }))
     }
 
     fn lock(&self, address: &str, name: &str) -> Option<Box<dyn LockService>> {

@@ -206,7 +206,12 @@ impl Guarantees for FileTarget {
         // `validate` reports the errors.
         let render = |scope| self.definition.workload_defaults.render(workload, &self.templates, &scope);
         let settings = self.placeholder_scope(options).and_then(render).unwrap_or_default();
-        settings.iter().map(|(name, value)| WorkloadDefault::new(name, value, Basis::Configuration)).collect()
+        let own = self.definition.client.own_defaults(workload).iter();
+        own.map(|(name, value)| WorkloadDefault::new(name, value, Basis::OwnClients))
+            .chain(
+                settings.iter().map(|(name, value)| WorkloadDefault::new(name, value, Basis::Configuration)),
+            )
+            .collect()
     }
 
     fn compares_and_sets(&self, _options: &TargetOptions) -> bool {

@@ -143,6 +143,14 @@ impl ClientDefinition {
         }
     }
 
+    /// Returns the options of a workload that suit the built-in client.
+    pub(super) fn own_defaults(&self, workload: &str) -> &'static [(&'static str, &'static str)] {
+        match self.driver() {
+            Some(driver) if driver.name == "etcd" => crate::clients::etcd::own_client_defaults(workload),
+            _ => &[],
+        }
+    }
+
     /// Returns the requests of the `http` protocol.
     pub(super) fn http(&self) -> Option<&Rules> {
         match &self.protocol {

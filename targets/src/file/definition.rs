@@ -92,8 +92,11 @@ impl Definition {
         let node = top.required("node", "add a [node] table with command = \"…\"")?;
         let client = top.required("client", "add a [client] table, for example with protocol = \"redis\"")?;
         let client = ClientDefinition::read(&client)?;
-        let own_workloads = OwnWorkloads::read(source, &top, base_dir, client.workloads())?;
         let (nodes, nodes_location) = sizes(&top)?;
+        let mut offered = client.workloads();
+        // One server has no replica to compare with.
+        offered.retain(|name| *name != "convergence" || *nodes.end() > 1);
+        let own_workloads = OwnWorkloads::read(source, &top, base_dir, offered)?;
         let node = NodeDefinition::read_common(&node, base_dir)?;
         let options = top.each("options", option::read)?;
         Ok(Definition {

@@ -288,9 +288,9 @@ fn targets_keep_their_workloads_and_defaults() {
         ("primary-backup", "register set election"),
         ("quorum-kv", "register set convergence"),
         ("raft-kv", "register set lock locks election"),
-        ("redis", "set register counter queue append election lock locks"),
+        ("redis", "set register counter queue append convergence election lock locks"),
         ("redis-lock", "lock"),
-        ("zookeeper", "register set counter lock locks election"),
+        ("zookeeper", "register set counter lock locks election convergence"),
     ] {
         check(all.iter().find(|target| target.name() == name).unwrap().as_ref(), expected);
     }

@@ -46,6 +46,7 @@ pub(super) const RANGE: Method<Range, RangeResponse> = Method::new("/etcdserverp
 pub(super) const PUT: Method<Put, Done> = Method::new("/etcdserverpb.KV/Put", "/v3/kv/put").needs_leader();
 pub(super) const DELETE: Method<DeleteRange, DeleteResponse> =
     Method::new("/etcdserverpb.KV/DeleteRange", "/v3/kv/deleterange");
+pub(super) const WRITE_DELETE: Method<DeleteRange, DeleteResponse> = DELETE.needs_leader();
 pub(super) const TXN: Method<Txn, TxnResponse> = Method::new("/etcdserverpb.KV/Txn", "/v3/kv/txn");
 pub(super) const WRITE_TXN: Method<Txn, TxnResponse> = TXN.needs_leader();
 pub(super) const COMPACT: Method<Compaction, ()> =
@@ -127,6 +128,7 @@ messages! {
         range_end: Vec<u8> = (bytes = "vec", tag = "2"),
     }
     DeleteResponse {
+        header: Header = (message, required, tag = "1"),
         deleted: i64 = (int64, tag = "2"),
     }
     /// A test for equality.
@@ -162,6 +164,7 @@ messages! {
     }
     WatchCreate {
         key: Vec<u8> = (bytes = "vec", tag = "1"),
+        range_end: Vec<u8> = (bytes = "vec", tag = "2"),
         start_revision: i64 = (int64, tag = "3"),
     }
     WatchResponse {

@@ -8,7 +8,7 @@ use workloads::{Action, Op};
 
 use super::api::{Compare, PUT, RANGE, Range, Txn, WRITE_TXN};
 use super::session::Session;
-use super::watch::{WATCHED, Watcher};
+use super::watch::{self, Scope, Watcher};
 use super::{txn, value_of};
 use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::store::{Connection, Request, to_text};
@@ -33,10 +33,9 @@ impl EtcdConnection {
         Ok(self.session.call(RANGE, &range).await?.kvs.iter().map(value_of).collect())
     }
 
-    /// Returns the revision of the write.
-    async fn write(&mut self, name: &str, value: &Value) -> Result<i64, ClientError> {
+    async fn write(&mut self, name: &str, value: &Value) -> Result<Value, ClientError> {
         let put = self.session.client.put(name, value);
-        Ok(self.session.call(PUT, &put).await?.header.revision)
+        self.session.call(PUT, &put).await.map(|_| Value::Nil)
     }
 }
 
@@ -56,9 +55,9 @@ impl Connection for EtcdConnection {
                 Ok(self.read(Range::of(client.key(key))).await?.pop().unwrap_or_default())
             }
             Request::Elements => self.read(Range::with_prefix(client.key(SET_PREFIX))).await.map(Value::from),
-            Request::Write { key, value } => self.write(key, value).await.map(|_| Value::Nil),
+            Request::Write { key, value } => self.write(key, value).await,
             Request::Add { element } => {
-                self.write(&format!("{SET_PREFIX}{}", to_text(element)), element).await.map(|_| Value::Nil)
+                self.write(&format!("{SET_PREFIX}{}", to_text(element)), element).await
             }
             Request::CompareAndSet { key, from, to } => {
                 let holds = Compare::has_value(client.key(key), to_text(from).into_bytes());
@@ -70,8 +69,8 @@ impl Connection for EtcdConnection {
             }
             Request::Increment { key, by } => txn::increment(&mut self.session, key, by).await,
             Request::Transact { steps } => txn::transact(&mut self.session, steps).await,
-            Request::Publish { value } => self.write(WATCHED, value).await.map(Value::Int),
-            Request::Watch { from } => self.watcher.events(&mut self.session, from).await,
+            Request::Publish { value } => watch::publish(&mut self.session, value).await.map(Value::Int),
+            Request::Watch { from } => self.watcher.events(&mut self.session, from, Scope::Key).await,
             Request::Enqueue { .. } | Request::Dequeue => Err(request.unsupported()),
         };
         pause_if_unavailable(result).await
@@ -84,7 +83,10 @@ impl Connection for EtcdConnection {
             Some(action) => txn::update(&mut self.session, action)
                 .await
                 .map(|answer| answer.unwrap_or_else(|| op.value.clone())),
-            None => Err(ClientError::refused(format!("etcd does not support `{}`", op.f))),
+            None => match op.value["from"].as_int().filter(|_| op.f == *"watch") {
+                Some(from) => self.watcher.events(&mut self.session, from, Scope::Prefix).await,
+                None => Err(ClientError::refused(format!("etcd does not support `{}`", op.f))),
+            },
         };
         pause_if_unavailable(result).await
     }

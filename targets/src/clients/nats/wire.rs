@@ -1,5 +1,7 @@
 //! Requests and replies in the NATS client protocol, without reconnection or retries.
 
+use std::time::Duration;
+
 use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
@@ -11,7 +13,9 @@ const MAX_LINE_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Message {
-    subject: String,
+    pub(super) subject: String,
+    /// The subject for an answer, which for a message of a stream has its position.
+    pub(super) reply: String,
     headers: String,
     pub(super) body: Vec<u8>,
 }
@@ -42,19 +46,24 @@ async fn read_frame(input: &mut (impl AsyncBufRead + Unpin)) -> Result<Frame, Cl
     }
     let unexpected = || ClientError::unanswered(line.trim_end().chars().take(200).collect::<String>());
     let size = |word: &str| word.parse().ok().filter(|size| *size <= MAX_BODY).ok_or_else(unexpected);
-    let (subject, headers, total): (_, usize, usize) = match line.split_whitespace().collect::<Vec<_>>()[..] {
+    let (subject, reply, headers, total): (_, _, usize, usize) = match line
+        .split_whitespace()
+        .collect::<Vec<_>>()[..]
+    {
         ["PING"] => return Ok(Frame::Ping),
         ["PONG"] => return Ok(Frame::Pong),
         ["INFO", ..] => return serde_json::from_str(&line[4..]).map(Frame::Info).map_err(|_| unexpected()),
-        ["MSG", subject, _, .., total] => (subject, 0, size(total)?),
-        ["HMSG", subject, _, .., headers, total] => (subject, size(headers)?, size(total)?),
+        ["MSG", subject, _, ref reply @ .., total] => (subject, reply.concat(), 0, size(total)?),
+        ["HMSG", subject, _, ref reply @ .., headers, total] => {
+            (subject, reply.concat(), size(headers)?, size(total)?)
+        }
         _ => return Err(unexpected()),
     };
     let mut bytes = vec![0; total + "\r\n".len()];
     input.read_exact(&mut bytes).await.map_err(ClientError::unanswered)?;
     let (headers, body) = bytes[..total].split_at_checked(headers).ok_or_else(unexpected)?;
     let headers = String::from_utf8_lossy(headers).into_owned();
-    Ok(Frame::Message(Message { subject: subject.to_owned(), headers, body: body.to_vec() }))
+    Ok(Frame::Message(Message { subject: subject.to_owned(), reply, headers, body: body.to_vec() }))
 }
 
 pub(super) struct Wire {
@@ -105,6 +114,34 @@ impl Wire {
             Frame::Message(message) if message.status() != Some(503) => Ok(message),
             _ => Err(ClientError::unsent("no responders: the stream has no reachable leader")),
         }
+    }
+
+    /// Asks a consumer for at most `batch` messages, and returns those that it delivers within `wait`.
+    pub(super) async fn pull(
+        &mut self,
+        subject: &str,
+        batch: usize,
+        wait: Duration,
+    ) -> Result<Vec<Message>, ClientError> {
+        self.requests += 1;
+        let reply = format!("{}.{}", self.inbox, self.requests);
+        let body = json!({"batch": batch, "expires": wait.as_nanos() as u64}).to_string();
+        let mut request = format!("PUB {subject} {reply} {}\r\n{body}\r\n", body.len());
+        let mut messages = Vec::new();
+        while messages.len() < batch {
+            match self
+                .exchange(&std::mem::take(&mut request), |frame| matches!(frame, Frame::Message(_)))
+                .await?
+            {
+                // A status ends the batch. The messages of the stream keep their own subjects.
+                Frame::Message(message) if message.subject == reply => break,
+                Frame::Message(message) if !message.subject.starts_with(&self.inbox) => {
+                    messages.push(message)
+                }
+                _ => {}
+            }
+        }
+        Ok(messages)
     }
 
     async fn exchange(
@@ -158,7 +195,7 @@ mod tests {
         #[test]
         fn any_body_is_read_whole_and_a_cut_one_is_an_error(body: Vec<u8>, cut: prop::sample::Index) {
             let bytes = [format!("MSG a 1 {}\r\n", body.len()).as_bytes(), &body, b"\r\n"].concat();
-            let message = Message { subject: "a".to_owned(), headers: String::new(), body };
+            let message = Message { subject: "a".to_owned(), body, ..Message::default() };
             prop_assert_eq!(parse(&bytes), Ok(Frame::Message(message)));
             prop_assert!(parse(&bytes[..cut.index(bytes.len())]).is_err());
         }
