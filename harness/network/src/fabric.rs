@@ -1,6 +1,6 @@
 //! A common interface to the user-space switch and the kernel bridge.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -85,6 +85,18 @@ impl Fabric {
                 true
             }
             Self::Bridge(_) => conditions.values().all(Conditions::is_normal),
+        }
+    }
+
+    /// Atomically replaces the set of held links. Returns `false` if holds are unsupported.
+    pub(super) fn set_held(&self, held: &BTreeSet<(usize, usize)>) -> bool {
+        match self {
+            Self::Switch { switch, links, .. } => {
+                links.set_held(held);
+                switch.wake();
+                true
+            }
+            Self::Bridge(_) => held.is_empty(),
         }
     }
 

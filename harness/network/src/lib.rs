@@ -76,4 +76,7 @@ pub use partition::{LinkState, Partition, PartitionError};
 pub use switch::{LinkCounts, PortBackend, PortError, Traffic};
 
 #[doc(hidden)]
+pub use evidence::HoldEvidence;
+
+#[doc(hidden)]
 pub use compat::root::*;

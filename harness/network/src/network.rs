@@ -1,6 +1,6 @@
 //! Creates a network and applies partitions and link conditions to it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,7 +13,7 @@ use super::endpoint::Endpoint;
 use super::error::{NetworkError, probe_error};
 use super::evidence::observer::Observer;
 use super::evidence::probe::{NodeSockets, Prober};
-use super::evidence::{ConditionEvidence, Evidence, Finding, LinkEvidence};
+use super::evidence::{ConditionEvidence, Evidence, Finding, HoldEvidence, LinkEvidence};
 use super::fabric::Fabric;
 use super::namespace::NetNamespace;
 use super::netlink::Netlink;
@@ -249,6 +249,23 @@ impl Network {
             return Err(NetworkError::NoSwitch { wanted, backend: self.backend.clone() });
         }
         Ok(())
+    }
+
+    /// Replaces the set of held links, each `(from, to)`, and verifies the change. A held link queues its frames, and
+    /// delivers them in order when it is released. Frames that exceed 64 MiB on all links together are dropped.
+    ///
+    /// # Errors
+    ///
+    /// Fails without changing anything if a link does not exist or the network uses a kernel bridge.
+    #[doc(hidden)]
+    pub fn hold(&self, links: &BTreeSet<(usize, usize)>) -> Result<HoldEvidence, NetworkError> {
+        let nodes = self.len();
+        if let Some(&(from, to)) = links.iter().find(|(from, to)| from == to || *from.max(to) >= nodes) {
+            return Err(NetworkError::NoSuchLink { from, to, nodes });
+        }
+        let mut observer = self.observer.lock().unwrap_or_else(PoisonError::into_inner);
+        let unsupported = || NetworkError::NoSwitch { wanted: "held links", backend: self.backend.clone() };
+        observer.hold(links, &self.fabric).ok_or_else(unsupported)
     }
 
     /// Verifies from inside the nodes' namespaces that exactly these conditions are active.

@@ -359,9 +359,8 @@ impl Fault {
     /// Returns a message if a parameter is invalid or the fault would have no effect.
     pub(crate) fn check(&self) -> Result<(), String> {
         let (has_effect, why) = match self {
-            Fault::Network { conditions, .. } => {
-                conditions.check().map_err(|error| error.to_string())?;
-                (!conditions.is_normal(), "no link condition is set")
+            Fault::Network { kind, conditions, .. } => {
+                (network::has_effect(kind, conditions)?, "no link condition is set")
             }
             Fault::Slow { share, .. } => {
                 (*share > 0.0 && *share < 1.0, "the share of running time must be above 0% and below 100%")

@@ -448,7 +448,9 @@ impl FaultRunner {
             }
             Mechanism::Links(conditions) => match &self.connections {
                 Some(connections) => connections.degrade(step, nodes, conditions, stop).await,
-                None => self.link_faults.begin(id, nodes, self.cluster.names(), conditions).await,
+                None => {
+                    self.link_faults.begin(id, &fault.kind(), nodes, self.cluster.names(), conditions).await
+                }
             },
             Mechanism::Stop(mut task) => {
                 if let Task::Terminate { grace_ms } = &mut task {

@@ -17,6 +17,7 @@
 //! | `shrinking` | `shrink`, `confirm`, and runs that end at a proof |
 //! | `nodes` | several processes on a node, `init`, host names and the environment |
 //! | `pacing` | when faults begin, and which of them count |
+//! | `held_links` | held links and messages, and triggers on the links |
 //! | `client_partitions` | partitions that cut off clients |
 //! | `client_programs` | runs with a client program |
 //! | `shared_programs` | programs that list their operations and serve several clients |
@@ -63,6 +64,7 @@ mod file_points;
 mod files;
 mod final_reads;
 mod fixtures;
+mod held_links;
 mod hostile;
 mod http_targets;
 mod hunts;

@@ -13,7 +13,8 @@ const OMITTED = ["file_operations",
 /** Fields whose name adds nothing to their value. */
 const UNNAMED = ["counts", "disk", "end", "found", "nodes", "reaped", "started", "state"];
 const NAMES = new Map(Object.entries({
-  counted_while_bad: "during the fault", counted_while_cut: "during the fault", died_of_it: "restarted after a crash", flips: "reads with flipped bits",
+  counted_while_bad: "during the fault", counted_while_cut: "during the fault", counted_while_held: "during the fault",
+  died_of_it: "restarted after a crash", flips: "reads with flipped bits",
   frames: "packets", full: "disk full", point: "failpoint", without_room: "writes refused for lack of space",
 }));
 

@@ -13,9 +13,10 @@ use network::{Conditions, Endpoint, Network, NetworkError, NetworkOptions, Parti
 use serde_json::{Value as Json, json};
 use targets::NodeAddress;
 
-use self::counters::{CONDITION_COUNTERS, LinkCounters, PARTITION_COUNTERS};
+use self::counters::{CONDITION_COUNTERS, HOLD_COUNTERS, LinkCounters, PARTITION_COUNTERS};
 use super::{Environment, LinkCheck, LinkConditions, LinkError, Links, Teardown};
 use crate::nodes::cluster::NodeHandle;
+use crate::nodes::links::{Hold, LinkActivity, LinkHolds, NO_MESSAGES};
 use crate::nodes::node::{DATA, LOG};
 use crate::nodes::{DiskOptions, LocalNode, LocalNodeConfig, OnCrash, host_names};
 
@@ -109,11 +110,12 @@ struct SwitchLinks {
     counted: Mutex<Counted>,
 }
 
-/// The frame counters of cut links and of degraded links.
+/// The frame counters of cut, degraded and held links.
 #[derive(Debug, Default)]
 struct Counted {
     cut: LinkCounters,
     degraded: LinkCounters,
+    held: LinkCounters,
 }
 
 impl SwitchLinks {
@@ -173,6 +175,17 @@ impl Links for SwitchLinks {
     }
 
     async fn change_weather(&self, link_conditions: &LinkConditions) -> Result<LinkCheck, LinkError> {
+        self.degrade(link_conditions, &LinkHolds::new()).await
+    }
+
+    async fn degrade(
+        &self,
+        link_conditions: &LinkConditions,
+        holds: &LinkHolds,
+    ) -> Result<LinkCheck, LinkError> {
+        if holds.values().any(|hold| *hold != Hold { is_total: true, ..Hold::default() }) {
+            return Err(LinkError::Cannot(NO_MESSAGES.to_owned()));
+        }
         let number = |name: &str| match self.endpoint(name)? {
             Endpoint::Node(number) => Ok(number),
             _ => Err(LinkError::Cannot("client links support partitions but not link conditions".to_owned())),
@@ -181,23 +194,52 @@ impl Links for SwitchLinks {
             .iter()
             .map(|((from, to), conditions)| Ok(((number(from)?, number(to)?), *conditions)));
         let links: BTreeMap<(usize, usize), Conditions> = links.collect::<Result<_, _>>()?;
-        self.network.set_conditions(&links).map_err(|error| match error {
+        let held = holds.keys().map(|(from, to)| Ok((number(from)?, number(to)?)));
+        let held: BTreeSet<(usize, usize)> = held.collect::<Result<_, _>>()?;
+        let refused = |error: NetworkError| match error {
             // The links are unchanged.
             NetworkError::NoSwitch { .. } | NetworkError::Conditions { .. } => {
                 LinkError::Cannot(error.to_string())
             }
             _ => LinkError::Failed(error.to_string()),
-        })?;
+        };
+        self.network.set_conditions(&links).map_err(refused)?;
         let degraded: BTreeSet<_> = links.keys().copied().collect();
         let counted = self.counted().degraded.end(&degraded, CONDITION_COUNTERS, &self.network);
-        let found = self.inspect(move |network| network.observe(&links)).await?;
+        self.counted().held.begin(&held, &self.network);
+        let wanted = held.clone();
+        let inspect = move |network: &Network| network.hold(&wanted).map(|it| (it, network.observe(&links)));
+        let (samples, found) = self.inspect(inspect).await?.map_err(refused)?;
         // Start counting only now, so that the probes do not count as affected traffic.
         self.counted().degraded.begin(&degraded, &self.network);
         let mut evidence = json!(found.summary());
         if let Some(counted) = counted {
             evidence["counted_while_bad"] = counted;
         }
-        Ok(LinkCheck { holds: found.holds(), evidence })
+        if let Some(counted) = self.counted().held.end(&held, HOLD_COUNTERS, &self.network) {
+            evidence["counted_while_held"] = counted;
+        }
+        for (name, count) in [
+            ("probes_held", samples.queued),
+            ("probes_released", samples.released),
+            ("mismatches", samples.mismatches),
+        ] {
+            if count > 0 {
+                evidence[name] = json!(count);
+            }
+        }
+        Ok(LinkCheck { holds: found.holds() && samples.mismatches == 0, evidence })
+    }
+
+    fn activity(&self) -> Option<LinkActivity> {
+        let nodes = self.names.len();
+        let links = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to)));
+        let mut activity = LinkActivity::default();
+        for counts in links.filter(|(from, to)| from != to).map(|(from, to)| self.network.counts(from, to)) {
+            activity.connections += counts.connections;
+            activity.bytes.push(counts.payload_bytes);
+        }
+        Some(activity)
     }
 
     fn nodes_for(&self, client: u32, nodes: &[NodeAddress]) -> Vec<NodeAddress> {

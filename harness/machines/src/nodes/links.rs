@@ -12,6 +12,53 @@ use targets::proxy::Proxy;
 /// The conditions of each directed link, keyed by `(from, to)`. Links without an entry are healthy.
 pub type LinkConditions = BTreeMap<(String, String), Conditions>;
 
+/// What each directed link holds back, keyed by `(from, to)`.
+pub type LinkHolds = BTreeMap<(String, String), Hold>;
+
+/// What a link holds back. Only a simulation sees single messages.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Hold {
+    /// Whether everything waits until the link is released.
+    pub is_total: bool,
+    /// The share of messages that are held together with those behind them.
+    pub stalled: f64,
+    /// The share of messages that are held while later ones pass.
+    pub overtaken: f64,
+    /// The share of messages that arrive again later.
+    pub replayed: f64,
+    /// The longest time by which a single message is late, in microseconds.
+    pub longest_us: u64,
+}
+
+impl Hold {
+    /// Combines two holds, taking the worse value of each kind.
+    #[must_use]
+    pub fn and(self, other: Self) -> Self {
+        Hold {
+            is_total: self.is_total || other.is_total,
+            stalled: self.stalled.max(other.stalled),
+            overtaken: self.overtaken.max(other.overtaken),
+            replayed: self.replayed.max(other.replayed),
+            longest_us: self.longest_us.max(other.longest_us),
+        }
+    }
+}
+
+/// Why a backend holds no links.
+pub const NO_HOLDS: &str = "it needs local nodes or a simulation";
+/// Why real nodes hold no single messages.
+pub const NO_MESSAGES: &str =
+    "only a simulation sees single messages; use --backend simulated, or `network:hold` on local nodes";
+
+/// What the nodes have delivered to each other, counted from any time before the first reading.
+#[derive(Clone, Debug, Default)]
+pub struct LinkActivity {
+    /// The number of connections.
+    pub connections: u64,
+    /// The bytes of payload on each directed link, always in the same order.
+    pub bytes: Vec<u64>,
+}
+
 /// Changes the links between nodes and verifies the result with probes.
 #[async_trait]
 pub trait Links: Send + Sync {
@@ -26,6 +73,24 @@ pub trait Links: Send + Sync {
     /// # Errors
     /// Fails if the backend does not support the conditions or cannot apply them.
     async fn change_weather(&self, link_conditions: &LinkConditions) -> Result<LinkCheck, LinkError>;
+
+    /// Like [`Links::change_weather`], and also replaces the holds. What a link no longer holds arrives at once.
+    ///
+    /// # Errors
+    /// Fails if the backend does not support the conditions or the holds, or cannot apply them.
+    #[doc(hidden)]
+    async fn degrade(&self, conditions: &LinkConditions, holds: &LinkHolds) -> Result<LinkCheck, LinkError> {
+        if !holds.is_empty() {
+            return Err(LinkError::Cannot(NO_HOLDS.to_owned()));
+        }
+        self.change_weather(conditions).await
+    }
+
+    /// Returns what triggers watch, if the backend sees it.
+    #[doc(hidden)]
+    fn activity(&self) -> Option<LinkActivity> {
+        None
+    }
 
     /// Returns the node addresses for one client thread. A client that can be partitioned individually
     /// has its own address for each node.

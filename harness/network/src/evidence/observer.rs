@@ -36,6 +36,8 @@ pub(crate) struct Observer {
     kernels: Vec<KernelCounters>,
     /// The number of the next sample.
     number: u32,
+    /// The held links, each with the sample that waits on it.
+    pub(super) held: BTreeMap<(usize, usize), Option<u32>>,
 }
 
 /// An observation in progress.
@@ -62,7 +64,8 @@ struct Sample {
 impl Observer {
     /// Binds each socket to its node's address.
     pub(crate) fn new(nodes: Vec<(OwnedFd, KernelCounters)>) -> std::io::Result<Self> {
-        let mut observer = Self { sockets: Vec::new(), kernels: Vec::new(), number: 0 };
+        let mut observer =
+            Self { sockets: Vec::new(), kernels: Vec::new(), number: 0, held: BTreeMap::new() };
         for (node, (socket, kernel)) in nodes.into_iter().enumerate() {
             observer.sockets.push(ProbeSocket::bind(socket, address::peer(node))?);
             observer.kernels.push(kernel);
@@ -101,7 +104,8 @@ impl Observer {
             }
             self.collect(&mut observation);
         }
-        let is_expected = |symptom: &Symptom| expected.values().any(|link| symptom.is_caused_by(link));
+        let unheld = || expected.iter().filter(|(link, _)| !self.held.contains_key(link));
+        let is_expected = |symptom: &Symptom| unheld().any(|(_, link)| symptom.is_caused_by(link));
         let monitors = observation.monitors.into_iter().filter(|monitor| !monitor.is_cut);
         ConditionEvidence {
             links: monitors
@@ -129,7 +133,9 @@ impl Observer {
         let mut normal = 0;
         let mut monitors = Vec::new();
         for link @ (source, destination) in around {
-            if partition.cuts(Endpoint::Node(source), Endpoint::Node(destination)) {
+            if partition.cuts(Endpoint::Node(source), Endpoint::Node(destination))
+                || self.held.contains_key(&link)
+            {
                 continue;
             }
             let expected = expected.get(&link).copied().unwrap_or_default();
@@ -179,8 +185,17 @@ impl Observer {
         monitor.record_burst(sent);
     }
 
-    /// Waits briefly and reads the datagrams that have arrived.
-    fn collect(&self, observation: &mut Observation<'_>) {
+    /// Sends one sample and returns its number.
+    pub(super) fn send_sample(&mut self, (from, to): (usize, usize)) -> u32 {
+        let number = self.number;
+        self.number = number.wrapping_add(1);
+        // A sample that was not sent is never seen, which the caller reports.
+        let _ = self.sockets[from].socket.send_to(&datagram::sample(number), self.sockets[to].address);
+        number
+    }
+
+    /// Waits briefly, and passes on the number of each sample that has arrived and whether it is intact.
+    pub(super) fn receive(&self, mut arrived: impl FnMut(u32, bool)) {
         let mut sockets: Vec<_> =
             self.sockets.iter().map(|socket| PollFd::new(socket.socket.as_fd(), PollFlags::POLLIN)).collect();
         // An interrupted poll is harmless, because all sockets are read below.
@@ -189,10 +204,14 @@ impl Observer {
         for socket in &self.sockets {
             while let Some(length) = socket.receive(&mut datagram) {
                 if let Some((number, is_intact)) = datagram::read_sample(&datagram[..length]) {
-                    observation.arrived(number, is_intact);
+                    arrived(number, is_intact);
                 }
             }
         }
+    }
+
+    fn collect(&self, observation: &mut Observation<'_>) {
+        self.receive(|number, is_intact| observation.arrived(number, is_intact));
         for monitor in 0..observation.monitors.len() {
             observation.record_drops(monitor, &self.kernels);
         }

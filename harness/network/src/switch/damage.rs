@@ -1,11 +1,6 @@
 //! Flips bits in frames, with or without updating the checksums.
 
-use crate::address::ETHERNET_HEADER;
-
-const TCP: u8 = libc::IPPROTO_TCP as u8;
-const UDP: u8 = libc::IPPROTO_UDP as u8;
-const ICMP: u8 = libc::IPPROTO_ICMP as u8;
-const UDP_HEADER: usize = 8;
+use super::packet::{Packet, TCP, UDP, UDP_HEADER};
 
 /// Flips a bit that a checksum covers, so that the receiver's kernel drops the frame. `draw` selects the
 /// bit.
@@ -60,57 +55,6 @@ pub(crate) fn tamper(frame: &mut [u8], draw: u64) -> bool {
     true
 }
 
-/// The layout of an IPv4 packet within a frame.
-struct Packet {
-    protocol: u8,
-    transport: usize,
-    /// The end of the packet. Short frames may have padding after it.
-    end: usize,
-    is_fragment: bool,
-    is_later_fragment: bool,
-}
-
-impl Packet {
-    fn parse(frame: &[u8]) -> Option<Self> {
-        let header = frame.get(ETHERNET_HEADER..ETHERNET_HEADER + 20)?;
-        let is_ipv4 = frame[12..ETHERNET_HEADER] == (libc::ETH_P_IP as u16).to_be_bytes();
-        let header_bytes = usize::from(header[0] & 0x0f) * 4;
-        let transport = ETHERNET_HEADER + header_bytes;
-        let end = ETHERNET_HEADER + usize::from(u16::from_be_bytes([header[2], header[3]]));
-        if !is_ipv4 || header_bytes < 20 || transport > end || end > frame.len() {
-            return None;
-        }
-        // The low 13 bits are the offset, and the next bit is "more fragments".
-        let fragment = u16::from_be_bytes([header[6], header[7]]);
-        Some(Self {
-            protocol: header[9],
-            transport,
-            end,
-            is_fragment: fragment & 0x3fff != 0,
-            is_later_fragment: fragment & 0x1fff != 0,
-        })
-    }
-
-    /// Returns a range in which a checksum covers every bit: the transport data if this frame alone
-    /// shows that it has a checksum, otherwise the IP header.
-    fn covered(&self, frame: &[u8]) -> (usize, usize) {
-        let transport = (self.transport, self.end);
-        match self.protocol {
-            _ if self.is_fragment || self.transport == self.end => (ETHERNET_HEADER, self.transport),
-            TCP | ICMP => transport,
-            // Skip the UDP header. Changing its length would change what the checksum covers, and a
-            // checksum of 0 disables the check.
-            UDP => match frame.get(self.transport + 6..self.transport + UDP_HEADER) {
-                Some(checksum) if checksum != [0, 0] && self.transport + UDP_HEADER < self.end => {
-                    (self.transport + UDP_HEADER, self.end)
-                }
-                _ => (ETHERNET_HEADER, self.transport),
-            },
-            _ => (ETHERNET_HEADER, self.transport),
-        }
-    }
-}
-
 fn flip(bytes: &mut [u8], draw: u64) {
     let at = flipped_byte(bytes.len(), draw);
     bytes[at] ^= 1 << (draw % 8);
@@ -135,6 +79,8 @@ fn update_checksum(checksum: [u8; 2], before: [u8; 2], after: [u8; 2]) -> [u8; 2
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::address::ETHERNET_HEADER;
+    use crate::switch::packet::ICMP;
 
     /// Returns the RFC 1071 sum, which is 0xffff if the checksum is correct.
     fn sum(bytes: &[u8]) -> u16 {

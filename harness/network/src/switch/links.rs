@@ -1,11 +1,12 @@
 //! The rules and counters of the directed links between nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
 use serde::Serialize;
 
+use super::packet::Packet;
 use crate::conditions::Conditions;
 use crate::datagram;
 use crate::endpoint::Endpoint;
@@ -16,6 +17,8 @@ use crate::partition::{LinkState, Partition};
 pub(super) enum Decision<'a> {
     Pass,
     Drop,
+    /// The frame waits until the link is released.
+    Hold,
     /// The link's conditions determine the outcome.
     Shape(&'a Conditions),
 }
@@ -48,6 +51,18 @@ pub struct LinkCounts {
     pub tampered_frames: u64,
     /// Frames dropped because a queue was full.
     pub overflowed_frames: u64,
+    /// Frames queued on a held link, without probes.
+    #[doc(hidden)]
+    pub held_frames: u64,
+    /// Probes queued on a held link.
+    #[doc(hidden)]
+    pub held_probes: u64,
+    /// TCP and UDP payload delivered, without probes.
+    #[doc(hidden)]
+    pub payload_bytes: u64,
+    /// TCP connections that the sender has accepted.
+    #[doc(hidden)]
+    pub connections: u64,
 }
 
 /// An amount of network traffic.
@@ -77,6 +92,10 @@ pub(super) enum Count {
     Reordered,
     Corrupted,
     Tampered,
+    Held,
+    ProbesHeld,
+    PayloadBytes,
+    Connections,
     Overflowed,
 }
 
@@ -100,7 +119,7 @@ pub(crate) struct Links {
 #[derive(Debug)]
 struct Rules {
     links: Vec<Rule>,
-    /// Incremented whenever conditions are set.
+    /// Incremented whenever conditions or holds are set.
     generation: u64,
 }
 
@@ -108,6 +127,7 @@ struct Rules {
 #[derive(Debug, Default)]
 struct Rule {
     state: LinkState,
+    is_held: bool,
     conditions: Option<Box<Conditions>>,
     /// The generation in which this link's conditions last changed.
     generation: u64,
@@ -190,6 +210,15 @@ impl Links {
         }
     }
 
+    /// Atomically replaces the set of held links.
+    pub(crate) fn set_held(&self, held: &BTreeSet<(usize, usize)>) {
+        let mut rules = self.rules.write().unwrap_or_else(PoisonError::into_inner);
+        rules.generation += 1;
+        for (at, rule) in rules.links.iter_mut().enumerate() {
+            rule.is_held = held.contains(&(at / self.nodes, at % self.nodes));
+        }
+    }
+
     /// Returns whether exactly these conditions are configured.
     pub(crate) fn has_conditions(&self, expected: &BTreeMap<(usize, usize), Conditions>) -> bool {
         let rules = self.rules.read().unwrap_or_else(PoisonError::into_inner);
@@ -226,6 +255,10 @@ impl Links {
             corrupted_frames: count(Count::Corrupted),
             tampered_frames: count(Count::Tampered),
             overflowed_frames: count(Count::Overflowed),
+            held_frames: count(Count::Held),
+            held_probes: count(Count::ProbesHeld),
+            payload_bytes: count(Count::PayloadBytes),
+            connections: count(Count::Connections),
         }
     }
 
@@ -258,7 +291,7 @@ impl Decisions<'_> {
     /// Decides how to handle a frame, and counts it if it is dropped.
     pub(super) fn decide(&self, link: Link, frame: &[u8]) -> Decision<'_> {
         match &self.rules.links[link.at] {
-            Rule { state: LinkState::Open, conditions: None, .. } => Decision::Pass,
+            Rule { state: LinkState::Open, is_held: false, conditions: None, .. } => Decision::Pass,
             Rule { state: LinkState::Cut, .. } => {
                 self.count(link, Count::Dropped);
                 if datagram::is_probe_traffic(frame) {
@@ -267,11 +300,16 @@ impl Decisions<'_> {
                 }
                 Decision::Drop
             }
-            // Reachability probes bypass link conditions, so that partitions can be verified on slow or
-            // lossy links.
-            Rule { conditions: Some(_), .. } if datagram::is_reachability_probe(frame) => Decision::Pass,
+            // Reachability probes bypass link conditions, so that partitions can be verified on slow, lossy or
+            // held links.
+            _ if datagram::is_reachability_probe(frame) => Decision::Pass,
+            Rule { is_held: true, .. } => Decision::Hold,
             Rule { conditions: Some(conditions), .. } => Decision::Shape(conditions),
         }
+    }
+
+    pub(super) fn is_held(&self, link: Link) -> bool {
+        self.rules.links[link.at].is_held
     }
 
     /// Returns whether no link has conditions.
@@ -279,7 +317,7 @@ impl Decisions<'_> {
         self.rules.links.iter().all(|rule| rule.conditions.is_none())
     }
 
-    /// Returns how many times conditions have been set.
+    /// Returns how many times conditions or holds have been set.
     pub(super) fn generation(&self) -> u64 {
         self.rules.generation
     }
@@ -301,6 +339,11 @@ impl Decisions<'_> {
             if datagram::is_probe_traffic(frame) {
                 self.add(link, Count::Probes, 1);
                 self.add(link, Count::ProbeBytes, frame.len() as u64);
+            } else if let Some(packet) = Packet::parse(frame) {
+                self.add(link, Count::PayloadBytes, packet.payload_bytes(frame) as u64);
+                if packet.accepts_connection(frame) {
+                    self.count(link, Count::Connections);
+                }
             }
         } else {
             self.add(link, Count::Refused, 1);

@@ -5,8 +5,9 @@
 //! to all other nodes.
 //!
 //! * `links`: the rules and counters of each directed link
-//! * `shaper`: applies link conditions, using `outcome`, `damage`, `delay_queue`, `timer` and
+//! * `shaper`: applies link conditions and holds, using `outcome`, `damage`, `delay_queue`, `timer` and
 //!   `scheduling`
+//! * `packet`: the headers of a frame
 //! * `port_set`, `port`: the TAP devices or AF_PACKET sockets that lead to the nodes
 //! * `capture`, `pcapng`: packet capture
 
@@ -15,6 +16,7 @@ pub(super) mod damage;
 mod delay_queue;
 pub(super) mod links;
 pub(super) mod outcome;
+mod packet;
 mod pcapng;
 pub(super) mod port;
 mod port_set;
@@ -209,6 +211,7 @@ impl Forwarder {
         match decisions.decide(link, frame) {
             Decision::Pass => self.ports.deliver(link, frame, decisions),
             Decision::Drop => self.ports.comment(link, "cut off"),
+            Decision::Hold => self.shaper.hold(link, frame, decisions, &mut self.ports),
             Decision::Shape(conditions) => {
                 self.shaper.send(link, frame, conditions, decisions, &mut self.ports);
             }

@@ -1,4 +1,4 @@
-//! Applies link conditions: drops, damages, duplicates and delays frames.
+//! Applies link conditions: drops, damages, duplicates, delays and holds frames.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -14,6 +14,7 @@ use super::port_set::PortSet;
 use super::scheduling::set_realtime;
 use super::timer::{self, Timer};
 use crate::conditions::Conditions;
+use crate::datagram;
 
 /// The state of all links that have conditions.
 pub(super) struct Shaper {
@@ -21,6 +22,8 @@ pub(super) struct Shaper {
     /// Indexed by link, and created when the link first needs it.
     samplers: Vec<Option<Box<LinkSampler>>>,
     delay_queue: DelayQueue,
+    /// The frames of held links. They are never due, and leave only when their link is released.
+    held: DelayQueue,
     timer: Timer,
     /// The last generation of conditions that was applied.
     generation: u64,
@@ -41,6 +44,7 @@ impl Shaper {
             seed,
             samplers: std::iter::repeat_with(|| None).take(links).collect(),
             delay_queue: DelayQueue::default(),
+            held: DelayQueue::default(),
             timer: Timer::new()?,
             generation: 0,
         })
@@ -71,6 +75,17 @@ impl Shaper {
             }
             FrameOutcome::Arrives(arrival) => self.forward(link, frame, now, arrival, decisions, ports),
         }
+    }
+
+    /// Queues a frame on a held link.
+    pub(super) fn hold(&mut self, link: Link, frame: &[u8], decisions: &Decisions<'_>, ports: &mut PortSet) {
+        let (count, comment) = match self.held.push(Nanos::MAX, link, 0, frame) {
+            true if datagram::is_probe_traffic(frame) => (Count::ProbesHeld, "held"),
+            true => (Count::Held, "held"),
+            false => (Count::Overflowed, "dropped for lack of memory"),
+        };
+        decisions.count(link, count);
+        ports.comment(link, comment);
     }
 
     fn forward(
@@ -113,8 +128,8 @@ impl Shaper {
         }
     }
 
-    /// Applies new conditions. Frames delayed by the previous ones are delivered, so that healing takes
-    /// effect immediately.
+    /// Applies new conditions. Frames delayed by the previous ones, and those of released links, are delivered, so
+    /// that healing takes effect immediately.
     pub(crate) fn change(&mut self, decisions: &Decisions<'_>, ports: &mut PortSet) {
         if self.generation == decisions.generation() {
             return;
@@ -123,7 +138,7 @@ impl Shaper {
         set_realtime(!decisions.all_normal());
         let released =
             self.delay_queue.release(|delayed| delayed.generation != decisions.generation_of(delayed.link));
-        for delayed in released {
+        for delayed in released.into_iter().chain(self.held.release(|held| !decisions.is_held(held.link))) {
             deliver_late(delayed.link, &delayed.frame, decisions, ports);
         }
     }

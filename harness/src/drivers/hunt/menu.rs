@@ -9,6 +9,7 @@ use crate::drivers::failure_search::activity::variety;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::engine::plan::Plan;
+use crate::faults::kinds::network::{HOLDS_LINKS, HOLDS_MESSAGES};
 use crate::faults::{FaultClass, PartitionKind, Pattern};
 
 /// What the word `default` stands for. Clocks, disk errors and limits are left out, because many correct systems
@@ -46,9 +47,14 @@ impl Choice {
         self.entry.split([':', '=', '@']).next().unwrap_or_default()
     }
 
+    /// Returns the word after the colon, which may be empty.
+    pub(super) fn kind(&self) -> &str {
+        self.entry.split(['=', '@', '(']).next().and_then(|name| name.split_once(':')).map_or("", |it| it.1)
+    }
+
     /// Returns its row in the table. A pattern has none, since it consists of a partition and a kill.
     fn variety(&self) -> Option<String> {
-        let kind = self.entry.split(['=', '@', '(']).next()?.split_once(':').map(|(_, kind)| kind);
+        let kind = Some(self.kind()).filter(|kind| !kind.is_empty());
         FaultClass::named(self.class()).map(|class| variety(class.name(), kind))
     }
 }
@@ -146,6 +152,8 @@ impl Menu {
         for choice in choices {
             let name = choice.variety().filter(|name| !self.varieties.contains(name));
             let reason = match (is_available(&choice.entry), choice.is_promised) {
+                // No real node has these, so their absence says nothing about this machine.
+                (false, true) if HOLDS_MESSAGES.contains(&choice.kind()) => continue,
                 (false, true) => UNAVAILABLE,
                 (false, false) => continue,
                 (true, false) if !args.unpromised => UNPROMISED,
@@ -212,11 +220,19 @@ fn every_variety(only_fair: bool) -> Vec<String> {
 }
 
 fn varieties(class: FaultClass, only_fair: bool) -> Vec<String> {
+    // Holds are as harmless as delays. `--faults network` omits them only so that its seeds keep their schedules.
+    let is_hold =
+        |name| class == FaultClass::Network && [&HOLDS_LINKS[..], &HOLDS_MESSAGES].concat().contains(&name);
     let kinds: Vec<&str> = match class {
         FaultClass::Partition => {
             PartitionKind::ALL.iter().filter(|kind| kind.is_drawn()).map(|kind| kind.name()).collect()
         }
-        _ => class.varieties().iter().filter(|it| it.fair || !only_fair).map(|it| it.name).collect(),
+        _ => class
+            .varieties()
+            .iter()
+            .filter(|it| it.fair || !only_fair || is_hold(it.name))
+            .map(|it| it.name)
+            .collect(),
     };
     if kinds.is_empty() {
         vec![class.to_string()]

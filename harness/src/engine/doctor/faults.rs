@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use machines::backend::endpoints::FAULTS_UNSUPPORTED;
+use machines::nodes::links::NO_MESSAGES;
 use serde::Serialize;
 
 use super::{Finding, missing_reason};
@@ -15,6 +16,8 @@ pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
     (FaultClass::Partition, "one-client"),
     (FaultClass::Network, "duplicate"),
     (FaultClass::Network, "mixed"),
+    (FaultClass::Network, network::HOLD),
+    (FaultClass::Network, network::HOLD_LINK),
     // The name of `mixed` in older schedule files.
     (FaultClass::Network, "foul"),
 ];
@@ -139,6 +142,9 @@ pub(crate) fn unavailable_reason(
 ) -> Option<String> {
     if backend == BackendKind::Simulated {
         return simulated::unavailable_reason(class, kind).map(str::to_owned);
+    }
+    if class == FaultClass::Network && kind.is_some_and(|kind| network::HOLDS_MESSAGES.contains(&kind)) {
+        return Some(NO_MESSAGES.to_owned());
     }
     let needs = match needs(backend, class) {
         Ok(needs) => needs,

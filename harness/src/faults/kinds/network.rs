@@ -1,5 +1,6 @@
 //! Varieties of the `network` fault.
 
+use machines::nodes::links::Hold;
 use network::{Conditions, Delay, Distribution, Endpoint, Loss, client_number};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -18,6 +19,17 @@ pub(crate) const LATE: &str = "late";
 pub(crate) const ONLY_ON_ENDPOINTS: [&str; 4] = [CUT, RESET, HALF_OPEN, LATE];
 pub(crate) const NEEDS_ENDPOINTS: &str = "it acts on the clients' connections to existing servers; give those \
     with --endpoint, or use partition:unreachable or partition:one-client";
+
+pub(crate) const HOLD: &str = "hold";
+pub(crate) const HOLD_LINK: &str = "hold-link";
+pub(crate) const STALL: &str = "stall";
+const HOLD_MESSAGE: &str = "hold-message";
+const REPLAY: &str = "replay";
+
+/// The varieties that hold a link until they are healed. They have no conditions.
+pub(crate) const HOLDS_LINKS: [&str; 2] = [HOLD, HOLD_LINK];
+/// The varieties that only a simulation has. Their `delay` is the longest time by which a message is late.
+pub(crate) const HOLDS_MESSAGES: [&str; 3] = [STALL, HOLD_MESSAGE, REPLAY];
 
 /// The share of requests that `late` holds while it holds no other.
 const LATE_SHARE: f64 = 0.2;
@@ -104,7 +116,82 @@ const TABLE: &[Definition<Draw<Conditions>>] = &[
             ..Conditions::default()
         },
     ),
+    Definition::opt_in(HOLD, "queues what the nodes send, and releases it at once", None, |_, _| {
+        Conditions::default()
+    }),
+    Definition::opt_in(
+        HOLD_LINK,
+        "the same for one link: from a node to the next, or from n1 to n3 as `hold-link(n1+n3)`",
+        None,
+        |_, _| Conditions::default(),
+    ),
+    Definition::opt_in(
+        STALL,
+        "holds simulated messages, and those behind them, for up to the amount",
+        Some(Unit::Time),
+        |amount, rng| Conditions { reorder: log_uniform(rng, 0.05, 0.5), ..late_by(amount, rng) },
+    ),
+    Definition::opt_in(
+        HOLD_MESSAGE,
+        "holds simulated messages for up to the amount, while later ones pass",
+        Some(Unit::Time),
+        |amount, rng| Conditions { reorder: share(None, 0.5, rng), ..late_by(amount, rng) },
+    ),
+    Definition::opt_in(
+        REPLAY,
+        "delivers simulated messages again, up to the amount later",
+        Some(Unit::Time),
+        |amount, rng| Conditions { duplicate: share(None, 0.5, rng), ..late_by(amount, rng) },
+    ),
 ];
+
+/// Returns what a variety holds back in place of applying its conditions, if anything.
+pub(crate) fn hold(variety: &str, conditions: &Conditions) -> Option<Hold> {
+    let late = Hold { longest_us: conditions.delay.map_or(0, |delay| delay.mean_us), ..Hold::default() };
+    match variety {
+        HOLD | HOLD_LINK => Some(Hold { is_total: true, ..Hold::default() }),
+        STALL => Some(Hold { stalled: conditions.reorder, ..late }),
+        HOLD_MESSAGE => Some(Hold { overtaken: conditions.reorder, ..late }),
+        REPLAY => Some(Hold { replayed: conditions.duplicate, ..late }),
+        _ => None,
+    }
+}
+
+/// Returns whether a variety would do anything with these conditions.
+///
+/// # Errors
+/// Fails if a condition is invalid, or if the variety would ignore it.
+pub(crate) fn has_effect(variety: &str, conditions: &Conditions) -> Result<bool, String> {
+    conditions.check().map_err(|error| error.to_string())?;
+    let Some(hold) = hold(variety, conditions) else { return Ok(!conditions.is_normal()) };
+    let (delay, none) = (conditions.delay.filter(|_| !hold.is_total), Conditions::default());
+    let used = Conditions { delay, reorder: hold.stalled + hold.overtaken, duplicate: hold.replayed, ..none };
+    let is_complete = hold.is_total || hold.longest_us > 0 && used != Conditions { delay, ..none };
+    match variety {
+        _ if used == *conditions && is_complete => Ok(true),
+        HOLD | HOLD_LINK => Err(format!("`network:{variety}` takes no conditions; write `{{}}`")),
+        _ => Err(format!(
+            "`network:{variety}` takes a `delay` above 0 and a share in `{}`, and no other conditions",
+            if variety == REPLAY { "duplicate" } else { "reorder" }
+        )),
+    }
+}
+
+/// Returns the links, as `(from, to)`, that a variety affects on `nodes` of the cluster `names`.
+pub(crate) fn links(variety: &str, nodes: &[String], names: &[String]) -> Vec<(String, String)> {
+    let next =
+        |node: &String| names.iter().position(|name| name == node).map(|at| &names[(at + 1) % names.len()]);
+    let is_affected = |from: &String, to: &String| match (variety, nodes) {
+        (HOLD, _) => nodes.contains(from),
+        (HOLD_LINK, [sender]) => from == sender && Some(to) == next(sender),
+        (HOLD_LINK, [sender, receivers @ ..]) => from == sender && receivers.contains(to),
+        _ => nodes.contains(from) || nodes.contains(to),
+    };
+    let all = names.iter().flat_map(|from| names.iter().map(move |to| (from, to)));
+    all.filter(|(from, to)| from != to && is_affected(from, to))
+        .map(|(from, to)| (from.clone(), to.clone()))
+        .collect()
+}
 
 /// Returns the varieties that the proxy injects. The others change packets, which it does not see.
 pub(crate) fn on_endpoints() -> impl Iterator<Item = &'static str> {
@@ -143,6 +230,11 @@ pub fn draw(variety: &str, amount: Option<f64>, rng: &mut ChaCha8Rng) -> Conditi
 
 fn losing(share: f64) -> Conditions {
     Conditions { loss: Some(Loss { share, burst: 1.0 }), ..Conditions::default() }
+}
+
+fn late_by(amount_ms: Option<f64>, rng: &mut ChaCha8Rng) -> Conditions {
+    let longest_ms = amount_ms.unwrap_or_else(|| log_uniform(rng, 500.0, 5000.0));
+    Conditions { delay: Some(constant_delay(Some(longest_ms), rng)), ..Conditions::default() }
 }
 
 fn constant_delay(amount_ms: Option<f64>, rng: &mut ChaCha8Rng) -> Delay {

@@ -1,22 +1,31 @@
-//! Tracks the active `network` faults and applies their combined link conditions.
+//! Tracks the active `network` faults and applies their combined link conditions and holds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use machines::nodes::links::{LinkCheck, LinkConditions, LinkError, Links};
+use machines::nodes::links::{Hold, LinkCheck, LinkConditions, LinkError, LinkHolds, Links};
 use network::Conditions;
 use results::nemesis::NO_EFFECT;
 use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
 
 use super::outcome::{Healing, Injection};
+use crate::faults::kinds::network::{hold, links};
 
 const PROBE_MISMATCH: &str = "the probe results do not match the link conditions";
+
+/// The fault of one step.
+struct Active {
+    links: Vec<(String, String)>,
+    conditions: Conditions,
+    /// Takes the place of the conditions.
+    hold: Option<Hold>,
+}
 
 /// The link conditions of the active steps.
 pub(super) struct LinkFaults {
     links: Arc<dyn Links>,
-    steps: Mutex<BTreeMap<u64, LinkConditions>>,
+    steps: Mutex<BTreeMap<u64, Active>>,
     has_independent_servers: bool,
 }
 
@@ -25,24 +34,21 @@ impl LinkFaults {
         LinkFaults { links, steps: Mutex::default(), has_independent_servers }
     }
 
-    /// Applies `conditions` to all links from and to the `affected` nodes.
+    /// Applies a variety to the links of the `affected` nodes.
     pub(super) async fn begin(
         &self,
         id: u64,
+        variety: &str,
         affected: &[String],
         names: &[String],
         conditions: Conditions,
     ) -> Injection {
-        let links = names.iter().flat_map(|from| names.iter().map(move |to| (from, to)));
-        let degraded =
-            links.filter(|(from, to)| from != to && (affected.contains(from) || affected.contains(to)));
-        let link_conditions: LinkConditions =
-            degraded.map(|(from, to)| ((from.clone(), to.clone()), conditions)).collect();
-        if link_conditions.is_empty() {
+        let links = links(variety, affected, names);
+        if links.is_empty() {
             return Injection::Skipped("there is no link between nodes to degrade".to_owned());
         }
         let mut steps = self.steps.lock().await;
-        steps.insert(id, link_conditions);
+        steps.insert(id, Active { links, conditions, hold: hold(variety, &conditions) });
         match self.apply(&steps).await {
             Ok(check) if check.holds => Injection::Installed(check.evidence),
             Ok(check) => Injection::Indeterminate(PROBE_MISMATCH.to_owned(), check.evidence),
@@ -61,8 +67,10 @@ impl LinkFaults {
         match self.apply(&steps).await {
             Ok(LinkCheck { holds: true, mut evidence }) => {
                 // Only local links count frames. On other backends, rely on what the target declares.
-                let counted =
-                    evidence["counted_while_bad"]["frames"].as_object().filter(|_| steps.is_empty());
+                let counted = ["counted_while_held", "counted_while_bad"]
+                    .into_iter()
+                    .find_map(|field| evidence[field]["frames"].as_object())
+                    .filter(|_| steps.is_empty());
                 if counted.map_or(self.has_independent_servers, serde_json::Map::is_empty) {
                     evidence[NO_EFFECT] = json!("the servers sent nothing over the affected links");
                 }
@@ -82,12 +90,19 @@ impl LinkFaults {
         self.apply(&steps).await
     }
 
-    async fn apply(&self, steps: &BTreeMap<u64, LinkConditions>) -> Result<LinkCheck, LinkError> {
-        let mut all = LinkConditions::new();
-        for (link, conditions) in steps.values().flatten() {
-            let worst = all.entry(link.clone()).or_default();
-            *worst = worst.and(conditions);
+    async fn apply(&self, steps: &BTreeMap<u64, Active>) -> Result<LinkCheck, LinkError> {
+        let (mut all, mut holds) = (LinkConditions::new(), LinkHolds::new());
+        for step in steps.values() {
+            for link in step.links.iter().cloned() {
+                if let Some(hold) = step.hold {
+                    let worst = holds.entry(link).or_default();
+                    *worst = worst.and(hold);
+                } else {
+                    let worst = all.entry(link).or_default();
+                    *worst = worst.and(&step.conditions);
+                }
+            }
         }
-        self.links.change_weather(&all).await
+        self.links.degrade(&all, &holds).await
     }
 }

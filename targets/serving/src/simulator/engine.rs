@@ -32,6 +32,8 @@ const MIN_TICK: Micros = 100;
 /// A server that exceeds one of these limits crashes, as its process would run out of memory.
 const MAX_EVENTS: usize = 1_000_000;
 const MAX_OWN_MESSAGES: usize = 100_000;
+/// Held links drop further messages.
+const MAX_QUEUED: usize = 100_000;
 const EXIT_PANIC: i32 = 101;
 
 /// A request or a response of any core.
@@ -107,6 +109,8 @@ pub(super) struct Engine<C: Simulated> {
     common: Common,
     /// Each event has its server and the number of that server's process.
     heap: Heap<(usize, u32, Event<C>)>,
+    /// The messages that wait on held links, in order and in the same form.
+    queued: Vec<(usize, u32, Event<C>)>,
     servers: Vec<Server<C>>,
     complete: Completion<C>,
     last_token: u64,
@@ -123,6 +127,12 @@ impl From<Stop> for Exit {
             }
         }
     }
+}
+
+fn size(message: &impl Encodable) -> usize {
+    let mut bytes = Vec::new();
+    message.put(&mut bytes);
+    bytes.len()
 }
 
 fn unless_crashed() -> Result<(), Exit> {
@@ -151,7 +161,15 @@ impl<C: Simulated> Engine<C> {
             in_flight: 0,
         };
         let servers = (0..count).map(server).collect();
-        Engine { common, heap: Heap::new(), servers, complete, last_token: 0, swallowed: Vec::new() }
+        Engine {
+            common,
+            heap: Heap::new(),
+            queued: Vec::new(),
+            servers,
+            complete,
+            last_token: 0,
+            swallowed: Vec::new(),
+        }
     }
 
     fn push(&mut self, at: Micros, server: usize, event: Event<C>) {
@@ -185,6 +203,7 @@ impl<C: Simulated> Engine<C> {
         let process = &mut self.common.hosts[server].process;
         process.exit.get_or_insert(exit);
         process.is_paused = false;
+        self.common.links.disconnect(server);
         self.common.open -= self.servers[server].live.take().map_or(0, |live| live.open.len());
         self.servers[server].identity.take_if(|_| loss == Loss::Everything);
         self.common.tracer.event(self.common.now, server, 0);
@@ -238,11 +257,25 @@ impl<C: Simulated> Engine<C> {
                 *open -= 1;
                 return drop(reply.send(response));
             }
-            Event::Message { from, .. } => {
+            Event::Message { from, ref message, .. } => {
                 *in_flight -= 1;
-                let link = links.link(from, server);
+                let (counts_bytes, link) = (links.counts_bytes, links.link(from, server));
                 if link.is_cut {
-                    return link.dropped += 1;
+                    return link.drop_message();
+                }
+                if link.fault.hold.is_total {
+                    link.affected += 1;
+                    if self.queued.len() < MAX_QUEUED {
+                        *in_flight += 1;
+                        self.queued.push((server, process, event));
+                    }
+                    return;
+                }
+                let (sender, receiver) = (&hosts[from].process, &hosts[server].process);
+                if sender.is_running() && receiver.is_running() && receiver.number == process {
+                    link.bytes += if counts_bytes { size(message) as u64 } else { 0 };
+                    let was_connected = std::mem::replace(&mut link.is_connected, true);
+                    links.connections += u64::from(!was_connected);
                 }
                 event
             }
@@ -396,12 +429,8 @@ impl<C: Simulated> Engine<C> {
         let has_id = |server: &Server<C>| server.identity.as_ref().is_some_and(|identity| identity.id == to);
         let Some(to) = self.servers.iter().position(has_id) else { return };
         self.common.tracer.trace.messages += 1;
-        let size = || {
-            let mut bytes = Vec::new();
-            message.put(&mut bytes);
-            bytes.len()
-        };
-        let [Some(at), duplicate] = self.common.links.link(from, to).send(self.common.now, size) else {
+        let [Some(at), duplicate] = self.common.links.link(from, to).send(self.common.now, || size(&message))
+        else {
             return;
         };
         if let Some(at) = duplicate {
@@ -480,6 +509,11 @@ impl<C: Simulated> DynEngine for Engine<C> {
             *now,
             |(to, _, event)| matches!(event, Event::Message { from, .. } if ended.contains(&(*from, *to))),
         );
+        let is_released = |(to, _, event): &mut (usize, u32, Event<C>)| matches!(event, Event::Message { from, .. } if !links.link(*from, *to).fault.hold.is_total);
+        let mut released: Vec<_> = self.queued.extract_if(.., is_released).collect();
+        // The messages that were still on their way must not overtake the queue.
+        released.extend(std::iter::from_fn(|| self.heap.pop_due(*now)).map(|(_, event)| event));
+        released.into_iter().for_each(|event| self.heap.push(*now, event));
         let restored = ended.into_iter().filter_map(|(from, to)| {
             let link = links.link(from, to);
             (link.fault == LinkFault::default()).then(|| (from, to, std::mem::take(&mut link.affected)))

@@ -13,6 +13,8 @@ const HOLD: Range<Micros> = 1_000..10_000;
 const ECHO: Range<Micros> = 0..200_000;
 /// A link with a rate limit drops messages that would wait longer.
 const MAX_QUEUE: Micros = 1_000_000;
+/// A held or replayed message is late by the longest time, halved fewer than this many times.
+const HALVINGS: u64 = 8;
 /// The size of the Ethernet, IP and TCP headers.
 const HEADER_BYTES: u64 = 66;
 
@@ -63,6 +65,24 @@ pub struct LinkFault {
     pub reorder: f64,
     /// The rate limit in kilobits per second.
     pub rate_kbit: Option<u32>,
+    /// What the link holds back.
+    #[doc(hidden)]
+    pub hold: Hold,
+}
+
+/// What a link holds back. It all arrives when the link's fault ends.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Hold {
+    /// Whether every message waits.
+    pub is_total: bool,
+    /// The share of messages that are held together with those behind them, as in a TCP stream.
+    pub stalled: f64,
+    /// The share of messages that are held while later ones pass.
+    pub overtaken: f64,
+    /// The share of messages that arrive again later.
+    pub replayed: f64,
+    /// The longest time by which a single message is late, in microseconds.
+    pub longest_us: u64,
 }
 
 pub(super) struct Link {
@@ -72,6 +92,10 @@ pub(super) struct Link {
     /// The messages that a cut has dropped, and those sent under a fault, since each was last read.
     pub(super) dropped: u64,
     pub(super) affected: u64,
+    /// Whether a message has arrived since either server started and since a cut last dropped one.
+    pub(super) is_connected: bool,
+    /// The bytes that have arrived while [`Links::counts_bytes`] was set.
+    pub(super) bytes: u64,
     is_in_burst: bool,
     last_arrival: Micros,
     free_at: Micros,
@@ -83,11 +107,11 @@ impl Link {
         // This draw comes first and always, so that a cut does not shift the stream.
         let mut at = now + self.stream.within(LATENCY);
         if self.is_cut {
-            self.dropped += 1;
+            self.drop_message();
             return [None; 2];
         }
         let mut duplicate = None;
-        if self.fault != LinkFault::default() {
+        if (LinkFault { hold: Hold::default(), ..self.fault }) != LinkFault::default() {
             self.affected += 1;
             if self.loses() {
                 return [None; 2];
@@ -108,11 +132,34 @@ impl Link {
                 return [Some(at.saturating_add(self.stream.within(HOLD))), duplicate];
             }
         }
+        let Hold { stalled, overtaken, replayed, .. } = self.fault.hold;
+        if self.stream.chance(replayed) {
+            duplicate = Some(self.much_later(at.max(self.last_arrival)));
+        }
+        if self.stream.chance(overtaken) {
+            return [Some(self.much_later(at)), duplicate];
+        }
+        // The messages behind a stalled one do not prolong the stall, or a busy link would never deliver.
+        if self.last_arrival < now + LATENCY.end && self.stream.chance(stalled) {
+            at = self.much_later(at);
+        }
         if self.fault.reorder == 0.0 {
             at = at.max(self.last_arrival);
         }
         self.last_arrival = at;
         [Some(at), duplicate]
+    }
+
+    /// Counts a message that a cut has dropped. Real servers would then connect again.
+    pub(super) fn drop_message(&mut self) {
+        (self.dropped, self.is_connected) = (self.dropped + 1, false);
+    }
+
+    /// Makes every order of magnitude equally likely, since a race may need a round trip or a timeout.
+    fn much_later(&mut self, at: Micros) -> Micros {
+        self.affected += 1;
+        let longest = self.fault.hold.longest_us >> self.stream.within(0..HALVINGS);
+        at.saturating_add(self.stream.within(longest / 2..longest))
     }
 
     /// Follows the Gilbert-Elliott model, as the switch for real nodes does.
@@ -146,6 +193,10 @@ pub(super) struct Links {
     between_servers: Vec<Link>,
     /// The cut links of clients, as `(from, to)`.
     client_cuts: BTreeSet<(Party, Party)>,
+    /// How often a link between servers has become connected.
+    pub(super) connections: u64,
+    /// Counting bytes means encoding every message, so it begins only when a trigger asks.
+    pub(super) counts_bytes: bool,
 }
 
 impl Links {
@@ -156,6 +207,8 @@ impl Links {
             is_cut: false,
             dropped: 0,
             affected: 0,
+            is_connected: false,
+            bytes: 0,
             is_in_burst: false,
             last_arrival: 0,
             free_at: 0,
@@ -164,11 +217,27 @@ impl Links {
             servers,
             between_servers: (0..servers * servers).map(link).collect(),
             client_cuts: BTreeSet::new(),
+            connections: 0,
+            counts_bytes: false,
         }
     }
 
     pub(super) fn link(&mut self, from: usize, to: usize) -> &mut Link {
         &mut self.between_servers[from * self.servers + to]
+    }
+
+    /// Ends the connections of a server.
+    pub(super) fn disconnect(&mut self, server: usize) {
+        for other in 0..self.servers {
+            self.link(server, other).is_connected = false;
+            self.link(other, server).is_connected = false;
+        }
+    }
+
+    /// Returns the number of connections, and the bytes on each link since the first call.
+    pub(super) fn activity(&mut self) -> (u64, Vec<u64>) {
+        self.counts_bytes = true;
+        (self.connections, self.between_servers.iter().map(|link| link.bytes).collect())
     }
 
     /// Replaces the partition. Returns the links that it opens, with the messages that each has dropped.
@@ -229,6 +298,30 @@ mod tests {
             let all =
                 arrivals(LinkFault { delay_us: 50_000, spread_us: 10_000, jitter, ..LinkFault::default() });
             assert!((50_000..50_600).contains(&(all.iter().flatten().sum::<u64>() / 20_000)), "{jitter:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_stall_keeps_the_order_and_a_replay_adds_a_copy() {
+        let send = |hold: Hold| -> Vec<[Option<Micros>; 2]> {
+            let mut links = Links::new(1, 2);
+            links.degrade(|_, _| LinkFault {
+                hold: Hold { longest_us: 1_000_000, ..hold },
+                ..LinkFault::default()
+            });
+            (0..1000).map(|n| links.link(0, 1).send(n * 10_000, || 0)).collect()
+        };
+        let none = Hold::default();
+        for (hold, is_ordered, is_late, has_copies) in [
+            (Hold { stalled: 0.1, ..none }, true, true, false),
+            (Hold { overtaken: 0.1, ..none }, false, true, false),
+            (Hold { replayed: 0.1, ..none }, true, false, true),
+        ] {
+            let sent = send(hold);
+            let latest = (0..).zip(&sent).map(|(n, [at, _])| at.unwrap() - n * 10_000).max().unwrap();
+            assert_eq!(sent.is_sorted_by_key(|[at, _]| *at), is_ordered, "{hold:?}");
+            assert_eq!((500_000..1_001_000).contains(&latest), is_late, "{hold:?}");
+            assert_eq!(sent.iter().any(|[at, again]| again > at), has_copies, "{hold:?}");
         }
     }
 

@@ -26,6 +26,8 @@ mod world;
 pub use crate::this_thread::is_active;
 pub use disk::{DiskFault, Loss};
 pub use host::{EPOCH, Exit, Process};
+#[doc(hidden)]
+pub use links::Hold;
 pub use links::{Jitter, LinkFault, Party};
 pub use model::{Fact, Observation, Simulated, Stage};
 pub use stream::{Digest, Stream};

@@ -219,6 +219,13 @@ impl World {
         self.with(|state| state.engine.degrade(&fault))
     }
 
+    /// Returns the number of connections between servers, and the bytes that each link has delivered since the first
+    /// call. A link connects with its first message after a start or a partition.
+    #[doc(hidden)]
+    pub fn activity(&self) -> (u64, Vec<u64>) {
+        self.with(|state| state.engine.common().links.activity())
+    }
+
     /// Passes a server's log to `read`, with its size in bytes at each time in microseconds.
     pub fn read_log<T>(&self, server: usize, read: impl FnOnce(&str, &[(u64, usize)]) -> T) -> T {
         self.with(|state| {

@@ -30,6 +30,10 @@ pub(super) const CONDITION_COUNTERS: &[Kind] = &[
     ("overflowed", |counts| counts.overflowed_frames),
 ];
 
+/// The counters reported for held links.
+pub(super) const HOLD_COUNTERS: &[Kind] =
+    &[("held", |counts| counts.held_frames), ("overflowed", |counts| counts.overflowed_frames)];
+
 /// The affected links, each with its counters at the start of the fault.
 #[derive(Debug, Default)]
 pub(super) struct LinkCounters(BTreeMap<Link, LinkCounts>);

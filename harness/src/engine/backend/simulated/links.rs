@@ -4,9 +4,10 @@
 
 use async_trait::async_trait;
 use machines::backend::{LinkCheck, LinkConditions, LinkError, Links};
+use machines::nodes::links::{Hold, LinkActivity, LinkHolds};
 use network::{CLIENTS, Conditions, Distribution, Partition, client_number};
 use serde_json::{Value as Json, json};
-use serving::simulator::{Jitter, LinkFault, Party, World};
+use serving::simulator::{self, Jitter, LinkFault, Party, World};
 use targets::NodeAddress;
 
 use crate::faults::simulated::NO_BYTES;
@@ -46,16 +47,33 @@ impl Links for SimulatedLinks {
     }
 
     async fn change_weather(&self, link_conditions: &LinkConditions) -> Result<LinkCheck, LinkError> {
+        self.degrade(link_conditions, &LinkHolds::new()).await
+    }
+
+    async fn degrade(
+        &self,
+        link_conditions: &LinkConditions,
+        holds: &LinkHolds,
+    ) -> Result<LinkCheck, LinkError> {
         if link_conditions.values().any(|conditions| conditions.tamper > 0.0) {
             return Err(LinkError::Cannot(NO_BYTES.to_owned()));
         }
         let restored = self.world.degrade(|from, to| {
-            link_conditions
-                .get(&(self.names[from].clone(), self.names[to].clone()))
-                .map(link_fault)
-                .unwrap_or_default()
+            let link = (self.names[from].clone(), self.names[to].clone());
+            let mut fault = link_conditions.get(&link).map(link_fault).unwrap_or_default();
+            if let Some(&Hold { is_total, stalled, overtaken, replayed, longest_us }) = holds.get(&link) {
+                fault.hold = simulator::Hold { is_total, stalled, overtaken, replayed, longest_us };
+            }
+            fault
         });
-        Ok(self.check(json!({"links_degraded": link_conditions.len()}), "counted_while_bad", &restored))
+        let only_held = holds.keys().filter(|link| !link_conditions.contains_key(link));
+        let degraded = link_conditions.len() + only_held.count();
+        Ok(self.check(json!({"links_degraded": degraded}), "counted_while_bad", &restored))
+    }
+
+    fn activity(&self) -> Option<LinkActivity> {
+        let (connections, bytes) = self.world.activity();
+        Some(LinkActivity { connections, bytes })
     }
 
     fn nodes_for(&self, client: u32, nodes: &[NodeAddress]) -> Vec<NodeAddress> {
