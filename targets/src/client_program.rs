@@ -155,6 +155,15 @@ impl ExternalClient {
         self
     }
 
+    /// Adds options to the handshake, and masks their values in the program's errors and log.
+    pub(crate) fn with_secret_options(mut self, options: &BTreeMap<String, String>) -> Self {
+        for (name, value) in options {
+            self.greeting.value["options"][name] = value.as_str().into();
+            self.greeting.secrets.add(value);
+        }
+        self
+    }
+
     /// Starts the program and waits until it is ready, without sending an operation.
     ///
     /// # Errors

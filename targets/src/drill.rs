@@ -17,18 +17,25 @@ pub struct Drill {
     pub summary: &'static str,
     /// Whether the drill acts on [`DrillRequest::nodes`]. If not, it chooses the servers itself.
     pub takes_nodes: bool,
+    /// Whether the drill acts on an isolated primary, so that it begins with each `partition:primaries`.
+    #[doc(hidden)]
+    pub needs_isolation: bool,
 }
 
 impl Drill {
     /// Describes a drill that chooses its servers itself.
     pub const fn new(name: &'static str, summary: &'static str) -> Self {
-        Drill { name, summary, takes_nodes: false }
+        Drill { name, summary, takes_nodes: false, needs_isolation: false }
     }
 
     /// Makes the drill take a node selector, which defaults to `one`.
     #[must_use]
     pub const fn on_selected_nodes(self) -> Self {
         Drill { takes_nodes: true, ..self }
+    }
+
+    pub(crate) const fn during_isolation(self) -> Self {
+        Drill { needs_isolation: true, ..self }
     }
 }
 

@@ -1,7 +1,7 @@
 //! How new servers become a cluster: the order in which they start, a one-time setup, and the wait until the
 //! cluster is complete. The `[cluster]` table of a target file describes these steps.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -67,6 +67,36 @@ pub trait Formation: Send + Sync {
     /// # Errors
     /// The error says why the server is not up.
     async fn is_up(&self, node: &NodeAddress) -> Result<(), String>;
+
+    /// Runs the part of the setup that precedes the first node of a new cluster, or else the other nodes.
+    ///
+    /// # Errors
+    /// Fails like [`Formation::set_up`].
+    #[doc(hidden)]
+    async fn before_start(
+        &self,
+        _is_first_up: bool,
+        _cluster: &[NodeAddress],
+        _options: &TargetOptions,
+        _log: Option<&Path>,
+    ) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Runs what a server needs before it can serve clients, unless that has succeeded since its last start.
+    ///
+    /// # Errors
+    /// Fails if the server is not up, or if a step does not succeed within its time limit.
+    #[doc(hidden)]
+    async fn after_start(&self, _node: &NodeAddress, _cluster: &[NodeAddress]) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Returns the secret options that the setup has set so far, with their values.
+    #[doc(hidden)]
+    fn setup_secrets(&self) -> BTreeMap<String, String> {
+        BTreeMap::new()
+    }
 
     /// Runs the one-time setup and appends its output to `log`.
     ///

@@ -8,8 +8,12 @@ pub(crate) mod binary;
 mod config;
 pub(crate) mod drills;
 pub(crate) mod login;
+mod processes;
+mod redirects;
+mod reshard;
 mod settled;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
@@ -20,8 +24,8 @@ use tokio::time::timeout;
 use workloads::{Capability, Client};
 
 use crate::adapter::{
-    About, Adapter, Basis, Capabilities, Drills, Guarantees, Inspection, Installation, Lifecycle,
-    UserPrograms, WorkloadDefault,
+    About, Adapter, Basis, Capabilities, Drills, Guarantees, HuntSettings, Hunting, Inspection, Installation,
+    Lifecycle, UserPrograms, WorkloadDefault,
 };
 use crate::clients::redis::usage::{self, Usage};
 use crate::clients::redis::{DRIVER, RedisProtocol};
@@ -32,7 +36,7 @@ use crate::fault_command::CommandContext;
 use crate::locks::StoreAndLock;
 use crate::types::{
     Access, ChangedSetting, Kind, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, SentinelAccess,
-    ServerInfo, TargetOption, TargetOptions,
+    ServerInfo, Stage, TargetOption, TargetOptions,
 };
 pub(crate) use config::DEFAULT_SAVE;
 use config::{Reads, Settings, Topology};
@@ -40,20 +44,34 @@ use config::{Reads, Settings, Topology};
 const PORT: u16 = 6379;
 const SENTINEL_PORT: u16 = 26379;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
-/// Starts a sentinel in the background, then replaces the shell with the server.
+/// Starts a sentinel in the background, then replaces the shell with the server. It serves programs that run
+/// [`Adapter::process`] themselves; the harness runs the stages.
 const WITH_SENTINEL: &str = r#""$0" "$2" --sentinel & exec "$0" "$1""#;
 
 /// The targets `redis` and `valkey`.
 #[derive(Default)]
 pub struct Redis {
-    /// The topology of the started servers, kept because `status` receives no options.
+    /// The topology of the run, kept because `status` and `process_names` receive no options.
     topology: Mutex<Option<Topology>>,
+    /// The stages of the last start of each node that has a Sentinel.
+    stages: Mutex<BTreeMap<String, Arc<[Stage]>>>,
     is_valkey: bool,
 }
 
 impl Redis {
     pub(crate) fn valkey() -> Self {
         Redis { is_valkey: true, ..Redis::default() }
+    }
+
+    /// Parses the options and remembers their topology.
+    fn configure(&self, options: &TargetOptions) -> Result<Settings, OptionError> {
+        let settings = Settings::read(options)?;
+        *self.topology.lock().unwrap_or_else(PoisonError::into_inner) = Some(settings.topology);
+        Ok(settings)
+    }
+
+    fn topology(&self) -> Option<Topology> {
+        *self.topology.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn binary(&self, options: &TargetOptions) -> String {
@@ -126,21 +144,24 @@ impl Adapter for Redis {
         data_dir: &Path,
         options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError> {
-        let settings = Settings::read(options)?;
-        *self.topology.lock().unwrap_or_else(PoisonError::into_inner) = Some(settings.topology);
+        let settings = self.configure(options)?;
         let binary = &*self.binary(options);
         let (program, args) = match settings.topology {
             Topology::Sentinel => ("sh", vec!["-c", WITH_SENTINEL, binary]),
             _ => (binary, Vec::new()),
         };
         let files = config::files(&settings, node, cluster, data_dir)?;
+        if settings.topology == Topology::Sentinel {
+            let stages = processes::with_sentinel(binary, &files);
+            self.stages.lock().unwrap_or_else(PoisonError::into_inner).insert(node.name.to_string(), stages);
+        }
         let paths = files.iter().map(|file| file.path.as_str());
         let args = args.into_iter().chain(paths).map(str::to_owned).collect();
         Ok(ProcessSpec { files, ..ProcessSpec::new(Program::Path(program.into()), args) })
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        let topology = *self.topology.lock().unwrap_or_else(PoisonError::into_inner);
+        let topology = self.topology();
         let asked = async {
             let status = login::protocol(node).status(&client_address(node)).await?;
             if topology != Some(Topology::Sentinel) {
@@ -173,7 +194,15 @@ impl Adapter for Redis {
             RedisProtocol { primaries_only, usage: settings.usage, ..login::protocol(node).protocol() };
         let nodes: Vec<_> = cluster.iter().map(|node| (node.name.clone(), client_address(node))).collect();
         let shared: Arc<dyn Protocol> = Arc::new(protocol.clone());
-        let store = move |timeout| StoreClient::new(Arc::clone(&shared), nodes.clone(), home, route, timeout);
+        let announced = (settings.topology == Topology::Cluster)
+            .then(|| Arc::new(redirects::Announced(cluster.to_vec())));
+        let store = move |timeout| {
+            let store = StoreClient::new(Arc::clone(&shared), nodes.clone(), home, route, timeout);
+            match announced.clone() {
+                Some(announced) => store.with_directory(announced),
+                None => store,
+            }
+        };
         Ok(Box::new(StoreAndLock::with_redis_locks(store, protocol, process, options.op_timeout)))
     }
 
@@ -183,13 +212,15 @@ impl Adapter for Redis {
     }
 
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        Settings::read(options).map(drop)
+        self.configure(options).map(drop)
     }
 
     fn capabilities(&self) -> Capabilities<'_> {
         Capabilities {
             guarantees: Some(self),
+            hunting: Some(self),
             installation: Some(self),
+            processes: Some(self),
             lifecycle: Some(self),
             inspection: Some(self),
             user_programs: Some(self),
@@ -212,6 +243,15 @@ impl Guarantees for Redis {
             return Err(OptionError { reason: reason.to_owned() });
         }
         Ok(())
+    }
+}
+
+impl Hunting for Redis {
+    /// A hunt leaves out what the topology lacks.
+    fn hunt_settings(&self) -> HuntSettings {
+        // The second restarts a primary before any Sentinel misses it.
+        let own = ["old-primary-returns", "kill:server=100ms@primaries", "kill:server", "pause:server"];
+        HuntSettings::new(&[&["default", "drill:reshard"], &own[..]].concat(), &[])
     }
 }
 

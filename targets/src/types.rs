@@ -16,6 +16,7 @@ mod catalogue;
 mod changed_setting;
 mod installed;
 mod launch;
+pub(crate) mod masking;
 mod node;
 mod options;
 mod own_workloads;

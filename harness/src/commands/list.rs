@@ -211,8 +211,8 @@ fn faults() -> Vec<Entry> {
     FaultClass::standard().map(class).chain(named_faults()).chain(patterns).collect()
 }
 
-/// Lists the classes that no profile includes.
-fn named_faults() -> [Entry; 3] {
+/// Lists the faults that no profile includes.
+fn named_faults() -> [Entry; 5] {
     let entry = |class: FaultClass| Entry::new(class.name(), class.summary());
     let command = entry(FaultClass::Command)
         .with(
@@ -231,7 +231,12 @@ fn named_faults() -> [Entry; 3] {
     let rolling = entry(FaultClass::Rolling)
         .with("variety", "rolling:restart: with the same program")
         .with("variety", "rolling:upgrade: with the second program of --opt binary=OLD,NEW");
-    [command, drills, rolling]
+    let wipe = entry(FaultClass::Wipe).with("aims", "wipe@…: any selector (default: one)");
+    let returns = Entry::new(
+        crate::faults::spec::OLD_PRIMARY_RETURNS,
+        "pattern: kills the primary's server, and all others just before it restarts; only when named",
+    );
+    [command, drills, rolling, wipe, returns]
 }
 
 /// Lists all anomalies, with transaction anomalies last.

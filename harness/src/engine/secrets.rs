@@ -1,9 +1,94 @@
-//! Masks the secrets in the arguments of a run, wherever they are stored or shown.
+//! Masks the secrets in the arguments of a run, wherever they are stored or shown, and those that its setup creates.
+
+use std::error::Error;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{FileExt, PermissionsExt};
+use std::path::Path;
 
 use targets::Target;
 use targets::endpoints::redact;
 
 use crate::engine::lookup::target_by_name;
+
+/// Larger than any spelling of a secret.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// The secrets that the setup of a cluster has created, in each spelling. Only the process of the run knows them, so
+/// it removes them before a report, a suite or a hunt reads its files.
+pub(crate) struct SetupSecrets(Vec<String>);
+
+impl SetupSecrets {
+    pub(crate) fn of(target: &dyn Target) -> Self {
+        let secrets = target.formation().map(|it| it.setup_secrets()).unwrap_or_default();
+        let mut all: Vec<String> = secrets.values().flat_map(|it| targets::internal::spellings(it)).collect();
+        // One secret may contain another.
+        all.sort_by(|one, other| (other.len(), other).cmp(&(one.len(), one)));
+        all.dedup();
+        SetupSecrets(all)
+    }
+
+    /// An error without a secret keeps its type.
+    pub(crate) fn mask_error(&self, error: Box<dyn Error>) -> Box<dyn Error> {
+        let text = error.to_string();
+        let masked = self.0.iter().fold(text.clone(), |text, secret| text.replace(secret, "***"));
+        if masked == text { error } else { masked.into() }
+    }
+
+    /// Replaces the secrets in every file below `dir` by as many stars, so that positions in logs stay right.
+    ///
+    /// # Errors
+    /// Names a file that may still have a secret. The other files are masked nevertheless.
+    pub(crate) fn mask_files(&self, dir: &Path) -> Result<(), String> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let failed = |path: &Path, error: io::Error| {
+            format!("cannot remove the setup's secrets from {}: {error}; delete it", path.display())
+        };
+        let mut result = Ok(());
+        for entry in dir.read_dir().map_err(|error| failed(dir, error))?.flatten() {
+            // A link may lead out of the run's directory.
+            let masked = match (entry.path(), entry.file_type()) {
+                (path, Ok(kind)) if kind.is_dir() => self.mask_files(&path),
+                (path, Ok(kind)) if kind.is_file() => {
+                    self.mask_file(&path).map_err(|error| failed(&path, error))
+                }
+                _ => Ok(()),
+            };
+            result = result.and(masked);
+        }
+        result
+    }
+
+    fn mask_file(&self, path: &Path) -> io::Result<()> {
+        let file = File::open(path)?;
+        let (length, overlap) = (file.metadata()?.len(), self.0.first().map_or(0, String::len));
+        for from in (0..length).step_by(CHUNK_BYTES) {
+            let mut bytes = vec![0; (length - from).min((CHUNK_BYTES + overlap) as u64) as usize];
+            file.read_exact_at(&mut bytes, from)?;
+            let text = String::from_utf8_lossy(&bytes);
+            let found: Vec<&String> = self.0.iter().filter(|secret| text.contains(*secret)).collect();
+            if !found.is_empty() {
+                found.into_iter().for_each(|secret| fill_with_stars(&mut bytes, secret));
+                // Servers often make a file with a key read-only.
+                let mode = file.metadata()?.permissions().mode();
+                fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o200))?;
+                File::options().write(true).open(path)?.write_all_at(&bytes, from)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Replaces each occurrence of `secret` by as many stars.
+pub(crate) fn fill_with_stars(bytes: &mut [u8], secret: &str) {
+    for at in 0..bytes.len() {
+        if bytes[at..].starts_with(secret.as_bytes()) {
+            bytes[at..at + secret.len()].fill(b'*');
+        }
+    }
+}
 
 fn is_reference(value: &str) -> bool {
     value.starts_with("env:") || value.starts_with("file:")

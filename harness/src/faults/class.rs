@@ -36,6 +36,7 @@ pub(crate) enum FaultClass {
     Command,
     Drill,
     Rolling,
+    Wipe,
 }
 
 /// What the parser, the plan and `stormglass list faults` know about a class.
@@ -80,7 +81,7 @@ impl Description {
 
 impl FaultClass {
     /// All classes, in documentation order.
-    pub(crate) const ALL: [FaultClass; 15] = [
+    pub(crate) const ALL: [FaultClass; 16] = [
         FaultClass::Partition,
         FaultClass::Kill,
         FaultClass::Pause,
@@ -96,6 +97,7 @@ impl FaultClass {
         FaultClass::Command,
         FaultClass::Drill,
         FaultClass::Rolling,
+        FaultClass::Wipe,
     ];
 
     const fn description(self) -> Description {
@@ -169,6 +171,12 @@ impl FaultClass {
             )
             .restarting()
             .only_when_named(),
+            FaultClass::Wipe => Description::new(
+                "wipe",
+                "kills servers, deletes their data and restarts them as the same members; only when named",
+            )
+            .restarting()
+            .only_when_named(),
         }
     }
 
@@ -223,7 +231,11 @@ impl FaultClass {
             (aim, aim.draw(nodes, rng))
         };
         Some(match self {
-            FaultClass::Partition | FaultClass::Command | FaultClass::Drill | FaultClass::Rolling => {
+            FaultClass::Partition
+            | FaultClass::Command
+            | FaultClass::Drill
+            | FaultClass::Rolling
+            | FaultClass::Wipe => {
                 return None;
             }
             FaultClass::Kill => {
@@ -323,6 +335,7 @@ impl Fault {
             Fault::Command(_) => FaultClass::Command,
             Fault::Drill(_) => FaultClass::Drill,
             Fault::Rolling(_) => FaultClass::Rolling,
+            Fault::Wipe { .. } => FaultClass::Wipe,
             Fault::Process(fault) => match fault.class {
                 ProcessClass::Kill => FaultClass::Kill,
                 ProcessClass::Pause => FaultClass::Pause,
@@ -336,6 +349,12 @@ impl Fault {
     pub(crate) const fn is_standard(&self) -> bool {
         self.class().description().is_standard
             && !matches!(self, Fault::Process(_) | Fault::PauseClient(_) | Fault::KillClient(_))
+    }
+
+    /// Returns whether the runner resolves the fault's selector to whole nodes or their links. The mechanisms of the
+    /// other faults choose what they affect.
+    pub(crate) const fn is_on_nodes(&self) -> bool {
+        self.is_standard() || matches!(self, Fault::Wipe { .. })
     }
 
     /// Returns `class:kind`.
@@ -395,6 +414,7 @@ impl Fault {
             | Fault::Command(_)
             | Fault::Drill(_)
             | Fault::Rolling(_)
+            | Fault::Wipe { .. }
             | Fault::Process(_)
             | Fault::PauseClient(_)
             | Fault::KillClient(_)

@@ -134,6 +134,12 @@ pub(crate) enum Fault {
     Drill(NamedFault),
     /// Restarts the servers one at a time.
     Rolling(RollingFault),
+    /// Kills servers, deletes their data and restarts them, without a membership change.
+    Wipe {
+        aim: NodeSelector,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        nodes: Option<Vec<String>>,
+    },
     /// Kills, pauses or terminates one named process of each node.
     #[serde(skip)]
     Process(ProcessFault),
@@ -199,6 +205,7 @@ macro_rules! node_field {
             | Fault::Disk { $field, .. }
             | Fault::Failpoint { $field, .. }
             | Fault::Membership { $field, .. }
+            | Fault::Wipe { $field, .. }
             | Fault::Process(ProcessFault { $field, .. }) => Some($field),
         }
     };
@@ -231,6 +238,7 @@ impl Fault {
             Fault::Command(fault) => Mechanism::Command(fault),
             Fault::Drill(fault) => Mechanism::Drill(fault),
             Fault::Rolling(fault) => Mechanism::Rolling(fault),
+            Fault::Wipe { .. } => Mechanism::Wipe,
             Fault::Process(fault) => Mechanism::Process(fault),
             Fault::PauseClient(fault) => Mechanism::PauseClient(fault),
             Fault::KillClient(fault) => Mechanism::KillClient(fault),
@@ -252,6 +260,7 @@ impl Fault {
             | Fault::Pause { aim, .. }
             | Fault::Slow { aim, .. }
             | Fault::Terminate { aim, .. }
+            | Fault::Wipe { aim, .. }
             | Fault::CrashLoop { aim, .. } => aim.name(),
             Fault::Command(fault) | Fault::Drill(fault) => &fault.name,
             Fault::Rolling(fault) => fault.kind.name(),

@@ -26,6 +26,8 @@ pub(super) enum Mechanism<'a> {
         may_crash: bool,
         needs_server: bool,
     },
+    /// Like `Stop`, but the servers also lose their data.
+    Wipe,
     Pause,
     Node(NodeFault),
     Failpoint(&'a str),
@@ -97,6 +99,7 @@ impl Mechanism<'_> {
         match self {
             Mechanism::Stop(_)
             | Mechanism::StopAndAlterFiles { .. }
+            | Mechanism::Wipe
             | Mechanism::Failpoint(_)
             | Mechanism::Membership(Change::Remove | Change::Replace)
             | Mechanism::Rolling(_) => true,
@@ -117,6 +120,7 @@ impl Mechanism<'_> {
     pub(super) fn needs_servers(&self) -> bool {
         match self {
             Mechanism::Stop(_)
+            | Mechanism::Wipe
             | Mechanism::Pause
             | Mechanism::Failpoint(_)
             | Mechanism::Membership(Change::Remove | Change::Replace)

@@ -467,6 +467,7 @@ impl FaultRunner {
                 }
                 injection
             }
+            Mechanism::Wipe => self.processes.lose_data(id, nodes).await,
             Mechanism::Pause => self.processes.pause(id, nodes).await,
             Mechanism::Node(fault) => self.node_faults.begin(id, nodes, fault).await,
             Mechanism::Failpoint(point) => self.arm(id, nodes, point, deadline, stop).await,
@@ -493,7 +494,7 @@ impl FaultRunner {
     /// links instead of nodes, and the faults that are not standard check their nodes themselves.
     fn eligible_nodes(&self, fault: &Fault) -> Result<Vec<String>, &'static str> {
         let mut nodes =
-            match (fault.selector().filter(|_| fault.is_standard()), fault.nodes().unwrap_or_default()) {
+            match (fault.selector().filter(|_| fault.is_on_nodes()), fault.nodes().unwrap_or_default()) {
                 (None, _) => return Ok(Vec::new()),
                 (Some(NodeSelector::Recovering), []) => return Err("no server was started recently"),
                 (Some(_), []) => return Err(NO_PRIMARY),
@@ -515,7 +516,9 @@ impl FaultRunner {
             Mechanism::Partition(_) => self.partitions.end(id).await,
             Mechanism::Links(_) => self.link_faults.end(id).await,
             // Crashes stay expected after damage: a server may reject its files for as long as it has them.
-            Mechanism::Stop(_) | Mechanism::StopAndAlterFiles { .. } => self.processes.restart(id).await,
+            Mechanism::Stop(_) | Mechanism::StopAndAlterFiles { .. } | Mechanism::Wipe => {
+                self.processes.restart(id).await
+            }
             Mechanism::Pause => self.processes.resume(id).await,
             Mechanism::Node(_) => self.node_faults.end(id).await,
             Mechanism::Failpoint(_) => {

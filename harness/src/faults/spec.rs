@@ -18,7 +18,7 @@ use super::selector::NodeSelector;
 use super::shape::PartitionKind;
 pub use error::FaultError;
 use error::parse_selector;
-pub(crate) use named::NamedSpec;
+pub(crate) use named::{NamedSpec, OLD_PRIMARY_RETURNS, Placement};
 
 /// One entry of `--faults`: a class with optional restrictions, a pattern, or one particular fault.
 #[derive(Clone, Debug, PartialEq)]
@@ -118,7 +118,8 @@ impl FromStr for FaultSpec {
         let class = FaultClass::standard().find(|class| class.name() == name).ok_or_else(|| {
             let classes = FaultClass::ALL.iter().map(|class| class.name());
             let patterns = Pattern::ALL.iter().map(|pattern| pattern.name());
-            let known: Vec<&str> = classes.chain(patterns).chain(["none", "all"]).collect();
+            let known: Vec<&str> =
+                classes.chain(patterns).chain([OLD_PRIMARY_RETURNS, "none", "all"]).collect();
             FaultError::unknown("fault", name, &known)
         })?;
         if class == FaultClass::Partition {
@@ -252,6 +253,12 @@ impl FaultSpec {
             FaultSpec::Pattern(_) => vec![FaultClass::Partition, FaultClass::Kill],
             FaultSpec::Named(_) => Vec::new(),
         }
+    }
+
+    /// Returns the partition that the fault needs, if it acts on an isolated primary.
+    pub(crate) fn isolation(&self) -> Option<FaultSpec> {
+        matches!(self, FaultSpec::Named(NamedSpec { placement: Placement::WithIsolation, .. }))
+            .then_some(FaultSpec::Partition(PartitionKind::Primaries))
     }
 
     /// Returns the class and kind if the spec is restricted to one kind.

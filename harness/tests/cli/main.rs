@@ -16,6 +16,8 @@
 //! | `simulation`, `textbook` | `explore`, exact replay, and the built-in systems in simulation |
 //! | `shrinking` | `shrink`, `confirm`, and runs that end at a proof |
 //! | `nodes` | several processes on a node, `init`, host names and the environment |
+//! | `setup_secrets` | steps after every start, and secrets from the setup |
+//! | `data_loss` | wipes, a Redis server without its Sentinel, resharding, and new members of NATS |
 //! | `pacing` | when faults begin, and which of them count |
 //! | `held_links` | held links and messages, and triggers on the links |
 //! | `client_partitions` | partitions that cut off clients |
@@ -56,6 +58,7 @@ mod client_partitions;
 mod client_programs;
 mod clusters;
 mod compatibility;
+mod data_loss;
 mod databases;
 mod documentation;
 mod endpoints;
@@ -82,6 +85,7 @@ mod run;
 mod scaffold;
 mod serve;
 mod servers;
+mod setup_secrets;
 mod shared_programs;
 mod shrinking;
 mod signals;

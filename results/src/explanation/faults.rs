@@ -59,7 +59,8 @@ impl<'a> Faults<'a> {
     pub(super) fn phrase(&self, record: &Record<'_>) -> Option<String> {
         let confirmed = || self.0.iter().filter(|(attempt, _)| attempt.outcome == Outcome::Installed);
         let (first, relation) = confirmed().next()?;
-        let is_instant = is_power_failure(first) || ["kill", "terminate"].contains(&first.class.as_str());
+        let is_instant =
+            is_power_failure(first) || ["kill", "terminate", "wipe"].contains(&first.class.as_str());
         let when = if *relation == Relation::During && !is_instant { "during" } else { "after" };
         let name = noun(record, first);
         // With different faults, naming only one would suggest that it is the cause.
@@ -165,6 +166,7 @@ fn noun(record: &Record<'_>, attempt: &Attempt) -> String {
         "pause" => ("a pause", "of"),
         "slow" => ("a slowdown", "of"),
         "crash-loop" => ("a crash loop", "of"),
+        "wipe" => ("a loss of data", "on"),
         "clock" => ("a clock fault", "on"),
         "disk" => ("a disk fault", "on"),
         "network" => ("a network fault", "on"),

@@ -4,10 +4,10 @@ use checkers::Process;
 use serde_json::json;
 use serving::internal::CollectTree;
 
-use super::greeting::url_encode;
 use super::{ExternalClient, Hello, PROTOCOL, Program, Server};
 use crate::proxy;
 use crate::target::Target;
+use crate::types::masking::url_encode;
 use crate::types::{Access, Kind, NodeAddress, TargetOptions};
 
 impl ExternalClient {
@@ -53,7 +53,9 @@ impl ExternalClient {
             seed: options.seed,
             op_timeout_ms: u64::try_from(options.op_timeout.as_millis()).unwrap_or(u64::MAX),
         };
-        let mut client = ExternalClient::new(program, hello).with_ips(cluster);
+        let from_setup = target.formation().map(|it| it.setup_secrets()).unwrap_or_default();
+        let mut client =
+            ExternalClient::new(program, hello).with_ips(cluster).with_secret_options(&from_setup);
         client.footprint = target.footprint(options);
         client.greeting.extend(&json!({
             "url": url(&access, &access.addresses[first]),

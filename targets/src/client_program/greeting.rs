@@ -5,6 +5,7 @@ use serde_json::{Value as Json, json};
 
 use super::Hello;
 use crate::types::NodeAddress;
+use crate::types::masking::spellings;
 
 /// A [`Hello`] with the fields that the target and the run add.
 #[derive(Clone)]
@@ -48,8 +49,7 @@ impl Secrets {
     /// Adds a secret in each spelling that the greeting has.
     pub(super) fn add(&mut self, secret: &str) {
         if !secret.is_empty() {
-            let quoted = json!(secret).to_string();
-            self.0.extend([url_encode(secret), quoted[1..quoted.len() - 1].to_owned(), secret.to_owned()]);
+            self.0.extend(spellings(secret));
         }
     }
 
@@ -63,8 +63,4 @@ impl Secrets {
         // These errors are words of the protocol, even if a short password is part of them.
         if masked == text || ["held", "empty"].contains(&text.as_str()) { value } else { Value::from(masked) }
     }
-}
-
-pub(super) fn url_encode(text: &str) -> String {
-    percent_encoding::utf8_percent_encode(text, percent_encoding::NON_ALPHANUMERIC).to_string()
 }

@@ -30,7 +30,7 @@ mod interactive;
 pub(crate) mod lock_service;
 mod mongodb;
 mod mysql;
-mod nats;
+pub(crate) mod nats;
 pub mod postgres;
 mod rabbitmq;
 pub mod redis;

@@ -4,6 +4,7 @@
 //! a log has a subject of its own.
 
 mod digest;
+pub(crate) mod members;
 mod wire;
 
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use tokio::time::timeout;
 use workloads::{Action, Capability, Op};
 
 use super::definite::{ClientError, ErrorClass, NATS};
-use super::driver::{Driver, one_of};
+use super::driver::{Driver, Settings, one_of};
 use super::store::{Connection, Protocol, Request, from_text, plain, to_text};
 use crate::types::{NodeStatus, ServerInfo};
 use wire::Wire;
@@ -34,13 +35,7 @@ pub(crate) const DRIVER: Driver = Driver {
     reports_primary: true,
     endpoints: None,
     etcd_membership: false,
-    build: |settings| {
-        Arc::new(Nats {
-            login: settings.get("user").map(|user| (user, settings.get("password").unwrap_or_default())),
-            replicas: settings.get("replicas").and_then(|text| text.parse().ok()).unwrap_or(1),
-            direct: settings.reads == "direct",
-        })
-    },
+    build: |settings| Arc::new(Nats::of(settings)),
 };
 
 const STREAM: &str = "KV_stormglass";
@@ -62,6 +57,14 @@ struct Nats {
 }
 
 impl Nats {
+    fn of(settings: &Settings) -> Self {
+        Nats {
+            login: settings.get("user").map(|user| (user, settings.get("password").unwrap_or_default())),
+            replicas: settings.get("replicas").and_then(|text| text.parse().ok()).unwrap_or(1),
+            direct: settings.reads == "direct",
+        }
+    }
+
     async fn dial(&self, address: &str) -> Result<NatsConnection, ClientError> {
         let wire = Wire::open(address, self.login.as_ref()).await?;
         Ok(NatsConnection { wire, replicas: self.replicas, direct: self.direct, has_published: false })

@@ -1,10 +1,12 @@
 //! A client for PostgreSQL and compatible servers.
 
+mod drills;
 pub mod lock;
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use checkers::Name;
 use tokio::task::JoinHandle;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
@@ -18,6 +20,7 @@ use super::interactive::{self, Interactive};
 use super::sql::{self, Dialect, Sql, SqlError, SqlSession};
 use super::store::{Connection, Protocol};
 use crate::clients::lock_service::LockService;
+use crate::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::{NodeStatus, ServerInfo};
 use lock::RowLock;
 
@@ -162,6 +165,14 @@ impl Protocol for Configured {
     fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
         let level = Some("READ COMMITTED".to_owned());
         Some(Arc::new(Configured { postgres: self.postgres.clone(), level, primary_only: false }))
+    }
+
+    fn drills(&self) -> &'static [Drill] {
+        &[drills::CANCEL_COMMITS]
+    }
+
+    async fn drill(&self, _: &DrillRequest, servers: &[(Name, String)]) -> DrillOutcome {
+        drills::cancel_commits(&self.postgres, servers).await
     }
 
     fn supports_custom(&self, op: &Op) -> bool {

@@ -189,9 +189,13 @@ impl ClientDefinition {
         self.driver()?.endpoints
     }
 
-    /// Returns whether the protocol can add and remove cluster members.
-    pub fn changes_members(&self) -> bool {
+    /// Returns whether the servers have etcd's cluster API.
+    pub(super) fn has_etcd_membership(&self) -> bool {
         self.driver().is_some_and(|driver| driver.etcd_membership)
+    }
+
+    pub(super) fn is_nats(&self) -> bool {
+        self.driver().is_some_and(|driver| driver.name == crate::clients::nats::DRIVER.name)
     }
 
     /// Renders and validates the client's settings for one node.

@@ -13,6 +13,7 @@ use super::client::ClientDefinition;
 use super::cluster::ClusterDefinition;
 use super::fields::{Field, FileError, Location, Source, Table, Text};
 use super::host_names;
+use super::members::MembershipDefinition;
 use super::node::{NodeDefinition, node_name};
 use super::option::{self, OptionDefinition};
 use super::probes::Primary;
@@ -75,8 +76,7 @@ pub struct Definition {
     pub cluster: ClusterDefinition,
     pub client: ClientDefinition,
     pub primary: Option<Arc<Primary>>,
-    /// The peer URL of a node, if the target supports membership changes.
-    pub membership: Option<Text>,
+    pub membership: Option<MembershipDefinition>,
     /// The required Debian packages, each with a program or file that it installs.
     pub packages: Vec<(String, Text)>,
     /// The command that prints the version of the system.
@@ -98,7 +98,9 @@ impl Definition {
         offered.retain(|name| *name != "convergence" || *nodes.end() > 1);
         let own_workloads = OwnWorkloads::read(source, &top, base_dir, offered)?;
         let node = NodeDefinition::read_common(&node, base_dir)?;
-        let options = top.each("options", option::read)?;
+        let mut options = top.each("options", option::read)?;
+        let cluster = ClusterDefinition::read(top.field("cluster"), source, base_dir)?;
+        cluster.setup.iter().flat_map(|step| &step.secrets).try_for_each(|it| it.declare(&mut options))?;
         Ok(Definition {
             name: match top.text("name")? {
                 Some(text) => name(&text)?,
@@ -127,8 +129,11 @@ impl Definition {
                 Ok((node_name(name, field)?, NodeDefinition::read(field, base_dir, &node)?))
             })?,
             node,
-            cluster: ClusterDefinition::read(top.field("cluster"), source, base_dir)?,
-            membership: top.field("membership").map(|field| membership(&field, &client)).transpose()?,
+            cluster,
+            membership: top
+                .field("membership")
+                .map(|field| MembershipDefinition::read(&field, &client))
+                .transpose()?,
             client,
             primary: top.field("primary").map(|field| Primary::read(&field).map(Arc::new)).transpose()?,
         })
@@ -194,14 +199,6 @@ fn name_of_file(source: &Source, location: &Location) -> Result<String, FileErro
 fn port(name: &str, field: &Field) -> Result<(String, u16), FileError> {
     let number = field.number(1..=i64::from(u16::MAX), "port")?;
     Ok((name.to_owned(), u16::try_from(number).unwrap_or_default()))
-}
-
-fn membership(field: &Field, client: &ClientDefinition) -> Result<Text, FileError> {
-    let table = field.table_of(&["peer"])?;
-    if !client.changes_members() {
-        return Err(field.location.error("membership changes require protocol = \"etcd\" in [client]"));
-    }
-    table.required("peer", "set it to the node's peer URL, such as \"http://{{ node.ip }}:2380\"")?.text()
 }
 
 fn peers(field: &Field) -> Result<Peers, FileError> {

@@ -1,7 +1,7 @@
 //! Forms a cluster as the `[cluster]` table says.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::FileTarget;
 use super::client::Transport;
 use super::definition::Definition;
-use super::probes::ReadyProbe;
-use super::step::{Step, StepContext};
+use super::probes::{Hidden, ReadyProbe};
+use super::step::{Phase, Step, StepContext};
 use super::template::Scope;
 use crate::formation::{Formation, Keep, StartOrder};
 use crate::types::{NodeAddress, TargetOptions};
@@ -23,26 +23,65 @@ const PREPARE_WITHIN: Duration = Duration::from_secs(60);
 const PREPARE_PAUSE: Duration = Duration::from_millis(100);
 
 impl FileTarget {
-    /// Renders a step for each node that it applies to.
-    fn instances<'a>(
+    /// Renders a step for one node.
+    fn instance<'a>(
         &'a self,
         step: &Step,
-        cluster: &'a [NodeAddress],
-        log: Option<&'a Path>,
-    ) -> Result<Vec<StepContext<'a>>, String> {
-        let instance = |node: &'a NodeAddress| {
-            let scope = &self.last_start(&node.name)?.scope;
-            let probe = step.condition.render(&self.templates, scope).map_err(|error| error.to_string())?;
-            Ok(StepContext {
-                probe,
-                node: &node.name,
-                dir: &self.base_dir,
-                log,
-                secrets: self.secrets(scope),
-                notices: &self.notices,
-            })
-        };
-        cluster.iter().filter(|node| step.applies_to(node, cluster)).map(instance).collect()
+        node: &'a NodeAddress,
+        scope: Scope,
+    ) -> Result<StepContext<'a>, String> {
+        Ok(StepContext {
+            probe: step.condition.render(&self.templates, &scope).map_err(|error| error.to_string())?,
+            node: &node.name,
+            dir: &self.base_dir,
+            log: self.setup_log.get().map(PathBuf::as_path),
+            secrets: self.secrets(&scope),
+            scope,
+            notices: &self.notices,
+        })
+    }
+
+    /// Later starts log their steps to the same file.
+    fn log_to(&self, log: Option<&Path>) {
+        if let Some(log) = log {
+            self.setup_log.get_or_init(|| log.to_owned());
+        }
+    }
+
+    /// Runs the setup steps of one phase. `scope` returns the variables of a node.
+    async fn run_setup(
+        &self,
+        phase: Phase,
+        cluster: &[NodeAddress],
+        scope: &(dyn Fn(&NodeAddress) -> Result<Scope, String> + Sync),
+    ) -> Result<(), String> {
+        for step in &self.definition.cluster.setup {
+            // Most systems accept only one change of their members at a time.
+            for node in cluster {
+                if step.phase != phase || !step.applies_to(node, cluster) {
+                    continue;
+                }
+                let instance = self.instance(step, node, scope(node)?)?;
+                let output = step.run(&instance).await?;
+                for secret in &step.secrets {
+                    let (name, value) = secret.extract(&self.templates, &instance.scope, &output)?;
+                    self.setup_values().insert(name, value);
+                }
+                if !step.secrets.is_empty() {
+                    self.render_again()?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn started_scope(&self, node: &NodeAddress) -> Result<Scope, String> {
+        Ok(self.last_start(&node.name)?.scope.clone())
+    }
+
+    async fn after_all_starts(&self, cluster: &[NodeAddress]) -> Result<(), String> {
+        let all: Vec<_> = cluster.iter().map(|node| self.after_start(node, cluster)).collect();
+        try_join_all(all).await.map(drop)
     }
 
     fn secrets(&self, scope: &Scope) -> Vec<String> {
@@ -80,7 +119,8 @@ impl FileTarget {
             return Ok(());
         };
         let secrets = self.secrets(&started.scope);
-        match ready.attempt(started.log.lock().await.as_mut(), &self.base_dir, &secrets).await {
+        let hidden = Hidden { secrets: &secrets, answer: false };
+        match ready.attempt(started.log.lock().await.as_mut(), &self.base_dir, hidden).await {
             Ok(attempt) => attempt.outcome?,
             Err(reason) => {
                 let reason = format!("the `ready` command: {reason}");
@@ -122,21 +162,61 @@ impl Formation for FileTarget {
         }
     }
 
+    async fn before_start(
+        &self,
+        is_first_up: bool,
+        cluster: &[NodeAddress],
+        options: &TargetOptions,
+        log: Option<&Path>,
+    ) -> Result<(), String> {
+        self.log_to(log);
+        let scope = |node: &NodeAddress| {
+            let planned = || self.scope_of(node, cluster, Path::new("data"), &self.scope(options), None);
+            self.started_scope(node).or_else(|_| planned().map_err(|error| error.to_string()))
+        };
+        self.run_setup(if is_first_up { Phase::BeforeOthers } else { Phase::BeforeAll }, cluster, &scope)
+            .await
+    }
+
     async fn set_up(&self, cluster: &[NodeAddress], log: Option<&Path>) -> Result<(), String> {
-        for step in &self.definition.cluster.setup {
-            // Most systems accept only one change of their members at a time.
-            for instance in self.instances(step, cluster, log)? {
-                step.run(&instance).await?;
-            }
-        }
+        self.log_to(log);
+        self.run_setup(Phase::AllUp, cluster, &|node: &NodeAddress| self.started_scope(node)).await?;
+        self.after_all_starts(cluster).await?;
         self.prepare(cluster).await
     }
 
+    async fn after_start(&self, node: &NodeAddress, cluster: &[NodeAddress]) -> Result<(), String> {
+        let steps = &self.definition.cluster.after_start;
+        if steps.is_empty() {
+            return Ok(());
+        }
+        let started = self.last_start(&node.name)?;
+        let mut done = started.steps_done.lock().await;
+        while let Some(step) = steps.get(*done) {
+            if step.applies_to(node, cluster) {
+                self.is_up(node).await?;
+                step.run(&self.instance(step, node, started.scope.clone())?).await?;
+            }
+            *done += 1;
+        }
+        Ok(())
+    }
+
     async fn await_barrier(&self, cluster: &[NodeAddress], log: Option<&Path>) -> Result<(), String> {
+        self.log_to(log);
+        // A kept cluster has had no setup.
+        self.after_all_starts(cluster).await?;
         let Some(step) = &self.definition.cluster.barrier else { return Ok(()) };
-        let mut instances = self.instances(step, cluster, log)?;
+        let mut instances = Vec::new();
+        for node in cluster.iter().filter(|node| step.applies_to(node, cluster)) {
+            instances.push(self.instance(step, node, self.started_scope(node)?)?);
+        }
         instances.dedup_by(|one, other| one.probe == other.probe);
         try_join_all(instances.iter().map(|instance| step.run(instance))).await.map(drop)
+    }
+
+    fn setup_secrets(&self) -> BTreeMap<String, String> {
+        self.setup_values().clone()
     }
 
     fn take_notices(&self) -> Vec<String> {

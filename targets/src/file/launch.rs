@@ -11,7 +11,7 @@ use super::definition::Definition;
 use super::node::{Content, NodeDefinition};
 use super::probes::LogWatch;
 use super::template::Scope;
-use super::{FileError, FileTarget, Started};
+use super::{FileError, FileTarget, StartRequest, Started};
 use crate::adapter::Processes;
 use crate::types::{FileContent, NodeAddress, NodeFile, ProcessSpec, Program, TargetOptions};
 
@@ -57,9 +57,11 @@ impl FileTarget {
             address: render(&client.address)?,
             stages: None,
             later_stages: None,
-            peer_url: membership.as_ref().map(render).transpose()?,
+            peer_url: membership.as_ref().map(|it| render(&it.peer)).transpose()?,
             ready: node.ready.as_ref().map(|ready| ready.render(&self.templates, &scope)).transpose()?,
             was_ready: AtomicBool::new(false),
+            steps_done: tokio::sync::Mutex::default(),
+            request: None,
             transport: client.transport(&self.templates, &scope)?,
             log: tokio::sync::Mutex::new(log.map(|log| LogWatch::from_now(log.to_owned()))),
             scope,
@@ -99,6 +101,12 @@ impl FileTarget {
                 self.render_stages(&definition, &later(&command_scope), &later(&started.scope))?;
             started.later_stages = Some(later_stages.into());
         }
+        started.request = Some(StartRequest {
+            node: node.clone(),
+            cluster: cluster.to_vec(),
+            data_dir: data_dir.to_owned(),
+            options: options.clone(),
+        });
         let mut all = self.started.lock().unwrap_or_else(PoisonError::into_inner);
         // The server may still be running, in which case it will not log the readiness line again.
         if let Some(earlier) = all.get(&node.name).and_then(|earlier| earlier.log.try_lock().ok())

@@ -14,6 +14,7 @@
 //! | `host_names` | node names that serve as host names |
 //! | `probes`, `command` | readiness and primary probes |
 //! | `cluster`, `step`, `keep`, `formation` | the `[cluster]` table, and performing its steps |
+//! | `secret` | secret options that the setup sets |
 //! | `client`, `http`, `open`, `primary_client` | the `[client]` table and its clients |
 //! | `faults` | the `[fault.NAME]` tables |
 //! | `own_workloads`, `workload_defaults` | the file's workloads, and what the system guarantees |
@@ -42,6 +43,7 @@ mod option;
 mod own_workloads;
 mod primary_client;
 mod probes;
+mod secret;
 mod stages;
 mod step;
 mod template;
@@ -85,6 +87,11 @@ pub struct FileTarget {
     defect: OnceLock<String>,
     /// The setup steps that keep failing.
     notices: Mutex<Vec<String>>,
+    /// The secret options that the setup has set.
+    setup_values: Mutex<BTreeMap<String, String>>,
+    /// The file for the output of steps.
+    setup_log: OnceLock<PathBuf>,
+    generations: Mutex<BTreeMap<Name, members::Generation>>,
     /// What the `version` command has printed.
     version: tokio::sync::OnceCell<Option<String>>,
 }
@@ -92,7 +99,7 @@ pub struct FileTarget {
 /// The state for probing a node. Each start replaces it.
 struct Started {
     address: String,
-    /// The node's peer URL, if the file has `[membership]`.
+    /// The node's name among the members, if the file has `[membership]`.
     peer_url: Option<String>,
     scope: Scope,
     stages: Option<Arc<[Stage]>>,
@@ -101,8 +108,19 @@ struct Started {
     ready: Option<ReadyProbe>,
     /// Whether the readiness probe has passed since this start. If so, it is not repeated.
     was_ready: AtomicBool,
+    /// How many steps of `after_start` have succeeded since this start. It is locked while one runs.
+    steps_done: tokio::sync::Mutex<usize>,
+    /// What the start was rendered from. It is `None` during validation.
+    request: Option<StartRequest>,
     transport: Transport,
     log: tokio::sync::Mutex<Option<LogWatch>>,
+}
+
+struct StartRequest {
+    node: NodeAddress,
+    cluster: Vec<NodeAddress>,
+    data_dir: PathBuf,
+    options: TargetOptions,
 }
 
 /// Reads and parses a target file.
@@ -150,18 +168,22 @@ impl FileTarget {
             bootstrap: AtomicBool::new(true),
             defect: OnceLock::new(),
             notices: Mutex::default(),
+            setup_values: Mutex::default(),
+            setup_log: OnceLock::new(),
+            generations: Mutex::default(),
             version: tokio::sync::OnceCell::new(),
         })
     }
 
-    /// Returns the value of every option, with defaults applied.
+    /// Returns the value of every option, with defaults and the values from the setup applied.
     fn option_values(&self, options: &TargetOptions) -> BTreeMap<String, String> {
         let defaults = self.definition.options.iter().map(|option| (&option.name, &option.default));
         let given = options.options.iter().map(|(name, value)| {
             let option = self.definition.options.iter().find(|option| option.name == *name);
             (name, option.and_then(|option| option.listed(value)).unwrap_or(value))
         });
-        defaults.chain(given).map(|(name, value)| (name.clone(), value.clone())).collect_map()
+        let values = defaults.chain(given).map(|(name, value)| (name.clone(), value.clone()));
+        values.chain(self.setup_values().clone()).collect_map()
     }
 
     /// Returns the template variables that all nodes share.
@@ -181,6 +203,8 @@ impl FileTarget {
         common: &Scope,
         members: Option<&BTreeSet<Name>>,
     ) -> Result<Scope, FileError> {
+        let generation = self.generations().get(&node.name).map_or(0, |it| it.number);
+        let common = common.with([("generation", generation.into())]);
         common.of_node(node, cluster, data, &self.templates, self.definition.peers.as_ref(), members)
     }
 

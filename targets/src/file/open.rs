@@ -72,6 +72,8 @@ impl FileTarget {
             seed: options.seed,
             op_timeout_ms: u64::try_from(options.op_timeout.as_millis()).unwrap_or(u64::MAX),
         };
-        Ok(FileClient::Program(Box::new(ExternalClient::new(program, hello).with_ips(cluster))))
+        let client =
+            ExternalClient::new(program, hello).with_ips(cluster).with_secret_options(&self.setup_values());
+        Ok(FileClient::Program(Box::new(client)))
     }
 }

@@ -143,27 +143,41 @@ pub(super) struct Attempt {
     pub outcome: Result<(), String>,
     /// What the command printed or the server answered.
     pub output: String,
+    /// The standard output or the body, unmasked.
+    pub answer: String,
+}
+
+/// What the result of a probe must not show.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Hidden<'a> {
+    pub secrets: &'a [String],
+    /// Whether the output has secrets that are not known yet.
+    pub answer: bool,
 }
 
 impl ReadyProbe {
     /// Runs the probe once. The error says why the node is not ready.
     pub async fn ask(&self, log: Option<&mut LogWatch>, dir: &Path) -> Result<(), String> {
-        self.attempt(log, dir, &[]).await?.outcome
+        self.attempt(log, dir, Hidden::default()).await?.outcome
     }
 
-    /// Runs the probe once and masks `secrets` in the result. Fails if the probe itself cannot run.
+    /// Runs the probe once and masks what is `hidden` in the result. Fails if the probe itself cannot run.
     pub(super) async fn attempt(
         &self,
         log: Option<&mut LogWatch>,
         dir: &Path,
-        secrets: &[String],
+        hidden: Hidden<'_>,
     ) -> Result<Attempt, String> {
-        let mask = |text: String| secrets.iter().fold(text, |text, secret| text.replace(secret, "***"));
+        let mask =
+            |text: String| hidden.secrets.iter().fold(text, |text, secret| text.replace(secret, "***"));
+        let shown = |text: &str| {
+            if hidden.answer && !text.is_empty() { "***\n".to_owned() } else { mask(text.to_owned()) }
+        };
         let has = |text: &str, part: &Option<String>| part.as_ref().is_none_or(|part| text.contains(part));
         let late = |what: String, limit: &Duration| {
             Err(format!("{what} within {} s, which `timeout = SECONDS` raises", limit.as_secs_f64()))
         };
-        let mut output = String::new();
+        let (mut output, mut raw) = (String::new(), String::new());
         let outcome = match self {
             ReadyProbe::Tcp(address) => with_timeout(TcpStream::connect(address))
                 .await
@@ -173,7 +187,10 @@ impl ReadyProbe {
                 Err(_) => late(format!("http://{}{} did not respond", url.0, url.1), limit),
                 Ok(answer) => answer.and_then(|answer| {
                     let holds = answer.is_success() && has(&answer.body, contains);
-                    output = mask(answer.body);
+                    // An error response has the cause, and no new secret.
+                    output =
+                        if answer.is_success() { shown(&answer.body) } else { mask(answer.body.clone()) };
+                    raw = answer.body;
                     let body: String = output.chars().take(200).collect();
                     holds
                         .then_some(())
@@ -185,7 +202,8 @@ impl ReadyProbe {
                 let mut ran = run(command, dir, *limit).await?;
                 // Omit the arguments, which may contain secrets.
                 let (name, has_text) = (&command[0], has(&ran.stdout, contains));
-                (ran.stdout, ran.stderr) = (mask(ran.stdout), mask(ran.stderr));
+                raw = ran.stdout;
+                (ran.stdout, ran.stderr) = (shown(&raw), mask(ran.stderr));
                 output = format!("{}{}", ran.stdout, ran.stderr);
                 match (ran.status, contains) {
                     (None, _) => late(format!("`{name}` did not exit"), limit),
@@ -199,7 +217,7 @@ impl ReadyProbe {
                 }
             }
         };
-        Ok(Attempt { outcome: outcome.map_err(mask), output })
+        Ok(Attempt { outcome: outcome.map_err(mask), output, answer: raw })
     }
 }
 

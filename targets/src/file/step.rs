@@ -1,4 +1,4 @@
-//! A setup step or a barrier: a condition that is tried until it holds.
+//! A step of `setup` or `after_start`, or a barrier: a condition that is tried until it holds.
 
 use std::fs::File;
 use std::io::Write;
@@ -10,7 +10,9 @@ use checkers::Name;
 use tokio::time::{Instant, sleep};
 
 use super::fields::{Field, FileError, Location};
-use super::probes::{Attempt, COMMAND_TIMEOUT, Ready, ReadyProbe};
+use super::probes::{Attempt, COMMAND_TIMEOUT, Hidden, Ready, ReadyProbe};
+use super::secret::SecretDefinition;
+use super::template::Scope;
 use crate::types::NodeAddress;
 
 const DEFAULT_WITHIN: Duration = Duration::from_secs(60);
@@ -25,10 +27,19 @@ const MAX_LOGGED_BYTES: usize = 64 << 10;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum StepKind {
     Setup,
+    AfterStart,
     Barrier,
 }
 
-#[derive(Clone, Copy, Debug)]
+/// The point in the first start at which a setup step runs, in chronological order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Phase {
+    BeforeAll,
+    BeforeOthers,
+    AllUp,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
 enum Nodes {
     First,
     Others,
@@ -39,13 +50,16 @@ enum Nodes {
 pub(super) struct Step {
     pub condition: Ready,
     nodes: Nodes,
-    within: Duration,
-    location: Location,
+    pub within: Duration,
+    pub phase: Phase,
+    pub secrets: Vec<SecretDefinition>,
+    pub location: Location,
 }
 
 /// A step rendered for one node.
 pub(super) struct StepContext<'a> {
     pub probe: ReadyProbe,
+    pub scope: Scope,
     pub node: &'a Name,
     pub dir: &'a Path,
     pub log: Option<&'a Path>,
@@ -61,11 +75,18 @@ impl Step {
         let (mut nodes, timeout) = match kind {
             // A command that is killed halfway may be unable to run again.
             StepKind::Setup => (Nodes::First, within),
+            StepKind::AfterStart => (Nodes::All, within),
             StepKind::Barrier => (Nodes::All, within.min(COMMAND_TIMEOUT)),
         };
+        let (mut phase, mut secrets) = (Phase::AllUp, Vec::new());
         let condition = if field.is_table() {
-            let table =
-                field.table_of(&["command", "http", "tcp", "contains", "nodes", "within", "timeout"])?;
+            let mut known = vec!["command", "http", "tcp", "contains", "nodes", "within", "timeout"];
+            known.extend(["before", "secrets"].into_iter().filter(|_| kind == StepKind::Setup));
+            let table = field.table_of(&known)?;
+            if let Some(field) = table.field("before") {
+                phase = field.one_of(&[("all", Phase::BeforeAll), ("others", Phase::BeforeOthers)])?;
+            }
+            secrets = table.each("secrets", SecretDefinition::read)?;
             if let Some(field) = table.field("nodes") {
                 nodes = field.one_of(&[
                     ("first", Nodes::First),
@@ -77,7 +98,12 @@ impl Step {
         } else {
             Ready::command(field, None, timeout)?
         };
-        Ok(Step { condition, nodes, within, location: field.location.clone() })
+        if !secrets.is_empty() && (nodes != Nodes::First || matches!(condition, Ready::Tcp(_))) {
+            return Err(field.location.error(
+                "`secrets` come from the output of one command or URL; remove `nodes`, and use `command` or `http`",
+            ));
+        }
+        Ok(Step { condition, nodes, within, phase, secrets, location: field.location.clone() })
     }
 
     pub fn applies_to(&self, node: &NodeAddress, cluster: &[NodeAddress]) -> bool {
@@ -89,14 +115,15 @@ impl Step {
         }
     }
 
-    /// Tries the condition until it holds. No attempt begins after the time limit.
-    pub async fn run(&self, context: &StepContext<'_>) -> Result<(), String> {
+    /// Tries the condition until it holds, and returns the output. No attempt begins after the time limit.
+    pub async fn run(&self, context: &StepContext<'_>) -> Result<String, String> {
+        let hidden = Hidden { secrets: &context.secrets, answer: !self.secrets.is_empty() };
         let subject = format!("{} for {}", self.location, context.node);
         let (began, mut count, mut first_reason) = (Instant::now(), 0, None);
         let mut notices = Some(context.notices);
         loop {
             count += 1;
-            let attempt = context.probe.attempt(None, context.dir, &context.secrets).await;
+            let attempt = context.probe.attempt(None, context.dir, hidden).await;
             let attempt = attempt.map_err(|reason| format!("{subject}: {reason}"))?;
             let pause = (began.elapsed() / 10).clamp(MIN_PAUSE, MAX_PAUSE);
             let is_last = attempt.outcome.is_ok() || began.elapsed() + pause >= self.within;
@@ -104,7 +131,7 @@ impl Step {
                 // The error of a failed step has the cause even without the log.
                 let _ = append(log, &format!("{subject}, attempt {count}"), &attempt);
             }
-            let Err(reason) = attempt.outcome else { return Ok(()) };
+            let Err(reason) = attempt.outcome else { return Ok(attempt.answer) };
             let first = first_reason.get_or_insert_with(|| reason.clone());
             if is_last {
                 // Later attempts often fail only because the first one did half of the work.

@@ -50,23 +50,28 @@ impl FileTarget {
         let mut addresses: BTreeMap<String, &Name> = BTreeMap::new();
         for node in &cluster {
             let definition = self.node(&node.name);
-            if membership.is_some() {
+            if let Some(membership) = membership {
                 let others = cluster.iter().filter(|other| other.name != node.name);
                 let members = others.map(|other| other.name.clone()).collect_set();
                 let scope = self.scope_of(node, &cluster, Path::new("data"), &common, Some(&members))?;
                 self.render_stages(&definition, &scope, &scope)?;
+                for text in membership.system_login.iter().flatten() {
+                    self.templates.render(text, &scope)?;
+                }
             }
             let scope = self.scope_of(node, &cluster, Path::new("data"), &common, None)?;
             self.render_stages(&definition, &scope, &scope)?;
             for step in self.definition.cluster.steps().filter(|step| step.applies_to(node, &cluster)) {
                 step.condition.render(&self.templates, &scope)?;
+                step.secrets.iter().try_for_each(|it| self.templates.check_expression(&it.expression))?;
             }
             client.check(&self.templates, &scope)?;
             client.role_probe(primary.as_ref(), &self.templates, &scope)?;
             primary.as_ref().map_or(Ok(()), |primary| primary.check(&self.templates, &scope))?;
             let started = self.started(&definition, scope, None)?;
             let own = [(Some(&client.address), Some(started.address), "client_ip")];
-            let own = own.into_iter().chain([(membership.as_ref(), started.peer_url, "ip")]);
+            let own =
+                own.into_iter().chain([(membership.as_ref().map(|it| &it.peer), started.peer_url, "ip")]);
             for (text, address, name) in own {
                 let (Some(text), Some(address)) = (text, address) else { continue };
                 if let Some(other) = addresses.insert(address.clone(), &node.name) {

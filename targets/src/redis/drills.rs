@@ -3,6 +3,7 @@
 use serving::internal::CollectTree;
 
 use super::config::{PRIMARY, Settings, Topology};
+use super::reshard::{self, RESHARD};
 use super::{SENTINEL_PORT, client_address, login};
 use crate::clients::redis::Dialer;
 use crate::clients::redis::drills::{self, Deployment};
@@ -11,17 +12,20 @@ use crate::fault_command::CommandContext;
 use crate::types::{NodeAddress, TargetOptions};
 
 /// Without a cluster size, as in listings, this returns the drills of all topologies.
-pub(super) fn offered(options: &TargetOptions) -> &'static [Drill] {
+pub(super) fn offered(options: &TargetOptions) -> Vec<Drill> {
     match Settings::read(options).map(|settings| settings.topology) {
-        _ if options.nodes == 0 => drills::ALL,
-        Ok(Topology::Replicas) => drills::WITH_REPLICAS,
-        Ok(Topology::Sentinel) => drills::WITH_SENTINEL,
-        Ok(Topology::Cluster) => drills::IN_CLUSTER,
-        Ok(Topology::Single) | Err(_) => &[],
+        _ if options.nodes == 0 => [drills::ALL, &[RESHARD]].concat(),
+        Ok(Topology::Replicas) => drills::WITH_REPLICAS.to_vec(),
+        Ok(Topology::Sentinel) => drills::WITH_SENTINEL.to_vec(),
+        Ok(Topology::Cluster) => [drills::IN_CLUSTER, &[RESHARD]].concat(),
+        Ok(Topology::Single) | Err(_) => Vec::new(),
     }
 }
 
 pub(super) async fn perform(request: &DrillRequest, cluster: &[NodeAddress]) -> DrillOutcome {
+    if request.name == RESHARD.name {
+        return reshard::perform(request, cluster).await.unwrap_or_else(|outcome| outcome);
+    }
     let dialer = &Dialer { password: password(cluster), ..Dialer::default() };
     let sentinels: Vec<String> =
         cluster.iter().map(|node| format!("{}:{SENTINEL_PORT}", node.client)).collect();

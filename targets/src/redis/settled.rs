@@ -62,15 +62,16 @@ async fn sentinels(nodes: &[NodeAddress], primaries: &[String]) -> Result<(), St
     Ok(())
 }
 
-async fn slots(nodes: &[NodeAddress]) -> Result<(), String> {
+pub(super) async fn slots(nodes: &[NodeAddress]) -> Result<(), String> {
     let mut views = BTreeSet::new();
     for node in nodes {
         if field(&text(node, &["CLUSTER", "INFO"]).await?, "cluster_state") != Some("ok") {
             return Err(format!("{} reports that the cluster is down", node.name));
         }
-        // Each line has the id of a node, seven other fields, and the slots that the node owns.
+        // Each line has the id of a node, seven other fields, and the slots that the node owns. Slots that are
+        // being moved follow in brackets, only in the line of the node that answers.
         let owner = |line: &str| {
-            let mut fields = line.splitn(9, ' ');
+            let mut fields = line.split(" [").next()?.splitn(9, ' ');
             Some((fields.next()?.to_owned(), fields.nth(7)?.to_owned()))
         };
         views.insert(text(node, &["CLUSTER", "NODES"]).await?.lines().filter_map(owner).collect_set());

@@ -149,7 +149,7 @@ fn errors_name_the_line_and_the_remedy() {
         (
             "[client]",
             "[membership]\npeer = \"http://{{ node.ip }}:1\"\n[client]",
-            "my-store.toml:19: membership: membership changes require protocol = \"etcd\" in [client]",
+            "my-store.toml:19: membership: membership changes require protocol = \"etcd\" or \"nats\" in [client]",
         ),
         (
             "protocol = \"redis\"",

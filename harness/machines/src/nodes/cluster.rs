@@ -196,7 +196,14 @@ impl Cluster {
     /// # Errors
     /// Fails if the server cannot be started, exits or does not respond in time.
     pub async fn start(&self, name: &str) -> Result<Json, StartError> {
-        self.start_until(name, Readiness::Serving).await
+        self.start_until(name, Readiness::Serving).await.map_err(|mut failure| {
+            // The error quotes the server's log.
+            let (StartError::Ours(error) | StartError::Server(error)) = &mut failure;
+            for secret in self.target.formation().map(Formation::setup_secrets).unwrap_or_default().values() {
+                error.reason = error.reason.replace(secret, "***");
+            }
+            failure
+        })
     }
 
     async fn start_until(&self, name: &str, readiness: Readiness<'_>) -> Result<Json, StartError> {
@@ -261,7 +268,12 @@ impl Cluster {
         let answer = async {
             match readiness {
                 Readiness::Up(formation) => formation.is_up(&handle.address).await,
-                Readiness::Serving => self.target.status(&handle.address).await.map(drop),
+                Readiness::Serving => {
+                    if let Some(formation) = self.target.formation() {
+                        formation.after_start(&handle.address, &self.addresses).await?;
+                    }
+                    self.target.status(&handle.address).await.map(drop)
+                }
             }
         };
         let exit = async {

@@ -63,7 +63,7 @@ impl Drawn {
 /// A run whose workload and faults are set, and which has the usual values otherwise.
 pub(super) struct Classic {
     workload: usize,
-    faults: &'static str,
+    faults: String,
 }
 
 pub(super) struct Drawer<'a> {
@@ -83,8 +83,9 @@ pub(super) fn classics(menu: &Menu) -> Vec<Classic> {
     let mut all = vec![(0, isolation), (set, "disk:lose-unsynced@all"), (set, "crash-loop@majority")];
     all.extend((set > 0).then_some((set, isolation)));
     all.retain(|(_, faults)| menu.promises(faults));
+    all.extend(menu.own_faults().map(|faults| (set, faults)));
     all.extend((1..menu.workloads.len()).map(|workload| (workload, NO_FAULTS)));
-    all.into_iter().map(|(workload, faults)| Classic { workload, faults }).collect()
+    all.into_iter().map(|(workload, faults)| Classic { workload, faults: faults.to_owned() }).collect()
 }
 
 fn log_uniform(random: &mut ChaCha8Rng, min: f64, max: f64) -> f64 {
@@ -107,8 +108,8 @@ fn weight(class: &str) -> f64 {
         "partition" => 6.0,
         "disk" => 4.0,
         "network" => 3.0,
-        "kill" | "clock" | "membership" | "drill" | "command" => 2.0,
-        "pause" | "crash-loop" | "isolate-leader-kill-rest" => 1.5,
+        "kill" | "clock" | "membership" | "drill" | "command" | "wipe" => 2.0,
+        "pause" | "crash-loop" | "isolate-leader-kill-rest" | "old-primary-returns" => 1.5,
         _ => 0.5,
     }
 }
@@ -174,8 +175,8 @@ impl Drawer<'_> {
             Vec::from_iter(0..menu.workloads.len()).choose_weighted(random, weigh).copied().unwrap_or(0);
         let (workload, plan) = &menu.workloads[classic.map_or(any, |classic| classic.workload)];
         let faults = match classic {
-            Some(Classic { faults: NO_FAULTS, .. }) => Vec::new(),
-            Some(classic) => vec![Choice { entry: classic.faults.to_owned(), is_promised: true }],
+            Some(classic) if classic.faults == NO_FAULTS => Vec::new(),
+            Some(classic) => vec![Choice { entry: classic.faults.clone(), is_promised: true }],
             None => self.faults(plan, random),
         };
         let args = &mut scenario.args;
@@ -302,9 +303,12 @@ impl Drawer<'_> {
         // A fault lasts from 0.4 to 1.2 intervals, so it causes a failover from about two upwards.
         let interval = match random.random_range(0..10) {
             _ if !self.is_free("fault_interval") => args.fault_interval.as_secs_f64(),
-            // Only an isolation must outlast a failover.
+            // Only an isolation and the target's own faults must outlast a failover.
             _ if is_classic && args.faults.as_ref().is_some_and(|it| it.starts_with("partition")) => {
                 2.5 * failover
+            }
+            _ if is_classic && self.menu.own_faults().any(|it| Some(it) == args.faults.as_deref()) => {
+                3.0 * failover
             }
             _ if is_classic => 2.5 * failover.min(UNKNOWN_FAILOVER),
             0 => log_uniform(random, 0.02, failover),

@@ -127,11 +127,7 @@ pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> 
 /// Replaces the values of secret options by as many stars, so that positions in logs stay right.
 pub(super) fn masked(hunter: &Hunter<'_>, mut bytes: Vec<u8>) -> Vec<u8> {
     for secret in hunter.menu.plan().secrets().into_iter().filter(|secret| secret.len() >= MIN_SECRET_BYTES) {
-        for at in 0..bytes.len() {
-            if bytes[at..].starts_with(secret.as_bytes()) {
-                bytes[at..at + secret.len()].fill(b'*');
-            }
-        }
+        crate::engine::secrets::fill_with_stars(&mut bytes, secret);
     }
     bytes
 }

@@ -10,6 +10,7 @@ use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::engine::plan::Plan;
 use crate::faults::kinds::network::{HOLDS_LINKS, HOLDS_MESSAGES};
+use crate::faults::spec::NamedSpec;
 use crate::faults::{FaultClass, PartitionKind, Pattern};
 
 /// What the word `default` stands for. Clocks, disk errors and limits are left out, because many correct systems
@@ -146,7 +147,10 @@ impl Menu {
             .chain(patterns.map(|it| it.name().to_owned()))
             .map(|entry| Choice { entry, is_promised: true })
             .collect();
-        let others = every_variety(false).into_iter().filter(|entry| !promised.contains(entry));
+        let others = every_variety(false)
+            .into_iter()
+            .chain([FaultClass::Wipe.to_string()])
+            .filter(|entry| !promised.contains(entry));
         choices.extend(others.map(|entry| Choice { entry, is_promised: false }));
         self.varieties.push(NO_FAULTS.to_owned());
         for choice in choices {
@@ -166,6 +170,15 @@ impl Menu {
             self.left_out.entry(reason.to_owned()).or_default().extend(name);
         }
         Ok(())
+    }
+
+    /// Returns the promised faults that occur only by name, such as drills. The target has a reason to list each.
+    pub(super) fn own_faults(&self) -> impl Iterator<Item = &str> {
+        let is_named = |entry: &&str| {
+            matches!(NamedSpec::parse(entry), Ok(Some(_)))
+                || matches!(NamedSpec::parse_process(entry), Ok(Some(_)))
+        };
+        self.faults.iter().filter(|it| it.is_promised).map(|it| it.entry.as_str()).filter(is_named)
     }
 
     /// Returns whether the target promises to survive this entry at any of its nodes.

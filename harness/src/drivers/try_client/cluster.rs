@@ -60,5 +60,7 @@ pub(crate) fn test_clients(
     let tried = LocalSet::new().block_on(&runtime, tried);
     runtime.block_on(cluster.teardown());
     let closed = runtime.block_on(keeper.close());
-    tried.and(closed.map_err(Into::into))
+    let secrets = crate::engine::secrets::SetupSecrets::of(plan.target.as_ref());
+    secrets.mask_files(dir)?;
+    tried.and(closed.map_err(Into::into)).map_err(|error| secrets.mask_error(error))
 }

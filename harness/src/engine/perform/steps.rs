@@ -17,6 +17,7 @@ use crate::engine::backend::PreparedBackend;
 use crate::engine::check::{CheckInput, CheckOutput, Options, check_history_with};
 use crate::engine::plan::Plan;
 use crate::engine::run::execute::{ExecuteError, crash_recorder, execute};
+use crate::engine::secrets::SetupSecrets;
 use crate::faults::runner::expected_crashes::ExpectedCrashes;
 use crate::faults::runner::record_event;
 use crate::recorder::RecorderError;
@@ -93,6 +94,9 @@ pub(super) fn perform(
     }
     let closed = recorder.close();
     drop(virtual_time);
+    let secrets = SetupSecrets::of(plan.target.as_ref());
+    let masked = secrets.mask_files(&recorder.beside(""));
+    let ran = masked.map_err(AnyError::from).and(ran).map_err(|error| secrets.mask_error(error));
 
     // Bad input gives no results. Any other failure is reported with the verdict on the history so far.
     let run_error = match ran {

@@ -235,9 +235,10 @@ fn drawn(
     let FaultRequest { mut specs, strictness, is_profile } = request(args, cluster)?;
     for spec in &mut specs {
         if let FaultSpec::Named(spec) = spec {
-            definitions.complete(&mut spec.fault, cluster)?;
+            definitions.complete_spec(spec, cluster)?;
         }
     }
+    specs.extend(specs.iter().find_map(FaultSpec::isolation).filter(|cut| !specs.contains(cut)));
     triggers::validate(&specs, args, target.name(), cluster.has_primaries())?;
     let (mut faults, mut unavailable) = (Vec::new(), Vec::new());
     for spec in specs {
@@ -443,7 +444,7 @@ fn request(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultRequest, Pl
             for name in names {
                 match NamedSpec::parse(name)? {
                     Some(spec) => named.push(spec),
-                    None if !processes.is_empty()
+                    None if (!processes.is_empty() || processes::names_the_server(name))
                         && let Some(spec) = NamedSpec::parse_process(name)? =>
                     {
                         named.push(spec)

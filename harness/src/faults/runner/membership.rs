@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use checkers::Name;
-use machines::nodes::{Cluster, Task};
+use machines::nodes::Cluster;
 use serde_json::{Value as Json, json};
 use targets::{JoiningOrder, Membership, NodeAddress};
 use tokio::time::timeout;
@@ -198,10 +198,7 @@ impl Members {
     }
 
     async fn wipe(&self, name: &str) -> Result<(), String> {
-        for task in [Task::Kill, Task::Wipe] {
-            self.cluster.perform(name, task).await.map_err(|error| error.to_string())?;
-        }
-        self.expected_crashes.wiped(name);
+        self.processes.wipe(name).await.map_err(|error| error.to_string())?;
         if let Some(absent) = self.lock().get_mut(name) {
             absent.wiped = true;
         }

@@ -9,8 +9,9 @@ use machines::nodes::{Answer, Cluster, NodeError, Task};
 use serde_json::{Value as Json, json};
 use tokio::sync::RwLock;
 
-use super::expected_crashes::ExpectedCrashes;
+use super::expected_crashes::{CrashScope, ExpectedCrashes};
 use super::outcome::{Answers, Healing, Injection};
+use crate::faults::class::FaultClass;
 
 /// The affected nodes by step id, each with its server's pid at injection if that is known.
 type AffectedNodes = Mutex<BTreeMap<u64, BTreeMap<String, Option<i64>>>>;
@@ -52,6 +53,43 @@ impl Processes {
         remember(&self.down, id, &answers);
         forget(&self.stopping, id);
         answers.injection("none of the nodes has a running server")
+    }
+
+    /// Kills the servers that are running and deletes their data.
+    pub(super) async fn lose_data(&self, id: u64, nodes: &[String]) -> Injection {
+        let killed = self.bring_down(id, nodes, &Task::Kill).await;
+        if !matches!(killed, Injection::Installed(_)) {
+            return killed;
+        }
+        let nodes = self.brought_down_by(id);
+        let answers: Answers =
+            futures_all(nodes.iter().map(|name| self.wipe(name))).await.into_iter().collect();
+        // Many servers exit on purpose when their peers know more about them than they do.
+        if !self.promises_to_survive_wipes() {
+            self.expected_crashes.begin(id, &nodes, "it lost its data", &CrashScope::Damage);
+        }
+        answers.injection("none of the nodes has a running server")
+    }
+
+    fn promises_to_survive_wipes(&self) -> bool {
+        let hunting = self.cluster.target().adapter().and_then(|adapter| adapter.capabilities().hunting);
+        let promised = hunting.map(|it| it.hunt_settings().survives).unwrap_or_default();
+        promised.iter().any(|entry| entry.starts_with(FaultClass::Wipe.name()))
+    }
+
+    /// Kills a node's server if it is running, and empties its data directory.
+    pub(super) async fn wipe(&self, name: &str) -> Result<Answer, NodeError> {
+        let attempt = || async {
+            self.cluster.perform(name, Task::Kill).await?;
+            self.cluster.perform(name, Task::Wipe).await
+        };
+        // A start that another step began earlier can come between the two tasks.
+        let wiped = match attempt().await {
+            Ok(wiped) => wiped,
+            Err(_) => attempt().await?,
+        };
+        self.expected_crashes.wiped(name);
+        Ok(wiped)
     }
 
     /// Notes that a step has stopped a server by other means.

@@ -172,7 +172,7 @@ impl FaultRunner {
                 return Injection::Skipped(format!("no node matches `{aim}`"));
             }
         }
-        if fault.is_standard() {
+        if fault.is_on_nodes() {
             *fault = selection::resolve(&self.cluster, step.id, fault.clone()).await;
         }
         let mut now = self.recorder.now();
@@ -213,7 +213,7 @@ impl FaultRunner {
     ) {
         let (outcome, evidence) = injection.into_record();
         let mut event = FaultEvent { began, ..describe(step.id, Action::Install, fault) };
-        if outcome == EventOutcome::Installed && (fault.is_standard() || matches!(fault, Fault::Process(_))) {
+        if outcome == EventOutcome::Installed && (fault.is_on_nodes() || matches!(fault, Fault::Process(_))) {
             narrow_to_affected(&mut event, &evidence);
         }
         self.note(fault.class().name(), &event, outcome, evidence);

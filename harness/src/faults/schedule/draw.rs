@@ -12,9 +12,11 @@ use rand_chacha::ChaCha8Rng;
 use super::{MAX_STEPS, Schedule, ScheduleOptions, Step, Trigger};
 use crate::faults::class::FaultClass;
 use crate::faults::fault::Fault;
+use crate::faults::kinds::process::ProcessFault;
 use crate::faults::kinds::variety::current_name;
 use crate::faults::selector::NodeSelector;
-use crate::faults::spec::{FaultSpec, NamedSpec, Pattern};
+use crate::faults::shape::PartitionKind;
+use crate::faults::spec::{FaultSpec, NamedSpec, Pattern, Placement};
 
 /// The number of attempts to draw a fault that the system supports.
 const REDRAWS: usize = 100;
@@ -174,6 +176,8 @@ fn avoid_down_nodes(steps: &mut [Step], nodes: &[String], seed: u64) {
 /// Returns the random stream of the track for a fault that is requested by name.
 fn named_track(spec: &NamedSpec) -> u64 {
     match &spec.fault {
+        _ if spec.placement == Placement::WithIsolation => 71,
+        Fault::Wipe { .. } => 70,
         Fault::PauseClient(_) => 61,
         Fault::KillClient(_) => 62,
         Fault::Process(fault) => 63 + fault.class as u64,
@@ -192,6 +196,19 @@ fn draw_named_track(
 ) {
     let limit = options.time_limit.as_millis() as u64;
     let interval = (options.interval.as_millis() as u64).max(10);
+    if specs.iter().all(|spec| spec.placement == Placement::WithIsolation) {
+        let isolations = steps.iter().filter(|step| {
+            matches!(&step.fault, Fault::Partition { kind, .. } if kind == PartitionKind::Primaries.name())
+        });
+        let added: Vec<Step> = isolations
+            .zip(specs.iter().cycle())
+            .map(|(cut, spec)| {
+                Step::new(0, cut.at_ms, spec.for_ms.unwrap_or(cut.for_ms), spec.draw(nodes, rng))
+            })
+            .take(MAX_STEPS.saturating_sub(steps.len()))
+            .collect();
+        return steps.extend(added);
+    }
     let mut at_ms = rng.random_range(interval / 5..=interval);
     let mut deck = Vec::new();
     while steps.len() < MAX_STEPS {
@@ -200,11 +217,19 @@ fn draw_named_track(
             deck.shuffle(rng);
         }
         let Some(spec) = deck.pop() else { break };
-        let for_ms = spec.for_ms.unwrap_or_else(|| rng.random_range(interval * 2 / 5..=interval * 6 / 5));
+        let mut for_ms = spec.for_ms.unwrap_or_else(|| rng.random_range(interval * 2 / 5..=interval * 6 / 5));
         if at_ms + for_ms > limit {
             break;
         }
         steps.push(Step::new(0, at_ms, for_ms, spec.draw(nodes, rng)));
+        if let (Placement::BeforeTheOthers, Fault::Process(first)) = (spec.placement, &spec.fault) {
+            // The old primary is down, so this step does not hold it.
+            let others =
+                ProcessFault { aim: NodeSelector::All, nodes: Some(nodes.to_vec()), ..first.clone() };
+            let later = for_ms - for_ms / 8;
+            for_ms = (2 * for_ms).min(limit - at_ms);
+            steps.push(Step::new(0, at_ms + later, (for_ms - later).max(1), Fault::Process(others)));
+        }
         at_ms += for_ms + rng.random_range(interval / 5..=interval * 4 / 5);
     }
 }

@@ -1,8 +1,9 @@
-//! The entries of `--faults` for commands, drills, rolling restarts, named processes and clients.
+//! The entries of `--faults` for commands, drills, rolling restarts, wipes, named processes and clients.
 
 use rand::Rng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
+use targets::target::Launch;
 
 use super::error::{FaultError, parse_selector};
 use crate::faults::class::FaultClass;
@@ -14,6 +15,20 @@ use crate::faults::kinds::rolling::{Roll, RollingFault};
 use crate::faults::kinds::variety::Unit;
 use crate::faults::selector::NodeSelector;
 
+/// The name of the pattern [`Placement::BeforeTheOthers`].
+pub(crate) const OLD_PRIMARY_RETURNS: &str = "old-primary-returns";
+
+/// How the steps of a fault relate to other steps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Placement {
+    Alone,
+    /// Each step begins with an isolation of the primaries.
+    WithIsolation,
+    /// The same fault hits all other nodes shortly before it is healed. A primary that was replaced then returns with
+    /// old data, while a failover agent is still running and has no other candidate.
+    BeforeTheOthers,
+}
+
 /// A request for one particular fault, which no profile includes.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct NamedSpec {
@@ -21,6 +36,7 @@ pub(crate) struct NamedSpec {
     pub(crate) fault: Fault,
     /// The duration after `=`.
     pub(crate) for_ms: Option<u64>,
+    pub(crate) placement: Placement,
 }
 
 impl NamedSpec {
@@ -34,6 +50,20 @@ impl NamedSpec {
             (class @ ("pause" | "kill"), Some(CLIENTS)) if aim.is_none() => (class, None, Some(CLIENTS)),
             (class, name) => (class, name.filter(|name| !name.is_empty()), aim),
         };
+        let for_ms = || amount.map(|amount| duration(text, amount)).transpose();
+        if class == OLD_PRIMARY_RETURNS {
+            if name.or(aim).is_some() {
+                return Err(bad("this pattern chooses its nodes itself, and takes only a duration"));
+            }
+            let fault = Fault::Process(ProcessFault {
+                class: ProcessClass::Kill,
+                process: Launch::SERVER.to_owned(),
+                aim: NodeSelector::Primaries,
+                nodes: None,
+                grace_ms: None,
+            });
+            return Ok(Some(NamedSpec { fault, for_ms: for_ms()?, placement: Placement::BeforeTheOthers }));
+        }
         let client = || ClientFault { during: name.map(str::to_owned), ..ClientFault::default() };
         let named = || -> Result<NamedFault, FaultError> {
             let name =
@@ -51,6 +81,11 @@ impl NamedSpec {
             (_, Some(CLIENTS)) => return Err(bad("only `pause` and `kill` can select `clients`")),
             (Some(FaultClass::Command), _) => Fault::Command(named()?),
             (Some(FaultClass::Drill), _) => Fault::Drill(named()?),
+            (Some(FaultClass::Wipe), _) => {
+                let (name, aim) =
+                    (name.map(parse_selector).transpose()?, aim.map(parse_selector).transpose()?);
+                Fault::Wipe { aim: aim.or(name).unwrap_or(NodeSelector::One), nodes: None }
+            }
             (Some(FaultClass::Rolling), Some(_)) => {
                 return Err(bad("this fault restarts every node; remove the selector"));
             }
@@ -62,7 +97,7 @@ impl NamedSpec {
             }
             _ => return Ok(None),
         };
-        Ok(Some(NamedSpec { fault, for_ms: amount.map(|amount| duration(text, amount)).transpose()? }))
+        Ok(Some(NamedSpec { fault, for_ms: for_ms()?, placement: Placement::Alone }))
     }
 
     /// Parses `class:process[=duration][@selector]`. Returns `None` if the entry names no process.
@@ -77,11 +112,15 @@ impl NamedSpec {
         // The amount means the same as without a name.
         let grace_ms = for_ms.take_if(|_| class == ProcessClass::Terminate);
         let fault = ProcessFault { class, process: name.to_owned(), aim, nodes: None, grace_ms };
-        Ok(Some(NamedSpec { fault: Fault::Process(fault), for_ms }))
+        Ok(Some(NamedSpec { fault: Fault::Process(fault), for_ms, placement: Placement::Alone }))
     }
 
     pub(crate) fn rolling(kind: Roll) -> Self {
-        NamedSpec { fault: Fault::Rolling(RollingFault { kind, nodes: Vec::new() }), for_ms: None }
+        NamedSpec {
+            fault: Fault::Rolling(RollingFault { kind, nodes: Vec::new() }),
+            for_ms: None,
+            placement: Placement::Alone,
+        }
     }
 
     /// Draws every part of the fault that can be chosen before the run.
@@ -92,6 +131,7 @@ impl NamedSpec {
                 fault.nodes = fault.aim.and_then(|aim| aim.draw(nodes, rng));
                 fault.choice = rng.random();
             }
+            Fault::Wipe { aim, nodes: selected } => *selected = aim.draw(nodes, rng),
             Fault::Rolling(fault) => {
                 fault.nodes = nodes.to_vec();
                 fault.nodes.shuffle(rng);
@@ -131,6 +171,9 @@ mod tests {
             ("command:restart=2s@primaries", "command:restart", Some(2000)),
             ("drill:failover", "drill:failover", None),
             ("rolling", "rolling:restart", None),
+            ("wipe=1s", "wipe:one", Some(1000)),
+            ("wipe:primaries", "wipe:primaries", None),
+            ("old-primary-returns=4s", "kill:server", Some(4000)),
             ("kill:clients", "kill:clients", None),
             ("pause:release=700ms@clients", "pause:clients-in-release", Some(700)),
         ] {

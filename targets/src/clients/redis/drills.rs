@@ -282,7 +282,7 @@ impl Deployment<'_> {
 }
 
 /// Sends one command. The error says whether it may have had an effect.
-async fn call(dialer: &Dialer, address: &str, command: &[&str]) -> Result<Reply, DrillOutcome> {
+pub(crate) async fn call(dialer: &Dialer, address: &str, command: &[&str]) -> Result<Reply, DrillOutcome> {
     let about = |problem: &str| format!("{} at {address}: {problem}", command[0]);
     let dialled =
         timeout(REQUEST_LIMIT, dialer.dial(address)).await.map_err(|_| NotNow(about("no connection")))?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use serde_json::json;
-use targets::formation::{Formation, StartOrder};
+use targets::formation::Formation;
 use tokio::time::{Instant, sleep};
 
 use super::{Cluster, ClusterError, EXIT_INTERVAL, POLL_INTERVAL, PRIMARY_LIMIT, Readiness, StartError};
@@ -67,8 +67,18 @@ impl Cluster {
     ) -> Result<(), ClusterError> {
         formation.set_bootstrap(true);
         let created = async {
-            self.start_all(formation, formation.order()).await?;
-            formation.set_up(&self.addresses, options.log.as_deref()).await.map_err(apart)?;
+            let (groups, log) = (formation.order().groups(&self.names), options.log.as_deref());
+            let (first, others) = groups.split_at(groups.len().min(1));
+            for (is_first_up, groups) in [(false, first), (true, others)] {
+                formation
+                    .before_start(is_first_up, &self.addresses, &self.options, log)
+                    .await
+                    .map_err(apart)?;
+                for group in groups {
+                    self.start_together(formation, group).await?;
+                }
+            }
+            formation.set_up(&self.addresses, log).await.map_err(apart)?;
             self.complete(formation, options).await
         };
         self.while_running(created, options).await?;
@@ -84,17 +94,16 @@ impl Cluster {
     ) -> Result<(), ClusterError> {
         formation.set_bootstrap(false);
         let resumed = async {
-            self.start_all(formation, StartOrder::Together).await?;
+            self.start_together(formation, &self.names).await?;
             self.complete(formation, options).await
         };
         self.while_running(resumed, options).await
     }
 
-    async fn start_all(&self, formation: &dyn Formation, order: StartOrder) -> Result<(), StartError> {
-        for group in order.groups(&self.names) {
-            try_join_all(group.iter().map(|name| self.start_until(name, Readiness::Up(formation)))).await?;
-        }
-        Ok(())
+    async fn start_together(&self, formation: &dyn Formation, names: &[String]) -> Result<(), StartError> {
+        try_join_all(names.iter().map(|name| self.start_until(name, Readiness::Up(formation))))
+            .await
+            .map(drop)
     }
 
     async fn complete(&self, formation: &dyn Formation, options: &DeployOptions) -> Result<(), ClusterError> {

@@ -48,7 +48,8 @@ impl Moment {
             .primaries
             .windows(2)
             .filter(|pair| pair[1].claims.iter().any(|it| !pair[0].claims.contains(it)));
-        let restarted = installed.clone().filter(|it| ["kill", "terminate"].contains(&it.class.as_str()));
+        let restarted =
+            installed.clone().filter(|it| ["kill", "terminate", "wipe"].contains(&it.class.as_str()));
         let crashed_at = |attempt: &Attempt| {
             let (id, nodes) = (attempt.id? as u64, attempt.evidence.as_ref()?["nodes"].as_array()?);
             let point = |node: &serde_json::Value| node["file_operations"]["point"].as_str()?.parse().ok();

@@ -10,6 +10,7 @@ use crate::engine::backend::BackendKind;
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
 use crate::faults::kinds::named::NamedFault;
+use crate::faults::spec::{NamedSpec, OLD_PRIMARY_RETURNS, Placement};
 use crate::faults::{Fault, NodeSelector, Schedule};
 
 /// What a schedule only names: the user's commands and the options of an upgraded server.
@@ -35,6 +36,27 @@ impl FaultDefinitions {
             commands.extend(found);
         }
         Ok(FaultDefinitions { commands, upgrade: super::upgrade::options(cluster)? })
+    }
+
+    /// Like [`Self::complete`], and also notes whether a drill needs an isolated primary.
+    pub(super) fn complete_spec(
+        &self,
+        spec: &mut NamedSpec,
+        cluster: &ClusterInfo<'_>,
+    ) -> Result<(), PlanError> {
+        if spec.placement == Placement::BeforeTheOthers
+            && cluster.nodes.iter().any(|node| cluster.target.process_names(node).len() < 2)
+        {
+            let why =
+                "every node needs a further process, such as a Sentinel, that runs while its server is down";
+            return Err(PlanError::Bad(unavailable_message(OLD_PRIMARY_RETURNS, why)));
+        }
+        if let Fault::Drill(NamedFault { name, .. }) = &spec.fault
+            && cluster.target.drills(cluster.options).iter().any(|it| it.name == name && it.needs_isolation)
+        {
+            spec.placement = Placement::WithIsolation;
+        }
+        self.complete(&mut spec.fault, cluster)
     }
 
     /// Rejects a fault that cannot work in this run, and fills in its default selector.
@@ -75,7 +97,7 @@ impl FaultDefinitions {
                 }
             }
             Fault::Process(fault) => super::processes::complete(fault, cluster)?,
-            Fault::Rolling(_) if cluster.backend_kind == BackendKind::Endpoints => {
+            Fault::Rolling(_) | Fault::Wipe { .. } if cluster.backend_kind == BackendKind::Endpoints => {
                 return unavailable(
                     "Stormglass restarts only servers that it has started; use a `command` fault",
                 );

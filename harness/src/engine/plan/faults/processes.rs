@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use targets::target::Launch;
+
 use super::{ClusterInfo, unavailable_message};
 use crate::engine::backend::BackendKind;
 use crate::engine::lookup::PlanError;
@@ -12,6 +14,12 @@ use crate::faults::spec::{FaultError, other_meaning};
 /// Returns the names of the processes of all nodes. It is empty if each node has only its server.
 pub(super) fn names(cluster: &ClusterInfo<'_>) -> BTreeSet<String> {
     cluster.nodes.iter().flat_map(|node| cluster.target.process_names(node)).collect()
+}
+
+/// Returns whether an entry of `--faults` aims at the process `server`. That is no misspelled selector, even if the
+/// nodes have no other process.
+pub(super) fn names_the_server(entry: &str) -> bool {
+    entry.split([':', '=', '@']).nth(1) == Some(Launch::SERVER)
 }
 
 /// Rejects a process whose name has another meaning in `--faults`.
@@ -42,7 +50,7 @@ pub(super) fn complete(fault: &mut ProcessFault, cluster: &ClusterInfo<'_>) -> R
     let names = names(cluster);
     if names.is_empty() || cluster.backend_kind == BackendKind::Endpoints {
         return unavailable(
-            "the nodes have no named processes; define [node.process.NAME] in the target file",
+            "the nodes have no named processes; omit the name, or define [node.process.NAME] in the target file",
         );
     }
     if !names.contains(process) {
