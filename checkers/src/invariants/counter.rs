@@ -189,6 +189,20 @@ impl CounterBounds {
                         let initial = i128::from(self.initial);
                         let least = initial + known.up + possible.down;
                         let most = initial + possible.up + known.down;
+                        // A replica that lags has any subset of the updates.
+                        let (lowest, highest) = (initial + possible.down, initial + possible.up);
+                        let may_lag = finals.is_some() && last_reads.get(&call).is_none_or(|it| it.is_early);
+                        if may_lag && !(lowest..=highest).contains(&i128::from(answer)) {
+                            let name = if i128::from(answer) < lowest {
+                                "below-lower-bound"
+                            } else {
+                                "above-upper-bound"
+                            };
+                            findings.add(name, &Vec::from_iter(last_change.into_iter().chain([call])), || {
+                                let at = history.origin(position);
+                                format!("the read at event {at} returned {answer}, but any part of the updates so far gives {lowest} to {highest}")
+                            });
+                        }
                         match last_reads.get(&call) {
                             None if finals.is_some() => continue,
                             Some(read) if read.is_early => {

@@ -13,9 +13,11 @@ use crate::engine::lookup::target_by_name;
 
 /// Larger than any spelling of a secret.
 const CHUNK_BYTES: usize = 1 << 20;
+const TELLING_BYTES: usize = 12;
 
 /// The secrets that the setup of a cluster has created, in each spelling. Only the process of the run knows them, so
 /// it removes them before a report, a suite or a hunt reads its files.
+#[derive(Default)]
 pub(crate) struct SetupSecrets(Vec<String>);
 
 impl SetupSecrets {
@@ -31,8 +33,15 @@ impl SetupSecrets {
     /// An error without a secret keeps its type.
     pub(crate) fn mask_error(&self, error: Box<dyn Error>) -> Box<dyn Error> {
         let text = error.to_string();
-        let masked = self.0.iter().fold(text.clone(), |text, secret| text.replace(secret, "***"));
+        let masked = self.mask(&text);
         if masked == text { error } else { masked.into() }
+    }
+
+    pub(crate) fn mask(&self, text: &str) -> String {
+        let mut bytes =
+            self.0.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***")).into_bytes();
+        self.0.iter().for_each(|secret| fill_with_stars(&mut bytes, secret));
+        String::from_utf8_lossy(&bytes).into_owned()
     }
 
     /// Replaces the secrets in every file below `dir` by as many stars, so that positions in logs stay right.
@@ -68,7 +77,8 @@ impl SetupSecrets {
             let mut bytes = vec![0; (length - from).min((CHUNK_BYTES + overlap) as u64) as usize];
             file.read_exact_at(&mut bytes, from)?;
             let text = String::from_utf8_lossy(&bytes);
-            let found: Vec<&String> = self.0.iter().filter(|secret| text.contains(*secret)).collect();
+            let found: Vec<&String> =
+                self.0.iter().filter(|secret| text.contains(telling_start(secret))).collect();
             if !found.is_empty() {
                 found.into_iter().for_each(|secret| fill_with_stars(&mut bytes, secret));
                 // Servers often make a file with a key read-only.
@@ -81,11 +91,23 @@ impl SetupSecrets {
     }
 }
 
-/// Replaces each occurrence of `secret` by as many stars.
+/// Returns the part of a secret that counts as the secret, because a long message may be cut off within it.
+fn telling_start(secret: &str) -> &str {
+    secret.get(..TELLING_BYTES).unwrap_or(secret)
+}
+
+/// Replaces each occurrence of `secret`, or of its start, by as many stars.
 pub(crate) fn fill_with_stars(bytes: &mut [u8], secret: &str) {
     for at in 0..bytes.len() {
-        if bytes[at..].starts_with(secret.as_bytes()) {
-            bytes[at..at + secret.len()].fill(b'*');
+        if bytes[at..].starts_with(telling_start(secret).as_bytes()) {
+            let mut same =
+                bytes[at..].iter().zip(secret.bytes()).take_while(|(one, other)| **one == *other).count();
+            while !secret.is_char_boundary(same) {
+                same -= 1;
+            }
+            // The last backslash may begin an escape in JSON.
+            let length = if same < secret.len() { secret[..same].trim_end_matches('\\').len() } else { same };
+            bytes[at..at + length].fill(b'*');
         }
     }
 }

@@ -114,7 +114,8 @@ impl Protocol for Nats {
         if usize::from(self.replicas) < addresses.len() {
             return None;
         }
-        Some(digest::collect(self, addresses).await)
+        // A login may lack the permission to create consumers.
+        Some(digest::collect(self, addresses).await).filter(|digests| digests.iter().any(Result::is_ok))
     }
 
     fn supports_custom(&self, op: &Op) -> bool {

@@ -375,7 +375,12 @@ impl Client for StoreClient {
         let is_read_only = request.is_some_and(|request| request.is_read_only())
             || Action::of(op).is_some_and(|action| action.is_read_only())
             || matches!(op.f.as_str(), "outcome" | "watch");
-        match (self.responsible(op).perform_with_failover(op, request).await, request) {
+        let mut result = self.responsible(op).perform_with_failover(op, request).await;
+        // The home node has no replica of another shard's key.
+        if op.f == *"final-read" && result.as_ref().is_err_and(|error| error.reason.contains("MOVED ")) {
+            result = self.perform_with_failover(op, request).await;
+        }
+        match (result, request) {
             (Ok(found), Some(Request::Read { key })) => Outcome::Ok(Value::pair(key, found)),
             (
                 Ok(found),

@@ -49,6 +49,12 @@ fn final_counter() {
             found.extend(sums.iter().all(|sum| answer < *sum).then_some("below-lower-bound"));
             found.extend(sums.iter().all(|sum| answer > *sum).then_some("above-upper-bound"));
         }
+        for read in ops.iter().filter(|op| op.f == "read" && op.status == OpStatus::Ok) {
+            let begun =
+                ops.iter().filter(|op| op.f == "add" && op.status != OpStatus::Fail && op.call < read.ret);
+            let most: i64 = begun.map(|add| add.input.as_int().unwrap().max(0)).sum();
+            found.extend((read.output.as_int().unwrap() > most).then_some("above-upper-bound"));
+        }
         found
     });
 }

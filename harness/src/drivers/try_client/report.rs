@@ -13,6 +13,8 @@ use serde_json::{Value as Json, json};
 use workloads::client::MISTAKE;
 use workloads::internal::reference::Detection;
 
+use crate::engine::secrets::SetupSecrets;
+
 const COLUMNS: usize = 80;
 /// The column at which answers start.
 const ANSWER_COLUMN: usize = 38;
@@ -236,14 +238,17 @@ pub(crate) struct Report {
     sections: Vec<Section>,
     /// Whether standard output is reserved for JSON.
     json: bool,
+    /// A client's error may quote one.
+    pub(super) secrets: SetupSecrets,
 }
 
 impl Report {
     pub(crate) fn new(json: bool) -> Self {
-        Report { sections: Vec::new(), json }
+        Report { sections: Vec::new(), json, secrets: SetupSecrets::default() }
     }
 
     pub(crate) fn print(&self, text: &str) {
+        let text = self.secrets.mask(text);
         if self.json { output::err(text.trim_end()) } else { output::out(text.trim_end()) }
     }
 
@@ -281,7 +286,9 @@ impl Report {
 
     pub(crate) fn to_json(&self, logs: Option<&str>) -> Json {
         let (exit, result, _) = self.result();
-        json!({"result": result, "exit_code": exit.code(), "tests": self.sections, "logs": logs})
+        let tests: Json =
+            serde_json::from_str(&self.secrets.mask(&json!(self.sections).to_string())).unwrap_or_default();
+        json!({"result": result, "exit_code": exit.code(), "tests": tests, "logs": logs})
     }
 }
 

@@ -140,7 +140,8 @@ impl ConsulConnection {
             self.destroy_session(&session).await;
             return Ok(None);
         }
-        let entry = self.entry(path).await?;
+        // The session holds the key even if this read is refused.
+        let entry = self.entry(path).await.map_err(ClientError::unanswered)?;
         if entry.session.as_ref() != Some(&session) {
             return Err(lock_lost());
         }

@@ -133,8 +133,11 @@ impl NatsConnection {
                         "{count} messages with the hash {hash:016x} before sequence {sequence}"
                     ));
                 }
-                (sequence, &message.subject, &message.body).hash(&mut hasher);
-                count += 1;
+                // A replica that lags still has the marker of an earlier round.
+                if message.subject != end {
+                    (sequence, &message.subject, &message.body).hash(&mut hasher);
+                    count += 1;
+                }
             }
         }
         Err(ClientError::unanswered(format!("the replica has {count} messages, but not the last one")))
