@@ -104,7 +104,11 @@ pub(super) fn few_faults(scenario: &Scenario, moment: &Moment) -> Vec<Cut> {
         let ranked = BTreeMap::from_iter(
             steps.windows(size).enumerate().map(|(at, window)| ((distance(window), at), window)),
         );
-        for ((_, at), window) in ranked.into_iter().take(MAX_WINDOWS) {
+        // A hunt puts unrelated points into one run, and a loss may show only at its end.
+        let has_points = size == 1 && steps.iter().all(|step| step.file_point().is_some());
+        for ((_, at), window) in
+            ranked.into_iter().take(if has_points { 2 * MAX_WINDOWS } else { MAX_WINDOWS })
+        {
             let alone = alone(scenario, window);
             let name = match size {
                 1 => format!("only fault {}, {}", at + 1, window[0].fault.label()),
