@@ -347,6 +347,10 @@ impl WatchDelivery {
                 findings.add(problem, &calls, || {
                     let received = match (last, before) {
                         (Some(last), _) => format!("received revisions {last} and {revision}"),
+                        (None, Some((before, _))) if start != Some(before.saturating_add(1)) => {
+                            let start = start.unwrap_or_default();
+                            format!("began at revision {start} and first received {revision}")
+                        }
                         (None, Some((before, _))) => {
                             format!("resumed after revision {before} and first received {revision}")
                         }

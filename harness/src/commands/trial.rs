@@ -78,7 +78,15 @@ fn plans(args: &TryArgs) -> Result<Vec<Plan>, PlanError> {
     defaults.fresh = args.fresh;
     defaults.client.clone_from(&args.client);
     let mut names: Vec<Option<String>> = match (&args.workload[..], &args.client) {
-        ([], None) => target.workloads().iter().map(|name| Some((*name).to_owned())).collect(),
+        ([], None) => {
+            let typed = args.opt.iter().filter_map(|text| text.split_once('='));
+            let options = typed.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+            let typed = targets::TargetOptions { options, ..Default::default() };
+            // A sharded cluster has no replicas to compare.
+            let suits =
+                |name: &&&str| **name != "convergence" || target.validate_workload(name, &typed).is_ok();
+            target.workloads().iter().filter(suits).map(|name| Some((*name).to_owned())).collect()
+        }
         (named, _) => named.iter().cloned().map(Some).collect(),
     };
     if names.is_empty() {

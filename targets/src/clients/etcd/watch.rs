@@ -55,16 +55,15 @@ fn change_of(pair: &KeyValue, prefix: &[u8]) -> Value {
 /// One client's watch, which stays open between operations.
 #[derive(Default)]
 pub(super) struct Watcher {
-    /// The open stream, and the revision after the last one that it delivered.
-    stream: Option<(Responses, i64)>,
+    /// The open stream, with its scope and the revision after the last one that it delivered.
+    stream: Option<(Responses, (Scope, i64))>,
     /// The revision that created the watched key.
     first: Option<i64>,
 }
 
 impl Watcher {
     /// Returns the events from revision `from` on that arrive within [`WATCH_WINDOW`]. If etcd then
-    /// cancels the watch because of a compaction, the result also has the first remaining revision. A client
-    /// watches either the key or the prefix, never both.
+    /// cancels the watch because of a compaction, the result also has the first remaining revision.
     pub(super) async fn events(
         &mut self,
         session: &mut Session,
@@ -86,7 +85,7 @@ impl Watcher {
                 None => return Ok(Value::list([])),
             },
         };
-        let mut stream = match self.stream.take().filter(|(_, position)| *position == next) {
+        let mut stream = match self.stream.take().filter(|(_, position)| *position == (scope, next)) {
             Some((stream, _)) => stream,
             None => {
                 let create_request = Some(WatchCreate { key: key.clone(), range_end, start_revision: next });
@@ -115,7 +114,7 @@ impl Watcher {
             // A half-open connection is as silent as a key that does not change.
             session.ping().await?;
         }
-        self.stream = Some((stream, next));
+        self.stream = Some((stream, (scope, next)));
         Ok(Value::from(events))
     }
 }

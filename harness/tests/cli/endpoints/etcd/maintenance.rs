@@ -62,8 +62,11 @@ fn forbidden_drill_is_not_reported_as_a_fault() {
 fn watch_under_compaction_is_valid_and_names_the_cause() {
     let runs = [(OLD, "json"), (NEW, "grpc")].map(|(version, interface)| {
         let etcd = Etcd::start(version, &[])?;
+        // The old version drops a delete at which it compacts.
+        let deletes = version == NEW;
         let args = format!(
-            "-t 3s -w watch -c 3 --faults drill:compact --fault-interval 300ms --opt interface={interface}"
+            "-t 3s -w watch -c 3 --faults drill:compact --fault-interval 300ms --opt interface={interface} \
+             --opt deletes={deletes}"
         );
         Some((Run::start(&etcd, &args), etcd))
     });
