@@ -81,9 +81,10 @@ pub(super) fn classics(menu: &Menu) -> Vec<Classic> {
     // No workload shows a lost write as surely as `set`.
     let set = menu.workloads.iter().position(|(name, _)| name == "set").unwrap_or(0);
     let mut all = vec![(0, isolation), (set, "disk:lose-unsynced@all"), (set, "crash-loop@majority")];
+    // A system that starts slowly has time for only a few runs.
+    all.splice(1..1, menu.own_faults().map(|faults| (set, faults)));
     all.extend((set > 0).then_some((set, isolation)));
     all.retain(|(_, faults)| menu.promises(faults));
-    all.extend(menu.own_faults().map(|faults| (set, faults)));
     all.extend((1..menu.workloads.len()).map(|workload| (workload, NO_FAULTS)));
     all.into_iter().map(|(workload, faults)| Classic { workload, faults: faults.to_owned() }).collect()
 }
