@@ -9,7 +9,7 @@
 //! | `load` | what the load and the nemesis report to each other |
 //! | `step` | injects, holds and heals the fault of one step |
 //! | `selection` | resolves node selectors at injection |
-//! | `triggers` | waits for elections, restarts and log lines |
+//! | `triggers` | waits for elections, restarts, log lines and traffic |
 //! | `file_points` | stops servers at a file operation |
 //! | `partitions`, `link_faults` | active partitions and link conditions |
 //! | `connections` | the same faults between clients and existing servers |

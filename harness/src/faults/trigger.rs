@@ -1,7 +1,12 @@
 //! The events that a step can wait for.
 
+use std::num::NonZeroU64;
+
 use disk::internal::FilePoint;
 use serde::{Deserialize, Serialize};
+
+/// The size of a transfer if the user gives none.
+const DEFAULT_TRANSFER_BYTES: u64 = 64_000;
 
 /// An event that a step waits for before it injects its fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +20,41 @@ pub(crate) enum Trigger {
     Logged(String),
     /// A server makes this file operation, and waits in it for the fault.
     File(FilePoint),
+    /// A node accepts a connection from another node.
+    Connection,
+    /// A link delivers this many bytes within 100 ms.
+    Transfer(NonZeroU64),
+}
+
+impl Trigger {
+    /// Returns whether the event is seen on the links between nodes.
+    pub(crate) const fn watches_links(&self) -> bool {
+        matches!(self, Trigger::Connection | Trigger::Transfer(_))
+    }
+}
+
+/// Parses a number of bytes, such as `500`, `64kB` or `1MiB`.
+fn bytes(text: &str) -> Option<u64> {
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
+    let factor = match unit.to_ascii_lowercase().as_str() {
+        "" | "b" => 1,
+        "kb" => 1000,
+        "kib" => 1 << 10,
+        "mb" => 1_000_000,
+        "mib" => 1 << 20,
+        _ => return None,
+    };
+    number.parse::<u64>().ok()?.checked_mul(factor)
+}
+
+fn transfer(size: Option<&str>) -> Result<Trigger, String> {
+    let bytes = size.map_or(Some(DEFAULT_TRANSFER_BYTES), bytes).and_then(NonZeroU64::new);
+    bytes.map(Trigger::Transfer).ok_or_else(|| {
+        let size = size.unwrap_or_default();
+        format!(
+            "invalid size `{size}`; write a whole number above 0, as in `transfer:500` or `transfer:64kB`"
+        )
+    })
 }
 
 impl std::str::FromStr for Trigger {
@@ -24,11 +64,14 @@ impl std::str::FromStr for Trigger {
         match text.split_once(':') {
             None if text == "election" => Ok(Trigger::NewPrimary),
             None if text == "recovery" => Ok(Trigger::Recovery),
+            None if text == "connection" => Ok(Trigger::Connection),
+            None if text == "transfer" => transfer(None),
+            Some(("transfer", size)) => transfer(Some(size)),
             Some(("log", wanted)) if !wanted.is_empty() => Ok(Trigger::Logged(wanted.to_owned())),
             Some(("before" | "after", _)) => text.parse().map(Trigger::File),
             _ => Err(format!(
-                "unknown trigger `{text}`; use `election`, `recovery`, or `log:TEXT` to wait for TEXT \
-                 in a server log, or a file operation such as `after:rename(snap/*)`"
+                "unknown trigger `{text}`; use `election`, `recovery`, `connection`, `transfer[:BYTES]`, \
+                 `log:TEXT` to wait for TEXT in a server log, or a file operation such as `after:rename(snap/*)`"
             )),
         }
     }
@@ -41,6 +84,8 @@ impl std::fmt::Display for Trigger {
             Trigger::Recovery => f.write_str("recovery"),
             Trigger::Logged(text) => write!(f, "log:{text}"),
             Trigger::File(point) => point.fmt(f),
+            Trigger::Connection => f.write_str("connection"),
+            Trigger::Transfer(bytes) => write!(f, "transfer:{bytes}"),
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::program::{TestDir, finish, is_installed, schedule};
-use crate::simulation::{assert_clean, explore, find};
+use crate::program::{LIMIT, Running, TestDir, finish, is_installed, schedule, stormglass};
+use crate::simulation::{assert_clean, explore};
 
 const SIMULATED: &str = "--backend simulated --seed 1 -n 3 -c 3 -r 50";
 
@@ -79,7 +79,7 @@ fn a_real_hold_queues_frames_and_releases_them() {
 }
 
 #[test]
-fn impossible_holds_are_refused_before_the_run() {
+fn impossible_holds_and_triggers_are_refused_before_the_run() {
     let dir = TestDir::new();
     let file = |name: &str, kind: &str, conditions: Json| {
         let mut fault = hold(kind, &["n1"]);
@@ -89,10 +89,93 @@ fn impossible_holds_are_refused_before_the_run() {
     for (args, why) in [
         ("-f network:replay".to_owned(), "only a simulation sees single messages"),
         ("-f network:hold --backend docker --require-faults".to_owned(), "it needs the local backend"),
+        ("--when connection --backend docker".to_owned(), "sees the traffic between nodes only with"),
+        ("--when transfer -f kill -n 1".to_owned(), "no server of this cluster talks to another"),
+        ("--when transfer:0".to_owned(), "invalid size `0`"),
+        ("--when transfer:99999999999999999MB".to_owned(), "invalid size"),
         (file("a.json", "hold", json!({"reorder": 0.5})), "takes no conditions"),
         (file("b.json", "replay", json!({"duplicate": 0.5})), "takes a `delay` above 0"),
     ] {
         let said = finish(dir.run(&format!("raft-kv {args}"))).with_code(254).stderr;
         assert!(said.contains(why), "{args}: {said}");
     }
+}
+
+/// Returns steps in which a follower is down for a while, and another fault waits for `trigger` before and after that.
+fn around_a_restart(trigger: &Json) -> [Json; 3] {
+    let waiting = |id, at_ms, for_ms| {
+        let mut step =
+            step(id, at_ms, for_ms, &json!({"class": "slow", "aim": "one", "nodes": ["n1"], "share": 0.9}));
+        step["after"] = trigger.clone();
+        step
+    };
+    let kill = json!({"class": "kill", "aim": "one", "nodes": ["n3"]});
+    [waiting(0, 200, 200), step(1, 500, 1000, &kill), waiting(2, 1000, 1500)]
+}
+
+/// Asserts that only the step during the restart has fired, and not before the restart.
+#[track_caller]
+fn assert_fired_at_the_restart(history: &[Json]) {
+    let find = |id: u64, action: &str| {
+        let found = history.iter().find(|it| it["value"]["id"] == id && it["value"]["action"] == action);
+        found.expect("an event of each step")
+    };
+    let (quiet, restart, fired) = (find(0, "install"), find(1, "heal"), find(2, "install"));
+    assert!(quiet["outcome"] == "skipped" && fired["outcome"] == "installed", "{quiet:#}\n{fired:#}");
+    assert!(fired["value"]["began"].as_u64() >= restart["value"]["began"].as_u64(), "{restart:#}\n{fired:#}");
+}
+
+#[test]
+fn simulated_triggers_fire_when_a_server_reconnects_and_catches_up() {
+    for trigger in [json!("connection"), json!({"transfer": 600})] {
+        assert_fired_at_the_restart(&simulate("primary-backup -w set -t 3s", &around_a_restart(&trigger)));
+    }
+}
+
+#[test]
+fn real_triggers_see_connections_and_only_large_enough_transfers() {
+    let dir = TestDir::new();
+    let waiting = |id, after: Json| {
+        let mut step =
+            step(id, 0, 3_000_000, &json!({"class": "slow", "aim": "one", "nodes": ["n1"], "share": 0.9}));
+        (step["after"], step["fault"]["nodes"]) = (after, json!([format!("n{}", id % 2 + 1)]));
+        step
+    };
+    let steps = [
+        waiting(0, json!("connection")),
+        waiting(1, json!({"transfer": 100})),
+        waiting(2, json!({"transfer": 100_000_000})),
+        step(3, 100, 100, &json!({"class": "kill", "aim": "one", "nodes": ["n3"]})),
+    ];
+    let fired = |history: &[Json]| -> Vec<Json> {
+        history.iter().filter(|it| is_installed(it, "slow")).map(|it| it["value"]["id"].clone()).collect()
+    };
+    let history = dir.run_until("raft-kv -n 3 -r 200", &steps, |history| fired(history).len() >= 2);
+    assert!(!fired(&history).contains(&json!(2)));
+}
+
+#[test]
+fn partitions_and_then_outages_cause_the_traffic_that_other_faults_wait_for() {
+    for (faults, waiting) in
+        [("partition,kill", &["kill"][..]), ("kill,network:hold", &["network"]), ("kill", &["kill"])]
+    {
+        let dir = TestDir::new();
+        let _ = finish(dir.run(&format!("raft-kv {SIMULATED} -t 500ms -f {faults} --when transfer:1kB")));
+        for step in dir.json("schedule.json")["steps"].as_array().expect("steps") {
+            let waits = waiting.iter().any(|class| step["fault"]["class"] == *class);
+            assert_eq!(step["after"] == json!({"transfer": 1000}), waits, "{faults}: {step}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "performs hundreds of runs"]
+fn a_blind_hunt_finds_a_change_that_races_with_an_election() {
+    let (dir, hunt) =
+        (TestDir::new(), "hunt raft-kv --bug raft.change-before-commit --backend simulated -w set");
+    let mut command = stormglass(hunt.split(' '));
+    command.args("--first=lost,stale --no-shrink --budget 1h --runs 300 --seed 11 --json --out".split(' '));
+    command.arg(dir.out());
+    let found = Running::start(command).end_within(10 * LIMIT).with_code(1).json();
+    assert!(found["findings"].to_string().contains(": set"), "{found:#}");
 }

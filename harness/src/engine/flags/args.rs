@@ -153,7 +153,7 @@ pub(crate) struct RunArgs {
     #[arg(long = "partition", alias = "grudge", value_name = "LINKS", help_heading = "Faults")]
     pub(crate) grudge: Vec<Partition>,
     /// Delay each fault until an event: `election`, `recovery` (a server restarts), `log:TEXT` (a
-    /// server logs TEXT), or a file operation such as `after:rename(snap/*)#2`
+    /// server logs TEXT), `connection` or `transfer[:BYTES]` between nodes, or a file operation such as `after:rename(snap/*)#2`
     #[arg(long, value_name = "EVENT", help_heading = "Faults")]
     pub(crate) when: Option<Trigger>,
     /// Same as `--when election`

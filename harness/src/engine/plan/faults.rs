@@ -125,6 +125,7 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
     planned.kinds.extend(kinds_sharing_a_class(&planned.schedule));
     connections::validate(&planned.schedule, cluster)?;
     file_points::validate(&planned.schedule, cluster)?;
+    triggers::validate_links(&planned.schedule, cluster)?;
     if cluster.backend_kind == BackendKind::Simulated {
         let named = planned.schedule.faults().filter(|fault| !fault.is_standard());
         let refused = named.filter_map(|fault| Some((fault.label(), simulated::refusal(fault)?)));

@@ -24,7 +24,7 @@ struct Active {
 
 /// The link conditions of the active steps.
 pub(super) struct LinkFaults {
-    links: Arc<dyn Links>,
+    pub(super) links: Arc<dyn Links>,
     steps: Mutex<BTreeMap<u64, Active>>,
     has_independent_servers: bool,
 }

@@ -45,7 +45,7 @@ impl FaultRunner {
             end = Instant::now() + Duration::from_millis(step.for_ms);
         } else if let Some(trigger) = &step.after {
             let triggered = async {
-                triggers::wait_for(&self.cluster, trigger).await;
+                triggers::wait_for(&self.cluster, &*self.link_faults.links, trigger).await;
                 seen_at = Some(Instant::now());
                 if step.delay_ms > 0 {
                     tokio::time::sleep(Duration::from_millis(step.delay_ms)).await;

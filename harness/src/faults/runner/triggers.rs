@@ -1,18 +1,24 @@
 //! Waits for the events that trigger faults.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use machines::nodes::links::{LinkActivity, Links};
 use machines::nodes::{Answer, Cluster, Task};
+use tokio::time::Instant;
 
 use super::selection;
 use crate::faults::Trigger;
 
 /// How often the server logs are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// How often the counters of the links are read.
+const LINK_POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// The time within which a transfer must deliver its bytes. In a longer time, ordinary replication adds up.
+const TRANSFER_WINDOW: Duration = Duration::from_millis(100);
 
 /// Waits until `trigger` occurs.
-pub(super) async fn wait_for(cluster: &Cluster, trigger: &Trigger) {
+pub(super) async fn wait_for(cluster: &Cluster, links: &dyn Links, trigger: &Trigger) {
     match trigger {
         Trigger::NewPrimary => {
             let before = selection::claims(cluster).await;
@@ -22,7 +28,27 @@ pub(super) async fn wait_for(cluster: &Cluster, trigger: &Trigger) {
         Trigger::Logged(text) => logged(cluster, text).await,
         // `file_points` waits for it, because it must also release the server.
         Trigger::File(_) => {}
+        Trigger::Connection => watch(links, |before, now| now.connections > before.connections).await,
+        Trigger::Transfer(size) => {
+            let is_large = |(before, now): (&u64, &u64)| now - before >= size.get();
+            watch(links, |before, now| before.bytes.iter().zip(&now.bytes).any(is_large)).await;
+        }
     }
+}
+
+/// Waits until `occurred` holds for the counters at the start and at the end of a [`TRANSFER_WINDOW`].
+async fn watch(links: &dyn Links, occurred: impl Fn(&LinkActivity, &LinkActivity) -> bool) {
+    let mut window: VecDeque<(Instant, LinkActivity)> = VecDeque::new();
+    while let Some(now) = links.activity() {
+        if window.front().is_some_and(|(_, before)| occurred(before, &now)) {
+            return;
+        }
+        window.retain(|(at, _)| at.elapsed() < TRANSFER_WINDOW);
+        window.push_back((Instant::now(), now));
+        tokio::time::sleep(LINK_POLL_INTERVAL).await;
+    }
+    // The plan refuses the backends that do not see their links.
+    std::future::pending().await
 }
 
 /// Waits until a server writes `text` to its log. Unreadable logs are ignored.

@@ -46,12 +46,18 @@ impl Schedule {
         }
         // Faults that stop servers cause the recovery, so they cannot wait for one. A healthy cluster
         // holds no elections either, so they must not wait if other faults do.
-        let outages_wait = match options.after {
-            Some(Trigger::Recovery) => false,
-            Some(Trigger::NewPrimary) => steps.iter().all(|step| step.fault.brings_down()),
-            _ => true,
+        // Servers connect and catch up after a partition or an outage. If both are there, the outage waits.
+        let is_partition = |step: &Step| step.fault.class() == FaultClass::Partition;
+        let is_outage = |step: &Step| step.fault.brings_down();
+        let is_cause: fn(&Step) -> bool = match &options.after {
+            Some(it) if it.watches_links() && steps.iter().any(is_partition) => is_partition,
+            Some(Trigger::Recovery | Trigger::NewPrimary | Trigger::Connection | Trigger::Transfer(_)) => {
+                is_outage
+            }
+            _ => |_| false,
         };
-        for step in steps.iter_mut().filter(|step| outages_wait || !step.fault.brings_down()) {
+        let all_wait = options.after != Some(Trigger::Recovery) && steps.iter().all(is_cause);
+        for step in steps.iter_mut().filter(|step| all_wait || !is_cause(step)) {
             step.after.clone_from(&options.after);
         }
         steps.sort_by_key(|step| step.at_ms);

@@ -48,6 +48,8 @@ pub(super) fn tell(
                         attempt.evidence.as_ref()?[CALL].as_str()?
                     ));
                 }
+                Trigger::Connection => "a new connection".to_owned(),
+                Trigger::Transfer(bytes) => format!("a transfer of {bytes} bytes"),
             };
             Some(format!(", {} ms after {event}", step.delay_ms))
         });

@@ -1,8 +1,10 @@
 //! Rejects triggers that would never fire and node selectors that would never match.
 
+use super::{ClusterInfo, unavailable_reason};
+use crate::engine::backend::BackendKind;
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
-use crate::faults::{FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, Trigger};
+use crate::faults::{FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, Schedule, Trigger};
 
 /// Returns the event that faults wait for, if any.
 pub(super) fn trigger(args: &RunArgs) -> Option<Trigger> {
@@ -53,6 +55,25 @@ pub(super) fn validate(
         );
     }
     Ok(())
+}
+
+/// Rejects a trigger on links that the backend does not see, or that carry nothing.
+pub(super) fn validate_links(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
+    let Some(trigger) =
+        schedule.steps.iter().filter_map(|it| it.after.as_ref()).find(|it| it.watches_links())
+    else {
+        return Ok(());
+    };
+    let why = match cluster.backend_kind {
+        BackendKind::Docker | BackendKind::Ssh | BackendKind::Endpoints => Some(
+            "Stormglass sees the traffic between nodes only with `--backend local` or `simulated`".to_owned(),
+        ),
+        _ if cluster.nodes.len() < 2 || cluster.target.has_independent_servers() => Some(
+            "no server of this cluster talks to another; use another trigger, such as `log:TEXT`".to_owned(),
+        ),
+        BackendKind::Local | BackendKind::Simulated => unavailable_reason(FaultClass::Network, None, cluster),
+    };
+    why.map_or(Ok(()), |why| Err(PlanError::Bad(format!("the trigger `{trigger}` is unavailable: {why}"))))
 }
 
 fn selects_primaries(spec: &FaultSpec) -> bool {
