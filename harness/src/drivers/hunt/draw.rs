@@ -4,6 +4,7 @@
 //! example, never let a log grow long. Small clusters prevail, since most failures need three nodes (Alquraan et
 //! al., 2018).
 
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use rand::seq::IndexedRandom;
@@ -12,12 +13,14 @@ use rand_chacha::ChaCha8Rng;
 use results::internal::{Measured, NO_FAULTS};
 
 use super::appeal::Appeal;
+use super::contest;
 use super::menu::{Choice, Menu};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::engine::flags::Concurrency;
 use crate::engine::plan::Plan;
 use crate::faults::Trigger;
+use crate::faults::kinds::network::HOLDS_LINKS;
 
 /// The random stream of the flags. The schedule and the load use others of the same seed.
 const STREAM: u64 = 200;
@@ -28,6 +31,9 @@ const UNKNOWN_FAILOVER: f64 = 1.0;
 const MIN_FAILOVER: f64 = 0.4;
 /// One run in this many is four times as long, which takes a fifth of the budget.
 const LONG_ONE_IN: u32 = 16;
+/// One run in this many contests a planned change, if the target has any and none of these flags is given.
+const CONTESTED_ONE_IN: u32 = 10;
+const TIMING_FLAGS: [&str; 4] = ["when", "at_elections", "max_faults", "fault_interval"];
 /// The operations of a short simulated run, whose cost follows from them.
 const SIMULATED_OPERATIONS: f64 = 3000.0;
 /// A run of a slow system lasts until it could have served this many operations, but at most this many seconds.
@@ -66,6 +72,14 @@ pub(super) struct Classic {
     faults: String,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Style {
+    Classic,
+    /// See [`contest`].
+    Contested,
+    Swarm,
+}
+
 pub(super) struct Drawer<'a> {
     pub(super) args: &'a HuntArgs,
     pub(super) base: &'a Scenario,
@@ -78,8 +92,7 @@ pub(super) struct Drawer<'a> {
 /// Returns the runs that find the most failures in real systems, and then each workload without faults.
 pub(super) fn classics(menu: &Menu) -> Vec<Classic> {
     let isolation = if menu.plan().target.elects_primary() { "partition:primaries" } else { "partition:one" };
-    // No workload shows a lost write as surely as `set`.
-    let set = menu.workloads.iter().position(|(name, _)| name == "set").unwrap_or(0);
+    let set = surest_workload(menu);
     let mut all = vec![(0, isolation), (set, "disk:lose-unsynced@all"), (set, "crash-loop@majority")];
     // A system that starts slowly has time for only a few runs.
     all.splice(1..1, menu.own_faults().map(|faults| (set, faults)));
@@ -87,6 +100,20 @@ pub(super) fn classics(menu: &Menu) -> Vec<Classic> {
     all.retain(|(_, faults)| menu.promises(faults));
     all.extend((1..menu.workloads.len()).map(|workload| (workload, NO_FAULTS)));
     all.into_iter().map(|(workload, faults)| Classic { workload, faults: faults.to_owned() }).collect()
+}
+
+/// No workload shows a lost write as surely as `set`.
+fn surest_workload(menu: &Menu) -> usize {
+    menu.workloads.iter().position(|(name, _)| name == "set").unwrap_or(0)
+}
+
+fn trigger(is_simulated: bool, random: &mut ChaCha8Rng) -> Option<Trigger> {
+    // A simulated run has little data.
+    let least = if is_simulated { 500.0 } else { 8000.0 };
+    let transfer = NonZeroU64::new(round(log_uniform(random, least, 32.0 * least)) as u64)?;
+    [Trigger::NewPrimary, Trigger::Recovery, Trigger::Connection, Trigger::Transfer(transfer)]
+        .choose(random)
+        .cloned()
 }
 
 fn log_uniform(random: &mut ChaCha8Rng, min: f64, max: f64) -> f64 {
@@ -107,8 +134,7 @@ fn time(seconds: f64) -> Duration {
 fn weight(class: &str) -> f64 {
     match class {
         "partition" => 6.0,
-        "disk" => 4.0,
-        "network" => 3.0,
+        "disk" | "network" => 4.0,
         "kill" | "clock" | "membership" | "drill" | "command" | "wipe" => 2.0,
         "pause" | "crash-loop" | "isolate-leader-kill-rest" | "old-primary-returns" => 1.5,
         _ => 0.5,
@@ -118,6 +144,10 @@ fn weight(class: &str) -> f64 {
 impl Drawer<'_> {
     fn is_free(&self, flag: &str) -> bool {
         !self.args.given.contains(flag)
+    }
+
+    fn failover_seconds(&self) -> f64 {
+        self.measured.failover_seconds.unwrap_or(UNKNOWN_FAILOVER).max(MIN_FAILOVER)
     }
 
     /// Draws a valid run.
@@ -174,11 +204,20 @@ impl Drawer<'_> {
         let weigh = |at: &usize| if *at == 0 || menu.workloads[*at].0 == "set" { 2 } else { 1 };
         let any =
             Vec::from_iter(0..menu.workloads.len()).choose_weighted(random, weigh).copied().unwrap_or(0);
-        let (workload, plan) = &menu.workloads[classic.map_or(any, |classic| classic.workload)];
+        let may_contest = classic.is_none() && TIMING_FLAGS.iter().all(|flag| self.is_free(flag));
+        let contested = (may_contest && random.random_ratio(1, CONTESTED_ONE_IN))
+            .then(|| contest::faults(menu, self.failover_seconds(), random))
+            .flatten();
+        let (style, workload) = match classic {
+            Some(classic) => (Style::Classic, classic.workload),
+            None if contested.is_none() => (Style::Swarm, any),
+            None => (Style::Contested, if random.random() { surest_workload(menu) } else { any }),
+        };
+        let (workload, plan) = &menu.workloads[workload];
         let faults = match classic {
             Some(classic) if classic.faults == NO_FAULTS => Vec::new(),
             Some(classic) => vec![Choice { entry: classic.faults.clone(), is_promised: true }],
-            None => self.faults(plan, random),
+            None => contested.unwrap_or_else(|| self.faults(plan, random)),
         };
         let args = &mut scenario.args;
         args.workload = Some(workload.clone());
@@ -189,20 +228,31 @@ impl Drawer<'_> {
         }
         if self.is_free("nodes") && args.hosts.is_empty() {
             let sizes = self.sizes();
-            args.nodes = if classic.is_some() { sizes.first() } else { sizes.choose(random) }.copied();
+            let even = sizes.iter().find(|size| size.is_multiple_of(2));
+            args.nodes = match style {
+                Style::Classic => sizes.first(),
+                // Half of an even cluster is a majority once one member is gone.
+                Style::Contested if even.is_some() && random.random_ratio(2, 3) => even,
+                Style::Contested | Style::Swarm => sizes.choose(random),
+            }
+            .copied();
         }
         if classic.is_none() {
-            if faults.len() > 1
+            if style == Style::Swarm
+                && faults.len() > 1
                 && self.is_free("when")
                 && self.is_free("at_elections")
-                && random.random_ratio(1, 10)
+                && random.random_ratio(1, 5)
             {
-                args.when = [Trigger::NewPrimary, Trigger::Recovery].choose(random).cloned();
+                args.when = trigger(self.base.repeats_exactly(), random);
             }
             args.opt.extend(self.options(plan, random));
         }
         let has_faults = !faults.is_empty() || menu.has_fixed_faults && !plan.schedule.steps.is_empty();
-        self.size(&mut scenario, plan, has_faults, classic.is_some(), random);
+        self.size(&mut scenario, plan, has_faults, style, random);
+        if style == Style::Contested {
+            scenario = contest::staged(&scenario, random).unwrap_or(scenario);
+        }
         let classes = faults.iter().map(Choice::class).chain(faults.is_empty().then_some(NO_FAULTS));
         Drawn {
             scenario,
@@ -238,6 +288,7 @@ impl Drawer<'_> {
         let leader = if plan.target.elects_primary() { "primaries" } else { "one" };
         for choice in chosen.iter_mut().filter(|choice| !choice.entry.contains('@')) {
             let aims: &[&str] = match choice.class() {
+                "network" if HOLDS_LINKS.contains(&choice.kind()) => &[leader, leader, "one", "majority"],
                 "network" | "clock" => &["all", "all", leader],
                 "kill" | "pause" | "terminate" | "crash-loop" | "slow" => {
                     &[leader, leader, "one", "majority", "all"]
@@ -289,18 +340,13 @@ impl Drawer<'_> {
         scenario: &mut Scenario,
         plan: &Plan,
         has_faults: bool,
-        is_classic: bool,
+        style: Style,
         random: &mut ChaCha8Rng,
     ) {
-        let Measured {
-            overhead_seconds,
-            operations_per_second: capacity,
-            latency_seconds,
-            failover_seconds,
-            ..
-        } = self.measured;
+        let Measured { overhead_seconds, operations_per_second: capacity, latency_seconds, .. } =
+            self.measured;
         let (is_simulated, args) = (scenario.repeats_exactly(), &mut scenario.args);
-        let failover = failover_seconds.unwrap_or(UNKNOWN_FAILOVER).max(MIN_FAILOVER);
+        let (failover, is_classic) = (self.failover_seconds(), style == Style::Classic);
         // A fault lasts from 0.4 to 1.2 intervals, so it causes a failover from about two upwards.
         let interval = match random.random_range(0..10) {
             _ if !self.is_free("fault_interval") => args.fault_interval.as_secs_f64(),
@@ -312,6 +358,8 @@ impl Drawer<'_> {
                 3.0 * failover
             }
             _ if is_classic => 2.5 * failover.min(UNKNOWN_FAILOVER),
+            // Several leaders follow each other in one partition.
+            _ if style == Style::Contested => log_uniform(random, 3.0 * failover, 6.0 * failover),
             0 => log_uniform(random, 0.02, failover),
             1 | 2 => log_uniform(random, failover / 2.0, 2.0 * failover),
             3 | 4 => log_uniform(random, 5.0 * failover, 12.0 * failover),

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `menu` | the workloads and faults to choose from |
 //! | `measure`, `draw` | the first runs, which set the time scales; the flags of each later run |
+//! | `contest` | the runs with a planned change during elections |
 //! | `points` | the runs with faults at file operations |
 //! | `appeal` | which kinds of run to draw less often |
 //! | `search` | performs the runs and counts them |
@@ -13,6 +14,7 @@
 //! | `display`, `summary` | the progress, and the end |
 
 mod appeal;
+mod contest;
 mod display;
 mod draw;
 pub(crate) mod file;
