@@ -134,7 +134,7 @@ impl Workload for WatchWorkload {
     fn final_generator(&self, _options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         let last =
             repeat(Op::new("write", self.options.change(0, LAST_VALUE.into()))).limit(LAST_WRITES).until_ok();
-        let last = LastWrite { watchers: Arc::clone(&self.watchers), writes: last };
+        let last = LastWrite { watchers: Arc::clone(&self.watchers), writes: last, open: 0 };
         let watches = LastWatches(Arc::clone(&self.watchers));
         Some(phases(vec![last.boxed(), watches.boxed()]).boxed())
     }
@@ -269,14 +269,21 @@ impl Generator for WatchGenerator {
 struct LastWrite<W> {
     watchers: Arc<Mutex<Watchers>>,
     writes: W,
+    /// The number of writes without a completion.
+    open: usize,
 }
 
 impl<W: Generator> Generator for LastWrite<W> {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        self.writes.next(ctx)
+        match self.writes.next(ctx) {
+            // A concurrent write may get a later revision, and the next phase would not learn of it.
+            Next::Done if self.open > 0 => Next::Pending(None),
+            next => next,
+        }
     }
 
     fn update(&mut self, thread: Thread, event: &Event) {
+        self.open = if event.is_invoke() { self.open + 1 } else { self.open.saturating_sub(1) };
         if let (EventType::Ok, Some(revision)) = (event.event_type, event.value.as_int()) {
             let mut watchers = lock(&self.watchers);
             watchers.last = watchers.last.max(revision);
