@@ -67,6 +67,9 @@ pub(crate) struct Exploration {
     /// The workloads and fault classes of the target that no seed has.
     pub(crate) left_out: Vec<String>,
     pub(crate) failures: BTreeMap<String, Failure>,
+    /// Valid minus unknown runs, among those whose schedule no guided search has changed.
+    #[serde(skip)]
+    unchanged_lead: i64,
 }
 
 #[derive(Debug, Serialize)]
@@ -91,7 +94,9 @@ impl Exploration {
             [exit_code::HARNESS_FAILURE, exit_code::INVALID, exit_code::NOT_RECOVERED, exit_code::UNKNOWN];
         let worst =
             order.into_iter().find(|code| self.failures.values().any(|failure| failure.exit_code == *code));
-        worst.unwrap_or(if self.valid > self.unknown { exit_code::VALID } else { exit_code::UNKNOWN })
+        // Changed schedules often starve the system or kill a dead server. They only add to what the others test.
+        let is_tested = self.valid > self.unknown || self.unchanged_lead > 0;
+        worst.unwrap_or(if is_tested { exit_code::VALID } else { exit_code::UNKNOWN })
     }
 }
 
@@ -167,11 +172,16 @@ impl Search for Explorer<'_> {
                 .iter()
                 .any(|(name, ..)| names.is_empty() || names.iter().any(|it| anomaly_matches(it, name)))
         });
+        let is_unchanged = i64::from(scenario.steps() == self.base.steps());
         match sample.exit_code {
             _ if !failures.is_empty() => found.failed += 1,
-            exit_code::VALID => found.valid += 1,
+            exit_code::VALID => {
+                found.valid += 1;
+                found.unchanged_lead += is_unchanged;
+            }
             _ => {
                 found.unknown += 1;
+                found.unchanged_lead -= is_unchanged;
                 found
                     .first_unknown
                     .get_or_insert_with(|| format!("seed {}: {}", scenario.seed(), sample.reason));
