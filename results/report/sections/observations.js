@@ -6,9 +6,9 @@ import {nodeList, percent} from "../widgets.js";
 /** @typedef {Record<string, any>} Fields */
 
 /** Fields that say nothing about the effect, or that are part of the phrase of another field. */
-const OMITTED = ["file_operations", 
-  "by_link", "examples", "expected", "expected_ms", "frames_dropped_so_far", "in_force_ms_after_trigger", "links", "monotonic_offset_ms", "node", "pid",
-  "processes", "reached", "reason", "rules_agree", "share", "slowest_us", "suffered", "threads", "took_us", "waited_for_system_ms",
+const OMITTED = [
+  "by_link", "examples", "expected", "expected_ms", "file_operations", "frames_dropped_so_far", "in_force_ms_after_trigger", "links", "monotonic_offset_ms",
+  "node", "pid", "processes", "reached", "reason", "rules_agree", "share", "slowest_us", "suffered", "threads", "took_us", "waited_for_system_ms",
 ];
 /** Fields whose name adds nothing to their value. */
 const UNNAMED = ["counts", "disk", "end", "found", "nodes", "reaped", "started", "state"];

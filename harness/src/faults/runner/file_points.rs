@@ -119,7 +119,7 @@ impl FaultRunner {
                 | Fault::Drill(NamedFault { aim: Some(aim), nodes: nodes @ None, .. }) => {
                     *nodes = Some(selection::select(&self.cluster, *aim).await);
                 }
-                fault if fault.is_standard() => {
+                fault if fault.is_on_nodes() => {
                     *fault = selection::resolve(&self.cluster, step.id, fault.clone()).await
                 }
                 _ => {}
@@ -248,6 +248,7 @@ fn strikes_waiting_server(fault: &Fault) -> bool {
         Mechanism::Stop(task) => task == Task::Kill,
         Mechanism::Process(process) => process.class != ProcessClass::Terminate,
         Mechanism::StopAndAlterFiles { .. }
+        | Mechanism::Wipe
         | Mechanism::Pause
         | Mechanism::Partition(_)
         | Mechanism::Links(_) => true,

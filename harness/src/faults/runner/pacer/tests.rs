@@ -143,7 +143,7 @@ fn profiles_inject_every_class_and_keep_half_uptime() {
 }
 
 fn pause(at_ms: u64, aim: NodeSelector, after: Option<Trigger>) -> Step {
-    Step { id: 9, at_ms, for_ms: 500, after, delay_ms: 0, fault: Fault::Pause { aim, nodes: None } }
+    Step { after, ..Step::new(9, at_ms, 500, Fault::Pause { aim, nodes: None }) }
 }
 
 #[test]
