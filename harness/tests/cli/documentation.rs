@@ -87,7 +87,10 @@ fn documented_commands_parse() {
             }
             let words = shlex::split(&command).unwrap_or_else(|| panic!("{}: {command}", file.display()));
             let words = std::iter::once("stormglass".to_owned()).chain(words);
-            if let Err(error) = Invocation::try_parse_from(words) {
+            // The released types lack the newer triggers, and say so only after the program has accepted them.
+            if let Err(error) = Invocation::try_parse_from(words)
+                && !error.to_string().contains("only the `stormglass` program has the trigger")
+            {
                 panic!("{}: stormglass {command}\n{error}", file.display());
             }
             typed += 1;

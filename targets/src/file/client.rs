@@ -84,7 +84,7 @@ impl ClientDefinition {
         Ok(ClientDefinition { address, route, reads: table.text("reads")?, protocol })
     }
 
-    fn driver(&self) -> Option<&'static Driver> {
+    pub(super) fn driver(&self) -> Option<&'static Driver> {
         match self.protocol {
             ProtocolDefinition::BuiltIn { driver, .. } => Some(driver),
             ProtocolDefinition::Http(_) | ProtocolDefinition::Program { .. } => None,

@@ -94,8 +94,9 @@ impl Definition {
         let client = ClientDefinition::read(&client)?;
         let (nodes, nodes_location) = sizes(&top)?;
         let mut offered = client.workloads();
-        // One server has no replica to compare with.
-        offered.retain(|name| *name != "convergence" || *nodes.end() > 1);
+        // One server has no replica to compare with. Released files for Redis and client programs may name it anyway.
+        let may_compare = *nodes.end() > 1 || client.driver().is_none_or(|driver| driver.name == "redis");
+        offered.retain(|name| *name != "convergence" || may_compare);
         let own_workloads = OwnWorkloads::read(source, &top, base_dir, offered)?;
         let node = NodeDefinition::read_common(&node, base_dir)?;
         let mut options = top.each("options", option::read)?;

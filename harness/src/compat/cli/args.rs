@@ -11,7 +11,7 @@ use machines::backend::ssh::SshHost;
 use network::Partition;
 use results::suite::Shard;
 
-use super::selection::{list, one, optional, real_backend, released_args};
+use super::selection::{list, one, optional, real_backend, released_args, trigger};
 use crate::commands::cli;
 pub use crate::commands::cli::{
     AgentArgs, AgentCommand, AgentStartArgs, Bench, BenchArgs, ConvertArgs, DoctorArgs, Listing, Manual,
@@ -75,7 +75,7 @@ released_args! {
         pub require_faults: bool = one,
         pub fault_interval: Duration = one,
         pub grudge: Vec<Partition> = list,
-        pub when: Option<Trigger> = optional,
+        pub when: Option<Trigger> = trigger,
         pub at_elections: bool = one,
         pub schedule: Option<PathBuf> = optional,
         pub seed: Option<u64> = optional,

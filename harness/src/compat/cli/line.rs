@@ -147,12 +147,14 @@ mod tests {
         for line in ["suite s", "merge d", "check h", "list bugs b", "serve", "clean", "explore t --first"] {
             parse(line);
         }
-        let Invocation::Command(line) = parse("run t -n 3 --bug a --bug b --backend simulated --retries 2")
+        let Invocation::Command(line) =
+            parse("run t -n 3 --bug a --bug b --backend simulated --retries 2 --when recovery")
         else {
             panic!("not a command of release 0.1");
         };
         let Command::Run(args) = &line.command else { panic!("{line:?}") };
         assert_eq!((args.nodes, args.bug.len(), args.backend), (Some(3), 2, Some(BackendKind::Local)));
+        assert_eq!(args.when, Some(crate::compat::nemesis::Trigger::Recovery));
         assert!(line.run.is_simulated && line.run.resilience.retries == Some(2), "{line:?}");
     }
 }

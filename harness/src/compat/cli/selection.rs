@@ -7,6 +7,7 @@ use clap::parser::MatchesError;
 use clap::{Arg, ArgGroup, ArgMatches, Command, Error, ValueEnum};
 
 use crate::compat::backend::BackendKind;
+use crate::compat::nemesis::Trigger;
 use crate::engine::backend as engine;
 
 const BACKEND: &str = "backend";
@@ -95,7 +96,7 @@ pub(super) fn select(
         *arg = arg.clone().value_parser(clap::value_parser!(BackendKind));
     }
     for arg in args.iter_mut().filter(|arg| arg.get_id() == "when") {
-        *arg = arg.clone().value_parser(clap::value_parser!(crate::compat::nemesis::Trigger));
+        *arg = arg.clone().value_parser(clap::value_parser!(Trigger));
     }
     command
         .group(ArgGroup::new(name).multiple(true).args(args.iter().map(Arg::get_id)))
@@ -135,6 +136,15 @@ pub(super) fn list<T: Any + Clone + Send + Sync>(matches: &ArgMatches, id: &str)
 pub(super) fn real_backend(matches: &ArgMatches, id: &str) -> Result<Option<BackendKind>, Error> {
     let name = matches.try_get_raw(id).map_err(mismatch)?.and_then(|mut names| names.next());
     Ok(name.map(|name| BackendKind::from_str(&name.to_string_lossy(), false).unwrap_or(BackendKind::Local)))
+}
+
+/// Parses the text again, because the program's own definition of the flag stores another type.
+pub(super) fn trigger(matches: &ArgMatches, id: &str) -> Result<Option<Trigger>, Error> {
+    let text = matches.try_get_raw(id).map_err(mismatch)?.and_then(|mut texts| texts.next());
+    text.map(|text| {
+        text.to_string_lossy().parse().map_err(|error| Error::raw(ErrorKind::InvalidValue, error))
+    })
+    .transpose()
 }
 
 pub(super) fn is_simulated(matches: &ArgMatches, _: &str) -> Result<bool, Error> {
