@@ -150,7 +150,7 @@ impl Capability {
             Capability::Lock | Capability::NamedLocks => "lock-safety lock-progress lock-waits",
             Capability::Election => "leader-election",
             Capability::ConditionalInserts => "adya-g2",
-            Capability::Accounts => "bank",
+            Capability::Accounts => "bank growing-bank",
             Capability::Rows => "monotonic",
             Capability::Ids => "unique-ids",
             Capability::Logs => "kafka",

@@ -100,7 +100,9 @@ impl Check {
             {
                 "it needs an integer; for [key, amount], use `per-key-counter`"
             }
-            "bank" if f == "transfer" && !value["from"].is_nil() && value["from"] == value["to"] => {
+            "bank" | "growing-bank"
+                if f == "transfer" && !value["from"].is_nil() && value["from"] == value["to"] =>
+            {
                 "the accounts must differ; give the second one an `except`"
             }
             "convergence" if is_read_only && !is_read => {

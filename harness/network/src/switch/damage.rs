@@ -79,7 +79,6 @@ fn update_checksum(checksum: [u8; 2], before: [u8; 2], after: [u8; 2]) -> [u8; 2
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::address::ETHERNET_HEADER;
     use crate::switch::packet::ICMP;
 
     /// Returns the RFC 1071 sum, which is 0xffff if the checksum is correct.
