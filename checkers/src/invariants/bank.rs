@@ -213,7 +213,7 @@ impl Bank {
                             // Some clients return `[account, balances…]` instead of the account.
                             let named = field(history.event(ret).value, "to");
                             let first = named.and_then(|named| named.as_list()?.next());
-                            to = first.or(named).map_or(to, Key::of);
+                            to = first.or(named).filter(|it| !it.is_nil()).map_or(to, Key::of);
                         }
                         None => unanswered.push(operation.call),
                     }
@@ -285,14 +285,17 @@ impl Bank {
         let mut begun = transfers.iter().peekable();
         for (ret, call, _) in &reads {
             let read = &take_read(history, *call, *ret)?;
-            while let Some((_, (from, to, amount))) = begun.next_if(|(call, _)| *call < read.ret) {
-                if from != to {
-                    let mut moved = |key, amount: i128| {
-                        if let Some(account) = accounts.get_mut(key) {
-                            if amount > 0 { account.most_in += amount } else { account.most_out -= amount }
-                        }
-                    };
+            while let Some((call, (from, to, amount))) = begun.next_if(|(call, _)| *call < read.ret) {
+                let mut moved = |key, amount: i128| {
+                    if let Some(account) = accounts.get_mut(key) {
+                        if amount > 0 { account.most_in += amount } else { account.most_out -= amount }
+                    }
+                };
+                // An unanswered transfer may have paid into a new account, whichever it asked for.
+                if from != to || unanswered.binary_search(call).is_ok() {
                     moved(from, -i128::from(*amount));
+                }
+                if from != to {
                     moved(to, i128::from(*amount));
                 }
             }

@@ -167,9 +167,10 @@ impl CounterOrder {
             let counts = answer.value.as_map().ok_or_else(bad)?;
             let is_increment = answer.f == "inc";
             meter.scanned(counts.len() + 1)?;
-            wide_reads += usize::from(!is_increment && counts.len() > 1);
+            let (is_wide, mut has_count) = (!is_increment && counts.len() > 1, false);
             for (key, count) in counts {
                 let count = if count.is_nil() { None } else { Some(count.as_int().ok_or_else(bad)?) };
+                has_count |= count.is_some();
                 let key = Key::of(key);
                 if is_increment {
                     accesses.change(key, call)
@@ -178,6 +179,7 @@ impl CounterOrder {
                 }
                 seen.push((key, count, observers.len() as u32));
             }
+            wide_reads += usize::from(is_wide && has_count);
             observers.push(Observer { call, ret, is_increment });
         }
         seen.sort_unstable();

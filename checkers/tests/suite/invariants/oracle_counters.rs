@@ -191,3 +191,38 @@ fn money_that_never_reaches_a_new_account_is_a_wrong_total() {
     );
     assert_cases("bank", &[("needs the other checker", Unknown, "growing-bank", &then("{}"))]);
 }
+
+#[test]
+fn a_growing_bank_needs_no_destination_in_an_answer() {
+    let history = |to: u8, completion: &str, balances: &str| {
+        format!(
+            r#"0 invoke read
+               0 ok read {{"0":5,"1":5}}
+               1 invoke transfer {{"from":0,"to":{to},"amount":2}}
+               1 {completion}
+               2 invoke transfer {{"from":1,"to":0,"amount":1}}
+               2 ok transfer {{"from":1,"to":0,"amount":1}}
+               0 invoke read
+               0 ok read {balances}"#
+        )
+    };
+    let without_name = r#"ok transfer {"from":0,"to":null,"amount":2}"#;
+    assert_cases(
+        "growing-bank",
+        &[
+            ("unanswered, to itself", Valid, "", &history(0, "info transfer", r#"{"0":4,"1":4,"2":2}"#)),
+            ("answered with null", Valid, "", &history(1, without_name, r#"{"0":4,"1":6}"#)),
+        ],
+    );
+}
+
+#[test]
+fn reads_without_any_count_show_no_order() {
+    let history = r#"0 invoke inc "a"
+                     0 ok inc {"a":1}
+                     1 invoke read
+                     1 ok read {"a":null,"b":null}
+                     1 invoke read
+                     1 ok read {"a":null,"b":null}"#;
+    assert_cases("counter-order", &[("only null", Unknown, "fewer than two reads", history)]);
+}
