@@ -81,7 +81,7 @@ impl FromStr for FilePoint {
         let operation = Operation::ALL.into_iter().find(|it| it.name() == name.trim()).ok_or_else(|| {
             bad(format!("`{name}` is not one of {}", Operation::ALL.map(Operation::name).join(", ")))
         })?;
-        if files.is_empty() || files.starts_with('/') {
+        if files.is_empty() || files.starts_with('/') || files.split('/').any(|part| part == "..") {
             return Err(bad("the glob must be a path within the data directory".to_owned()));
         }
         glob::Pattern::new(files).map_err(|error| bad(format!("invalid glob ({})", error.msg)))?;

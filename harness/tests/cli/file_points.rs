@@ -102,6 +102,7 @@ fn a_run_whose_point_never_comes_is_not_valid() {
 fn what_cannot_work_is_refused() {
     for (flags, reason) in [
         ("-f kill --when after:move", "`move` is not one of write, fsync"),
+        ("-f kill --when after:fsync(../log)", "within the data directory"),
         ("-f kill --when after:write --backend simulated", "use `--backend local`"),
         ("-f disk:stall-call", "add, for example, `--when before:fsync`"),
         ("-f disk:fail-call --when after:fsync", "write `before:`"),

@@ -97,6 +97,17 @@ fn unusable_secret_ends_the_run_without_quoting_the_output() {
 }
 
 #[test]
+fn token_that_the_expression_misses_is_masked_in_the_server_log() {
+    let Some(dir) = test_dir() else { return };
+    let script = r#"redis-cli -h {{ node.client_ip }} eval "redis.log(3, ARGV[1])" 0 key-$0; echo key-$0"#;
+    let command = format!("command = ['sh', '-c', '{script}', '4711abcdefgh']");
+    let cluster = format!("setup = {{ {command}, secrets.token = 'json.typo' }}");
+    let _ = run(&dir, &cluster, "-n 1 --faults none -t 1s").with_code(255);
+    let log = fs::read_to_string(dir.latest().join("nodes/n1/server.log")).unwrap();
+    assert!(log.contains("# ****************") && !log.contains("key-4711"), "{log}");
+}
+
+#[test]
 fn mistakes_are_rejected_before_any_start() {
     let dir = TestDir::new();
     let step = |fields: &str| format!("setup = {{ command = ['true'], secrets.token = 'text', {fields} }}");

@@ -64,7 +64,8 @@ impl FileTarget {
                 let instance = self.instance(step, node, scope(node)?)?;
                 let output = step.run(&instance).await?;
                 for secret in &step.secrets {
-                    let (name, value) = secret.extract(&self.templates, &instance.scope, &output)?;
+                    let extracted = secret.extract(&self.templates, &instance.scope, &output);
+                    let (name, value) = extracted.inspect_err(|_| self.mask_likely_secrets(&output))?;
                     self.setup_values().insert(name, value);
                 }
                 if !step.secrets.is_empty() {

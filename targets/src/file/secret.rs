@@ -12,6 +12,7 @@ use super::template::{Scope, Templates};
 
 /// A run replaces the value in all its files, so it must not be an ordinary word or a number of the history.
 const LENGTH: std::ops::RangeInclusive<usize> = 12..=16_384;
+const MAX_GUESSES: usize = 100;
 
 #[derive(Debug)]
 pub(super) struct SecretDefinition {
@@ -85,6 +86,19 @@ impl FileTarget {
     /// Returns the options that the setup has set so far.
     pub(super) fn setup_values(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
         self.setup_values.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Masks each word of a step's output that looks like a token. The expression has failed to select it, but the
+    /// server may have logged it.
+    pub(super) fn mask_likely_secrets(&self, output: &str) {
+        let is_likely = |word: &&str| {
+            LENGTH.contains(&word.len())
+                && word.contains(|c: char| c.is_ascii_digit())
+                && word.contains(|c: char| c.is_ascii_alphabetic())
+        };
+        let words = output.split(|c: char| !c.is_ascii_alphanumeric() && !"+/-_.".contains(c));
+        let likely = words.filter(is_likely).take(MAX_GUESSES).enumerate();
+        self.setup_values().extend(likely.map(|(at, word)| (format!("word {at}"), word.to_owned())));
     }
 
     /// Renders the probes and stages of the running nodes again, with the values that the setup has just set.
