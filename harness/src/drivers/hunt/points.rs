@@ -195,7 +195,9 @@ impl Points {
 fn sightings(count: &CallCount, load_seconds: f64) -> Vec<(u64, Sighting)> {
     let CallCount { operation, starting, catching_up, serving, .. } = *count;
     let is_catch_up = starting == 0 && serving == 0;
-    let phases = [(false, serving + catching_up), (true, if is_catch_up { catching_up } else { starting })];
+    // A call that only follows a restart would never come in a step without one, and would be tried first.
+    let under_load = if serving > 0 { serving + catching_up } else { 0 };
+    let phases = [(false, under_load), (true, if is_catch_up { catching_up } else { starting })];
     let mut all = Vec::new();
     for (restarts, calls) in phases.into_iter().filter(|(_, calls)| *calls > 0) {
         all.extend([true, false].map(|is_after| {
@@ -273,4 +275,21 @@ fn step_at(
     };
     let after = Some(Trigger::File(FilePoint { occurrence, ..point.clone() }));
     Some(Step { after, within_ms: Some(ms(wait)), ..Step::new(0, 0, ms(lasts), fault) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_that_only_follows_restarts_is_tried_with_a_restart() {
+        let names = |[starting, catching_up, serving]: [u64; 3]| {
+            let (operation, files) = (Operation::Create, "lock".to_owned());
+            let seen = sightings(&CallCount { operation, files, starting, catching_up, serving }, 5.0);
+            Vec::from_iter(seen.iter().filter(|it| it.1.point.is_after).map(|it| name(&it.1.point)))
+        };
+        assert_eq!(names([3, 1, 0]), ["after:create(lock)@restart"]);
+        assert_eq!(names([0, 1, 0]), ["after:create(lock)@restart"]);
+        assert_eq!(names([0, 1, 4]), ["after:create(lock)"]);
+    }
 }
