@@ -67,9 +67,10 @@ impl Drawn {
 }
 
 /// A run whose workload and faults are set, and which has the usual values otherwise.
+#[derive(Clone)]
 pub(super) struct Classic {
     workload: usize,
-    faults: String,
+    pub(super) faults: String,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -100,6 +101,11 @@ pub(super) fn classics(menu: &Menu) -> Vec<Classic> {
     all.retain(|(_, faults)| menu.promises(faults));
     all.extend((1..menu.workloads.len()).map(|workload| (workload, NO_FAULTS)));
     all.into_iter().map(|(workload, faults)| Classic { workload, faults: faults.to_owned() }).collect()
+}
+
+/// Returns whether the faults of a classic run must last longer than a failover.
+pub(super) fn outlasts_failover(menu: &Menu, faults: &str) -> bool {
+    faults.starts_with("partition") || menu.own_faults().any(|it| it == faults)
 }
 
 /// No workload shows a lost write as surely as `set`.
@@ -350,11 +356,10 @@ impl Drawer<'_> {
         // A fault lasts from 0.4 to 1.2 intervals, so it causes a failover from about two upwards.
         let interval = match random.random_range(0..10) {
             _ if !self.is_free("fault_interval") => args.fault_interval.as_secs_f64(),
-            // Only an isolation and the target's own faults must outlast a failover.
             _ if is_classic && args.faults.as_ref().is_some_and(|it| it.starts_with("partition")) => {
                 2.5 * failover
             }
-            _ if is_classic && self.menu.own_faults().any(|it| Some(it) == args.faults.as_deref()) => {
+            _ if is_classic && args.faults.as_ref().is_some_and(|it| outlasts_failover(self.menu, it)) => {
                 3.0 * failover
             }
             _ if is_classic => 2.5 * failover.min(UNKNOWN_FAILOVER),

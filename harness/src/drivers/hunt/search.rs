@@ -12,7 +12,7 @@ use results::compose::exit_code;
 use results::internal::{Finding, Hunt, Measured, Weight};
 
 use super::appeal::Appeal;
-use super::draw::{Classic, Drawn, classics};
+use super::draw::{Classic, Drawn, classics, outlasts_failover};
 use super::measure::SHORT_FAULT;
 use super::{Hunter, Stop, folder};
 use crate::drivers::failure_search::failure::{BROKEN_INVARIANT, Failure, NOT_RECOVERED};
@@ -170,6 +170,7 @@ impl Search for Searcher<'_, '_> {
     type Result = Option<Ended>;
 
     fn next(&mut self) -> Option<Self::Job> {
+        let classic = self.classics.get(self.next_classic());
         let hunter = &mut *self.hunter;
         let left = hunter.search_end().saturating_sub(hunter.began.elapsed()).as_secs_f64();
         if hunter.interrupt.is_raised() || left == 0.0 {
@@ -183,10 +184,6 @@ impl Search for Searcher<'_, '_> {
         if !self.draws || room < MIN_LOAD || hunter.args.runs.is_some_and(|runs| hunter.hunt.drawn >= runs) {
             return None;
         }
-        // Shards take the classic runs in turns.
-        let (first, step) = hunter.turns();
-        let classic =
-            self.classics.get((first + hunter.hunt.drawn.saturating_sub(MEASURING_RUNS) * step) as usize);
         let seed = hunter.next_seed();
         let mut drawer = hunter.drawer();
         drawer.longest = drawer.longest.min(room);
@@ -201,6 +198,14 @@ impl Search for Searcher<'_, '_> {
             Some(ended) => self.result = self.enter(purpose, &drawn, &ended),
             None => self.hunter.hunt.cut_off += 1,
         }
+        let hunt = &self.hunter.hunt;
+        if purpose == Purpose::Failover && hunt.measured.is_some_and(|it| it.failover_seconds.is_some()) {
+            // The runs that began beside a slow failover had to guess its time, so their faults were too short.
+            let begun = self.next_classic().min(self.classics.len());
+            let menu = self.hunter.menu;
+            let again = self.classics[..begun].iter().filter(|it| outlasts_failover(menu, &it.faults));
+            self.classics.splice(begun..begun, Vec::from_iter(again.cloned()));
+        }
         let is_over = self.result.is_err() || self.hunter.has_first || self.hunter.interrupt.is_raised();
         self.end_ms.store(if is_over { 0 } else { self.hunter.search_end().as_millis() as u64 }, Relaxed);
         if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -208,6 +213,12 @@ impl Search for Searcher<'_, '_> {
 }
 
 impl Searcher<'_, '_> {
+    /// Shards take the classic runs in turns.
+    fn next_classic(&self) -> usize {
+        let (first, step) = self.hunter.turns();
+        (first + self.hunter.hunt.drawn.saturating_sub(MEASURING_RUNS) * step) as usize
+    }
+
     fn enter(&mut self, purpose: Purpose, drawn: &Drawn, ended: &Ended) -> Result<(), Stop> {
         let (sample, hunt) = (&ended.sample, &mut self.hunter.hunt);
         if purpose == Purpose::Throughput
