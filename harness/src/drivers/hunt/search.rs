@@ -116,6 +116,7 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
     let (machine, confirmed) = (RwLock::new(()), Mutex::new(BTreeSet::new()));
     let least_recovery =
         if hunter.args.given.contains("recovery_limit") { Duration::ZERO } else { PATIENT_RECOVERY };
+    let least_timeout = hunter.base.args.op_timeout;
     let work = |(_, drawn): &(Purpose, Drawn)| {
         let shared = machine.read().ok().filter(|_| !is_cancelled());
         let (began, ticks) = (Instant::now(), (!drawn.scenario.repeats_exactly()).then(cpu_ticks).flatten());
@@ -133,6 +134,8 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
             if let Some(_alone) = is_new().then(|| machine.write()).filter(|_| is_new()) {
                 let mut patient = drawn.scenario.clone();
                 patient.args.recovery_limit = patient.args.recovery_limit.max(least_recovery);
+                // Many clients that give up early and reconnect can keep a server busy for ever.
+                patient.args.op_timeout = patient.args.op_timeout.max(least_timeout);
                 let again = sampler.take(&patient).filter(Sample::has_verdict);
                 known().extend(
                     again.as_ref().and_then(|again| again.shown(NOT_RECOVERED)).map(|_| fingerprint.clone()),
