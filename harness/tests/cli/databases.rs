@@ -75,6 +75,7 @@ fn the_nats_client_passes() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn the_rabbitmq_client_passes() {
     assert_client_passes("rabbitmq -n 1 --fresh", "");
 }

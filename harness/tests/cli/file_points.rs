@@ -116,7 +116,7 @@ fn what_cannot_work_is_refused() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "slow: run by ci/nightly"]
 fn a_hunt_finds_a_crash_point_by_itself_and_shrinks_it_to_one_fault() {
     if lacks_fuse() {
         return;

@@ -132,6 +132,7 @@ fn a_killed_hunt_leaves_no_server_and_resumes() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_real_failure_is_shrunk_to_the_fault_that_causes_it() {
     let dir = TestDir::new();
     let project = project(&dir, REFUSES_RESTART, "");

@@ -48,6 +48,7 @@ fn run(behavior: &str, workload: &str) -> Ended {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn real_processes_behind_a_client_program_get_the_same_verdicts() {
     std::thread::scope(|scope| {
         for cases in CASES.chunks(5) {
