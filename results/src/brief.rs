@@ -81,6 +81,12 @@ impl Explanation {
         chosen.into_iter().map(|(_, it)| it).collect()
     }
 
+    /// Keeps the last lines, which lead up to the violation.
+    fn cause_lines(&self, room: Room) -> impl Iterator<Item = String> {
+        let kept = if room.items > 5 { self.cause.len() } else { 2 * room.items };
+        self.cause[self.cause.len().saturating_sub(kept)..].iter().map(move |line| room.cut(line))
+    }
+
     fn last_lines(&self, room: Room) -> impl Iterator<Item = String> {
         self.log_tail[self.log_tail.len().saturating_sub(room.items)..].iter().map(move |line| room.cut(line))
     }
@@ -90,7 +96,11 @@ impl Explanation {
         let prose = |label: &str, text: &str| wrap(label, &room.cut(text));
         let test =
             format!("{}: {}, exit code {}", room.cut(&results.title()), results.verdict, results.exit_code);
-        let sentences = [&self.sentence].into_iter().chain(&self.extent).chain(&self.fault_sentence);
+        let sentences = [&self.sentence]
+            .into_iter()
+            .chain(&self.invariant)
+            .chain(&self.extent)
+            .chain(&self.fault_sentence);
         let sentences = sentences.chain(self.notes.iter().take(room.items));
         let operations = self.main_operations(room).into_iter().map(|it| {
             let node = it.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
@@ -100,6 +110,13 @@ impl Explanation {
         let mut details: Vec<String> = operations.collect();
         if self.operations.len() > details.len() {
             details.push("  (more operations are in the report)".to_owned());
+        }
+        if !self.cause.is_empty() {
+            details = vec!["What led to it:".to_owned()];
+            details.extend(self.cause_lines(room).map(|line| match line.split_once(": ") {
+                Some((time, text)) => wrap(&format!("{time:>10}  "), text),
+                None => line,
+            }));
         }
         details.extend(self.log_tail.first().map(|_| format!("The end of the {}:", self.log_name())));
         details.extend(self.last_lines(room).map(|line| format!("  {line}")));
@@ -165,6 +182,8 @@ impl Explanation {
             "operations": operations.collect::<Json>(),
             "faults": faults.collect::<Json>(),
             "groups": groups.collect::<Json>(),
+            "invariant": cut(&self.invariant),
+            "cause": self.cause_lines(room).collect::<Json>(),
             "log_tail": self.last_lines(room).collect::<Json>(),
             "rerun": results.rerun().and_then(|command| room.command(command)),
             "truncated": lengths.iter().any(|length| *length > room.items) || exact.any(|it| it.len() > room.exact),

@@ -1,6 +1,7 @@
 //! Items for the other crates of Stormglass. They can change in any release.
 
 pub use crate::hunt::{Cell, Finding, HUNT, Hunt, Measured, NO_FAULTS, Point, Weight};
+pub use crate::messages::{CLIENT, Entry, Kind, MESSAGES};
 pub use crate::service::locks::lease;
 pub use crate::suite_run::reported_anomalies;
 

@@ -38,7 +38,11 @@ impl Explanation {
     /// Returns the text of an issue about the run with these `results`.
     pub fn markdown(&self, results: &RunResults) -> String {
         let mut blocks = vec![format!("## {}", escaped(&self.title))];
-        let sentences = [&self.sentence].into_iter().chain(&self.extent).chain(&self.fault_sentence);
+        let sentences = [&self.sentence]
+            .into_iter()
+            .chain(&self.invariant)
+            .chain(&self.extent)
+            .chain(&self.fault_sentence);
         blocks.extend(sentences.chain(&self.notes).map(|it| escaped(it)));
         if !self.log_tail.is_empty() {
             blocks.push(format!("The end of the server's log:\n\n    {}", self.log_tail.join("\n    ")));
@@ -52,6 +56,7 @@ impl Explanation {
             ]
         });
         blocks.extend(table(["Time", "Client", "Node", "Operation"], operations));
+        blocks.extend(table(["What led to it"], self.cause.iter().map(|line| [line.clone()])));
         let groups = self.groups.iter().map(|it| {
             let longest = it.longest.map(|gap| duration(gap) + if it.sampled { " or more" } else { "" });
             [it.title.clone(), it.amount.clone(), longest.unwrap_or_default()]

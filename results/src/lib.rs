@@ -17,6 +17,7 @@
 //! | [`headline`] | the strongest violation, as its checker reported it |
 //! | [`impact`] | the effect of each fault on clients |
 //! | [`overview`] | servers, outages, errors and warnings |
+//! | `messages` | the messages and states of the servers, and those that led to a violation |
 //! | [`context`] | the commit, pipeline and suite of a run |
 //! | [`start_failure`], [`low_service`] | a system that did not start, or served almost nothing |
 //! | [`store`] | writing and reading run directories |
@@ -83,6 +84,7 @@ pub mod internal;
 mod issue;
 mod lanes;
 pub mod low_service;
+mod messages;
 pub mod nemesis;
 pub mod overview;
 mod page;

@@ -8,6 +8,9 @@ mod errors;
 mod outages;
 mod servers;
 
+use std::path::Path;
+use std::sync::Arc;
+
 use checkers::History;
 use checkers::internal::cold;
 use serde::Serialize;
@@ -15,6 +18,9 @@ use serde::Serialize;
 pub use crate::addresses::Addresses;
 use crate::compose::exit_code;
 use crate::explanation::Explanation;
+use crate::explanation::words::{clean, moment};
+use crate::messages::Journal;
+use crate::messages::cause::Cause;
 use crate::nemesis::events::{FromValue, TeardownFailureEvent, WallClockEvent, WarningEvent};
 use crate::nemesis::{NemesisLog, Outcome};
 use crate::run_results::RunResults;
@@ -43,6 +49,9 @@ pub struct Overview {
     pub(crate) faults: Vec<Fault>,
     #[serde(skip)]
     pub(crate) is_run: bool,
+    /// The recorded messages, with those that led to the violation.
+    #[serde(skip)]
+    pub(crate) messages: Option<Arc<(Journal, Option<Cause>)>>,
 }
 
 #[derive(Clone, Debug)]
@@ -79,7 +88,35 @@ impl Overview {
             warnings,
             faults: installed.map(|it| Fault { class: it.class.clone(), kind: it.kind.clone() }).collect(),
             is_run: true,
+            messages: None,
         }
+    }
+
+    /// Like [`Overview::of`], and also reads the messages that the run in `dir` has recorded.
+    #[doc(hidden)]
+    pub fn of_stored(dir: &Path, results: &RunResults, history: &History) -> Self {
+        let mut overview = Self::of(results, history);
+        let Some(journal) = Journal::read(dir) else { return overview };
+        let clients = results.plan["concurrency"].as_u64().map_or(u32::MAX, |count| count as u32);
+        let explanation = &mut overview.explanation;
+        let cause = Cause::of(&journal, explanation, clients);
+        if let Some(cause) = &cause {
+            explanation.cause = cause.story(&journal);
+            explanation.invariant = cause.conflict.filter(|_| explanation.anomaly.is_some()).map(|at| {
+                let entry = &journal.entries[at];
+                format!("At {}, {}.", moment(entry.time), clean(&entry.text, 400))
+            });
+            // The explanation says it now.
+            overview.warnings.retain(|it| {
+                cause.conflict.is_none_or(|at| !it.ends_with(&journal.entries[at].text))
+                    || explanation.anomaly.is_none()
+            });
+            if let Some(step) = explanation.next_step.as_mut().filter(|step| step.starts_with("Read the ")) {
+                let advice = step.split_once(", and ").map_or("", |(_, advice)| advice);
+                *step = format!("Follow the cause in the report's message diagram, and {advice}");
+            }
+        }
+        Overview { messages: Some(Arc::new((journal, cause))), ..overview }
     }
 
     /// Returns the result in plain words.

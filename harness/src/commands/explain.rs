@@ -6,6 +6,7 @@ use std::path::Path;
 use machines::exit::Exit;
 use machines::output::{self, print_error};
 use results::explanation::{BriefFormat, Explanation, brief_of_suite};
+use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::{RunDir, file, read_file};
 use results::suite::campaign::CampaignResults;
@@ -37,7 +38,7 @@ fn brief(path: &Path, format: BriefFormat) -> Result<String, Box<dyn Error>> {
     let dir = RunDir::open(path)?;
     let Loaded { history, results, .. } = load(&dir, path)?;
     let explanation = match &history {
-        Some(history) => Explanation::of(&results, history),
+        Some(history) => Overview::of_stored(dir.path(), &results, history).explanation().clone(),
         None => without_history(&dir, &results),
     };
     Ok(explanation.brief(&results, format))

@@ -40,7 +40,12 @@ fn write_report(args: &ReportArgs) -> Result<String, AnyError> {
     }
     let history = history.unwrap_or_default();
     let overview = std::cell::OnceCell::new();
-    write_pages(&dir, &results, || overview.get_or_init(|| Overview::of(&results, &history)), &history)?;
+    write_pages(
+        &dir,
+        &results,
+        || overview.get_or_init(|| Overview::of_stored(dir.path(), &results, &history)),
+        &history,
+    )?;
     Ok(dir.join(results::store::file::REPORT).display().to_string())
 }
 

@@ -50,6 +50,12 @@ pub struct Explanation {
     pub groups: Vec<Group>,
     /// The last lines of the log of a server that did not start or that crashed.
     pub log_tail: Vec<String>,
+    /// A sentence about the invariant that the servers broke before the violation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invariant: Option<String>,
+    /// The messages and decisions that led to the violation, if the run recorded them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cause: Vec<String>,
 }
 
 /// The kind of result of a run. A violation takes precedence over all others.

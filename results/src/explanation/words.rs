@@ -63,7 +63,7 @@ pub(super) fn name(key: &Value) -> String {
 }
 
 /// Joins items as `a, b and c`.
-pub(super) fn list(items: &[String]) -> String {
+pub(crate) fn list(items: &[String]) -> String {
     match items {
         [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
         _ => items.concat(),

@@ -28,6 +28,10 @@ impl Column {
         self.push(number.map_or(0, |number| number + 1));
     }
 
+    pub(super) fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
     pub(super) fn base64(&self) -> String {
         BASE64_STANDARD.encode(&self.bytes)
     }

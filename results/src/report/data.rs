@@ -175,6 +175,11 @@ fn assemble(input: &ReportInput<'_>, overview: &Overview, operations: impl FnOnc
     data["overview"] = super::overview::json(overview, &nodes);
     data["explanation"] = json!(overview.explanation());
     data["explanation"]["markdown"] = overview.explanation().markdown(results).into();
+    data["messages"] = overview
+        .messages
+        .as_deref()
+        .map(|(journal, cause)| super::messages::json(journal, cause.as_ref()))
+        .into();
     let addresses = Addresses::of(&log);
     super::scene::attach(&mut data, input, &addresses);
     data["operations"] = operations();

@@ -6,6 +6,7 @@ mod columns;
 mod data;
 mod errors;
 mod logs;
+mod messages;
 mod operations;
 mod overview;
 mod scene;
@@ -80,7 +81,7 @@ fn page<'o>(
 /// # Errors
 /// Returns [`StoreError::Io`] if the file cannot be written.
 pub fn write(run: &RunDir, results: &RunResults, history: &History) -> Result<(), StoreError> {
-    let overview = Overview::of(results, history);
+    let overview = Overview::of_stored(run.path(), results, history);
     write_with(run, results, || &overview, history)
 }
 
@@ -99,6 +100,7 @@ pub fn write_with<'o>(
     for name in [
         file::HISTORY,
         file::COUNTEREXAMPLE,
+        crate::messages::MESSAGES,
         file::RESULTS,
         file::PLAN,
         file::SCHEDULE,
@@ -118,7 +120,7 @@ pub fn write_with<'o>(
 /// Renders a report for use outside the run directory. It includes the schedule and logs but no file
 /// links.
 pub fn render_detached(run: &RunDir, results: &RunResults, history: &History) -> String {
-    let overview = Overview::of(results, history);
+    let overview = Overview::of_stored(run.path(), results, history);
     render_run(run, results, || &overview, history, Vec::new())
 }
 

@@ -129,6 +129,7 @@ impl FullSummary<'_> {
     fn render(&self, mut screen: Screen, explanation: &Explanation) -> Screen {
         self.write_verdict(&mut screen);
         write_explanation(&mut screen, explanation);
+        screen.row("cause", explanation.invariant.clone(), 3);
         screen.row("when", self.when(explanation), 2);
         screen.row("fault", explanation.fault_sentence.clone(), 20);
         screen.row("warning", limited(self.overview.warnings.clone()), 6);

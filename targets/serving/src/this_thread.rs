@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 thread_local! {
     static IS_SIMULATED: Cell<bool> = const { Cell::new(false) };
+    static IS_RECORDING: Cell<bool> = const { Cell::new(false) };
     static HAS_CRASHED: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -14,6 +15,15 @@ pub(crate) fn set_simulated(is_simulated: bool) {
 /// Returns whether this thread has [entered](crate::simulator::World::enter) a world.
 pub fn is_active() -> bool {
     IS_SIMULATED.get()
+}
+
+pub(crate) fn set_recording(is_recording: bool) {
+    IS_RECORDING.set(is_recording);
+}
+
+/// Returns whether the simulation keeps a journal.
+pub(crate) fn is_recording() -> bool {
+    IS_RECORDING.get()
 }
 
 /// Crashes the server that is being simulated. Returns `false` outside a simulation.

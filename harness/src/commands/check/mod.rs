@@ -205,7 +205,10 @@ impl Subject {
         }
 
         crate::engine::flags::rerun::modernize(&mut checked.results);
-        let overview = Overview::of(&checked.results, history);
+        let overview = match run {
+            Some(run) => Overview::of_stored(run.path(), &checked.results, history),
+            None => Overview::of(&checked.results, history),
+        };
         let mut run_report = None;
         match run {
             Some(run) if is_original_check => {

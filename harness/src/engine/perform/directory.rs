@@ -94,7 +94,7 @@ pub(crate) fn perform_stored(
     {
         tracing::warn!(%error, "cannot update the plan");
     }
-    let overview = Overview::of(&run.checked.results, &run.history);
+    let overview = Overview::of_stored(dir.path(), &run.checked.results, &run.history);
     metrics.set_outages(&overview);
     let results = match write_results(&dir, &run.checked, &overview, &run.history) {
         Ok(()) => run.checked.results,
@@ -167,7 +167,7 @@ impl Storage for Directory<'_> {
 
     fn begin(&self, plan: &Plan, record: &Json, simulation: Option<&Simulation>) -> Result<(), AnyError> {
         if let Some(simulation) = simulation {
-            simulation.keep_logs();
+            simulation.keep_journal();
         }
         self.dir.write_plan(record)?;
         self.dir.write_schedule(&serde_json::to_value(&plan.schedule)?)?;
@@ -187,6 +187,7 @@ impl Storage for Directory<'_> {
         if let Some((simulation, trace)) = simulated {
             record[simulated::FIELD] = simulated::summary(trace);
             simulation.write_logs(self.dir)?;
+            simulation.write_journal(self.dir)?;
             self.dir.write_plan(record)?;
             let (seconds, trace) = (recorder.now() as f64 / 1e9, record[simulated::FIELD]["trace"].as_str());
             self.progress.println(&format!("simulated {seconds:.1} s; trace {}", trace.unwrap_or_default()));

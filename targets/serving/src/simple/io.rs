@@ -15,6 +15,7 @@ use crate::internal::CollectTree;
 use crate::server::parse_duration;
 use crate::simulator::{Digest, Fact, Stream};
 use crate::store::{Stored, Write};
+use crate::this_thread::is_recording;
 use crate::wire;
 
 /// The surroundings of a server, and what it has asked of them since the last flush.
@@ -33,6 +34,8 @@ pub(super) struct Surroundings {
     pub(super) responses: Vec<(Token, Response)>,
     /// `None` unless a simulation collects them.
     pub(super) facts: Option<Vec<Fact>>,
+    /// What the server said about the facts of its current step, if the simulation keeps a journal.
+    pub(super) deeds: Vec<(Fact, String)>,
 }
 
 /// All that a server can learn and do. `M` is its message type.
@@ -144,6 +147,21 @@ impl<M: Serialize> Io<'_, M> {
     pub fn agree(&mut self, subject: &'static str, key: u64, value: impl Hash) {
         if let Some(facts) = &mut self.0.facts {
             facts.push(Fact { subject, key, value: Digest::of(value) });
+        }
+    }
+
+    /// Like [`agree`](Self::agree). `deed` says what the server did, for a sentence such as "n1 *aborted
+    /// transaction 7* after n2 had *committed* it". Its verb must also fit after "had".
+    pub fn agree_that(
+        &mut self,
+        subject: &'static str,
+        key: u64,
+        value: impl Hash,
+        deed: std::fmt::Arguments<'_>,
+    ) {
+        self.agree(subject, key, value);
+        if let Some(fact) = self.0.facts.iter().flatten().next_back().filter(|_| is_recording()) {
+            self.0.deeds.push((*fact, deed.to_string()));
         }
     }
 }

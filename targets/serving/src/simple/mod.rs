@@ -9,11 +9,13 @@
 //! | `api` | the [`Request`]s of the workloads, and their [`Response`]s |
 //! | `io` | [`Io`]: the clock, the network and the disk |
 //! | `node` | adapts a server to [`Core`](crate::Core) |
+//! | `words` | how the diagram describes requests, responses and messages |
 
 mod about;
 mod api;
 mod io;
 mod node;
+mod words;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -49,5 +51,17 @@ pub trait Server: Sized + Send + 'static {
     /// Tells the nemesis who leads, and the search which states are new.
     fn status(&self) -> Status {
         Status::default()
+    }
+
+    /// Describes a message for the report's diagram. The first word is its type, and types that contain
+    /// `Heartbeat` are folded. The default is the name of its variant, followed by JSON.
+    fn describe(message: &Self::Message) -> String {
+        words::message(serde_json::to_value(message).unwrap_or_default())
+    }
+
+    /// Returns at most a few dozen named values, which the report shows beside the diagram. The default
+    /// shows the [`status`](Self::status).
+    fn state(&self) -> Vec<(String, String)> {
+        words::status(self.status())
     }
 }

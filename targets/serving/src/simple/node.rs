@@ -10,10 +10,10 @@ use std::time::Duration;
 use clap::Parser;
 use serde::{Deserialize, Serialize};
 
-use super::Server;
 use super::about::About;
 use super::api::{Caller, Request, RequestId, Response, Status};
 use super::io::{Io, Surroundings};
+use super::{Server, words};
 use crate::core::{Core, Envelope, Input, Now, Outputs, Token};
 use crate::failpoints::{FailpointCommand, Failpoints};
 use crate::identity::{Identity, Members, NodeId};
@@ -89,6 +89,8 @@ trait DynServer: Send {
     fn message(&mut self, around: &mut Surroundings, from: usize, bytes: &[u8]);
     fn tick(&mut self, around: &mut Surroundings);
     fn status(&self) -> Status;
+    fn describe(&self, bytes: &[u8]) -> String;
+    fn state(&self) -> Vec<(String, String)>;
 }
 
 impl<S: Server> DynServer for S {
@@ -109,6 +111,14 @@ impl<S: Server> DynServer for S {
 
     fn status(&self) -> Status {
         Server::status(self)
+    }
+
+    fn describe(&self, bytes: &[u8]) -> String {
+        wire::decode(bytes).map(|message| <S as Server>::describe(&message)).unwrap_or_default()
+    }
+
+    fn state(&self) -> Vec<(String, String)> {
+        Server::state(self)
     }
 }
 
@@ -182,6 +192,7 @@ impl Node {
             messages: Vec::new(),
             responses: Vec::new(),
             facts,
+            deeds: Vec::new(),
         };
         let server = start(&mut around);
         around.stored.clear();
@@ -200,6 +211,9 @@ impl Core for Node {
 
     fn step(&mut self, now: Now, input: Input<Self>) {
         self.around.now = now;
+        if self.around.facts.as_ref().is_some_and(Vec::is_empty) {
+            self.around.deeds.clear();
+        }
         match input {
             Input::Tick => {}
             Input::Persisted { batch } => self.persisted = batch,
@@ -279,5 +293,26 @@ impl Simulated for Node {
 
     fn take_facts(&mut self) -> Vec<Fact> {
         self.around.facts.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    fn describe_message(&self, message: &Vec<u8>) -> String {
+        self.server.describe(message)
+    }
+
+    fn describe_request(call: &Call) -> String {
+        if let Call::Request(_, request) = call { words::request(request) } else { "status".to_owned() }
+    }
+
+    fn describe_response(reply: &Reply) -> String {
+        if let Reply::Response(response) = reply { words::response(response) } else { "status".to_owned() }
+    }
+
+    fn describe_fact(&self, fact: &Fact) -> String {
+        let said = self.around.deeds.iter().find(|(known, _)| known == fact);
+        said.map(|(_, deed)| deed.clone()).unwrap_or_default()
+    }
+
+    fn state(&self) -> Vec<(String, String)> {
+        self.server.state()
     }
 }

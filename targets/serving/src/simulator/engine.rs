@@ -1,6 +1,5 @@
 //! The event loop of a simulation. For each server, it does what `server::driver` does for a process.
 
-use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -9,13 +8,14 @@ use std::time::Duration;
 use clap::{Args, FromArgMatches};
 use tokio::sync::oneshot;
 
+use super::common::{Common, DynEngine, Payload};
 use super::disk::{Disk, DiskFault, Loss, Stop};
 use super::heap::{Heap, Micros};
-use super::host::{Exit, Host, capture_log};
-use super::links::{LinkFault, Links, Party};
+use super::host::{Exit, capture_log};
+use super::journal::{Causes, Id};
+use super::links::{LinkFault, Party};
 use super::model::Simulated;
 use super::stream::Stream;
-use super::trace::Tracer;
 use crate::core::{Envelope, Input, Now, Outputs, Token};
 use crate::failpoints::{Failpoint, FailpointCommand, Failpoints};
 use crate::identity::{Identity, Members};
@@ -35,44 +35,27 @@ const MAX_OWN_MESSAGES: usize = 100_000;
 /// Held links drop further messages.
 const MAX_QUEUED: usize = 100_000;
 const EXIT_PANIC: i32 = 101;
-
-/// A request or a response of any core.
-pub(super) type Payload = Box<dyn Any + Send>;
-
-/// The part of a simulation that does not depend on the kind of server.
-pub(super) struct Common {
-    pub(super) now: Micros,
-    pub(super) hosts: Vec<Host>,
-    pub(super) links: Links,
-    pub(super) tracer: Tracer,
-    pub(super) keeps_logs: bool,
-    /// The servers that have exited by themselves since the world last reported that.
-    pub(super) crashed: Vec<usize>,
-    /// The number of requests that a client may be waiting for.
-    pub(super) open: usize,
-    in_flight: usize,
-}
-
-/// A simulation of any kind of server.
-pub(super) trait DynEngine: Send {
-    fn common(&mut self) -> &mut Common;
-    fn advance(&mut self, to: Micros);
-    fn next_time(&self) -> Option<Micros>;
-    fn start(&mut self, server: usize, words: &[String]);
-    fn stop(&mut self, server: usize, loss: Loss) -> usize;
-    fn pause(&mut self, server: usize, is_paused: bool);
-    fn set_disk(&mut self, server: usize, fault: DiskFault) -> u64;
-    fn degrade(&mut self, fault: &dyn Fn(usize, usize) -> LinkFault) -> Vec<(usize, usize, u64)>;
-    fn ask(&mut self, server: usize, client: Party, request: Payload, reply: oneshot::Sender<Payload>);
-}
+const PARTITION: &str = "partition";
+const DOWN: &str = "the server was down";
 
 enum Event<C: Simulated> {
-    Message { from: usize, sender: crate::NodeId, message: C::Message },
-    Request { token: Token, request: C::Request },
-    Response { reply: oneshot::Sender<Payload>, response: Payload },
+    Message { from: usize, sender: crate::NodeId, message: C::Message, entry: Id },
+    Request { token: Token, request: C::Request, entry: Id },
+    Response { reply: oneshot::Sender<Payload>, response: Payload, entry: Id },
     Fsynced,
     Tick,
     Wake,
+}
+
+impl<C: Simulated> Event<C> {
+    fn entry(&self) -> Id {
+        match self {
+            Event::Message { entry, .. } | Event::Request { entry, .. } | Event::Response { entry, .. } => {
+                *entry
+            }
+            Event::Fsynced | Event::Tick | Event::Wake => 0,
+        }
+    }
 }
 
 struct Server<C: Simulated> {
@@ -92,8 +75,8 @@ struct Live<C: Simulated> {
     failpoints: Failpoints<Failpoint>,
     started: Micros,
     persisted: u64,
-    held: VecDeque<(u64, Envelope<C::Message>)>,
-    open: BTreeMap<Token, (Party, oneshot::Sender<Payload>)>,
+    held: VecDeque<(u64, Envelope<C::Message>, Causes)>,
+    open: BTreeMap<Token, (Party, oneshot::Sender<Payload>, Id)>,
     /// The request that arrived in the current batch, whose answer has not waited for anything.
     fresh: Option<Token>,
     tick_at: Micros,
@@ -150,19 +133,9 @@ impl<C: Simulated> Engine<C> {
             command: None,
             live: None,
         };
-        let common = Common {
-            now: 0,
-            hosts: (0..count).map(|_| Host::default()).collect(),
-            links: Links::new(seed, count),
-            tracer: Tracer::new(count),
-            keeps_logs: false,
-            crashed: Vec::new(),
-            open: 0,
-            in_flight: 0,
-        };
         let servers = (0..count).map(server).collect();
         Engine {
-            common,
+            common: Common::new(seed, count),
             heap: Heap::new(),
             queued: Vec::new(),
             servers,
@@ -180,8 +153,8 @@ impl<C: Simulated> Engine<C> {
     fn run(&mut self, server: usize, work: impl FnOnce(&mut Self) -> Result<(), Exit>) {
         let keeps_logs = self.common.keeps_logs;
         let guarded = || catch_unwind(AssertUnwindSafe(|| work(self)));
-        let (result, log) = if keeps_logs { capture_log(guarded) } else { (guarded(), String::new()) };
-        self.common.hosts[server].write_log(self.common.now, &log);
+        let result = if keeps_logs { capture_log(guarded) } else { guarded() };
+        self.common.collect_log(server);
         let exit = match result {
             Ok(Ok(())) => return,
             Ok(Err(exit)) => exit,
@@ -200,14 +173,12 @@ impl<C: Simulated> Engine<C> {
     }
 
     fn end(&mut self, server: usize, exit: Exit, loss: Loss) -> usize {
-        let process = &mut self.common.hosts[server].process;
-        process.exit.get_or_insert(exit);
-        process.is_paused = false;
-        self.common.links.disconnect(server);
-        self.common.open -= self.servers[server].live.take().map_or(0, |live| live.open.len());
+        self.common.end(server, exit, loss);
+        if let Some(live) = self.servers[server].live.take() {
+            self.common.open -= live.open.len();
+            live.inbox.iter().for_each(|event| self.common.journal.settle(event.entry(), Err(DOWN)));
+        }
         self.servers[server].identity.take_if(|_| loss == Loss::Everything);
-        self.common.tracer.event(self.common.now, server, 0);
-        self.common.tracer.sample(&self.common.hosts, self.common.in_flight);
         self.servers[server].disk.crash(loss)
     }
 
@@ -251,16 +222,18 @@ impl<C: Simulated> Engine<C> {
     }
 
     fn deliver(&mut self, server: usize, process: u32, event: Event<C>) {
-        let Common { now, hosts, links, in_flight, open, .. } = &mut self.common;
+        let Common { now, hosts, links, in_flight, open, journal, .. } = &mut self.common;
         let event = match event {
-            Event::Response { reply, response } => {
+            Event::Response { reply, response, entry } => {
                 *open -= 1;
-                return drop(reply.send(response));
+                let fate = reply.send(response).map(|()| *now).map_err(|_| "the client had stopped waiting");
+                return journal.settle(entry, fate);
             }
-            Event::Message { from, ref message, .. } => {
+            Event::Message { from, ref message, entry, .. } => {
                 *in_flight -= 1;
                 let (counts_bytes, link) = (links.counts_bytes, links.link(from, server));
                 if link.is_cut {
+                    journal.settle(entry, Err(PARTITION));
                     return link.drop_message();
                 }
                 if link.fault.hold.is_total {
@@ -283,7 +256,7 @@ impl<C: Simulated> Engine<C> {
         };
         let (now, host) = (*now, &hosts[server]);
         let Some(live) = self.servers[server].live.as_mut().filter(|_| host.process.number == process) else {
-            return;
+            return journal.settle(event.entry(), Err(DOWN));
         };
         if matches!(event, Event::Tick) && live.tick_at != now {
             return;
@@ -299,6 +272,7 @@ impl<C: Simulated> Engine<C> {
             return;
         }
         let waiting = std::mem::take(&mut live.inbox);
+        journal.begin_step();
         self.run(server, |engine| {
             for event in waiting {
                 engine.step(server, event)?;
@@ -313,9 +287,10 @@ impl<C: Simulated> Engine<C> {
         else {
             return Ok(());
         };
+        self.common.journal.receive(self.common.now, event.entry());
         let (kind, input) = match event {
             Event::Message { sender, message, .. } => (1, Input::Message { from: sender, message }),
-            Event::Request { token, request } => match C::order(&request) {
+            Event::Request { token, request, .. } => match C::order(&request) {
                 Some(order) => {
                     let armed = match order {
                         FailpointCommand::Arm(name) => name.parse().map(|point| live.failpoints.arm(point)),
@@ -339,6 +314,7 @@ impl<C: Simulated> Engine<C> {
             Event::Fsynced => {
                 let Some(batch) = disk.end(&live.core, args, &live.failpoints)? else { return Ok(()) };
                 live.persisted = batch;
+                self.common.journal.fsync(self.common.now, number, batch);
                 (3, Input::Persisted { batch })
             }
             Event::Tick => {
@@ -360,16 +336,20 @@ impl<C: Simulated> Engine<C> {
             let Server { live: Some(live), disk, stream, .. } = &mut self.servers[number] else {
                 return Ok(());
             };
-            let Outputs { writes, mut send, send_when_durable, responses, .. } = live.core.flush();
+            let Outputs { writes, send, send_when_durable, responses, .. } = live.core.flush();
             unless_crashed()?;
+            self.common.collect_log(number);
+            let journal = &mut self.common.journal;
+            if journal.is_on {
+                journal.state(now, number, live.core.state());
+            }
             if !writes.is_empty() {
                 disk.queue(writes);
+                journal.write(number, disk.last_batch);
             }
             let fsync = disk.begin(&live.core, &live.failpoints)?;
-            live.held.extend(send_when_durable.into_iter().map(|envelope| (disk.last_batch, envelope)));
-            while let Some((_, envelope)) = live.held.pop_front_if(|(batch, _)| *batch <= live.persisted) {
-                send.push(envelope);
-            }
+            let causes = journal.causes();
+            live.held.extend(send_when_durable.into_iter().map(|it| (disk.last_batch, it, causes.clone())));
             if !responses.is_empty() {
                 live.core.before_answers();
             }
@@ -384,11 +364,12 @@ impl<C: Simulated> Engine<C> {
             if let Some(time) = fsync {
                 self.push(now.saturating_add(time), number, Event::Fsynced);
             }
-            for Envelope { to, message } in send {
-                if to == id {
-                    own.push(Event::Message { from: number, sender: id, message });
+            let mut send = send.into_iter().map(|envelope| (envelope, causes.clone()));
+            while let Some((envelope, causes)) = send.next().or_else(|| self.release(number)) {
+                if envelope.to == id {
+                    own.push((envelope.message, causes));
                 } else {
-                    self.send(number, id, Envelope { to, message });
+                    self.send(number, id, envelope, &causes);
                 }
             }
             answers?;
@@ -400,16 +381,27 @@ impl<C: Simulated> Engine<C> {
                 self.after_flush(number);
                 return Ok(());
             }
-            own.into_iter().try_for_each(|event| self.step(number, event))?;
+            for (message, causes) in own {
+                self.common.journal.follow(&causes);
+                self.step(number, Event::Message { from: number, sender: id, message, entry: 0 })?;
+            }
         }
         Err(Exit::Failed(EXIT_PANIC, "the server sends messages without end".to_owned()))
     }
 
+    /// Returns the next message whose writes are durable.
+    fn release(&mut self, number: usize) -> Option<(Envelope<C::Message>, Causes)> {
+        let Live { held, persisted, .. } = self.servers[number].live.as_mut()?;
+        held.pop_front_if(|(batch, ..)| batch <= persisted).map(|(_, envelope, causes)| (envelope, causes))
+    }
+
     fn after_flush(&mut self, number: usize) {
         let Some(live) = &mut self.servers[number].live else { return };
-        let Common { now, tracer, hosts, in_flight, .. } = &mut self.common;
         live.fresh = None;
-        live.core.take_facts().into_iter().for_each(|fact| tracer.fact(*now, number, fact));
+        for fact in live.core.take_facts() {
+            self.common.fact(number, fact, &|| live.core.describe_fact(&fact));
+        }
+        let Common { now, tracer, hosts, in_flight, .. } = &mut self.common;
         if tracer.observe(number, live.core.observe()) {
             tracer.sample(hosts, *in_flight);
         }
@@ -425,31 +417,41 @@ impl<C: Simulated> Engine<C> {
         }
     }
 
-    fn send(&mut self, from: usize, sender: crate::NodeId, Envelope { to, message }: Envelope<C::Message>) {
+    fn send(&mut self, from: usize, sender: crate::NodeId, envelope: Envelope<C::Message>, after: &[Id]) {
+        let Envelope { to, message } = envelope;
         let has_id = |server: &Server<C>| server.identity.as_ref().is_some_and(|identity| identity.id == to);
         let Some(to) = self.servers.iter().position(has_id) else { return };
-        self.common.tracer.trace.messages += 1;
-        let [Some(at), duplicate] = self.common.links.link(from, to).send(self.common.now, || size(&message))
-        else {
-            return;
+        let Common { now, tracer, links, journal, in_flight, .. } = &mut self.common;
+        tracer.trace.messages += 1;
+        let live = &self.servers[from].live;
+        let text = || live.as_ref().map(|live| live.core.describe_message(&message)).unwrap_or_default();
+        let entry = journal.send(*now, (Party::Server(from), Party::Server(to)), after, &text);
+        let link = links.link(from, to);
+        let [Some(at), duplicate] = link.send(*now, || size(&message)) else {
+            return journal.settle(entry, Err(if link.is_cut { PARTITION } else { "loss" }));
         };
+        *in_flight += 1 + usize::from(duplicate.is_some());
         if let Some(at) = duplicate {
-            self.common.in_flight += 1;
-            self.push(at, to, Event::Message { from, sender, message: message.clone() });
+            let entry = journal.copy(entry);
+            self.push(at, to, Event::Message { from, sender, message: message.clone(), entry });
         }
-        self.common.in_flight += 1;
-        self.push(at, to, Event::Message { from, sender, message });
+        self.push(at, to, Event::Message { from, sender, message, entry });
     }
 
     fn respond(&mut self, number: usize, token: Token, response: C::Response) {
         let Server { live: Some(live), client_stream, .. } = &mut self.servers[number] else { return };
-        let Some((client, reply)) = live.open.remove(&token) else { return };
-        let at = self.common.now + client_stream.within(CLIENT_LATENCY);
-        if self.common.links.is_cut(Party::Server(number), client) {
-            self.common.open -= 1;
+        let Some((client, reply, request)) = live.open.remove(&token) else { return };
+        let Common { now, journal, links, open, .. } = &mut self.common;
+        let (at, mut after) = (*now + client_stream.within(CLIENT_LATENCY), journal.causes());
+        after.extend((request != 0 && !after.contains(&request)).then_some(request));
+        let entry =
+            journal.send(*now, (Party::Server(number), client), &after, &|| C::describe_response(&response));
+        if links.is_cut(Party::Server(number), client) {
+            *open -= 1;
+            journal.settle(entry, Err(PARTITION));
             return self.swallow(reply);
         }
-        self.push(at, number, Event::Response { reply, response: Box::new(response) });
+        self.push(at, number, Event::Response { reply, response: Box::new(response), entry });
     }
 
     fn swallow(&mut self, reply: oneshot::Sender<Payload>) {
@@ -478,15 +480,20 @@ impl<C: Simulated> DynEngine for Engine<C> {
     fn start(&mut self, server: usize, words: &[String]) {
         let process = &mut self.common.hosts[server].process;
         (process.number, process.exit) = (process.number + 1, None);
+        self.common.journal.begin_step();
+        self.common.journal.note(self.common.now, server, "start", "");
         self.run(server, |engine| engine.boot(server, words));
     }
 
     fn stop(&mut self, server: usize, loss: Loss) -> usize {
+        self.common.journal.begin_step();
         self.end(server, Exit::Stopped, loss)
     }
 
     fn pause(&mut self, server: usize, is_paused: bool) {
         self.common.hosts[server].process.is_paused = is_paused;
+        self.common.journal.begin_step();
+        self.common.journal.note(self.common.now, server, if is_paused { "pause" } else { "resume" }, "");
         self.common.tracer.sample(&self.common.hosts, self.common.in_flight);
         self.push(self.common.now, server, Event::Wake);
     }
@@ -522,16 +529,22 @@ impl<C: Simulated> DynEngine for Engine<C> {
     }
 
     fn ask(&mut self, number: usize, client: Party, request: Payload, reply: oneshot::Sender<Payload>) {
-        if self.common.links.is_cut(client, Party::Server(number)) {
+        let Ok(request) = request.downcast::<C::Request>() else { return };
+        let Common { now, journal, links, open, .. } = &mut self.common;
+        let entry =
+            journal.send(*now, (client, Party::Server(number)), &[], &|| C::describe_request(&request));
+        if links.is_cut(client, Party::Server(number)) {
+            journal.settle(entry, Err(PARTITION));
             return self.swallow(reply);
         }
-        let Server { live: Some(live), client_stream, .. } = &mut self.servers[number] else { return };
-        let Ok(request) = request.downcast::<C::Request>() else { return };
+        let Server { live: Some(live), client_stream, .. } = &mut self.servers[number] else {
+            return journal.settle(entry, Err(DOWN));
+        };
         self.last_token += 1;
         let token = Token(self.last_token);
-        live.open.insert(token, (client, reply));
-        self.common.open += 1;
-        let at = self.common.now + client_stream.within(CLIENT_LATENCY);
-        self.push(at, number, Event::Request { token, request: *request });
+        live.open.insert(token, (client, reply, entry));
+        *open += 1;
+        let at = *now + client_stream.within(CLIENT_LATENCY);
+        self.push(at, number, Event::Request { token, request: *request, entry });
     }
 }

@@ -108,12 +108,15 @@ impl io::Write for Capture {
     }
 }
 
-/// Runs `work`, and also returns what it logged through `tracing`.
-pub(super) fn capture_log<T>(work: impl FnOnce() -> T) -> (T, String) {
+/// Runs `work`, and keeps what it logs through `tracing` for [`take_log`].
+pub(super) fn capture_log<T>(work: impl FnOnce() -> T) -> T {
     static DISPATCH: LazyLock<Dispatch> = LazyLock::new(|| {
         let format = tracing_subscriber::fmt().with_writer(|| Capture).with_ansi(false).with_target(false);
         Dispatch::new(format.without_time().with_max_level(tracing::Level::INFO).finish())
     });
-    let result = tracing::dispatcher::with_default(&DISPATCH, work);
-    (result, String::from_utf8_lossy(&CAPTURED.take()).into_owned())
+    tracing::dispatcher::with_default(&DISPATCH, work)
+}
+
+pub(super) fn take_log() -> String {
+    String::from_utf8_lossy(&CAPTURED.take()).into_owned()
 }

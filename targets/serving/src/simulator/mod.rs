@@ -8,15 +8,18 @@
 //! |---|---|
 //! | `model` | **start here**: [`Simulated`], what a core adds to be simulated |
 //! | `world` | [`World`], which follows the paused clock of a Tokio runtime |
-//! | `engine` | the event loop, which does what `server::driver` does for a process |
+//! | `engine`, `common` | the event loop, which does what `server::driver` does for a process |
 //! | `host`, `disk`, `links` | the faults and the state of one machine, its disk, and the network |
 //! | `heap`, `stream` | the events and the random numbers |
 //! | `trace` | the hash of a run, the states that it reached, and broken invariants |
+//! | `journal` | the messages, decisions and states of a stored run |
 
+mod common;
 mod disk;
 mod engine;
 mod heap;
 mod host;
+mod journal;
 mod links;
 mod model;
 mod stream;
@@ -26,6 +29,8 @@ mod world;
 pub use crate::this_thread::is_active;
 pub use disk::{DiskFault, Loss};
 pub use host::{EPOCH, Exit, Process};
+#[doc(hidden)]
+pub use journal::{Entry, Happening};
 #[doc(hidden)]
 pub use links::Hold;
 pub use links::{Jitter, LinkFault, Party};

@@ -46,6 +46,37 @@ pub trait Simulated: Core {
     fn take_facts(&mut self) -> Vec<Fact> {
         Vec::new()
     }
+
+    /// Describes a message for the diagram. The first word is its type. Types that contain `Heartbeat` are folded.
+    #[doc(hidden)]
+    fn describe_message(&self, message: &Self::Message) -> String {
+        format!("{message:?}")
+    }
+
+    /// Describes a client's request for the diagram.
+    #[doc(hidden)]
+    fn describe_request(request: &Self::Request) -> String {
+        format!("{request:?}")
+    }
+
+    /// Describes a response for the diagram.
+    #[doc(hidden)]
+    fn describe_response(response: &Self::Response) -> String {
+        format!("{response:?}")
+    }
+
+    /// Says what the server did to establish a fact that it has just returned, as in `committed transaction 7`.
+    /// The verb must also fit after `had`.
+    #[doc(hidden)]
+    fn describe_fact(&self, _fact: &Fact) -> String {
+        String::new()
+    }
+
+    /// Returns the state as at most a few dozen named values. The diagram marks changes of `role` and `term`.
+    #[doc(hidden)]
+    fn state(&self) -> Vec<(String, String)> {
+        Vec::new()
+    }
 }
 
 /// A point in the life of a write.

@@ -22,6 +22,9 @@ pub struct Trace {
     pub states: BTreeSet<u64>,
     /// The first [`Fact`] on which servers disagreed, as a sentence.
     pub disagreement: Option<String>,
+    /// The subject of that fact.
+    #[doc(hidden)]
+    pub disputed: &'static str,
 }
 
 pub(super) struct Tracer {
@@ -65,16 +68,20 @@ impl Tracer {
         self.trace.states.insert(Digest::of((servers, traffic, self.trace.disagreement.is_some())));
     }
 
-    pub(super) fn fact(&mut self, at: Micros, server: usize, Fact { subject, key, value }: Fact) {
+    /// Notes a fact. Returns whether it is the first that contradicts an earlier one.
+    pub(super) fn fact(&mut self, at: Micros, server: usize, Fact { subject, key, value }: Fact) -> bool {
         let (known, first) = *self.facts.entry((subject, key)).or_insert((value, server));
-        if known != value {
-            self.trace.disagreement.get_or_insert_with(|| {
-                let (seconds, server, first) = (at as f64 / 1e6, server + 1, first + 1);
-                format!(
-                    "at {seconds:.3} s, n{server} contradicted what n{first} had taken as {subject} {key}"
-                )
-            });
+        let is_first = known != value && self.trace.disagreement.is_none();
+        if is_first {
+            let (server, first) = (server + 1, first + 1);
+            self.trace.disputed = subject;
+            self.disagree(at, &format!("n{server} contradicted what n{first} had taken as {subject} {key}"));
         }
+        is_first
+    }
+
+    pub(super) fn disagree(&mut self, at: Micros, sentence: &str) {
+        self.trace.disagreement = Some(format!("at {:.3} s, {sentence}", at as f64 / 1e6));
     }
 
     pub(super) fn finish(&mut self) -> Trace {

@@ -15,10 +15,12 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::common::DynEngine;
 use super::disk::{DiskFault, Loss};
-use super::engine::{DynEngine, Engine};
+use super::engine::Engine;
 use super::heap::Micros;
 use super::host::Process;
+use super::journal::Entry;
 use super::links::{LinkFault, Party};
 use super::model::Simulated;
 use super::trace::Trace;
@@ -51,6 +53,7 @@ pub struct Entered(std::marker::PhantomData<*const ()>);
 impl Drop for Entered {
     fn drop(&mut self) {
         this_thread::set_simulated(false);
+        this_thread::set_recording(false);
         CURRENT.take();
     }
 }
@@ -145,6 +148,20 @@ impl World {
     /// Keeps what the servers log, which costs time.
     pub fn keep_logs(&self) {
         self.with(|state| state.engine.common().keeps_logs = true);
+    }
+
+    /// Records messages, logs and states, which costs more time.
+    #[doc(hidden)]
+    pub fn keep_journal(&self) {
+        self.keep_logs();
+        this_thread::set_recording(true);
+        self.with(|state| state.engine.common().journal.is_on = true);
+    }
+
+    /// Ends the recording and returns it.
+    #[doc(hidden)]
+    pub fn take_journal(&self) -> Vec<Entry> {
+        self.with(|state| state.engine.common().journal.take())
     }
 
     /// Sets the function that learns of each server that exits by itself, with its log.

@@ -183,13 +183,19 @@ impl Run<'_> {
     }
 
     fn broken_invariant(&self) -> Option<Failure> {
-        let mut warnings =
-            self.log.marks_of::<WarningEvent>().filter_map(|mark| WarningEvent::from_value(&mark.value));
-        let sentence = warnings.find(|warning| warning.text.starts_with(BROKEN))?.text;
-        // The simulator writes "at 1.5 s, n1 contradicted what n2 had taken as SUBJECT KEY".
+        let text = |mark: &&results::nemesis::Mark| {
+            WarningEvent::from_value(&mark.value).map(|warning| warning.text)
+        };
+        let mark = self
+            .log
+            .marks_of::<WarningEvent>()
+            .find(|mark| text(mark).is_some_and(|it| it.starts_with(BROKEN)))?;
+        let sentence = text(&mark)?;
         let seconds: Option<f64> = sentence.split(' ').find_map(|word| word.parse().ok());
+        // Earlier versions named the invariant only in the text: "n1 contradicted what n2 had taken as SUBJECT KEY".
         let fact = sentence.split_once(" had taken as ").map_or("", |(_, fact)| fact);
-        let subject = fact.rsplit_once(' ').map_or(fact, |(subject, _)| subject).to_owned();
+        let named = fact.rsplit_once(' ').map_or(fact, |(subject, _)| subject);
+        let subject = mark.value["invariant"].as_str().unwrap_or(named).to_owned();
         Some(self.failure(BROKEN_INVARIANT, subject, sentence, seconds.map(|seconds| (seconds * 1e9) as u64)))
     }
 

@@ -200,7 +200,7 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
         results.plan["shrunk"] =
             json!({"story": story, "size": best.size(), "failures": failures, "runs": runs});
     }
-    let overview = Overview::of(&results, &history);
+    let overview = Overview::of_stored(dir.path(), &results, &history);
     dir.write_plan(&results.plan)?;
     dir.write_file(file::RESULTS, &results_json(&results, &overview)?)?;
     write_pages(&dir, &results, || &overview, &history)?;

@@ -4,6 +4,7 @@
 //! jumps to the next timer. A seed repeats a run exactly only while that code has no other source of order: its
 //! `select!`s must be `biased`, and it must not iterate over a `HashMap` or have two tasks wait on one `watch`.
 
+mod journal;
 mod links;
 mod node;
 
@@ -14,7 +15,7 @@ use machines::backend::{Environment, Teardown};
 use machines::nodes::OnCrash;
 use machines::nodes::cluster::NodeHandle;
 use machines::nodes::local::{DATA, LOG};
-use results::nemesis::events::WarningEvent;
+use results::nemesis::events::{Payload, WarningEvent};
 use results::store::RunDir;
 use results::store::file::LOG_TIMES;
 use serde_json::{Value as Json, json};
@@ -22,7 +23,7 @@ use serving::simulator::{Digest, Entered, Party, Trace, World};
 use targets::{NodeAddress, Target, TargetOptions};
 
 use super::kind::BackendKind;
-use crate::faults::runner::record_event;
+use crate::faults::runner::record;
 use crate::recorder::Recorder;
 use links::SimulatedLinks;
 use node::SimulatedNode;
@@ -55,7 +56,7 @@ struct NoTeardown;
 impl Teardown for NoTeardown {}
 
 impl Simulation {
-    /// Creates the nodes. Their servers log only for triggers, unless [`keep_logs`](Self::keep_logs) follows.
+    /// Creates the nodes. Their servers log only for triggers, unless [`keep_journal`](Self::keep_journal) follows.
     pub(super) fn start(
         options: &Options,
         names: Vec<String>,
@@ -86,9 +87,16 @@ impl Simulation {
         Ok((Simulation { _entered: world.enter(), world, names }, environment))
     }
 
-    /// Makes the servers log, for [`write_logs`](Self::write_logs).
-    pub(crate) fn keep_logs(&self) {
-        self.world.keep_logs();
+    /// Records the servers' logs, messages and states, so that they can be stored.
+    pub(crate) fn keep_journal(&self) {
+        self.world.keep_journal();
+    }
+
+    /// Stores the messages and states.
+    pub(crate) fn write_journal(&self, dir: &RunDir) -> Result<(), String> {
+        let path = dir.join(results::internal::MESSAGES);
+        journal::write(&path, &self.names, self.world.take_journal())
+            .map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
 
     /// Ends the simulation. The hash of its trace also covers the operations of the clients.
@@ -96,7 +104,8 @@ impl Simulation {
         let mut trace = self.world.finish();
         trace.hash = Digest::of((trace.hash, recorder.digest()));
         if let Some(disagreement) = &trace.disagreement {
-            record_event(recorder, &WarningEvent::new(format!("{BROKEN}: {disagreement}")));
+            let warning = json!({"text": format!("{BROKEN}: {disagreement}"), "invariant": trace.disputed});
+            record(recorder, WarningEvent::NAME, warning, None, None);
         }
         trace
     }

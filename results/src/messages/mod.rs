@@ -1,0 +1,165 @@
+//! The messages, decisions and states of a run, as `messages.jsonl` stores them.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `cause` | finds the entries that led to a violation |
+//! | `story` | tells them in a few lines |
+
+pub(crate) mod cause;
+mod story;
+
+use std::collections::{BTreeMap, HashMap};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::path::Path;
+
+use checkers::internal::cold;
+use serde::{Deserialize, Serialize};
+
+/// The name of the file in a run's directory.
+pub const MESSAGES: &str = "messages.jsonl";
+/// How the lane of a client begins. Its number follows.
+pub const CLIENT: &str = "client ";
+
+/// The rest of a longer file is ignored.
+const MAX_BYTES: u64 = 1 << 30;
+const MAX_LANES: usize = 1000;
+
+/// One line of `messages.jsonl`. Times are in ns since the start of the run.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Entry {
+    /// A number that no other entry has.
+    pub id: u64,
+    /// When the message was sent or the event happened.
+    pub time: u64,
+    /// The kind of entry.
+    pub event: Kind,
+    /// The sender of a message, or the server of another event.
+    pub node: String,
+    /// The recipient of a message.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub to: String,
+    /// The type of a message.
+    #[serde(rename = "type", skip_serializing_if = "String::is_empty")]
+    pub message_type: String,
+    /// The content of a message, or what there is to say about another event.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub text: String,
+    /// When the recipient took the message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub arrived: Option<u64>,
+    /// Why it never did.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub lost: String,
+    /// Whether the network made this message as a duplicate.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub copy: bool,
+    /// The fields of the state that changed. A field that is gone has no value.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub state: BTreeMap<String, Option<String>>,
+    /// The ids of the entries that caused this one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub after: Vec<u64>,
+}
+
+/// The kind of an [`Entry`]. `results/report/messages/data.js` has the same order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Kind {
+    /// A message.
+    #[default]
+    Message,
+    /// A change of a server's state.
+    State,
+    /// The end of an fsync.
+    Fsync,
+    /// A start of a server.
+    Start,
+    /// The end of a server's process.
+    Crash,
+    /// A server was paused.
+    Pause,
+    /// A paused server continues.
+    Resume,
+    /// What a server did that another later contradicted.
+    Fact,
+    /// That contradiction.
+    Conflict,
+    /// Nothing later was recorded.
+    End,
+    /// A line of a server's log, or an event of a later version.
+    #[serde(other)]
+    Log,
+}
+
+impl Entry {
+    /// Appends the entry as a line.
+    ///
+    /// # Errors
+    /// Fails if `out` does.
+    pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut line = serde_json::to_vec(self)?;
+        line.push(b'\n');
+        out.write_all(&line)
+    }
+
+    pub(crate) fn is_message(&self) -> bool {
+        self.event == Kind::Message
+    }
+
+    /// Returns the client that sends or receives this message.
+    pub(crate) fn client(&self) -> Option<&str> {
+        [&self.node, &self.to].into_iter().find(|name| name.starts_with(CLIENT)).map(String::as_str)
+    }
+
+    /// Returns the type and the content of a message.
+    pub(crate) fn content(&self) -> String {
+        format!("{} {}", self.message_type, self.text).trim().to_owned()
+    }
+}
+
+/// The entries of a run in order of time. `id` and `after` are positions in `entries`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Journal {
+    pub(crate) entries: Vec<Entry>,
+}
+
+impl Journal {
+    /// Reads the file of a run. Unreadable lines are skipped, because a diagram is no part of a verdict.
+    pub(crate) fn read(dir: &Path) -> Option<Self> {
+        let file = BufReader::new(File::open(dir.join(MESSAGES)).ok()?.take(MAX_BYTES));
+        let lines = file.split(b'\n').map_while(Result::ok);
+        let journal = Self::new(lines.filter_map(|line| serde_json::from_slice(&line).ok()).collect());
+        journal.entries.iter().any(Entry::is_message).then_some(journal)
+    }
+
+    pub(crate) fn new(mut entries: Vec<Entry>) -> Self {
+        let mut lanes = std::collections::HashSet::new();
+        entries.retain(|entry| {
+            let mut fits =
+                |name: &String| lanes.contains(name) || lanes.len() < MAX_LANES && lanes.insert(name.clone());
+            !entry.node.is_empty()
+                && fits(&entry.node)
+                && (!entry.is_message() || !entry.to.is_empty() && fits(&entry.to))
+        });
+        cold::sort_by_key(&mut entries, |entry| (entry.time, entry.id));
+        let positions: HashMap<u64, u64> = entries.iter().map(|entry| entry.id).zip(0..).collect();
+        for (entry, position) in entries.iter_mut().zip(0..) {
+            entry.id = position;
+            // A cause precedes its effect, so no file can make a search go in a circle.
+            entry.after.retain_mut(|id| {
+                positions.get(id).is_some_and(|found| {
+                    *id = *found;
+                    *id < position
+                })
+            });
+        }
+        Journal { entries }
+    }
+
+    /// Returns the position of the first entry at or after `time`.
+    pub(crate) fn position_at(&self, time: u64) -> usize {
+        self.entries.partition_point(|entry| entry.time < time)
+    }
+}

@@ -1,0 +1,75 @@
+//! Describes requests, responses and messages for the report's diagram. The first word is the type.
+
+use serde_json::Value as Json;
+
+use super::api::{Request, Response, Status};
+
+const MAX_LISTED: usize = 12;
+
+/// Lists the last items.
+fn last<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
+    let hidden = items.len().saturating_sub(MAX_LISTED);
+    let more = (hidden > 0).then(|| format!("{hidden} others"));
+    let all: Vec<String> = more.into_iter().chain(items[hidden..].iter().map(show)).collect();
+    if all.is_empty() { "none".to_owned() } else { all.join(", ") }
+}
+
+pub(super) fn request(request: &Request) -> String {
+    match request {
+        Request::Read { key } => format!("read {key}"),
+        Request::Write { key, value } => format!("write {key} = {value}"),
+        Request::Delete { key } => format!("delete {key}"),
+        Request::CompareAndSet { key, from, to } => format!("cas {key} from {from} to {to}"),
+        Request::Increment { key, by } => format!("increment {key} by {by}"),
+        Request::Add { element } => format!("add {element}"),
+        Request::Elements => "read the set".to_owned(),
+        Request::Open { accounts } => format!("open {} accounts", accounts.len()),
+        Request::Transfer { from, to, amount, .. } => format!("transfer {amount} from {from} to {to}"),
+        Request::Balances { accounts } => format!("read {} accounts", accounts.len()),
+        Request::Commit { txn } => format!("commit transaction {txn}"),
+        Request::Outcomes { txn: Some(txn) } => format!("outcome of transaction {txn}"),
+        Request::Outcomes { txn: None } => "outcome of all transactions".to_owned(),
+        Request::Custom { f, value } => format!("{f} {value}"),
+    }
+}
+
+pub(super) fn response(response: &Response) -> String {
+    match response {
+        Response::Done => "ok".to_owned(),
+        Response::Value(Some(value)) => format!("value {value}"),
+        Response::Value(None) => "value none".to_owned(),
+        Response::Elements(elements) => format!("elements {}", last(elements, i64::to_string)),
+        Response::Balances(all) => format!("balances {}", last(all, |(name, sum)| format!("{name} = {sum}"))),
+        Response::Outcomes(all) => format!("outcomes {}", last(all, |(txn, state)| format!("{txn} {state}"))),
+        Response::Json(json) => format!("ok {json}"),
+        Response::Mismatch => "mismatch".to_owned(),
+        Response::InsufficientFunds => "failed for insufficient funds".to_owned(),
+        Response::Failed(reason) => format!("failed ({reason})"),
+        Response::Elsewhere(reason) => format!("refused ({reason})"),
+        Response::Unknown(reason) => format!("unknown ({reason})"),
+    }
+}
+
+/// Serde writes a variant as its name, or as an object with that single key.
+pub(super) fn message(message: Json) -> String {
+    match message {
+        Json::String(variant) => variant,
+        Json::Object(object) if object.len() == 1 => {
+            object.into_iter().map(|(variant, fields)| format!("{variant} {fields}")).collect()
+        }
+        other => format!("message {other}"),
+    }
+}
+
+pub(super) fn status(status: Status) -> Vec<(String, String)> {
+    if status == Status::default() {
+        return Vec::new();
+    }
+    let role = if status.leads { "leader" } else { "follower" };
+    let fields = [
+        ("role", role.to_owned()),
+        ("term", status.term.to_string()),
+        ("applied", status.applied.to_string()),
+    ];
+    fields.map(|(name, value)| (name.to_owned(), value)).into()
+}

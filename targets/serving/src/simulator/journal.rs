@@ -1,0 +1,260 @@
+//! Records the messages, decisions and states of a simulation for the report's diagram.
+//!
+//! Recording draws no random numbers and adds no events, so a seed has the same trace with and without it.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::heap::Micros;
+use super::links::Party;
+use super::model::Fact;
+
+/// Later entries are left out.
+const MAX_ENTRIES: usize = 2_000_000;
+const MAX_TEXT_BYTES: usize = 2_000;
+/// A server that resumes after a pause takes thousands of inputs at once. Only the last are kept as causes.
+const MAX_CAUSES: usize = 8;
+
+/// The number of an [`Entry`], from 1. What is not recorded has 0.
+pub(super) type Id = u32;
+
+/// Something that happened in a simulation.
+#[derive(Clone, Debug)]
+pub struct Entry {
+    /// The time in microseconds.
+    pub time: u64,
+    /// The sender of a message, or the server of another event.
+    pub place: Party,
+    /// The kind of event.
+    pub event: Happening,
+    /// The content of a message, beginning with its type, or what to say about another event.
+    pub text: String,
+    /// The numbers of the entries that caused this one. Entries are numbered from 1.
+    pub after: Vec<u32>,
+}
+
+/// The kind of an [`Entry`].
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "each variant describes its fields")]
+pub enum Happening {
+    /// A message, with the time at which it was handled or the reason why it was not.
+    Message { to: Party, fate: Option<Result<u64, &'static str>>, is_copy: bool },
+    /// The fields of a server's state that changed. A field that is gone has no value.
+    State(Vec<(String, Option<String>)>),
+    /// Another event, by its name in `messages.jsonl`.
+    Named(&'static str),
+}
+
+/// The entries that led to a step of a server. It is empty, and so costs nothing, while nothing is recorded.
+pub(super) type Causes = Vec<Id>;
+
+#[derive(Default)]
+struct Server {
+    state: Vec<(String, String)>,
+    /// The causes of each batch of writes that is not durable yet.
+    batches: VecDeque<(u64, Causes)>,
+}
+
+#[derive(Default)]
+pub(super) struct Journal {
+    pub(super) is_on: bool,
+    entries: Vec<Entry>,
+    /// What the current step has taken as input.
+    inputs: Causes,
+    servers: BTreeMap<usize, Server>,
+    /// The first statement of each fact. It becomes an entry only if it is contradicted.
+    facts: BTreeMap<(&'static str, u64), Entry>,
+}
+
+impl Journal {
+    fn add(&mut self, mut entry: Entry) -> Id {
+        if self.entries.len() >= MAX_ENTRIES {
+            self.is_on = false;
+            (entry.event, entry.text) =
+                (Happening::Named("end"), "the recording reached its limit".to_owned());
+        }
+        if entry.text.len() > MAX_TEXT_BYTES {
+            entry.text.truncate(entry.text.floor_char_boundary(MAX_TEXT_BYTES));
+            entry.text.push('…');
+            entry.text.shrink_to_fit();
+        }
+        self.entries.push(entry);
+        if self.is_on { self.entries.len() as Id } else { 0 }
+    }
+
+    fn entry(&mut self, id: Id) -> Option<&mut Entry> {
+        self.entries.get_mut((id as usize).checked_sub(1)?)
+    }
+
+    pub(super) fn begin_step(&mut self) {
+        self.inputs.clear();
+    }
+
+    /// Adds to the inputs of the current step.
+    pub(super) fn follow(&mut self, causes: &[Id]) {
+        for cause in causes.iter().filter(|cause| **cause != 0) {
+            self.inputs.retain(|known| known != cause);
+            self.inputs.push(*cause);
+        }
+        self.inputs.drain(..self.inputs.len().saturating_sub(MAX_CAUSES));
+    }
+
+    pub(super) fn causes(&self) -> Causes {
+        self.inputs.clone()
+    }
+
+    /// Records a message, unless the harness sends or receives it.
+    pub(super) fn send(
+        &mut self,
+        time: Micros,
+        (from, to): (Party, Party),
+        after: &[Id],
+        text: &dyn Fn() -> String,
+    ) -> Id {
+        if !self.is_on || from == Party::Harness || to == Party::Harness {
+            return 0;
+        }
+        let event = Happening::Message { to, fate: None, is_copy: false };
+        self.add(Entry { time, place: from, event, text: text(), after: after.to_vec() })
+    }
+
+    pub(super) fn copy(&mut self, id: Id) -> Id {
+        let Some(mut copy) = self.entry(id).cloned().filter(|_| self.is_on) else { return 0 };
+        if let Happening::Message { is_copy, .. } = &mut copy.event {
+            *is_copy = true;
+        }
+        self.add(copy)
+    }
+
+    pub(super) fn settle(&mut self, id: Id, outcome: Result<Micros, &'static str>) {
+        if let Some(Entry { event: Happening::Message { fate, .. }, .. }) = self.entry(id) {
+            *fate = Some(outcome);
+        }
+    }
+
+    /// Records that the current step handles a message.
+    pub(super) fn receive(&mut self, time: Micros, id: Id) {
+        if id != 0 {
+            self.settle(id, Ok(time));
+            self.follow(&[id]);
+        }
+    }
+
+    pub(super) fn note(&mut self, time: Micros, server: usize, name: &'static str, text: &str) -> Id {
+        if !self.is_on {
+            return 0;
+        }
+        let (place, event) = (Party::Server(server), Happening::Named(name));
+        self.add(Entry { time, place, event, text: text.to_owned(), after: self.causes() })
+    }
+
+    pub(super) fn write(&mut self, server: usize, batch: u64) {
+        if self.is_on {
+            let causes = self.causes();
+            self.servers.entry(server).or_default().batches.push_back((batch, causes));
+        }
+    }
+
+    /// Records an fsync as an input of the current step.
+    pub(super) fn fsync(&mut self, time: Micros, server: usize, batch: u64) {
+        let Some(Server { batches, .. }) = self.servers.get_mut(&server).filter(|_| self.is_on) else {
+            return;
+        };
+        let done = std::iter::from_fn(|| batches.pop_front_if(|(number, _)| *number <= batch));
+        let after = done.flat_map(|(_, causes)| causes).collect();
+        let (place, event) = (Party::Server(server), Happening::Named("fsync"));
+        let id = self.add(Entry { time, place, event, text: String::new(), after });
+        self.follow(&[id]);
+    }
+
+    pub(super) fn crash(&mut self, time: Micros, server: usize, text: &str) {
+        self.note(time, server, "crash", text);
+        self.servers.entry(server).or_default().batches.clear();
+    }
+
+    /// Records how a server's state differs from its last one.
+    pub(super) fn state(&mut self, time: Micros, server: usize, state: Vec<(String, String)>) {
+        let known = &mut self.servers.entry(server).or_default().state;
+        if *known == state {
+            return;
+        }
+        let gone = known.iter().filter(|(name, _)| state.iter().all(|(other, _)| other != name));
+        let mut changes: Vec<_> = gone.map(|(name, _)| (name.clone(), None)).collect();
+        let changed = state.iter().filter(|field| !known.contains(field));
+        changes.extend(changed.map(|(name, value)| (name.clone(), Some(value.clone()))));
+        *known = state;
+        let (place, event) = (Party::Server(server), Happening::State(changes));
+        self.add(Entry { time, place, event, text: String::new(), after: self.causes() });
+    }
+
+    /// Remembers a fact if it is new. `words` say what the server did, as in `committed transaction 7`.
+    pub(super) fn fact(&mut self, time: Micros, server: usize, fact: &Fact, words: &dyn Fn() -> String) {
+        self.facts.entry((fact.subject, fact.key)).or_insert_with(|| Entry {
+            time,
+            place: Party::Server(server),
+            event: Happening::Named("fact"),
+            text: words(),
+            after: self.inputs.clone(),
+        });
+    }
+
+    /// Records that a server has contradicted a fact. Returns that as a sentence, if both have words for it.
+    pub(super) fn conflict(
+        &mut self,
+        time: Micros,
+        server: usize,
+        fact: &Fact,
+        words: &str,
+    ) -> Option<String> {
+        let mut first = self.facts.get(&(fact.subject, fact.key))?.clone();
+        let Party::Server(other) = first.place else { return None };
+        let (has_words, topic) =
+            (!words.is_empty() && !first.text.is_empty(), format!("{} {}", fact.subject, fact.key));
+        let sentence = if has_words {
+            contradiction(server, words, other, &first.text)
+        } else {
+            first.text = format!("stated {topic}");
+            format!("n{} contradicted what n{} had taken as {topic}", server + 1, other + 1)
+        };
+        let first = self.add(first);
+        self.follow(&[first]);
+        self.note(time, server, "conflict", &sentence);
+        self.inputs.retain(|id| *id != first);
+        has_words.then_some(sentence)
+    }
+
+    pub(super) fn take(&mut self) -> Vec<Entry> {
+        std::mem::take(self).entries
+    }
+}
+
+/// Joins two statements. If they differ only in their verb, the second one ends in `it`.
+fn contradiction(server: usize, words: &str, other: usize, earlier: &str) -> String {
+    let earlier = match (words.split_once(' '), earlier.split_once(' ')) {
+        (Some((verb, object)), Some((other_verb, same))) if object == same && verb != other_verb => {
+            format!("{other_verb} it")
+        }
+        _ if words == earlier => "done the same".to_owned(),
+        _ => earlier.to_owned(),
+    };
+    let other = if other == server { "it".to_owned() } else { format!("n{}", other + 1) };
+    format!("n{} {words} after {other} had {earlier}", server + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_contradiction_does_not_repeat_its_object() {
+        let said = |words, earlier| contradiction(0, words, 1, earlier);
+        assert_eq!(
+            said("aborted transaction 7", "committed transaction 7"),
+            "n1 aborted transaction 7 after n2 had committed it"
+        );
+        assert_eq!(said("won term 3", "won term 3"), "n1 won term 3 after n2 had done the same");
+        assert_eq!(
+            said("put 1 in slot 3", "put 2 in slot 3"),
+            "n1 put 1 in slot 3 after n2 had put 2 in slot 3"
+        );
+    }
+}
