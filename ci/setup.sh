@@ -42,12 +42,13 @@ want iptables iptables
 want nft nftables
 want ip iproute2
 # Only ci/nightly compiles the Go and Java clients and runs the examples for other test frameworks
-# and for TiKV's Raft.
+# and for TiKV's and etcd's Raft.
 if [ "${1:-}" = --languages ]; then
     want go golang-go
     want javac default-jdk-headless
     want pytest python3-pytest
     want protoc protobuf-compiler
+    [ -d /usr/share/gocode/src/go.etcd.io/etcd/raft ] || missing+=(golang-etcd-server-dev)
 fi
 # Only ci/real and ci/nightly run these clusters.
 if [ "${1:-}" = --databases ]; then

@@ -156,6 +156,11 @@ impl Recorder {
         self.shared.lock().digest.finish()
     }
 
+    /// Returns the start of the run's clock.
+    pub(crate) fn began(&self) -> std::time::Instant {
+        self.began.into_std()
+    }
+
     /// Returns the nanoseconds since the run started.
     pub fn now(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX)

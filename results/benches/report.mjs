@@ -5,10 +5,10 @@
 //
 // The runs are kept in DIR (default: target/report-bench) and are reused.
 
-/* global document, requestAnimationFrame, WheelEvent */
+/* global document, MutationObserver, requestAnimationFrame, WheelEvent */
 
 import {execFileSync, spawnSync} from "node:child_process";
-import {appendFileSync, existsSync, mkdirSync, renameSync, statSync, writeFileSync} from "node:fs";
+import {appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync} from "node:fs";
 import {createRequire} from "node:module";
 import {join, resolve} from "node:path";
 import {pathToFileURL} from "node:url";
@@ -85,6 +85,25 @@ function storedRun(operations) {
   return run;
 }
 
+/** A simulated run with a stale read and more than 100,000 messages. */
+function simulatedRun() {
+  const out = resolve(root, "messages"), run = join(out, "latest");
+  if (existsSync(join(run, "report.html"))) return run;
+  const flags = "--backend simulated --seed 1 -f partition:primaries -t 20s --bug raft.leader-reads-locally".split(" ");
+  const found = spawnSync(program, ["run", "raft-kv", ...flags, "--out", out], {encoding: "utf8"});
+  if (found.status !== 1) throw new Error(`the simulation did not find the stale read: ${found.error ?? found.stderr + found.stdout}`);
+  return run;
+}
+
+/** Returns the number of messages in a report, the number left out, and the bytes that they take. @param {string} run */
+function messagesIn(run) {
+  const {messages} = JSON.parse(/id="data">(.*?)<\/script>/s.exec(readFileSync(join(run, "report.html"), "utf8"))?.[1] ?? "");
+  /** @type {{messages: number, packed: unknown}[]} */
+  const chunks = messages.chunks, sum = (/** @type {typeof chunks} */ some) => some.reduce((total, chunk) => total + chunk.messages, 0);
+  if (sum(chunks) < 100_000) throw new Error(`the simulation sent only ${sum(chunks)} messages`);
+  return {total: sum(chunks), missing: sum(chunks.filter(chunk => !chunk.packed)), bytes: JSON.stringify(messages).length};
+}
+
 /** Returns the milliseconds taken, including reading the history. @param {string} run */
 function writeReport(run) {
   const began = performance.now();
@@ -115,6 +134,18 @@ async function openReport(browser, run) {
   const {painted} = await page.evaluate("firstFrame");
   await page.waitForSelector("html[data-ready]:not([data-errors])", {state: "attached"});
   return {page, painted};
+}
+
+/** Returns when the diagram had been painted with its cause. @param {any} browser @param {string} run */
+async function openCause(browser, run) {
+  const page = await browser.newPage({viewport: {width: 1280, height: 800}});
+  const ready = () => new Promise(done => new MutationObserver(done).observe(document, {subtree: true, attributeFilter: ["data-ready"]}));
+  await page.addInitScript(`window.causeFrame = (${ready})().then(() => (${nextFrame})(0))`);
+  await page.goto(pathToFileURL(join(run, "report.html")).href + "#messages");
+  const {painted} = await page.evaluate("causeFrame");
+  await page.waitForSelector("html:not([data-errors]) #messages .is-wrong[aria-selected=true]");
+  await page.close();
+  return painted;
 }
 
 /** Zooms from the whole run to single operations and back, with the timeline and all charts in the window. @param {any} page */
@@ -148,6 +179,11 @@ if (!program) {
 }
 const run = storedRun(100_000);
 print("100,000 operations: written, median", percentile(Array.from({length: REPEATS}, () => writeReport(run)), 0.5), 300, "ms");
+const simulated = simulatedRun();
+writeReport(simulated);
+const {total, missing, bytes} = messagesIn(simulated), messages = total.toLocaleString("en-US") + " messages";
+print(messages + ": added to the report", bytes / 1e6, 3, "MB");
+print(messages + ": left out", missing, 1, "  ");
 
 // The browser and its driver are those of the page tests.
 const {chromium} = createRequire(new URL("../tests/pages/", import.meta.url))("playwright-core");
@@ -164,6 +200,9 @@ try {
   }
   print("100,000 operations: painted, median", percentile(paints, 0.5), 800, "ms");
   print("100,000 operations: zoom step, 95th of 100", percentile(steps, 0.95), 16, "ms");
+  const causes = [];
+  for (let n = 0; n < REPEATS; n++) causes.push(await openCause(browser, simulated));
+  print(messages + ": cause painted, median", percentile(causes, 0.5), 1000, "ms");
 } finally {
   await browser.close();
 }

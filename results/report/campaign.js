@@ -8,11 +8,11 @@ import {actionButton, badge, banner, card, commandBox, linkButton} from "./widge
 /** @typedef {import("./widgets.js").Tone} Tone */
 /** @typedef {{name: string, category: string, report: ?string, finding?: Finding}} SuiteRun */
 /**
- * @typedef {{rank: number, fails: boolean, title: string, caption: string, sentence: string, further: string[],
+ * @typedef {{rank: number, fails: boolean, title: string, caption: string, sentence: string, promise: ?string, further: string[],
  *   others: [SuiteRun, string][], folder: ?string, rerun: string}} Finding
  */
 /**
- * @typedef {{name: string, command: string, precedent: string, expected: string, exit_code: number, status: string, share: string,
+ * @typedef {{name: string, command: string, promise: ?string, precedent: string, expected: string, exit_code: number, status: string, share: string,
  *   seconds: ?number, found: string, known: {anomaly: string, until: string, link: string}[], notes: string[], earlier: string,
  *   runs: SuiteRun[], controls: SuiteRun[], omitted: number}} Case
  */
@@ -80,6 +80,7 @@ function runResult({one, run, finding}) {
       run.report && linkButton("Open report", reportLink(one, run.report), {class: "primary no-print"})),
     el("p", {class: "small muted"}, el("a", {href: caseHash(one)}, one.name), " · ", finding.caption, !run.report && files),
     el("p", {}, finding.sentence),
+    finding.promise && el("p", {class: "small"}, finding.promise),
     finding.further.length > 0 && el("p", {class: "small"}, finding.further.join(" ")),
     finding.others.map(([other, line]) => el("p", {class: "small"}, runCell(one, other), " Another attempt: ", line)),
     commandBox(finding.rerun));
@@ -132,7 +133,7 @@ function caseDetails(one) {
   const list = el("div");
   return [
     commandBox(one.command),
-    [one.precedent, ...one.notes].filter(Boolean).map(note => el("p", {}, note)),
+    [one.promise, one.precedent, ...one.notes].filter(Boolean).map(note => el("p", {}, note)),
     one.known.map(known => el("p", {}, `Known issue: ${known.anomaly} until ${known.until} (${known.link})`)),
     list, showSome(list, describedRuns([one]).map(result => () => runResult(result)), FIRST_RESULTS),
   ];

@@ -2,6 +2,7 @@
 
 import "./cycle.css";
 import {OUTCOME_LABELS} from "./colors.js";
+import {clientOf} from "./data.js";
 import {el, plural} from "./dom.js";
 import {answeringNode, checkerSentence, eventLink, withoutOmission} from "./quoted.js";
 import {actionButton, clipText, shortened} from "./widgets.js";
@@ -123,7 +124,7 @@ export function cycleDrawing(data, evidence) {
       .map(one => one.relation.charAt(one.from === n ? 0 : 1) + JSON.stringify(one.key));
     return [
       el("div", {class: "cycle-box outcome-" + op.fate, style: "--area:" + box},
-        el("p", {}, el("b", {}, `T${n + 1}`), ` client ${op.process}`, node && [" on ", shortened(node, 30)], " · ",
+        el("p", {}, el("b", {}, `T${n + 1}`), ` client ${clientOf(data, op.process)}`, node && [" on ", shortened(node, 30)], " · ",
           el("span", {class: "cycle-times"}, eventLink(data, op), op.ret !== null && op.ret !== op.call && [" to ", eventLink(data, op, op.ret)]),
           op.fate !== "ok" && " · " + OUTCOME_LABELS[op.fate]),
         stepList(op, accesses)),

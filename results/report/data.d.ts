@@ -21,6 +21,7 @@ export interface Operations {
   /** 0 if the operation never completed. */
   answered: Float64Array;
   process: Uint32Array;
+  clients: number | null;
   lane: Uint32Array;
   /** An index into `OUTCOMES`. */
   outcome: Uint8Array;
@@ -46,6 +47,7 @@ export interface Operation {
   position: number;
   completion: number | null;
   process: number;
+  client: number;
   key: string | null;
   error: string | null;
   node: string | null;
@@ -98,6 +100,8 @@ export interface Run {
   title: string;
   verdict: string;
   first: number;
+  /** Where the plots begin when the page opens. */
+  opening: number;
   last: number;
   events: number;
   clock: {tick_ns: number; timed: boolean};
@@ -108,6 +112,8 @@ export interface Run {
   reigns: Reign[];
   phases: {at: number; name: string}[];
   marks: {at: number; name: string; value: string}[];
+  /** The number of clients, if it is known. */
+  clients: number | null;
   crashes: {at: number; position: number; node: string; status: string; excuse: string | null; log_tail: string}[];
   clocks: {at: number; offset_ms: Record<string, number>}[];
   logs: Log[];
@@ -122,6 +128,7 @@ export const OUTCOMES: Outcome[];
 export function loadRun(): Run;
 export function decodeColumn(text: string, length: number): Float64Array;
 export function accumulate(numbers: Float64Array): Float64Array;
+export function clientOf(data: {clients: number | null}, process: number): number;
 export function clockText(data: Run, seconds: number, precision?: number): string;
 export function timeOfDay(data: Run, seconds: number, precision?: number): string | null;
 export function momentText(data: Run, seconds: number, precision?: number): string;

@@ -59,8 +59,13 @@ export function loadRun() {
   data.first = data.clock.first * scale;
   data.last = Math.max(data.clock.last * scale, data.first + scale);
   for (const list of [data.phases, data.crashes, data.marks, data.clocks]) list.forEach(item => { item.at *= scale; });
+  // A long start-up would leave most of every plot empty.
+  const load = data.phases.find(phase => phase.name === "load")?.at ?? data.first;
+  data.opening = load - data.first > (data.last - data.first) / 10 && load < data.last ? load : data.first;
   data.bands.forEach(band => {
     band.from *= scale;
+    band.nodes = band.nodes.map(name => name.replace(/^process (\d+)$/, (_, process) => "client " + clientOf(data, Number(process))));
+    for (const seen of [band.evidence, band.heal_evidence]) if (typeof seen?.process === "number") seen.process = clientOf(data, seen.process);
     band.open = band.to === null;
     band.to = band.open ? data.last : band.to * scale;
     // These kinds only say how the nodes were chosen, and "majority" misleads in a cluster of one.
@@ -70,10 +75,15 @@ export function loadRun() {
   });
   data.reigns = reigns(data, scale);
   data.faults = data.bands.filter(band => band.outcome !== "skipped");
-  data.ops = decodeOperations(data.operations, data.clock);
+  data.ops = {...decodeOperations(data.operations, data.clock), clients: data.clients};
   delete data.operations;
   data.evidence = data.checkers.flatMap(checker => checker.evidence.map(e => ({...e, checker: checker.name})));
   return data;
+}
+
+/** The client of a process. After an unknown outcome, a client continues as a new process. */
+export function clientOf({clients}, process) {
+  return clients ? process % clients : process;
 }
 
 /** Who was primary from when to when, out of the moments at which that changed. */
@@ -131,6 +141,7 @@ export function describe(data, n) {
     position: ops.call[n],
     completion: ops.ret[n] ? ops.call[n] + ops.ret[n] - 1 : null,
     process: ops.process[n],
+    client: clientOf(data, ops.process[n]),
     key: ops.key[n] ? names.key[ops.key[n] - 1] : null,
     error: ops.error[n] ? names.error[ops.error[n] - 1] : null,
     node: ops.node[n] ? names.node[ops.node[n] - 1] : null,

@@ -2,7 +2,7 @@
 
 import {OUTCOME_LABELS} from "./colors.js";
 import {cycleDrawing} from "./cycle.js";
-import {timeOfDay} from "./data.js";
+import {clientOf, timeOfDay} from "./data.js";
 import {count, el, plural, table} from "./dom.js";
 import {evidencePicture} from "./picture/section.js";
 import {answeringNode, checkerSentence, eventLink, orderingPrecision, withoutOmission} from "./quoted.js";
@@ -15,7 +15,7 @@ import {fold, shortened} from "./widgets.js";
  * Evidence other than a cycle. The fields from `window` on come from the linearizability search.
  * @typedef {{sentence: string, steps?: string[], operations?: Quoted[], window?: Quoted[], context?: Quoted[],
  *   window_optional?: number[], window_omitted?: number, window_start_states?: string[], prefix?: number[],
- *   prefix_length?: number, final_states?: string[]}} Proof
+ *   prefix_length?: number, final_states?: string[], scene?: import("./picture/scene.js").Scene, comparison?: object}} Proof
  */
 
 const UNFOLDED_ROWS = 12;
@@ -79,9 +79,10 @@ function operationTable(data, operations, proof) {
   const columns = [{head: "Operation", wide: true}, ...["Client", "Node", "Outcome", "Sent", "Answered", "Sent (UTC)"].map(head => ({head}))];
   const rows = operations.map((op, n) => {
     const node = answeringNode(data, op);
+    const worded = proof.comparison && proof.scene?.operations.find(it => it.call === op.call)?.text;
     return [
-      [naming && el("b", {}, `${naming}${naming === "T" ? n + 1 : op.call} `), el("code", {}, shortened(action(op)))],
-      String(op.process), node && shortened(node, 30), OUTCOME_LABELS[op.fate], eventLink(data, op, op.call, precision),
+      [naming && el("b", {}, `${naming}${naming === "T" ? n + 1 : op.call} `), el("code", {}, shortened(worded || action(op)))],
+      String(clientOf(data, op.process)), node && shortened(node, 30), OUTCOME_LABELS[op.fate], eventLink(data, op, op.call, precision),
       op.ret === null ? null : eventLink(data, op, op.ret, precision), timeOfDay(data, op.call_time / 1e9),
     ];
   });

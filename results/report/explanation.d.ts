@@ -23,6 +23,8 @@ export interface KeyOperation {
   /** The position of the invocation in the history. */
   call: number;
   process: number;
+  /** Only if it differs from `process`. */
+  client?: number;
   /** The node that answered, if the history names it. */
   node: string | null;
   /** Such as `read 71`. */
@@ -88,6 +90,8 @@ export interface Explanation {
   /** A sentence that names `faults` with their times, or says that none was active. */
   fault_sentence: string | null;
   next_step: string | null;
+  /** The broken invariant that precedes the violation, in the protocol's words. */
+  invariant?: string;
   /** Sentences that qualify the result, such as that the run was interrupted. */
   notes: string[];
   anomaly: string | null;

@@ -6,6 +6,7 @@ import {loadRun} from "./data.js";
 import {el, fitTables} from "./dom.js";
 import {followLinks} from "./links.js";
 import {logsSection} from "./logs.js";
+import {MessageDiagram} from "./messages/section.js";
 import {pictureSection} from "./picture/section.js";
 import {availabilitySection} from "./sections/availability.js";
 import {coverageSection} from "./sections/coverage.js";
@@ -20,16 +21,19 @@ import {timelineSection} from "./timeline/timeline.js";
 import {viewOf} from "./view.js";
 import {violationsSection} from "./violations.js";
 
-function main() {
+async function main() {
   const data = loadRun();
+  const diagram = data.messages ? new MessageDiagram(data) : null, hasCause = Boolean(data.messages?.cause);
   const sections = [
     topSection(data),
     storySection(data),
     pictureSection(data),
+    diagram && hasCause ? diagram.section : null,
     violationsSection(data),
     warningsSection(data),
     rerunSection(data),
     timelineSection(data),
+    diagram && !hasCause ? diagram.section : null,
     chartsSection(data),
     crashesSection(data),
     logsSection(data),
@@ -42,8 +46,9 @@ function main() {
   fitTables();
   followLinks();
   // For the console of a curious reader.
-  Object.assign(window, {stormglass: {data, view: viewOf(data)}});
+  Object.assign(window, {stormglass: {data, view: viewOf(data), diagram}});
+  if (diagram) await diagram.drawn;
   document.documentElement.dataset.ready = String(data.ops.count);
 }
 
-main();
+main().catch(reportError);

@@ -1,6 +1,6 @@
 // Shows the sentences and operations that evidence quotes.
 
-import {clockText, describe, momentText, operationOf} from "./data.js";
+import {clientOf, clockText, describe, momentText, operationOf} from "./data.js";
 import {el} from "./dom.js";
 import {hashOf} from "./view.js";
 import {shortened} from "./widgets.js";
@@ -14,7 +14,7 @@ import {shortened} from "./widgets.js";
 
 const LONG_VALUE = 80;
 // The last alternative takes a whole word or JSON value, so that text inside a value is never rewritten.
-const TOKEN = /events? (\d+)(?:-\d+)?(?! (?:and|to) \d)\b|process(es)?(?= \d)|\(|(?:"(?:[^"\\]|\\.)*"|\S)+|\s+/g;
+const TOKEN = /events? (\d+)(?:-\d+)?(?! (?:and|to) \d)\b|process(?:es (\d+(?:(?:, | and )\d+)*)| (\d+))\b|\(|(?:"(?:[^"\\]|\\.)*"|\S)+|\s+/g;
 
 /**
  * Drops the note that ends a list which was too long for the page.
@@ -63,15 +63,15 @@ export function orderingPrecision(operations) {
  */
 export function checkerSentence(data, text, operations) {
   const precision = orderingPrecision(operations);
-  const parts = [...text.matchAll(TOKEN)].map(([token, event, several], n, tokens) => {
+  const parts = [...text.matchAll(TOKEN)].map(([token, event, several, single]) => {
     const op = operations.find(one => one.call === Number(event) || one.ret === Number(event));
     if (op) return eventLink(data, op, Number(event), precision);
-    if (several) return "clients";
-    if (token === "process" && /^\d/.test(tokens[n + 2]?.[0] ?? "")) return "client";
+    const processes = several ?? single;
+    if (processes) return (several ? "clients " : "client ") + processes.replace(/\d+/g, process => String(clientOf(data, Number(process))));
     return token.length > LONG_VALUE ? shortened(token, LONG_VALUE) : token;
   });
   const [first] = parts;
-  if (typeof first === "string" && /^(?!null|nil|true|false)[a-z]+$/.test(first)) parts[0] = first.charAt(0).toUpperCase() + first.slice(1);
+  if (typeof first === "string" && /^(?!null|nil|true|false)[a-z]+( \d.*)?$/.test(first)) parts[0] = first.charAt(0).toUpperCase() + first.slice(1);
   const sentence = el("span", {}, parts, !/[.!:]$/.test(text) && ".");
   sentence.normalize();
   return sentence;

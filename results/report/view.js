@@ -1,9 +1,10 @@
-// The time range, selection and key that the timeline, the charts and the logs share.
+// The time range, selection and key that the timeline, the charts, the messages and the logs share.
 
 /** @typedef {import("./data.js").Run} Run */
 /**
- * What a link leads to. `op` is the position of an event in the history; the times are in seconds.
- * @typedef {{op?: number | null, t?: number | null, logs?: number | null, key?: string | null, from?: number, to?: number}} Place
+ * What a link leads to. `op` is the position of an event in the history, and `entry` a position in the message diagram.
+ * The times are in seconds.
+ * @typedef {{op?: number | null, entry?: number, t?: number | null, logs?: number | null, key?: string | null, from?: number, to?: number}} Place
  */
 
 /** The width left of the time axis, in pixels. It is the same in all plots, so that their axes line up. */
@@ -13,7 +14,7 @@ export class View {
   /** @param {Run} data */
   constructor(data) {
     this.data = data;
-    this.from = data.first;
+    this.from = data.opening;
     this.to = data.last;
     /** The index of the selected operation in `data.ops`, or -1. */
     this.selected = -1;
@@ -92,12 +93,13 @@ export function viewOf(data) {
   return view;
 }
 
+const POSITIONS = /** @type {const} */ (["op", "entry"]);
 const TIMES = /** @type {const} */ (["t", "logs", "from", "to"]);
 
 /** The `href` of a link to a place, such as "#op=12&key=r4". @param {Place} place */
 export function hashOf(place) {
   const parts = new URLSearchParams();
-  if (typeof place.op === "number") parts.set("op", String(place.op));
+  for (const name of POSITIONS) if (typeof place[name] === "number") parts.set(name, String(place[name]));
   if (typeof place.key === "string") parts.set("key", place.key);
   for (const name of TIMES) {
     const time = place[name];
@@ -111,7 +113,7 @@ export function placeOfHash(hash) {
   const parts = new URLSearchParams(hash.slice(1));
   /** @type {Place} */
   const place = {};
-  if (/^\d{1,15}$/.test(parts.get("op") ?? "")) place.op = Number(parts.get("op"));
+  for (const name of POSITIONS) if (/^\d{1,15}$/.test(parts.get(name) ?? "")) place[name] = Number(parts.get(name));
   if (parts.get("key")) place.key = parts.get("key");
   for (const name of TIMES) {
     const found = /^(\d{1,15}\.?\d*|\.\d+)(s|ms)?$/.exec(parts.get(name) ?? "");

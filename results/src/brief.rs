@@ -8,6 +8,7 @@ use serde_json::{Value as Json, json};
 use crate::compose::exit_code;
 use crate::explanation::words::{clean, counted};
 use crate::explanation::{Explanation, KeyOperation, Role};
+use crate::promise;
 use crate::run_results::{FORMAT, RunResults};
 use crate::suite::campaign::CampaignResults;
 use crate::suite_run::SuiteRun;
@@ -104,7 +105,7 @@ impl Explanation {
         let sentences = sentences.chain(self.notes.iter().take(room.items));
         let operations = self.main_operations(room).into_iter().map(|it| {
             let node = it.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
-            let text = format!("client {}{node}: {}", it.process, it.text);
+            let text = format!("client {}{node}: {}", it.client(), it.text);
             wrap(&format!("{:>10}  ", it.when()), &(room.cut(&text) + it.remark()))
         });
         let mut details: Vec<String> = operations.collect();
@@ -130,7 +131,10 @@ impl Explanation {
             command.map(|command| format!("Run again: {command}")),
         ];
         let blocks = [
-            vec![prose("", &self.title), wrap("", &test)],
+            [prose("", &self.title), wrap("", &test)]
+                .into_iter()
+                .chain(promise::line(results).map(|it| prose("", &it)))
+                .collect(),
             sentences.map(|it| prose("", it)).collect(),
             details,
             end.into_iter().flatten().collect(),
@@ -170,6 +174,7 @@ impl Explanation {
             "outcome": self.outcome,
             "title": room.cut(&self.title),
             "sentence": room.cut(&self.sentence),
+            "promise": cut(&promise::line(results)),
             "extent": cut(&self.extent),
             "next_step": cut(&self.next_step),
             "notes": self.notes.iter().take(room.items).map(|note| room.cut(note)).collect::<Json>(),

@@ -85,7 +85,7 @@ pub struct Entry {
     pub detected: Option<f64>,
     /// The duration of the run in seconds.
     pub seconds: f64,
-    /// Successful operations per second.
+    /// Successful operations per second of the load.
     pub rate: f64,
     /// The fraction of operations that succeeded, from 0 to 1.
     pub ok: f64,
@@ -354,7 +354,7 @@ impl Entry {
         self.anomaly = results.headline.as_ref().map(|headline| headline.anomaly.clone());
         self.detected = results.headline.as_ref().and_then(|headline| Some(headline.time? as f64 / 1e9));
         self.seconds = operations.duration_ms / 1e3;
-        self.rate = if self.seconds > 0.0 { all.ok.count as f64 / self.seconds } else { 0.0 };
+        self.rate = results.success_rate();
         self.ok = all.ok.count as f64 / all.count.max(1) as f64;
         self.latency_ms = results.stats.busiest().map(|(_, latency)| [latency.p50_ms, latency.p99_ms]);
     }

@@ -1,6 +1,8 @@
 //! The parts that every kind of evidence has.
 
+pub(crate) mod contrast;
 pub(crate) mod roles;
+pub(crate) mod wording;
 
 use checkers::evidence::QuotedOperation;
 use checkers::{Evidence, Value};

@@ -1,10 +1,21 @@
 //! Items for the other crates of Stormglass. They can change in any release.
 
 pub use crate::hunt::{Cell, Finding, HUNT, Hunt, Measured, NO_FAULTS, Point, Weight};
+pub use crate::log_errors::is_complaint;
+pub use crate::log_errors::stable::{source_position, stable};
 pub use crate::messages::{CLIENT, Entry, Kind, MESSAGES};
+pub use crate::promise::{CLIENT_ISOLATION, line as promise};
+pub use crate::run_results::ENDED_AT_PROOF;
 pub use crate::service::locks::lease;
 pub use crate::suite_run::reported_anomalies;
 
+/// A run's figures and history in Maelstrom's formats.
+pub mod maelstrom {
+    pub use crate::maelstrom::{Figures, POLL_REQUEST, WORKLOAD_EVENT, history_edn};
+}
+
+/// How the status of a crash begins if the harness has stopped a server for breaking the protocol.
+pub const MISTAKE: &str = "protocol error: it ";
 /// The key in a check result's details that lists further names of the same violations.
 pub const IMPLIED: &str = crate::headline::IMPLIED;
 /// The key in an install event's evidence for the time that the injection took.

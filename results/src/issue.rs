@@ -19,6 +19,10 @@ fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]
 }
 
 impl KeyOperation {
+    pub(crate) fn client(&self) -> u32 {
+        self.client.unwrap_or(self.process)
+    }
+
     pub(crate) fn when(&self) -> String {
         self.to.or(self.from).map_or_else(|| format!("event {}", self.call), moment)
     }
@@ -50,7 +54,7 @@ impl Explanation {
         let operations = self.operations.iter().map(|it| {
             [
                 it.when(),
-                it.process.to_string(),
+                it.client().to_string(),
                 it.node.clone().unwrap_or_default(),
                 it.text.clone() + it.remark(),
             ]
@@ -75,6 +79,7 @@ fn facts(results: &RunResults) -> Vec<String> {
     let context = Context::of_results(results);
     let mut facts =
         vec![format!("Test: {} ({}, exit code {})", results.title(), results.verdict, results.exit_code)];
+    facts.extend(crate::promise::line(results));
     let versions = results.plan["versions"].as_object().into_iter().flatten().take(10);
     facts.extend(
         versions.filter_map(|(name, version)| Some(format!("Version of {name}: {}", version.as_str()?))),

@@ -14,6 +14,8 @@
 //! | [`stats`] | counts, latencies, errors, availability, as `checkers` computes them |
 //! | [`nemesis`] | faults, phases and crashes, read from the history |
 //! | [`explanation`] | the result in plain words, for every output |
+//! | `promise` | what was checked, and under which conditions |
+//! | `log_errors` | the errors that a server's log repeats |
 //! | [`headline`] | the strongest violation, as its checker reported it |
 //! | [`impact`] | the effect of each fault on clients |
 //! | [`overview`] | servers, outages, errors and warnings |
@@ -27,6 +29,7 @@
 //! | [`suite`] | the results of many runs, compared with expectations |
 //! | `hunt` | the findings of a hunt, and what it has tested |
 //! | `expectation`, `suite_run` | the `expect` of a suite case, and a run's results condensed for a suite |
+//! | `maelstrom` | a run's figures and history in Maelstrom's formats |
 //! | `brief`, `issue` | the output of `explain`, and its Markdown for an issue |
 //! | `control` | the file through which `serve` stops a run |
 //! | `page` | self-contained HTML pages |
@@ -76,6 +79,7 @@ pub mod coverage;
 mod evidence;
 mod expectation;
 pub mod explanation;
+mod hash;
 pub mod headline;
 mod hunt;
 pub mod impact;
@@ -83,11 +87,14 @@ pub mod impact;
 pub mod internal;
 mod issue;
 mod lanes;
+mod log_errors;
 pub mod low_service;
+mod maelstrom;
 mod messages;
 pub mod nemesis;
 pub mod overview;
 mod page;
+mod promise;
 pub mod report;
 pub mod run_results;
 pub mod service;

@@ -208,7 +208,12 @@ impl Attempt {
         if self.kind.as_deref() == Some("all") && self.nodes.len() > 1 {
             return format!("{}: all {} nodes", self.class, self.nodes.len());
         }
-        let kind = self.kind.as_ref().map_or(String::new(), |kind| format!(" ({kind})"));
+        // In a cluster of one, these kinds only say how its node was chosen.
+        let is_selector = |kind: &str| {
+            self.nodes.len() == 1 && self.class != "partition" && ["majority", "all"].contains(&kind)
+        };
+        let kind = self.kind.as_ref().filter(|kind| !is_selector(kind));
+        let kind = kind.map_or(String::new(), |kind| format!(" ({kind})"));
         let affected = match self.affected().join(" ") {
             nodes if nodes.is_empty() => nodes,
             nodes if self.class == "partition" => format!(": {nodes} cut off"),

@@ -19,6 +19,9 @@ pub use crate::addresses::Addresses;
 use crate::compose::exit_code;
 use crate::explanation::Explanation;
 use crate::explanation::words::{clean, moment};
+use crate::lanes::Clients;
+use crate::log_errors;
+use crate::low_service::LowService;
 use crate::messages::Journal;
 use crate::messages::cause::Cause;
 use crate::nemesis::events::{FromValue, TeardownFailureEvent, WallClockEvent, WarningEvent};
@@ -37,6 +40,8 @@ const MAX_WARNINGS: usize = 100;
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Overview {
     pub(crate) explanation: Explanation,
+    /// What was checked, and under which conditions.
+    pub(crate) promise: Option<String>,
     #[serde(rename = "started_at")]
     pub(crate) clock: WallClock,
     pub(crate) servers: Vec<Server>,
@@ -66,9 +71,10 @@ impl Overview {
         let log = NemesisLog::of(history);
         let addresses = Addresses::of(&log);
         let warnings = warnings(results, &log, &addresses);
-        let explanation = Explanation::with_log(results, history, &log);
+        let mut explanation = Explanation::with_log(results, history, &log);
+        let promise = crate::promise::line(results);
         if log.phases.is_empty() {
-            return Overview { explanation, warnings, ..Overview::default() };
+            return Overview { explanation, promise, warnings, ..Overview::default() };
         }
         let clock = WallClock::of(&log);
         let answers = Answers::of(history, &log);
@@ -78,10 +84,13 @@ impl Overview {
         outages.truncate(MAX_OUTAGES);
         cold::sort_by_key(&mut outages, |outage| outage.from);
         let installed = log.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Installed);
+        let servers = servers::all(&log, clock);
+        explanation.notes.extend(servers::changes(&servers, clock));
         Overview {
             explanation,
+            promise,
             clock,
-            servers: servers::all(&log, clock),
+            servers,
             outages,
             outages_omitted,
             errors: errors::count(&answers.problems, &addresses),
@@ -92,13 +101,30 @@ impl Overview {
         }
     }
 
-    /// Like [`Overview::of`], and also reads the messages that the run in `dir` has recorded.
+    /// Like [`Overview::of`], and also reads the logs and messages that the run in `dir` has recorded.
     #[doc(hidden)]
     pub fn of_stored(dir: &Path, results: &RunResults, history: &History) -> Self {
         let mut overview = Self::of(results, history);
-        let Some(journal) = Journal::read(dir) else { return overview };
+        if results.exit_code != exit_code::VALID || LowService::of(results).is_some() {
+            overview.explanation.notes.extend(log_errors::repeated(
+                dir,
+                &results.plan,
+                &NemesisLog::of(history),
+            ));
+        }
+        for label in overview.outages.iter_mut().flat_map(|outage| &mut outage.faults) {
+            *label = Clients::of(results, history).in_text(label);
+        }
+        let Some(journal) = Journal::read(dir) else {
+            overview.explanation.avoid_empty_logs(dir);
+            return overview;
+        };
         let clients = results.plan["concurrency"].as_u64().map_or(u32::MAX, |count| count as u32);
         let explanation = &mut overview.explanation;
+        if explanation.anomaly.is_some() {
+            let note = |node| format!("The server on {} is Byzantine: it lies on purpose.", clean(node, 30));
+            explanation.notes.extend(journal.liars().into_iter().take(3).map(note));
+        }
         let cause = Cause::of(&journal, explanation, clients);
         if let Some(cause) = &cause {
             explanation.cause = cause.story(&journal);
@@ -116,12 +142,18 @@ impl Overview {
                 *step = format!("Follow the cause in the report's message diagram, and {advice}");
             }
         }
+        overview.explanation.avoid_empty_logs(dir);
         Overview { messages: Some(Arc::new((journal, cause))), ..overview }
     }
 
     /// Returns the result in plain words.
     pub fn explanation(&self) -> &Explanation {
         &self.explanation
+    }
+
+    #[doc(hidden)]
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
     }
 
     /// Returns the complete contents of `results.json`.

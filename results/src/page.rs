@@ -59,7 +59,8 @@ fn fill(template: &str, parts: &[(&str, &str)]) -> String {
 /// Serializes JSON for a `<script>` element. Escapes every character that could close the element, open
 /// a comment or end a line. JSON contains these characters only inside strings.
 pub(crate) fn script_json(value: &Value) -> String {
-    let mut text = serde_json::to_string(value).unwrap_or_default();
+    // Unlike the generic `serde_json::to_string`, this runs at the optimisation level of `serde_json`.
+    let mut text = value.to_string();
     // Five searches for one character are much faster than one search for five.
     for special in ['<', '>', '&', '\u{2028}', '\u{2029}'] {
         if text.contains(special) {

@@ -20,6 +20,10 @@ pub const FORMAT: u32 = 1;
 /// The entry among the checkers that records the cause of a harness failure.
 pub const HARNESS: &str = "harness";
 
+/// How the reason of the entry `run` begins if the run ended at a proof.
+#[doc(hidden)]
+pub const ENDED_AT_PROOF: &str = "the run ended when ";
+
 /// The contents of `results.json`.
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct RunResults {
@@ -118,6 +122,22 @@ impl RunResults {
     /// Returns whether the system had worked, and was still unavailable at the end.
     pub(crate) fn stayed_down(&self) -> bool {
         self.recovery.recovered == Some(false) && has_worked(&self.checkers)
+    }
+
+    /// Returns whether the run ended on purpose, because its history already proved a violation.
+    pub(crate) fn stopped_at_proof(&self) -> bool {
+        self.verdict == Verdict::Invalid
+            && self.checker("run").is_some_and(|it| it.reason.starts_with(ENDED_AT_PROOF))
+    }
+
+    /// Returns the checkers for display, without those that only miss the rest of a run that stopped at its proof.
+    pub(crate) fn shown_checkers(&self) -> impl Iterator<Item = &(String, CheckerResult)> {
+        let is_stopped = self.stopped_at_proof();
+        self.checkers.0.iter().filter(move |(name, result)| {
+            !(is_stopped
+                && result.verdict == Verdict::Unknown
+                && ["run", "service", "stats"].contains(&name.as_str()))
+        })
     }
 
     pub(crate) fn checker(&self, name: &str) -> Option<&CheckerResult> {

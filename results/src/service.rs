@@ -21,6 +21,7 @@ use crate::check_results::PROGRESS;
 pub use crate::check_results::SERVICE;
 use crate::coverage::{Coverage, CoverageVerdict, Requirements, capitalized, installed};
 use crate::nemesis::NemesisLog;
+use crate::nemesis::events::phase;
 use crate::run_results::RunResults;
 pub(crate) use contention::is_contention;
 pub use measure::{ProgressMeasure, ProgressRules};
@@ -31,6 +32,9 @@ use windows::Window;
 pub use crate::compat::service::*;
 
 const BY_FAULT: &str = "by_fault";
+const LOAD: &str = "load";
+/// The detail with the start and the end of the load, in ns.
+const LOAD_SPAN: &str = "load_span";
 /// The detail that counts the seconds of the load in which a lock service worked.
 pub(crate) const LOCK_SECONDS: &str = "lock_seconds";
 
@@ -64,10 +68,40 @@ impl Served {
     }
 }
 
+impl RunResults {
+    /// Returns the start and the end of the load in seconds. Earlier versions did not store them.
+    pub(crate) fn load_span(&self) -> Option<[f64; 2]> {
+        let span = <[u64; 2]>::deserialize(self.checker(SERVICE)?.details.get(LOAD_SPAN)?).ok()?;
+        Some(span.map(|ns| ns as f64 / 1e9))
+    }
+
+    /// Returns the successful operations per second of the load, or of the whole history if it has no load.
+    pub(crate) fn success_rate(&self) -> f64 {
+        let all = &self.stats.operations;
+        let served = self.checker(SERVICE).and_then(|it| Served::deserialize(it.details.get(LOAD)?).ok());
+        let seconds = self.load_span().map(|[from, to]| to - from).or(self.stats.effort.map(|it| it.seconds));
+        let (ok, seconds) = match served.zip(seconds) {
+            Some((served, seconds)) => (served.ok as f64, seconds),
+            None => (all.all.ok.count as f64, all.duration_ms / 1e3),
+        };
+        if seconds > 0.0 { ok / seconds } else { 0.0 }
+    }
+}
+
+/// A load that was cut short ends with the last event of a client.
+fn load_span(history: &History, log: &NemesisLog) -> Option<[u64; 2]> {
+    let at = log.phases.iter().position(|it| it.name == phase::LOAD)?;
+    let last = || Some(history.events().rfind(|event| !event.process.is_nemesis())?.time);
+    let from = log.phases[at].time;
+    Some([from, log.phases.get(at + 1).map(|next| next.time).or_else(last)?.max(from)])
+}
+
 /// The successful operations of a run's load phase.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Service {
     load: Served,
+    span: Option<[u64; 2]>,
+    is_single_server: bool,
     under_faults: Served,
     by_fault: BTreeMap<String, Served>,
     progress: usize,
@@ -98,6 +132,8 @@ impl Service {
         });
         Some(Service {
             load: Served::count(load.successes.iter()),
+            span: load_span(history, log),
+            is_single_server: plan["nodes"].as_array().is_some_and(|nodes| nodes.len() == 1),
             under_faults: under(None),
             by_fault,
             progress: load.progress().count(),
@@ -118,9 +154,19 @@ impl Service {
         };
         check_result
             .with(PROGRESS, self.progress)
-            .with("load", self.load)
+            .with(LOAD, self.load)
+            .with(LOAD_SPAN, self.span)
             .with("under_faults", self.under_faults)
             .with(BY_FAULT, &self.by_fault)
+    }
+
+    /// Returns whether every fault stopped the only server.
+    fn had_no_server(&self) -> bool {
+        let stops = |class: &String| ["kill", "terminate", "pause", "wipe"].contains(&class.as_str());
+        self.is_single_server
+            && self.under_faults.ok == 0
+            && !self.by_fault.is_empty()
+            && self.by_fault.keys().all(stops)
     }
 
     /// Refines coverage that was computed from the totals of the whole history.
@@ -129,6 +175,14 @@ impl Service {
             (CoverageVerdict::Sufficient, Some(shortfall)) => {
                 coverage.verdict = CoverageVerdict::Thin;
                 coverage.reason = format!("{}.", capitalized(shortfall));
+            }
+            (CoverageVerdict::Sufficient, None) if self.had_no_server() => {
+                coverage.reason = format!(
+                    "{} of {} operations succeeded. None could during {}, because the only server was down.",
+                    coverage.operations.ok,
+                    coverage.operations.total(),
+                    installed(&coverage.faults)
+                );
             }
             (CoverageVerdict::Sufficient, None) if !self.by_fault.is_empty() => {
                 coverage.reason = format!(

@@ -82,7 +82,8 @@ impl FullSummary<'_> {
             share(all.ok.count),
             share(all.fail.count),
             share(all.info.count),
-            stats.operations.duration_ms / 1e3
+            (stats.operations.duration_ms / 1e3 - self.results.load_span().map_or(0.0, |[from, _]| from))
+                .max(0.0)
         );
         if let Some((f, latency)) = stats.busiest() {
             let f = shorten(&visible(f), 20);

@@ -20,18 +20,25 @@ pub struct Drill {
     /// Whether the drill acts on an isolated primary, so that it begins with each `partition:primaries`.
     #[doc(hidden)]
     pub needs_isolation: bool,
+    /// What the drill can do to the data of the servers' other users.
+    #[doc(hidden)]
+    pub harm: Option<&'static str>,
 }
 
 impl Drill {
     /// Describes a drill that chooses its servers itself.
     pub const fn new(name: &'static str, summary: &'static str) -> Self {
-        Drill { name, summary, takes_nodes: false, needs_isolation: false }
+        Drill { name, summary, takes_nodes: false, needs_isolation: false, harm: None }
     }
 
     /// Makes the drill take a node selector, which defaults to `one`.
     #[must_use]
     pub const fn on_selected_nodes(self) -> Self {
         Drill { takes_nodes: true, ..self }
+    }
+
+    pub(crate) const fn harming(self, harm: &'static str) -> Self {
+        Drill { harm: Some(harm), ..self }
     }
 
     pub(crate) const fn during_isolation(self) -> Self {

@@ -304,7 +304,9 @@ impl Lifecycle for Endpoints {
 #[async_trait]
 impl Inspection for Endpoints {
     async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
-        self.known_system()?.protocol().describe(&self.endpoint(node)?).await
+        let (protocol, address) = (self.known_system()?.protocol(), self.endpoint(node)?);
+        let (server, process) = tokio::join!(protocol.describe(&address), protocol.process(&address));
+        server.map(|server| ServerInfo { process: process.or(server.process), ..server })
     }
 }
 

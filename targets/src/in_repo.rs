@@ -14,6 +14,7 @@ pub(crate) mod kv;
 pub mod members;
 pub(crate) mod servers;
 pub(crate) mod simple;
+pub(crate) mod stepped;
 
 use std::path::Path;
 use std::time::Duration;

@@ -2,3 +2,23 @@
 
 pub use crate::types::assertions::{assertion_variables, holds_assertions};
 pub use crate::types::masking::spellings;
+
+/// The target for Maelstrom's programs.
+pub mod maelstrom {
+    pub use crate::maelstrom::{Journal, Maelstrom, NAME, Party, Record, Router, Settings};
+}
+
+/// Reads any target file.
+///
+/// # Errors
+/// Fails like [`load`](crate::file::load).
+pub fn load_target(
+    path: &std::path::Path,
+) -> Result<std::sync::Arc<dyn crate::Target>, crate::file::FileError> {
+    crate::file::load_any(path)
+}
+
+/// Returns whether a target file names a program for the simulator.
+pub fn is_stepped(path: &std::path::Path) -> bool {
+    crate::file::is_stepped(path)
+}

@@ -12,6 +12,7 @@
 //! | [`in_repo`] | what the adapters of all servers in this binary share, and the adapter of the textbook systems |
 //! | [`redis`] | Redis and Valkey: standalone, with replicas, with Sentinel, or as a cluster |
 //! | [`redis_lock`], [`locks`] | locks on independent Redis servers, and the client for all locks |
+//! | `maelstrom` | programs for Maelstrom's protocol, and the router between them |
 //! | `reference` | the store that is broken or awkward on request, to test workloads |
 //! | [`mod@file`] | targets defined in TOML, including those in `built-in/` |
 //! | [`endpoints`] | the target for existing servers |
@@ -41,6 +42,7 @@ pub mod in_repo;
 #[doc(hidden)]
 pub mod internal;
 pub mod locks;
+mod maelstrom;
 pub mod membership;
 pub mod primary_backup;
 pub mod proxy;
@@ -82,7 +84,8 @@ pub fn add(system: System) {
 /// Returns the targets that no file defines.
 fn compiled() -> impl Iterator<Item = Arc<dyn Target>> {
     let added = ADDED.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let others: [Arc<dyn Target>; 7] = [
+    let others: [Arc<dyn Target>; 8] = [
+        Arc::new(maelstrom::Maelstrom::default()),
         Arc::new(primary_backup::PrimaryBackup),
         Arc::new(quorum_kv::QuorumKv),
         Arc::new(raft_kv::RaftKv),

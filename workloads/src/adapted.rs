@@ -1,6 +1,7 @@
 //! Fits a general checker to the operations and options of a workload.
 
 use checkers::answers::Mismatch;
+use checkers::history::{HistoryBuilder, Rules};
 use checkers::initial::State;
 use checkers::model::DecodeError;
 use checkers::{Budget, CheckResult, Checker, Event, Evidence, History, ValueRef};
@@ -67,14 +68,16 @@ impl Adapted {
         if history.len().checked_sub(1).is_some_and(|last| history.origin(last) != last) {
             return Err(refuse("this workload starts from an empty system; remove --initial".to_owned()));
         }
-        let events = history.events().enumerate().map(|(position, event)| {
+        // Another tool's history may follow only the lenient rules.
+        let mut edited = HistoryBuilder::new(Rules::LENIENT);
+        for (position, event) in history.events().enumerate() {
             let mut event = event.to_event();
             if !event.process.is_nemesis() {
                 edit(position, &mut event);
             }
-            event
-        });
-        History::new(events).map(Some).map_err(|error| refuse(error.to_string()))
+            edited.push_event(&event).map_err(|error| refuse(error.to_string()))?;
+        }
+        Ok(Some(edited.finish()))
     }
 }
 

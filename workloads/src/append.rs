@@ -15,23 +15,35 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
 use crate::client::Op;
+use crate::common::{no_option, number};
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, from_fn_while};
 use crate::isolation::Isolation;
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
-/// The number of keys in use at once. It is small so that transactions conflict.
-const ACTIVE_KEYS: usize = 4;
-/// A key is retired after this many appends, which bounds the size of reads.
-const ELEMENTS_PER_KEY: i64 = 64;
-const MAX_STEPS: usize = 4;
-/// The number of most recent keys that the final phase reads.
+/// The final phase reads this many of the most recent keys, or twice the active ones if those are more.
 const FINAL_READ_KEYS: u64 = 20;
 /// A thread abandons its final reads after this many consecutive failures.
 const FINAL_READ_TRIES: u32 = 10;
 
+#[derive(Clone, Copy, Debug)]
+struct Sizes {
+    /// The number of keys in use at once. It is small so that transactions conflict.
+    active_keys: usize,
+    max_steps: usize,
+    /// A key is retired after this many appends, which bounds the size of reads.
+    writes_per_key: i64,
+}
+
+impl Default for Sizes {
+    fn default() -> Self {
+        Sizes { active_keys: 4, max_steps: 4, writes_per_key: 64 }
+    }
+}
+
 /// The `append` workload.
 #[derive(Debug, Default)]
 pub struct Append {
+    sizes: Sizes,
     isolation: Isolation,
     /// The number of keys that the main phase has used, shared with the final phase.
     used: Arc<AtomicU64>,
@@ -59,28 +71,42 @@ impl Workload for Append {
     }
 
     fn settings(&self) -> &'static [Setting] {
-        &[crate::isolation::SETTING]
+        &[
+            Setting { name: "keys", summary: "number of keys in use at once (default: 4)" },
+            Setting { name: "max-steps", summary: "most steps in a transaction (default: 4)" },
+            Setting { name: "writes-per-key", summary: "appends after which a key is retired (default: 64)" },
+            crate::isolation::SETTING,
+        ]
     }
 
     fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
-        if name != "isolation" {
-            return Err(format!("the workload `append` has no option `{name}`"));
+        match name {
+            "keys" => self.sizes.active_keys = number(name, value, 1..=10_000)? as usize,
+            "max-steps" => self.sizes.max_steps = number(name, value, 1..=100)? as usize,
+            "writes-per-key" => self.sizes.writes_per_key = number(name, value, 1..=10_000)?,
+            "isolation" => self.isolation = Isolation::parse(value)?,
+            _ => return Err(no_option(self, name)),
         }
-        self.isolation = Isolation::parse(value)?;
         Ok(())
     }
 
     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {
         self.used.store(0, Relaxed);
-        Box::new(AppendGenerator { txn: Name::from("txn"), keys: Vec::new(), used: Arc::clone(&self.used) })
+        Box::new(AppendGenerator {
+            sizes: self.sizes,
+            txn: Name::from("txn"),
+            keys: Vec::new(),
+            used: Arc::clone(&self.used),
+        })
     }
 
     /// One client per node reads the most recent keys, each in a separate transaction.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         let used = Arc::clone(&self.used);
+        let count = FINAL_READ_KEYS.max(2 * self.sizes.active_keys as u64);
         let reads = each_thread(move |_| {
             let used = used.load(Relaxed);
-            let mut keys = used.saturating_sub(FINAL_READ_KEYS)..used;
+            let mut keys = used.saturating_sub(count)..used;
             from_fn_while(move |_| keys.next().map(|number| Op::new("txn", Value::list([read(key(number))]))))
                 .until_failing(FINAL_READ_TRIES)
         });
@@ -95,6 +121,7 @@ impl Workload for Append {
 }
 
 struct AppendGenerator {
+    sizes: Sizes,
     txn: Name,
     /// The number and the last appended element of each active key.
     keys: Vec<(u64, i64)>,
@@ -107,12 +134,12 @@ impl AppendGenerator {
     }
 
     fn step(&mut self, rng: &mut ChaCha8Rng) -> Value {
-        while self.keys.len() < ACTIVE_KEYS {
+        while self.keys.len() < self.sizes.active_keys {
             let key = self.fresh_key();
             self.keys.push(key);
         }
-        let at = rng.random_range(0..ACTIVE_KEYS);
-        if self.keys[at].1 >= ELEMENTS_PER_KEY {
+        let at = rng.random_range(0..self.sizes.active_keys);
+        if self.keys[at].1 >= self.sizes.writes_per_key {
             self.keys[at] = self.fresh_key();
         }
         let (number, last) = &mut self.keys[at];
@@ -127,7 +154,7 @@ impl AppendGenerator {
 impl Generator for AppendGenerator {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         ctx.invoke_with(|ctx| {
-            let steps = ctx.rng.random_range(1..=MAX_STEPS);
+            let steps = ctx.rng.random_range(1..=self.sizes.max_steps);
             let steps: Vec<Value> = (0..steps).map(|_| self.step(ctx.rng)).collect();
             Op { f: self.txn.clone(), value: Value::from(steps) }
         })

@@ -8,7 +8,7 @@ use checkers::internal::LastRound;
 
 use crate::client::Op;
 use crate::generator::{Generator, GeneratorExt, each_thread, repeat, sleep};
-use crate::workload::{Workload, WorkloadOptions};
+use crate::workload::{Setting, Workload, WorkloadOptions};
 
 /// A thread abandons its final reads after this many consecutive failures.
 pub(crate) const FINAL_READ_TRIES: u32 = 10;
@@ -25,6 +25,11 @@ pub(crate) fn number(name: &str, value: &str, range: RangeInclusive<i64>) -> Res
 pub(crate) const SETTLE: &str = "settle";
 /// A longer wait would leave no time for the final reads.
 const MAX_SETTLE_SECONDS: i64 = 20;
+
+/// How long Maelstrom's workloads wait before their final reads.
+pub(crate) const MAELSTROM_SETTLE: Duration = Duration::from_secs(10);
+pub(crate) const SETTLE_SETTING: Setting =
+    Setting { name: SETTLE, summary: "seconds to wait before the final reads (default: 10)" };
 
 pub(crate) fn settle_time(value: &str) -> Result<Duration, String> {
     number(SETTLE, value, 0..=MAX_SETTLE_SECONDS).map(|seconds| Duration::from_secs(seconds.cast_unsigned()))

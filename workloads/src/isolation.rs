@@ -35,6 +35,8 @@ impl Isolation {
     pub(crate) fn parse(value: &str) -> Result<Self, String> {
         let (mut names, mut decided) = (Vec::new(), Vec::new());
         for name in value.split('+') {
+            // Elle writes `PRAM`.
+            let name = if name == "PRAM" { "pram" } else { name };
             match Level::by_name(name).filter(|_| refutable(name).is_none()) {
                 Some(level) => decided.push(level),
                 None => names.push(name),

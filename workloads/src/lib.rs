@@ -14,6 +14,7 @@
 //! | [`action`] | the requests of those two groups, their effect and the shape of their answers |
 //! | [`convergence`], [`election`], [`lock`](mod@lock), [`locks`] | workloads for replicas, leaders and locks |
 //! | `atomic_commit` | the workload for commit protocols |
+//! | `echo`, `eventual_set`, `eventual_counter` | Maelstrom's `echo`, `broadcast`, `g-set`, `g-counter` and `pn-counter` |
 //! | [`generator`] | combinators that schedule operations, and a simulator |
 //! | [`file`](mod@file), [`checks`], [`nearest`] | workload files, checkers by name, and suggestions for misspelled names |
 //! | [`client`] | the trait that a target implements |
@@ -51,7 +52,10 @@ mod common;
 mod compat;
 pub mod convergence;
 pub mod counter;
+mod echo;
 pub mod election;
+mod eventual_counter;
+mod eventual_set;
 pub mod file;
 pub mod generator;
 #[doc(hidden)]
@@ -105,4 +109,9 @@ const WORKLOADS: &[registry::Entry] = &[
     registry::entry::<unique_ids::UniqueIds>("unique-ids"),
     registry::entry::<kafka::Kafka>("kafka"),
     registry::entry::<atomic_commit::AtomicCommit>("atomic-commit"),
+    registry::entry::<echo::Echo>("echo"),
+    registry::entry::<eventual_set::Broadcast>("broadcast"),
+    registry::entry::<eventual_set::GrowOnlySet>("g-set"),
+    registry::entry::<eventual_counter::GrowOnlyCounter>("g-counter"),
+    registry::entry::<eventual_counter::PositiveNegativeCounter>("pn-counter"),
 ];

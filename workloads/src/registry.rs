@@ -16,6 +16,10 @@ pub struct Entry {
     pub build: fn() -> Box<dyn Workload>,
 }
 
+/// Maelstrom's names for workloads, each with ours.
+const ALIASES: [(&str, &str); 3] =
+    [("lin-kv", "register"), ("txn-list-append", "append"), ("txn-rw-register", "rw-register")];
+
 static ALL: LazyLock<Vec<Entry>> = LazyLock::new(|| {
     let mut all = WORKLOADS.to_vec();
     cold::sort_by_key(&mut all, |entry| entry.name);
@@ -35,8 +39,9 @@ pub fn all() -> &'static [Entry] {
     &ALL
 }
 
-/// Returns the workload with this name.
+/// Returns the workload with this name, which may be Maelstrom's, such as `lin-kv` for `register`.
 pub fn by_name(name: &str) -> Option<&'static Entry> {
+    let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, ours)| ours);
     ALL.iter().find(|entry| entry.name == name)
 }
 
@@ -67,11 +72,21 @@ mod tests {
     }
 
     #[test]
+    fn an_alias_gives_the_workload_under_its_own_name() {
+        for (alias, name) in ALIASES {
+            assert_eq!(by_name(alias).map(|entry| entry.name), Some(name));
+            assert!(all().iter().all(|entry| entry.name != alias));
+        }
+    }
+
+    #[test]
     fn workload_needs_all_of_its_capabilities() {
         for entry in all() {
             let required = (entry.build)().requires();
-            // No capability describes a commit protocol, so a target must list this workload by name.
-            if entry.name == "atomic-commit" {
+            // No capability describes these, so a target must list them by name.
+            if ["atomic-commit", "broadcast", "echo", "g-counter", "g-set", "pn-counter"]
+                .contains(&entry.name)
+            {
                 assert!(required.is_empty() && !supported_by(required).contains(&entry.name));
                 continue;
             }

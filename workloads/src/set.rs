@@ -74,6 +74,11 @@ impl Set {
     pub fn new(options: SetOptions) -> Self {
         Set { options, promise: Some(SetGuarantee::Linearizable), is_causal: false, settle: None }
     }
+
+    /// Creates the workload for a set whose replicas need time to converge.
+    pub(crate) fn durable(options: SetOptions, settle: Duration) -> Self {
+        Set { promise: Some(SetGuarantee::Durable), settle: Some(settle), ..Set::new(options) }
+    }
 }
 
 impl Workload for Set {

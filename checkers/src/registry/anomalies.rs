@@ -71,6 +71,8 @@ const TABLE: &[Row] = &[
     // Counters, ids, values.
     anomaly("above-upper-bound", FINAL, "a counter was higher than its updates allow"),
     anomaly("below-lower-bound", FINAL_OR_LAG, "a counter was lower than its updates allow"),
+    anomaly("impossible-sum", LAG, "no combination of the updates gives a counter's final value"),
+    anomaly("wrong-echo", FINAL, "a server answered an echo with another value"),
     anomaly("wrong-value", OPEN, "a read did not return the latest written value"),
     anomaly("wrong-initial-value", OPEN, "a read returned the wrong initial value"),
     anomaly("value-order", OPEN, "values decreased in timestamp order"),
@@ -107,6 +109,8 @@ const TABLE: &[Row] = &[
     anomaly("acknowledged-but-aborted", OPEN, "an acknowledged transaction was rolled back"),
     anomaly("refused-but-committed", OPEN, "a rejected transaction was committed"),
     anomaly("stuck-transaction", LAG, "a transaction was still undecided after the recovery"),
+    // Service.
+    anomaly("low-availability", OPEN, "a smaller share of the operations succeeded than required"),
 ];
 
 /// Pairs of an alias and the name of its anomaly.

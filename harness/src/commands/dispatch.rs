@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use machines::exit::Exit;
 
 use super::{
-    agent, bench, check, clean, confirm, convert, doctor, explain, explore, hunt, list, manual, merge, new,
-    node, report, run, serve, shrink, suite, trial,
+    agent, bench, check, clean, confirm, convert, doctor, explain, explore, hunt, list, maelstrom, manual,
+    merge, new, node, report, run, serve, shrink, suite, trial,
 };
 use crate::commands::cli::{self, Command};
 
@@ -16,7 +16,7 @@ pub fn main() -> ExitCode {
     if let Some(exit) = node::serve_target(std::env::args_os()) {
         return exit.into();
     }
-    let command = match cli::parse(std::env::args_os()) {
+    let command = match cli::parse(maelstrom::command_line()) {
         Ok(command) => command,
         Err(error) => {
             // Clap returns help and version as errors, but prints them to standard output.
@@ -43,6 +43,7 @@ pub fn main() -> ExitCode {
         Command::Confirm(args) => confirm::confirm(&args).into(),
         Command::New(args) => new::new(&args).into(),
         Command::Try(args) => trial::try_client(&args).into(),
+        Command::Maelstrom(args) => maelstrom::command(&args),
         Command::Check(args) => check::command(&args),
         Command::Convert(args) => convert::convert(&args).into(),
         Command::List(args) => list::command(&args).into(),

@@ -16,14 +16,15 @@ use serde_json::json;
 use crate::commands::cli::{self, Command, ExploreArgs};
 use crate::commands::run;
 pub use crate::compat::cli::functions::explore;
-use crate::drivers::failure_search::explore::{self, Exploration, RECENT_SEEDS, Settings};
-use crate::drivers::failure_search::failure::KINDS;
-use crate::drivers::failure_search::pool;
+use crate::drivers::failure_search::explore::{self, Exploration, Failure, RECENT_SEEDS, Settings};
+use crate::drivers::failure_search::failure::{KINDS, in_report};
 use crate::drivers::failure_search::sample::store_simulated;
 use crate::drivers::failure_search::scenario::Scenario;
+use crate::drivers::failure_search::{pool, repeat};
 use crate::engine::backend::simulated;
 use crate::engine::flags::RunArgs;
 use crate::engine::flags::shell::shell_words;
+use crate::engine::lookup::is_stepped;
 use crate::engine::perform::directory::Stored;
 use crate::engine::plan::Plan;
 
@@ -109,7 +110,15 @@ fn search(args: &ExploreArgs, interrupt: &Interrupt) -> Result<Exploration, (Exi
         }
     });
     found.left_out = left_out(&base, &plan);
-    store(&mut found).map_err(|error| (Exit::HarnessFailure, format!("cannot store a failure: {error}")))?;
+    let differing = store(&mut found)
+        .map_err(|error| (Exit::HarnessFailure, format!("cannot store a failure: {error}")))?;
+    for failure in differing {
+        if is_stepped(plan.target.as_ref()) && !interrupt.is_raised() {
+            found.add_difference(&failure, || repeat::explain(&failure.scenario, interrupt));
+        } else {
+            output::note(&format!("warning: the stored run of seed {} differs from the first", failure.seed));
+        }
+    }
     Ok(found)
 }
 
@@ -124,29 +133,34 @@ fn left_out(base: &Scenario, plan: &Plan) -> Vec<String> {
 }
 
 /// Repeats the first run of each failure as a normal run. `runs/latest` becomes the earliest violation.
-fn store(found: &mut Exploration) -> Result<(), Box<dyn std::error::Error>> {
-    let mut failures: Vec<_> = found.failures.values_mut().collect();
-    failures.sort_by_key(|it| (it.exit_code == exit_code::INVALID, std::cmp::Reverse(it.position)));
-    let mut stored = BTreeMap::new();
-    for failure in failures {
+/// Returns the failures whose run then had another trace.
+fn store(found: &mut Exploration) -> Result<Vec<Failure>, Box<dyn std::error::Error>> {
+    // A program that hangs would take as long again.
+    let mut failures: Vec<_> = found.failures.iter_mut().filter(|(_, it)| !it.is_defect).collect();
+    failures.sort_by_key(|(_, it)| (it.exit_code == exit_code::INVALID, std::cmp::Reverse(it.position)));
+    let (mut stored, mut differing) = (BTreeMap::new(), Vec::new());
+    for (name, failure) in failures {
         if let Entry::Vacant(place) = stored.entry(failure.seed) {
             let name = format!("{}-guided-{}.json", failure.trace, failure.seed);
             let scenario =
                 failure.scenario.spelled_out(&failure.scenario.args.out.join("schedules").join(name))?;
             // A seed whose plan is invalid has no run.
             let Ok(_) = scenario.plan() else { continue };
-            let Stored { dir, results, .. } = store_simulated(&scenario)?;
+            let Stored { dir, results, overview, .. } = store_simulated(&scenario)?;
             if results.plan[simulated::FIELD]["trace"] != json!(failure.trace) {
-                output::note(&format!(
-                    "warning: the stored run of seed {} differs from the first",
-                    failure.seed
-                ));
+                differing.push(failure.clone());
             }
-            place.insert(display_path(dir.path()));
+            place.insert((display_path(dir.path()), overview));
         }
-        failure.run = stored.get(&failure.seed).cloned();
+        if let Some((run, overview)) = stored.get(&failure.seed) {
+            failure.run = Some(run.clone());
+            if let Some(sentence) = in_report(name, overview) {
+                failure.reason = sentence;
+                failure.is_in_title = overview.explanation().line() == failure.reason;
+            }
+        }
     }
-    Ok(())
+    Ok(differing)
 }
 
 fn summary(found: &Exploration, is_brief: bool) -> String {
@@ -194,7 +208,11 @@ fn summary(found: &Exploration, is_brief: bool) -> String {
         &format!("{} of {} seeds had the same trace", found.repeated - differing, found.repeated),
     ));
     lines.extend(found.first_unknown.iter().map(|reason| row("unknown", reason)));
-    for (name, failure) in &found.failures {
+    // A run that is the first with several failures is shown once, under the failure that its report begins with.
+    let mut failures: Vec<_> = found.failures.iter().collect();
+    failures.sort_by_key(|(_, it)| (it.position, !it.is_in_title));
+    for of_run in failures.chunk_by(|(_, one), (_, other)| one.position == other.position) {
+        let (name, failure) = of_run[0];
         lines.push(format!(
             "\n{}: {} of {seeds} seeds, first seed {}",
             visible(name),
@@ -202,6 +220,14 @@ fn summary(found: &Exploration, is_brief: bool) -> String {
             failure.seed
         ));
         lines.push(output::wrapped("  ", 2, &visible(&failure.reason)));
+        for (name, other) in &of_run[1..] {
+            let mut text = format!("{} ({} of {seeds} seeds)", visible(name), other.count);
+            // Further anomalies are usually consequences of the first. The other kinds add a fact.
+            if other.exit_code != exit_code::INVALID && other.reason != failure.reason {
+                text += &format!(": {}", visible(&other.reason));
+            }
+            lines.push(output::wrapped("  also: ", 4, &text));
+        }
         let Some(run) = &failure.run else { continue };
         lines.push(format!("  report: {}/{REPORT}", visible(run)));
         if failure.exit_code == exit_code::INVALID || KINDS.contains(&name.as_str()) {

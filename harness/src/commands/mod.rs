@@ -16,6 +16,7 @@ pub mod explain;
 pub mod explore;
 mod hunt;
 pub mod list;
+mod maelstrom;
 pub mod manual;
 pub mod merge;
 pub mod new;

@@ -1,6 +1,7 @@
 //! `stormglass new`: writes the files that bring a user's system under test.
 
 mod project;
+mod simulated;
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -46,7 +47,10 @@ fn create(args: &NewArgs) -> Result<PathBuf, String> {
     let root = dir.ancestors().find(|parent| parent.join(".git").exists());
     let place = root.and_then(|root| dir.strip_prefix(root).ok()).unwrap_or(Path::new(""));
 
-    let files = project::files(name, place, &args.client.client(), args.ci);
+    let files = match args.simulated {
+        Some(language) => simulated::files(name, language),
+        None => project::files(name, place, &args.client.client(), args.ci),
+    };
     let mut paths = files.iter().map(|(path, _)| args.dir.join(path));
     if let Some(path) = paths.find(|path| path.symlink_metadata().is_ok()) {
         return Err(format!("{} exists, so nothing was written; choose another name", path.display()));
@@ -76,6 +80,9 @@ fn is_name(name: &str) -> bool {
 
 fn next_steps(args: &NewArgs, place: &Path) -> String {
     let (client, dir) = (args.client.client(), args.dir.to_string_lossy());
+    if let Some(language) = args.simulated {
+        return simulated::next_steps(&dir, language);
+    }
     let mut text = format!(
         "Created {dir} with a stand-in server, store.py. Run it:
 

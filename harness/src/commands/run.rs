@@ -4,11 +4,13 @@ use std::process::ExitCode;
 
 use machines::exit::Exit;
 use machines::output::{self, display_path, print_json};
+use results::internal::maelstrom::Figures;
 use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::RunDir;
 use results::summary::{Color, Summary};
 use results::text::visible;
+use targets::internal::maelstrom;
 
 pub use crate::compat::cli::functions::{run, run_with};
 use crate::drivers::suite::job_summary::JobSummary;
@@ -28,20 +30,30 @@ use crate::engine::run::context;
 /// Must be called before the program has a second thread: the sandbox's user namespace can only
 /// be entered by a single-threaded process.
 pub(crate) fn command(args: &RunArgs) -> ExitCode {
+    perform(args, &mut |_| {}).into()
+}
+
+/// Like [`command`]. `after` gets the stored run before its summary is printed.
+pub(super) fn perform(args: &RunArgs, after: &mut dyn FnMut(&Stored)) -> Exit {
     let junit = match JunitFile::begin(args.junit.as_deref(), "stormglass run") {
         Ok(junit) => junit,
-        Err(exit) => return exit.into(),
+        Err(exit) => return exit,
     };
     let mut metrics = match Exporter::new(args.metrics_file.as_deref()) {
         Ok(metrics) => metrics,
-        Err(error) => return junit.error(Exit::BadInput, &error).into(),
+        Err(error) => return junit.error(Exit::BadInput, &error),
     };
-    let exit = plan_and_run(args, &mut metrics, &junit);
+    let exit = plan_and_run(args, &mut metrics, &junit, after);
     metrics.finish(exit);
-    exit.into()
+    exit
 }
 
-fn plan_and_run(args: &RunArgs, metrics: &mut Exporter, junit: &JunitFile) -> Exit {
+fn plan_and_run(
+    args: &RunArgs,
+    metrics: &mut Exporter,
+    junit: &JunitFile,
+    after: &mut dyn FnMut(&Stored),
+) -> Exit {
     // A 32-bit seed is random enough and short enough to type.
     let drawn_seed = u64::from(rand::random::<u32>());
     let mut plan = match Plan::build(args, &program(), drawn_seed, Servers::Contact) {
@@ -60,8 +72,15 @@ fn plan_and_run(args: &RunArgs, metrics: &mut Exporter, junit: &JunitFile) -> Ex
     };
     let role = Role::Command { is_quiet: args.quiet, is_verbose: args.verbose };
     match directory::perform_stored(&plan, backend, role, metrics) {
-        Ok(Stored { dir, results, overview }) => {
+        Ok(stored) => {
+            after(&stored);
+            let Stored { dir, results, overview, history } = stored;
             print_outcome(args, &dir, &results, &overview, job_summary);
+            if plan.target.name() == maelstrom::NAME && !args.quiet && !args.json {
+                for (label, text) in Figures::of(&results, &history).lines() {
+                    output::out(output::wrapped(&format!("  {label:<11}"), 13, &text));
+                }
+            }
             junit.verdict(&results, &overview, results.rerun(), Some(display_path(dir.path())))
         }
         Err(error) => junit.error(exit_after(&error), &error),

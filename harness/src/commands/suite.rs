@@ -18,6 +18,7 @@ use crate::drivers::suite::plan::Planned;
 use crate::drivers::suite::progress::SuiteProgress;
 use crate::drivers::suite::runner::Attempted;
 use crate::drivers::suite::{Runner, reports, signals};
+use crate::engine::flags::rerun::program;
 use crate::engine::flags::shell::shell_words;
 use crate::engine::secrets::without_secrets;
 
@@ -76,7 +77,8 @@ fn run_here(args: &SuiteArgs, planned: &Planned) -> ExitCode {
     let progress = SuiteProgress::start(args.jobs);
     let out = folder::path(&args.out, &args.file, args.campaign.as_deref(), args.shard);
     let runner = Runner {
-        program: std::env::current_exe().unwrap_or_else(|_| PathBuf::from("stormglass")),
+        // The commands of a suite are pasted on other machines, where the program is in another directory.
+        program: Path::new(&program()).file_name().map_or_else(|| "stormglass".into(), PathBuf::from),
         out: out.clone(),
         jobs: args.jobs,
         keep: args.keep,

@@ -119,13 +119,16 @@ impl Backend {
             engine::PreparedBackend::Docker(cleanup, options) => PreparedBackend::Docker(cleanup, options),
             engine::PreparedBackend::Ssh(hosts, options) => PreparedBackend::Ssh(hosts, options),
             engine::PreparedBackend::Endpoints => PreparedBackend::Endpoints,
-            engine::PreparedBackend::Simulated(_) => unreachable!("{NOT_SIMULATED}"),
+            engine::PreparedBackend::Simulated(_) | engine::PreparedBackend::Routed(..) => {
+                unreachable!("{NOT_SIMULATED}")
+            }
         })
     }
 
     pub(super) fn of(backend: engine::Backend) -> Self {
         match backend {
             engine::Backend::Local(options) => Backend::Local(options),
+            engine::Backend::Routed(options) => Backend::Local(options.local),
             engine::Backend::Docker(options) => Backend::Docker(options),
             engine::Backend::Ssh { hosts, options } => Backend::Ssh { hosts, options },
             engine::Backend::Endpoints => Backend::Endpoints,
@@ -170,6 +173,8 @@ impl PreparedBackend {
             PreparedBackend::Ssh(hosts, options) => engine::PreparedBackend::Ssh(hosts, options),
             PreparedBackend::Endpoints => engine::PreparedBackend::Endpoints,
         };
-        Ok(backend.create(&Keeping::new(true), nodes, on_crash, runtime, interrupt)?.0)
+        Ok(backend
+            .create(&Keeping::new(true), nodes, on_crash, runtime, interrupt, std::time::Instant::now())?
+            .0)
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! This needs no cluster, so a stored run can be checked again on another machine or by a later version.
 
+mod availability;
 mod clients;
 mod evictions;
 mod explanation;
@@ -20,6 +21,7 @@ use checkers::{CheckResult, Evidence, History, Verdict};
 use results::compose::RunError;
 use results::coverage::Coverage;
 use results::headline::Headline;
+use results::internal::ENDED_AT_PROOF;
 use results::low_service::LowService;
 use results::nemesis::events::{
     FromValue, ProofEvent, Replica, ReplicasEvent, SettleEvent, StrictString, phase,
@@ -101,6 +103,9 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
     if let Some(result) = check_replicas(history, &log).filter(|_| before_loss.is_none()) {
         checker_results.0.push(entry(REPLICAS, result));
     }
+    if let Some(result) = availability::check(history, &input.plan).filter(|_| is_finished || !input.is_run) {
+        checker_results.0.push(entry(availability::NAME, result));
+    }
     input.history = history;
     let mut coverage = Coverage::of(history, &input.demands);
     if input.is_run && !(is_finished && has_final_read(history, &log) == Some(true)) {
@@ -159,7 +164,7 @@ fn incomplete_reason(log: &NemesisLog, plan: &Json) -> Option<String> {
         return Some("there is no plan.json, so the requested faults are unknown".to_owned());
     }
     if let Some(ProofEvent { anomaly, .. }) = log.first() {
-        return Some(format!("the run ended when {anomaly} was proven; --keep-going runs to the end"));
+        return Some(format!("{ENDED_AT_PROOF}{anomaly} was proven; --keep-going runs to the end"));
     }
     if !log.phases.iter().any(|phase| phase.name == phase::DONE) {
         let last = log.phases.last().map_or("before its first phase", |phase| phase.name.as_str());
@@ -209,9 +214,8 @@ fn check_replicas(history: &History, log: &NemesisLog) -> Option<CheckResult> {
     let first = digests.first();
     let differs = digests.iter().find(|(_, digest)| first.is_some_and(|(_, other)| other != digest));
     let result = match (first, differs) {
-        (Some((one, here)), Some((other, there))) => {
-            let sentence =
-                format!("{one} and {other} hold different data at the end of the run: {here} versus {there}");
+        (Some((one, _)), Some((other, _))) => {
+            let sentence = format!("{one} and {other} hold different data at the end of the run");
             let finding = Finding::new(history, "diverged", sentence, &[]);
             CheckResult::invalid("digests", vec![Evidence::Finding(finding)])
         }
@@ -235,7 +239,10 @@ fn check_servers(log: &NemesisLog) -> Option<CheckResult> {
         1 => String::new(),
         n => format!(", followed by {} more", n - 1),
     };
-    let reason = format!("the server on {} crashed unexpectedly ({}){others}", first.node, first.status);
+    let reason = match first.status.strip_prefix(results::internal::MISTAKE) {
+        Some(mistake) => format!("{} {mistake}", first.node),
+        None => format!("the server on {} crashed unexpectedly ({}){others}", first.node, first.status),
+    };
     let crashes: Vec<Json> = crashes
         .iter()
         .map(|crash| serde_json::json!({"node": crash.node, "status": crash.status, "log_tail": crash.log_tail}))

@@ -69,14 +69,23 @@ pub fn target_by_name(name: &str) -> Result<Arc<dyn Target>, PlanError> {
         ));
     }
     if is_file_name(name) {
-        let target =
-            targets::file::load(Path::new(name)).map_err(|error| PlanError::Bad(error.to_string()))?;
-        return Ok(Arc::new(target));
+        return targets::internal::load_target(Path::new(name))
+            .map_err(|error| PlanError::Bad(error.to_string()));
     }
     targets::by_name(name).ok_or_else(|| {
         let all = targets::all();
         PlanError::unknown("target", name, &all.iter().map(|target| target.name()).collect::<Vec<_>>())
     })
+}
+
+/// Returns whether the target is a program that only the simulator can run.
+pub(crate) fn is_stepped(target: &dyn Target) -> bool {
+    target.adapter().is_some_and(|adapter| adapter.about().is_stepped)
+}
+
+/// Returns the varieties of `network` that break the target's assumptions.
+pub(crate) fn excluded_varieties(target: &dyn Target) -> &[&'static str] {
+    target.adapter().map_or(&[], |adapter| adapter.about().excluded_varieties)
 }
 
 pub(crate) fn is_file_name(target: &str) -> bool {

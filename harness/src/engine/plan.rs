@@ -26,8 +26,8 @@ use targets::target::Contact;
 use targets::{Target, TargetOptions};
 use workloads::{Workload, WorkloadOptions};
 
-use super::lookup::{PlanError, target_by_name};
-use crate::engine::backend::{Backend, BackendKind};
+use super::lookup::{PlanError, is_stepped, target_by_name};
+use crate::engine::backend::{Backend, BackendKind, routed};
 use crate::engine::flags::defaults::{backend_kind, default_nodes};
 use crate::engine::flags::opt_file::OptFile;
 use crate::engine::flags::shell::{quote, shell_words};
@@ -45,7 +45,7 @@ pub const FORMAT: u32 = 1;
 /// More clients than this would measure the machine, not the system.
 const MAX_CONCURRENCY: u32 = 10_000;
 /// Recovery and the final reads need operations from every client, which would take days at a lower rate.
-const MIN_RATE: f64 = 0.01;
+pub(crate) const MIN_RATE: f64 = 0.01;
 
 /// The validated settings of a run.
 #[derive(Clone)]
@@ -183,7 +183,8 @@ impl Plan {
             options.nodes = contact.addresses.len();
         }
         let node_count = options.nodes;
-        let nodes = node_names(node_count);
+        let routed = backend::routed_settings(args, target.as_ref(), &options)?;
+        let nodes = routed.as_ref().map_or_else(|| node_names(node_count), |it| it.names.clone());
         let concurrency = match args.concurrency {
             Concurrency::Clients(count) => u64::from(count),
             Concurrency::PerNode(count) => u64::from(count) * node_count as u64,
@@ -209,6 +210,11 @@ impl Plan {
         let backend_kind = backend_kind(args);
         if backend_kind == BackendKind::Simulated {
             simulated::validate(args, target.as_ref(), &options, workload.custom(), has_programs)?;
+        } else if is_stepped(target.as_ref()) {
+            return bad(format!(
+                "{} names a program for the simulator; use `run` or `explore` without another backend",
+                args.target
+            ));
         } else if let Some(missing) = target.missing(&options).filter(|_| backend_kind == BackendKind::Local)
         {
             return Err(PlanError::Missing(missing));
@@ -228,6 +234,7 @@ impl Plan {
             new_binary: new_binary.as_deref(),
             fault_files: &args.fault_file,
             schedule: args.replayed.as_ref(),
+            routed: routed.as_ref(),
             seed,
         };
         let fault_plan = faults::plan(args, &cluster)?;
@@ -237,6 +244,15 @@ impl Plan {
             faults::partitioned_clients(target.as_ref(), &fault_plan.classes, concurrency);
         let backend =
             backend::configure(args, backend_kind, &target, &options, &fault_plan, partitioned_clients)?;
+        let backend = match (backend, routed) {
+            (Backend::Local(local), Some(settings)) => Backend::Routed(routed::Options {
+                local,
+                target: Arc::clone(&target),
+                settings,
+                workload: workload.name(),
+            }),
+            (backend, _) => backend,
+        };
         let host_name_warning =
             host_names::warning(&backend, has_programs).filter(|_| target.uses_host_names());
         let rerun = rerun_command(program, typed_args, target.as_ref(), seed);
@@ -371,6 +387,12 @@ impl Plan {
         let changed = installation.map(|it| it.changed_settings(&self.options)).unwrap_or_default();
         if !changed.is_empty() && self.backend.kind() != BackendKind::Simulated {
             record["changed_settings"] = json!(changed);
+        }
+        // A program from `--client` chooses the level itself.
+        if (self.client.is_none() || self.target.has_client_program())
+            && let Some(level) = installation.and_then(|it| it.client_isolation(&self.options))
+        {
+            record[results::internal::CLIENT_ISOLATION] = level.into();
         }
         if let Some(custom) = &self.custom {
             custom.record(&mut record);

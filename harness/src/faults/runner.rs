@@ -226,6 +226,15 @@ impl FaultRunner {
         states.into_values().collect()
     }
 
+    /// Names the faults whose injection or healing is in progress. An interrupted run must wait for them.
+    pub(crate) fn unfinished_faults(&self) -> Vec<String> {
+        let changing = self.changing_faults.lock().unwrap_or_else(PoisonError::into_inner);
+        changing
+            .values()
+            .map(|label| label.rsplit_once(" (").map_or(&**label, |(name, _)| name).to_owned())
+            .collect()
+    }
+
     /// Prepares the cluster for the schedule by removing the node that it will add, if any.
     pub(crate) async fn prepare_cluster(&self, schedule: &Schedule) {
         if let Some(left_out) = schedule.left_out() {

@@ -23,6 +23,7 @@
 //! | `client_partitions` | partitions that cut off clients |
 //! | `client_programs` | runs with a client program |
 //! | `shared_programs` | programs that list their operations and serve several clients |
+//! | `maelstrom` | programs for Maelstrom: verdicts, files, faults and mistakes |
 //! | `trial` | `try` with correct and with wrong clients |
 //! | `built_in_workloads` | transactions, ids and logs on real servers, and the set-up phase |
 //! | `reference` | the reference stores as real processes, and workload files that detect none of them |
@@ -74,6 +75,7 @@ mod hunts;
 mod known_bugs;
 mod kubernetes;
 mod listings;
+mod maelstrom;
 mod manual_tables;
 mod nodes;
 mod pacing;

@@ -71,6 +71,8 @@ fn every_real_system_has_a_row_with_its_default_workload() {
     // The course introduces the built-in servers, and the page on workloads the reference store.
     real.retain(|name| !targets.entry(name)["summary"].as_str().unwrap().starts_with("built-in"));
     real.remove("reference");
+    // It runs a program of the user, and has a page of its own.
+    real.remove("maelstrom");
     assert_eq!(column(DATABASES, header, 0), real);
     for row in rows(DATABASES, header) {
         for name in code_spans(row[0]) {

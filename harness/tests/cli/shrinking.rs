@@ -114,7 +114,17 @@ fn shrink_needs_a_violation_and_confirm_needs_a_rate() {
 #[test]
 fn a_real_run_ends_at_the_proof_with_the_status_of_its_nodes() {
     let dir = TestDir::new();
-    finish(dir.run(&format!("{REPLIES_EARLY} -t 10m"))).with_code(1);
+    // The fault is not due before the proof.
+    let steps = dir.file("steps.json", &schedule(&[json!({"id": 0, "at_ms": 500_000, "for_ms": 10, "fault": {"class": "kill", "aim": "one", "nodes": ["n1"]}})]));
+    let run = format!("{} -t 10m --schedule {steps}", REPLIES_EARLY.replace("-f none ", ""));
+    let terminal = finish(dir.run(&run)).with_code(1).stdout;
+    for text in [terminal, fs::read_to_string(dir.latest().join("summary.md")).unwrap()] {
+        assert!(text.contains("The run stopped at its proof, after "), "{text}");
+        assert!(
+            !["never tried", "insufficient", "unknown: run", "| run |"].iter().any(|it| text.contains(it)),
+            "{text}"
+        );
+    }
     let history = dir.history();
     let proof = history.iter().find(|event| event["f"] == "proof").expect("a proof");
     assert!(proof["value"]["anomaly"].as_str().is_some_and(|name| !name.is_empty()), "{proof}");
@@ -155,4 +165,44 @@ fn runs_that_could_not_judge_a_system_are_refused_or_unknown() {
         let ended = finish(TestDir::new().run(&run)).with_code(code);
         assert!(ended.stderr.contains(text) || ended.stdout.contains(text), "{flags}: {}", ended.stderr);
     }
+}
+
+#[test]
+fn explore_and_shrink_use_the_sentence_of_the_report() {
+    let dir = TestDir::new();
+    let failure = find(&dir, LOSES_WRITES, "lost");
+    let sentence = dir.json("results.json")["explanation"]["sentence"].as_str().unwrap().to_owned();
+    assert!(failure["reason"].as_str().unwrap().ends_with(&sentence), "{failure}");
+    let shrunk = execute(&dir, &format!("shrink runs/latest --json --out case {NO_CUTS}")).json();
+    let stored: Json =
+        serde_json::from_slice(&fs::read(dir.path().join("case/run/results.json")).unwrap()).unwrap();
+    assert!(
+        shrunk["story"].to_string().contains(stored["explanation"]["sentence"].as_str().unwrap()),
+        "{shrunk}"
+    );
+}
+
+#[test]
+fn explore_shows_a_seed_with_several_failures_once() {
+    let flags = "-n 3 -t 2s -r 200 --opt keys=1 -f partition,kill --fault-interval 300ms --bug raft.reply-before-commit";
+    let said =
+        execute(&TestDir::new(), &format!("explore raft-kv {flags} --seed 1 --seeds 1")).with_code(1).stdout;
+    assert!(said.matches("first seed").count() == 1 && said.contains("  also: "), "{said}");
+}
+
+#[test]
+fn a_suite_says_what_it_checked_with_a_command_for_any_machine() {
+    let dir = TestDir::new();
+    let run = "redis-lock --backend simulated -t 2s -r 50 -f none --bug lock.majority-not-checked";
+    dir.file(
+        "s.toml",
+        &format!("title = 't'\n[[case]]\nname = 'a <b>'\nrun = '{run}'\nexpect = 'valid'\nseeds = [1]"),
+    );
+    let terminal = execute(&dir, "suite s.toml").with_code(1).stdout;
+    let file = |name: &str| fs::read_to_string(dir.path().join("runs/suite-s").join(name)).unwrap();
+    for text in [terminal, file("summary.md"), file("junit.xml"), file("index.html")] {
+        assert!(text.contains("Simulated run; checked for lock progress and lock safety"), "{text}");
+        assert!(text.contains("stormglass run redis-lock") && !text.contains("/stormglass run"), "{text}");
+    }
+    assert!(file("summary.md").contains("`a <b>`"));
 }

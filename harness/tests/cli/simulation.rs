@@ -142,6 +142,7 @@ fn a_fault_that_cannot_be_simulated_is_skipped() {
     let args = format!("raft-kv --backend simulated {SHORT} -f kill,limit --seed 1");
     let ended = finish(dir.run(&args)).with_code(2);
     assert!(ended.stderr.contains("the fault `limit` is unavailable"), "{}", ended.stderr);
+    assert!(ended.stdout.contains("Remove the unavailable fault from --faults"), "{}", ended.stdout);
     let history = dir.history();
     assert!(history.iter().any(|event| is_installed(event, "kill")));
     let limits: Vec<&Json> = history.iter().filter(|event| event["f"] == "limit").collect();
@@ -222,4 +223,32 @@ fn the_resize_drill_does_not_add_servers_that_a_membership_fault_has_wiped() {
     let faults = "-f drill:resize,membership:remove,membership:replace --fault-interval 450ms";
     let run = format!("raft-kv -n 4 -t 3s -r 100 {faults} --opt election-timeout=150ms --seed 170 --seeds 1");
     assert_eq!(explore(&TestDir::new(), &run).json()["failures"].get("not-recovered"), None);
+}
+
+#[test]
+fn the_stored_run_of_each_system_tells_its_cause_and_has_the_trace_of_the_search() {
+    for (args, words) in [
+        ("raft-kv -f partition:primaries --bug raft.leader-reads-locally -t 3s", "without hearing from"),
+        ("quorum-kv -f partition --opt preset=sloppy -t 2s", "in place of"),
+        ("primary-backup -w set -f partition:primaries --opt replication=async -t 3s", "discarded set/"),
+        ("paxos-kv -f partition --bug paxos.counts-acceptors-twice -t 2s", "3 of 5 accepted"),
+        ("commit -w atomic-commit -f partition --bug commit.participant-decides-alone -t 2s", "timed out"),
+        ("multi-leader -w counter -f none --opt conflicts=last-write -t 1s", "has a later timestamp"),
+        ("shards -f none --bug shards.trusts-stale-routing -t 1s", "which it has given away"),
+        ("cache -f partition --opt promise=linearizable -t 2s", "from its cache"),
+        ("pbft -f none --bug pbft.quorum-of-2f -t 1s", "with 2 of 4 votes"),
+    ] {
+        let dir = TestDir::new();
+        let args = format!("{args} -r 100 --fault-interval 700ms --seeds 100 --first");
+        let (found, results) = (explore(&dir, &args).with_code(1).json(), dir.json("results.json"));
+        let is_stored = |it: &Json| it["trace"] == results["plan"]["simulation"]["trace"];
+        assert!(found["failures"].as_object().unwrap().values().any(is_stored), "{args}: {found:#}");
+        let story = &results["explanation"]["cause"];
+        assert!(story.to_string().contains(words), "{args}: {story:#}");
+        // The clients of `pbft` take a vote, so no single node answers.
+        let explanation = &results["explanation"];
+        let names_the_liar = explanation["notes"].to_string().contains("n1 is Byzantine");
+        assert_eq!(names_the_liar && explanation["node"].is_null(), args.starts_with("pbft"), "{args}");
+        assert!(dir.latest().join("nodes/n2/server.log").metadata().unwrap().len() > 0, "{args}");
+    }
 }

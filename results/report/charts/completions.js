@@ -43,8 +43,10 @@ export class Completions {
    * @param {{from: number, to: number}} range @param {number} most The number that fit into the range. @returns {Intervals}
    */
   intervals({from, to}, most) {
-    const {first, last, ops} = this.data;
-    const limit = Math.min(most * (last - first) / (to - from), this.count / MIN_PER_INTERVAL, ops.rates?.[0].length ?? Infinity);
+    const {first, opening, last, ops} = this.data;
+    // The intervals of the start-up have no operations.
+    const filled = this.count / MIN_PER_INTERVAL * ((last - first) / (last - opening));
+    const limit = Math.min(most * (last - first) / (to - from), filled, ops.rates?.[0].length ?? Infinity);
     const all = limit >= 150 ? 150 * 2 ** Math.floor(Math.log2(limit / 150)) : DIVISIONS.filter(n => n <= limit).pop() ?? 1;
     const step = (last - first) / all, skipped = Math.max(0, Math.floor((from - first) / step) - 1);
     return {from: first + skipped * step, step, skipped, all, length: Math.min(all, Math.ceil((to - first) / step) + 1) - skipped};

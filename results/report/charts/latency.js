@@ -18,10 +18,11 @@ const PERCENTILES = {p50: 0.5, p95: 0.95, p99: 0.99, "p99.9": 0.999, max: 1};
 const MAX_SMOOTH_POINTS = 400;
 /** The radius of a point that is written as pixels. */
 const RADIUS = 2;
+const SLICES = 2048;
 
 /** @param {Completions} done @param {Scale} scale @returns {() => Layer} */
 export function latencyPoints(done, scale) {
-  const heights = done.latency.map(scale.share), stamp = stamper();
+  const byTime = pointsByTime(done, scale), stamp = stamper();
   done.prepare(Object.values(PERCENTILES));
   return () => ({
     scale,
@@ -29,7 +30,7 @@ export function latencyPoints(done, scale) {
     note: "at its completion" + (done.data.ops.sampled ? ", from a sample" : ""),
     describe: () => [],
     draw(plot) {
-      const byOutcome = visiblePoints(done, heights, plot), {context, left, top} = plot;
+      const byOutcome = visiblePoints(done, byTime, plot), {context, left, top} = plot;
       if (byOutcome.reduce((sum, points) => sum + points.length, 0) > MAX_SMOOTH_POINTS) return stamp(plot, byOutcome);
       byOutcome.forEach((points, kind) => {
         context.fillStyle = color(OUTCOME_MARKS[kind].color);
@@ -43,22 +44,43 @@ export function latencyPoints(done, scale) {
 }
 
 /**
- * For each outcome, at most one point per 2 × 2 pixels, packed as `x << 13 | y << 3 | function`.
- * @param {Completions} done @param {Float64Array} heights @param {Plot} plot
+ * Sorts the operations into equal slices of the run, so that a frame reads only those in its range. Slice `n` begins at
+ * `starts[n]`, and `kinds` holds `function << 2 | outcome`.
+ * @param {Completions} done @param {Scale} scale
  */
-function visiblePoints({end, outcome, f, only, data}, heights, {x, left, right, top, bottom}) {
-  const width = right - left, height = bottom - top, columns = (width >> 1) + 1, {first, last} = data;
+function pointsByTime({end, latency, outcome, f, count, data: {first, last}}, scale) {
+  const perSecond = (SLICES - 1) / (last - first), starts = new Uint32Array(SLICES + 1);
+  const sliceOf = (/** @type {number} */ time) => Math.max(0, Math.min((time - first) * perSecond, SLICES - 1)) | 0;
+  for (let n = 0; n < count; n++) starts[sliceOf(end[n]) + 1]++;
+  for (let n = 0; n < SLICES; n++) starts[n + 1] += starts[n];
+  const next = starts.slice(), times = new Float64Array(count), depths = new Float32Array(count), kinds = new Uint8Array(count);
+  for (let n = 0; n < count; n++) {
+    const at = next[sliceOf(end[n])]++;
+    times[at] = end[n] - first;
+    depths[at] = 1 - scale.share(latency[n]);
+    kinds[at] = f[n] << 2 | outcome[n];
+  }
+  return {sliceOf, starts, times, depths, kinds};
+}
+
+/**
+ * For each outcome, at most one point per 2 × 2 pixels, packed as `x << 13 | y << 3 | function`.
+ * @param {Completions} done @param {ReturnType<typeof pointsByTime>} byTime @param {Plot} plot
+ */
+function visiblePoints({only, data}, {sliceOf, starts, times, depths, kinds}, {x, left, right, top, bottom}) {
+  const width = right - left, height = bottom - top, rows = (height >> 1) + 1, {first, last} = data;
   const offset = x(first) - left, perSecond = (x(last) - x(first)) / (last - first);
-  const taken = new Uint8Array(columns * ((height >> 1) + 1));
+  const from = starts[sliceOf(first - (offset + 1) / perSecond)], to = starts[sliceOf(first + (width + 1 - offset) / perSecond) + 1];
+  const taken = new Uint8Array(rows * ((width >> 1) + 1));
   /** @type {number[][]} */
   const points = [[], [], []];
-  for (let n = 0; n < end.length; n++) {
-    const across = offset + (end[n] - first) * perSecond;
-    if (across <= -1 || across >= width + 1 || only >= 0 && f[n] !== only) continue;
-    const down = (1 - heights[n]) * height, cell = (down >> 1) * columns + (across >> 1), bit = 1 << outcome[n];
+  for (let n = from; n < to; n++) {
+    const across = offset + times[n] * perSecond, f = kinds[n] >> 2, outcome = kinds[n] & 3;
+    if (across <= -1 || across >= width + 1 || only >= 0 && f !== only) continue;
+    const down = depths[n] * height, cell = (across >> 1) * rows + (down >> 1), bit = 1 << outcome;
     if (taken[cell] & bit) continue;
     taken[cell] |= bit;
-    points[outcome[n]].push(across << 13 | down << 3 | f[n]);
+    points[outcome].push(across << 13 | down << 3 | f);
   }
   return points;
 }

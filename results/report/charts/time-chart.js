@@ -7,7 +7,7 @@ import {el, onResize, paint, ticks, tip} from "../dom.js";
 import {AXIS_LEFT} from "../view.js";
 import {VIOLATION_MARK, markLabel, traceShape} from "./marks.js";
 import {drawScale} from "./scales.js";
-import {plotWidth} from "../widths.js";
+import {plotWidth, textWidth} from "../widths.js";
 
 /** @typedef {{from: number, to: number, class: string, label: string}} Fault */
 /**
@@ -127,7 +127,7 @@ function drawFault({context, x, left, right, top, bottom}, fault, y, height, sha
   context.globalAlpha = 1;
   if (!labelled) return;
   context.strokeRect(from + 0.5, y + 0.5, width - 1, height - 2);
-  const label = [fault.label, fault.class, fault.class.slice(0, 3) + "."].find(text => context.measureText(text).width <= width - 6);
+  const label = [fault.label, fault.class, fault.class.slice(0, 3) + "."].find(text => textWidth(context, text) <= width - 6);
   context.fillStyle = color("--ink");
   context.textAlign = "left";
   if (label) context.fillText(label, from + 4, y + height / 2);
@@ -143,7 +143,7 @@ function drawAxis({context, x, left, right, bottom}, axis) {
   if (typeof axis.epochMs === "number") context.fillText("UTC", 0, bottom + 29);
   context.textAlign = "center";
   for (const time of times) {
-    const labels = timeLabels(axis, time, step), half = Math.max(...labels.map(text => context.measureText(text).width)) / 2;
+    const labels = timeLabels(axis, time, step), half = Math.max(...labels.map(text => textWidth(context, text))) / 2;
     const middle = Math.min(x(time), right - half);
     context.fillRect(Math.round(x(time)), bottom, 1, 5);
     if (middle - half < free) continue;

@@ -54,18 +54,26 @@ function faultMark(data, band) {
   };
 }
 
-/** @param {Run} data @param {import("../data.js").Reign} reign @param {import("../data.js").Reign[]} shown @returns {Mark} */
-function leaderMark(data, reign, shown) {
+/**
+ * A reign is dashed only while another node claims the same or a later term.
+ * @param {Run} data @param {import("../data.js").Reign} reign @param {import("../data.js").Reign[]} shown @returns {Mark[]}
+ */
+function leaderMarks(data, reign, shown) {
   const {node, term, from, to} = reign;
-  const rivals = shown.filter(other => other.node !== node && other.from < to && from < other.to);
   // Nodes that lead from the same moment on may be the primaries of different shards.
-  const isDisputed = rivals.some(other => other.from !== from && (term === null || other.term === null || other.term >= term));
-  const words = isDisputed ? `${node} believes it leads` : `${node} leads`, suffix = term === null ? "" : ` (term ${term})`;
-  return {
-    kind: "leader" + (isDisputed ? " uncertain" : ""), from, to, color: isDisputed ? "--leader-stale" : "--leader",
-    labels: [words + suffix, words, node], hash: hashOf({t: from}),
-    detail: `${node} reported that it was the leader${suffix} ${fromTo(data, from, to)}.`,
-  };
+  const rivals = shown.filter(other => other.node !== node && other.from < to && from < other.to && other.from !== from
+    && (term === null || other.term === null || other.term >= term));
+  const overlap = [Math.max(from, Math.min(...rivals.map(it => it.from))), Math.min(to, Math.max(...rivals.map(it => it.to)))];
+  const edges = rivals.length ? [from, ...overlap, to] : [from, to], suffix = term === null ? "" : ` (term ${term})`;
+  const lies = Boolean(data.messages?.liars?.includes(node));
+  return edges.slice(1).flatMap((end, n) => {
+    const start = edges[n], isDisputed = n === 1, words = `${node} ${isDisputed ? "believes it leads" : "leads"}${lies ? " and lies" : ""}`;
+    return start < end || !rivals.length ? [{
+      kind: "leader" + (isDisputed ? " uncertain" : ""), from: start, to: end, color: lies ? "--info" : isDisputed ? "--leader-stale" : "--leader",
+      labels: [words + suffix, words, node], hash: hashOf({t: start}),
+      detail: `${node} reported that it was the leader${suffix} ${fromTo(data, start, end)}${isDisputed ? ", and so did another node" : ""}.`,
+    }] : [];
+  });
 }
 
 /** @param {Run} data @param {import("./marks.js").Scale} scale @returns {import("./marks.js").Row[]} */
@@ -75,13 +83,13 @@ export function clusterRows(data, scale) {
   /** @param {string} name @param {Mark[]} marks */
   const row = (name, marks) => ({name, maxLanes: 3, marks: marks.map(mark => ({...mark, inside: marks.length > FEW || name === "Leader"}))});
   const reigns = data.reigns.filter(isShown);
-  const crashes = data.crashes.map(({at, node, status}) => ({
-    kind: "crash", from: at, to: at, labels: [`${node} exited (${status})`, `${node} exited`], hash: hashOf({t: at}),
-    detail: `The server on ${node} exited at ${clockText(data, at)} (${status}).`,
+  const crashes = data.crashes.map(({at, node, status, excuse}) => ({
+    kind: excuse ? "crash" : "crash violation", from: at, to: at, labels: [`${node} crashed (${status})`, `${node} crashed`], hash: hashOf({t: at}),
+    detail: `The server on ${node} crashed at ${clockText(data, at)} (${status}).`,
   }));
   return [
     row("Fault", data.faults.filter(isShown).map(band => faultMark(data, band))),
     row("Crash", crashes.filter(isShown)),
-    row("Leader", reigns.map(reign => leaderMark(data, reign, reigns))),
+    row("Leader", reigns.flatMap(reign => leaderMarks(data, reign, reigns)).filter(isShown)),
   ];
 }

@@ -31,8 +31,6 @@ export interface Hold {
 }
 
 export interface Scene {
-  /** The place of the evidence among that of its checker. */
-  index: number;
   operations: SceneOperation[];
   total: number;
   /** In the words of the explanation, such as `545 ms`. */
@@ -42,6 +40,15 @@ export interface Scene {
   overlap?: {from: number; to: number; holders: number};
   /** An index into `data.losses`. */
   losses?: number;
+}
+
+/** What was expected against what was seen. results/src/evidence/contrast/ writes it. */
+export interface Comparison {
+  caption: string;
+  columns: string[];
+  /** `wrong` says what is wrong with the last cell. `bar` has the lowest and highest expected number, and the one seen. */
+  rows: {cells: string[]; wrong: string | null; bar: [number, number, number] | null}[];
+  omitted: number;
 }
 
 export interface Losses {

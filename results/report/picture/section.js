@@ -4,6 +4,7 @@ import {swatch} from "../colors.js";
 import {cycleDrawing} from "../cycle.js";
 import {count, el, plural} from "../dom.js";
 import {actionButton, card} from "../widgets.js";
+import {comparisonTable} from "./comparison.js";
 import {drawPicture} from "./draw.js";
 import {inReadingOrder} from "./labels.js";
 import {servicePicture} from "./service.js";
@@ -67,20 +68,27 @@ function fittedPicture(data, {picture, available, total, noun}, maxHeight) {
     el("div", {class: "picture-foot"}, legend, more, el("details", {class: "no-print"}, el("summary", {}, "Text version"), list)));
 }
 
-/** Draws one item of `data.evidence`; null if it has no operations. @param {Run} data @param {any} evidence */
+/** Draws one item of `data.evidence`; null if it has nothing to draw. @param {Run} data @param {any} evidence */
 export function evidencePicture(data, evidence, maxHeight = Infinity) {
   const scene = /** @type {?import("./scene.js").Scene} */ (evidence.scene);
-  if (!scene) return null;
-  return fittedPicture(data, {picture: limit => violationPicture(data, evidence, limit), available: scene.operations.length, total: scene.total, noun: "operation"}, maxHeight);
+  const overTime = scene
+    ? fittedPicture(data, {picture: limit => violationPicture(data, evidence, limit), available: scene.operations.length, total: scene.total, noun: "operation"}, maxHeight)
+    : nodesPicture(data);
+  return evidence.comparison ? el("div", {class: "picture-pair"}, comparisonTable(evidence.comparison), overTime) : scene && overTime;
+}
+
+/** When each node served requests; null if the report has no such scene. @param {Run} data */
+function nodesPicture(data) {
+  const service = /** @type {?import("./scene.js").Service} */ (data.service_scene);
+  return service && fittedPicture(data, {picture: limit => servicePicture(data, service, limit), available: service.nodes.length, total: service.total, noun: "node"}, FIRST_SCREEN);
 }
 
 /** @param {Run} data */
 function mainPicture(data) {
   const chosen = data.explanation.evidence;
-  const evidence = chosen && data.evidence.find(it => it.checker === chosen.checker && it.scene?.index === chosen.index);
-  if (evidence) return evidence.kind === "transaction-cycle" ? cycleDrawing(data, evidence) : evidencePicture(data, evidence, FIRST_SCREEN);
-  const service = /** @type {?import("./scene.js").Service} */ (data.service_scene);
-  return service && fittedPicture(data, {picture: limit => servicePicture(data, service, limit), available: service.nodes.length, total: service.total, noun: "node"}, FIRST_SCREEN);
+  const evidence = chosen && data.evidence.filter(it => it.checker === chosen.checker)[chosen.index];
+  if (evidence?.kind === "transaction-cycle") return cycleDrawing(data, evidence);
+  return evidence && evidencePicture(data, evidence, FIRST_SCREEN) || nodesPicture(data);
 }
 
 /** @param {Run} data */

@@ -44,7 +44,7 @@ export function servicePicture(data, service, limit) {
   const nodes = [...service.nodes].sort((a, b) => (a.last_success ?? -1) - (b.last_success ?? -1)).slice(0, limit);
   const rows = nodes.map(node => nodeRow(data, node, node.node ?? (service.total > 1 ? "No node" : "Clients"))).sort((a, b) => naturalOrder(a.name, b.name));
   return {
-    times: [service.from, service.to].map(time => sceneSeconds(data, time)), focus: 0,
+    times: [...[service.from, service.to].map(time => sceneSeconds(data, time)), ...data.crashes.map(crash => crash.at)], focus: 0,
     notes: ["Blue: operations succeeded. Grey: none did. Blank: none completed."],
     rows: scale => [...clusterRows(data, scale), healingRow(data), ...rows],
   };

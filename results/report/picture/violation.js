@@ -1,6 +1,6 @@
 // The picture of one piece of evidence: operations by node and client, with holds, losses and the gap.
 
-import {clockText} from "../data.js";
+import {clientOf, clockText} from "../data.js";
 import {count, milliseconds, plural} from "../dom.js";
 import {hashOf} from "../view.js";
 import {clusterRows} from "./cluster.js";
@@ -47,7 +47,7 @@ function operationMark(data, op, precision) {
     alignEnd: op.to !== null && (op.role !== "reveals" || op.text.startsWith("acquire")),
     // A sample may lack the operations that are not part of the evidence.
     hash: hashOf(data.ops.sampled && !data.ops.call.includes(op.call) ? {t: from} : {op: op.call}),
-    detail: `Client ${op.process}: ${op.role === "foreign" ? labels[0] : text}${op.error ? ` (${op.error})` : ""}${node}, ${when}.`
+    detail: `Client ${clientOf(data, op.process)}: ${op.role === "foreign" ? labels[0] : text}${op.error ? ` (${op.error})` : ""}${node}, ${when}.`
       + (op.role === "reveals" ? " This operation shows the violation." : ""),
   };
 }
@@ -58,7 +58,7 @@ function holdMark(data, hold, object) {
   const holds = `holds ${object}${hold.shared ? " for reading" : ""}`, until = `${HOLD_ENDS[hold.end]} ${clockText(data, to)}`;
   return {
     kind: "hold", from, to, labels: [`${holds} ${until}`, `holds ${until}`, `holds until ${clockText(data, to)}`], hash: hashOf({from, to}),
-    detail: `Client ${hold.grant.process} ${holds} from ${clockText(data, from)} ${until}.`,
+    detail: `Client ${clientOf(data, hold.grant.process)} ${holds} from ${clockText(data, from)} ${until}.`,
   };
 }
 
@@ -95,13 +95,14 @@ function gapMark(data, evidence, earlier, later) {
     detail: `After the answer to ${earlier.labels.at(-1)}, the operation that contradicts it began ${label}.`};
 }
 
-/** One row for each client on each node. @param {[SceneOperation, Mark][]} marks @returns {Row[]} */
-function clientRows(marks) {
+/** One row for each client on each node. @param {Run} data @param {[SceneOperation, Mark][]} marks @returns {Row[]} */
+function clientRows(data, marks) {
   /** @type {Map<string, Row>} */
   const rows = new Map();
   for (const [{node, process}, mark] of marks) {
-    const row = rows.get(`${process} ${node}`) ?? (node === null ? {name: `Client ${process}`, marks: []} : {name: node, note: `client ${process}`, marks: []});
-    rows.set(`${process} ${node}`, {...row, marks: [...row.marks, mark]});
+    const client = clientOf(data, process);
+    const row = rows.get(`${client} ${node}`) ?? (node === null ? {name: `Client ${client}`, marks: []} : {name: node, note: `client ${client}`, marks: []});
+    rows.set(`${client} ${node}`, {...row, marks: [...row.marks, mark]});
   }
   return [...rows.values()].sort((a, b) => a.marks[0].from - b.marks[0].from);
 }
@@ -117,7 +118,7 @@ export function violationPicture(data, evidence, limit) {
   const holds = (scene.holds ?? []).filter(hold => operations.some(op => op.process === hold.grant.process));
   const held = holds.map(hold => holdMark(data, hold, evidence.problem === "too-many-holders" ? "a permit" : "the lock"));
   const owners = [...holds.map(hold => hold.grant), ...operations];
-  const rows = clientRows([...held, ...marks].map((mark, n) => [owners[n], mark]));
+  const rows = clientRows(data, [...held, ...marks].map((mark, n) => [owners[n], mark]));
   const [earlier, later] = ["contradicts", "reveals"].map(role => marks[operations.findIndex(op => op.role === role)]);
   const gap = gapMark(data, evidence, earlier, later);
   if (gap) {

@@ -13,14 +13,14 @@ import {longTable, omissionNote, subline, subsection, timeCell} from "./parts.js
 /** @typedef {{count: number} & Record<import("../data.js").Outcome, {count: number, latency: ?Record<string, number>}>} Counts */
 
 /** @param {Run} data */
-function totals({stats, clock}) {
+function totals({stats, clock, overview}) {
   const {all, availability: {served, longest_gap: gap}} = stats;
   const tile = (/** @type {unknown} */ value, /** @type {string} */ label, title = "") => el("div", {title: title || null}, el("b", {}, value), el("span", {}, label));
   return el("div", {class: "tiles"},
     tile(count(all.count), "operations"),
     OUTCOMES.map(name => tile(percent(all[name].count, all.count), OUTCOME_LABELS[name], `"${name}" in the history`)),
     clock.timed && stats.duration_ms >= 1000 && [
-      tile(count(Number((all.ok.count / stats.duration_ms * 1e3).toPrecision(3))), "successes per second"),
+      tile(count(Number(overview.success_rate.toPrecision(3))), "successes per second", overview.is_run ? "During the load" : ""),
       served && tile(percent(served.share, 1), `of ${served.interval_ms === 1000 ? "seconds" : milliseconds(served.interval_ms) + " intervals"} had at least one success`),
       gap && tile(el("a", {href: hashOf({t: gap.start_time / 1e9})}, milliseconds(gap.length_ms)), "longest time without a success"),
     ]);

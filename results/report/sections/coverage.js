@@ -28,7 +28,7 @@ function classTable(data, checkers) {
   const columns = [{head: "Fault"}, ...["Injected", "Healed", "Successes while active", "Changes among them"].map(head => ({head, number: true})), {head: "Evidence (one example)", wide: true}];
   return faults.length > 0 && table(columns, faults.map(fault => [
     [swatch(faultColor(fault.class)), fault.class],
-    [fault.installed ? count(fault.installed) : badge("unknown", "never"),
+    [fault.installed || data.overview.stopped_at_proof ? count(fault.installed) : badge("unknown", "never"),
       fault.skipped > 0 && subline(count(fault.skipped) + " skipped"), fault.indeterminate > 0 && subline(count(fault.indeterminate) + " not confirmed")],
     count(fault.healed),
     ...["ok", "changes"].map(name => served.has(fault.class) ? count(served.get(fault.class)[name]) : "–"),
@@ -94,9 +94,10 @@ export function coverageSection(data) {
   if (data.start_failure) return null;
   /** @type {Checker[]} */
   const checkers = data.checkers;
-  const verdict = data.coverage.verdict === "thin" ? badge("unknown", "insufficient") : data.low_service ? badge("unknown", "low") : badge("valid", "sufficient");
+  const isStopped = data.overview.stopped_at_proof;
+  const verdict = isStopped ? badge("neutral", "stopped at the proof") : data.coverage.verdict === "thin" ? badge("unknown", "insufficient") : data.low_service ? badge("unknown", "low") : badge("valid", "sufficient");
   return card("coverage", "Coverage", verdict,
-    el("p", {class: "lead"}, data.coverage.reason, data.pacing.map((/** @type {string} */ text) => ` Fault timing: ${text}.`)),
+    el("p", {class: "lead"}, isStopped ? "The violation was proven before the end of the schedule. These figures cover the run up to then." : data.coverage.reason, data.pacing.map((/** @type {string} */ text) => ` Fault timing: ${text}.`)),
     classTable(data, checkers),
     data.bands.length > 0 && subsection(`Each fault and its effect on clients (${count(data.bands.length)})`, () => faultTable(data)),
     checkers.length > 0 && subsection(`Checkers (${checkers.length})`, () => checkerTable(checkers), data.verdict === "unknown"));

@@ -49,6 +49,12 @@ function moment(data) {
   return [time === null ? "event " + call : momentText(data, time / 1e9), named];
 }
 
+/** The options of the target and the workload, which often decide what the system promises. @param {Run} data */
+function options({plan}) {
+  const all = [plan?.options, plan?.workload_options].filter(Array.isArray).flat().map(option => [option].flat().join("="));
+  return all.length > 0 && shortened(all.join(", "));
+}
+
 /** @param {Run} data */
 function logTail(data) {
   /** @type {Explanation} */
@@ -86,31 +92,28 @@ function issueText(data) {
   return data.explanation.markdown.trimEnd() + "\n" + link;
 }
 
-/** The settings in which the servers differed from their defaults. @param {Run} data */
-function changedSettings({plan}) {
-  /** @type {{name: string, value: string, default: string}[]} */
-  const settings = Array.isArray(plan?.changed_settings) ? plan.changed_settings : [];
-  return settings.filter(it => it?.name).map(it => `${it.name}=${it.value} (default: ${it.default})`).join(", ");
-}
-
 /** @param {Run} data */
 export function topSection(data) {
   /** @type {Explanation} */
   const found = data.explanation;
   const notes = [data.expected_failure && "The suite expects this case to fail in this way.", ...found.notes].filter(Boolean);
   const rows = Object.entries({
+    "Test": data.overview.promise,
+    "Options": options(data),
+    "Settings": data.overview.settings.join(", "),
     "Moment": moment(data),
+    "Broken invariant": found.invariant,
     "Fault": found.fault_sentence,
     "Extent": found.extent,
-    "Note": notes.length && withCode(notes.join(" ")),
+    "Note": notes.length && notes.map(note => el("div", {}, withCode(note || ""))),
     "Next step": withCode(found.next_step),
-    "Settings": changedSettings(data),
     "End of log": logTail(data),
   }).filter(([, value]) => value);
   return banner(status(data)[0], {context: contextItems(data), title: found.title},
     el("p", {}, found.anomaly ? found.sentence : withCode(found.sentence)),
     rows.length ? el("dl", {class: "key-facts"}, rows.map(([name, value]) => [el("dt", {}, name), el("dd", {}, value)])) : null,
     el("div", {class: "actions"}, jumps(data),
+      data.messages?.cause && linkButton("Messages that led to it", "#messages"),
       copyButton(shareableAddress, "Copy link"),
       status(data)[0] !== "valid" && copyButton(() => issueText(data), "Copy as issue")));
 }

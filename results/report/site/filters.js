@@ -38,7 +38,7 @@ const texts = new WeakMap();
 /** @param {Run} run */
 function searchText(run) {
   const text = texts.get(run) ?? [run.path, run.target, run.workload, run.faults, run.seed, run.anomalies, run.aliases, run.title, run.sentence, run.reason,
-    run.verdict, run.state, STATUSES[run.status].label, suiteName(run), run.case, run.commit].join(" ").toLowerCase();
+    run.verdict, run.state, STATUSES[run.status].label, suiteName(run), run.case, run.commit, run.bugs, run.simulated ? "simulated" : ""].join(" ").toLowerCase();
   texts.set(run, text);
   return text;
 }

@@ -15,7 +15,8 @@ const PAGE_ROWS = 100;
 const COLUMNS = [
   {name: "result", head: "Result", cell: run => [statusBadge(run), detail(run.anomalies[0])]},
   {name: "run", head: "Run", cell: run => [el("a", {href: runLink(run), title: run.note ?? (run.sentence || null)}, runTitle(run)),
-    detail(testName(run), run.seed && "seed " + run.seed)]},
+    detail(testName(run), run.simulated ? "simulated" : null, run.seed && "seed " + run.seed),
+    detail(...run.bugs.map(bug => "seeded bug " + bug))]},
   {name: "case", head: "Case and suite", cell: run => [caseName(run), detail(suiteName(run))]},
   {name: "faults", head: "Faults", cell: run => run.faults.length ? shortened(run.faults.join(", "), 60) : null},
   {name: "started", head: "Started", first: "-started", cell: run => run.began && [run.began.slice(0, 11), detail(run.began.slice(11) + " UTC")]},

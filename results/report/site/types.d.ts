@@ -7,6 +7,7 @@ export interface Run {
   title: string; sentence: string; reason: string; anomalies: string[]; aliases: string[];
   suite: string | null; suite_title: string | null; case: string | null; control: boolean; expected: string | null;
   began: string | null; target: string; workload: string; faults: string[]; seed: string | null; commit: string | null;
+  simulated: boolean; bugs: string[];
   moment: number | null; first_violation: number | null; operations: number;
   seconds: number; rate: number; ok: number; latency_ms: number[] | null;
 }

@@ -33,7 +33,7 @@ export function timelineOperationTip(data, n) {
   const op = describe(data, n);
   return [
     el("b", {}, clipText(timelineLabel(op), 120)),
-    el("div", {}, `Client ${op.process} · ${OUTCOME_LABELS[op.outcome]}`, op.error && ": " + op.error),
+    el("div", {}, `Client ${op.client} · ${OUTCOME_LABELS[op.outcome]}`, op.error && ": " + op.error),
     el("div", {class: "muted"}, [momentText(data, op.start), durationOf(data, op)].filter(Boolean).join(" · ")),
   ];
 }
@@ -52,7 +52,7 @@ export function timelineSpanTip(data, span) {
 export function timelineFacts(data, op) {
   const short = (/** @type {string | null} */ text) => text && shortened(text);
   return facts([
-    ["Client", String(op.process)], ["Node", op.node], ["Key", short(op.key)],
+    ["Client", String(op.client)], ["Process", op.process === op.client ? null : String(op.process)], ["Node", op.node], ["Key", short(op.key)],
     ["Argument", short(op.input)], ["Result", short(op.output === "" ? "null" : op.output)],
     ["Outcome", el("span", {title: `"${op.outcome}" in the history`}, OUTCOME_LABELS[op.outcome])], ["Error", short(op.error)],
     ["Start", data.clock.timed ? momentText(data, op.start, 1e-6) : null], ["Duration", durationOf(data, op)],

@@ -1,9 +1,10 @@
 // Draws the timeline. The work per frame is one pass over the operations in range, plus a fixed amount per pixel.
 
 import {color} from "../colors.js";
-import {OUTCOMES, clockText, describe, timeOfDay} from "../data.js";
+import {OUTCOMES, clientOf, clockText, describe, timeOfDay} from "../data.js";
 import {el, ticks} from "../dom.js";
 import {AXIS_LEFT} from "../view.js";
+import {textWidth} from "../widths.js";
 import {timelineLabel, timelineSpanLabel} from "./details.js";
 import {indexAtLeast, nearestInRow, nodesInRow} from "./rows.js";
 
@@ -24,25 +25,13 @@ const LABELLED_WIDTH = 36;
 const MAX_LABELS = 80;
 /** The most room that the label of a highlighted operation takes. */
 const HIGHLIGHT_WIDTH = 280;
-const MAX_CACHED_TEXTS = 5000;
-
-/** @type {Map<string, number>} */
-const widths = new Map();
-
-/** All text has one font, so its width can be cached. @param {Context} context @param {string} text */
-function widthOf(context, text) {
-  if (widths.size > MAX_CACHED_TEXTS) widths.clear();
-  const width = widths.get(text) ?? context.measureText(text).width;
-  widths.set(text, width);
-  return width;
-}
 
 /** Shortens text by the measured width of its characters. @param {Context} context @param {string} text @param {number} room */
 function fit(context, text, room) {
-  const ellipsis = widthOf(context, "…");
+  const ellipsis = textWidth(context, "…");
   let used = 0, length = 0;
   for (const character of text) {
-    used += widthOf(context, character);
+    used += textWidth(context, character);
     if (used > room) return length < 2 ? "" : text.slice(0, length) + "…";
     if (used + ellipsis <= room) length += character.length;
   }
@@ -96,7 +85,7 @@ function drawAxis({timeline: {data, view, flagsTop}, context, width, height, x})
   context.fillStyle = color("--muted");
   for (const time of marks) {
     [clockText(data, time, step), timeOfDay(data, time, step)].forEach((text, line) => {
-      const half = text ? widthOf(context, text) / 2 : 0;
+      const half = text ? textWidth(context, text) / 2 : 0;
       if (text && x(time) - half > 30 && x(time) + half < width) context.fillText(text, Math.round(x(time) - half), 12 + 13 * line);
     });
   }
@@ -202,9 +191,9 @@ function drawRowNames({timeline, context}) {
   timeline.shownRows.forEach((row, index) => {
     const related = timeline.related.find(n => ops.lane[n] === row.lane && ops.end[n] >= view.from && ops.start[n] <= view.to);
     const nodes = nodesInRow(ops, row, view).map(node => timeline.nodeNames.get(node.name) ?? node.name);
-    const name = "p" + ops.process[related ?? nearestInRow(row, view.from).n];
+    const name = (ops.clients ? "c" : "p") + clientOf(ops, ops.process[related ?? nearestInRow(row, view.from).n]);
     const text = nodes.length > 2 ? `${nodes[0]} +${nodes.length - 1}` : nodes.join(" ");
-    const y = Math.round(rowsTop + (index + 0.4) * rowHeight) + 4, left = Math.round(widthOf(context, name)) + 4, room = AXIS_LEFT - 3 - left;
+    const y = Math.round(rowsTop + (index + 0.4) * rowHeight) + 4, left = Math.round(textWidth(context, name)) + 4, room = AXIS_LEFT - 3 - left;
     context.fillStyle = color("--ink");
     context.fillText(name, 0, y, AXIS_LEFT - 3);
     context.fillStyle = color("--muted");
@@ -235,7 +224,7 @@ function drawHighlights(frame) {
     const label = timelineLabel(describe(data, n)), inRow = taken.filter(box => box.y === y);
     const after = Math.min(width, ...inRow.filter(box => box.left > left).map(box => box.left)) - left - wide - 18;
     const before = left - Math.max(AXIS_LEFT, ...inRow.filter(box => box.left < left).map(box => box.left + box.wide)) - 18;
-    const text = fit(context, label, Math.min(HIGHLIGHT_WIDTH - 20, wide > 2 * LABELLED_WIDTH ? wide - 8 : Math.max(wide - 8, after, before))), needed = widthOf(context, text);
+    const text = fit(context, label, Math.min(HIGHLIGHT_WIDTH - 20, wide > 2 * LABELLED_WIDTH ? wide - 8 : Math.max(wide - 8, after, before))), needed = textWidth(context, text);
     const at = needed <= wide - 8 ? left : needed <= after ? left + wide + 5 : left - needed - 13;
     if (!text) continue;
     fill(context, "--panel", 1, [at, y + 1, needed + 8, tall - 2]);

@@ -1,7 +1,7 @@
 // The controls that choose which operations the timeline shows.
 
 import {OUTCOME_LABELS} from "../colors.js";
-import {OUTCOMES} from "../data.js";
+import {OUTCOMES, clientOf} from "../data.js";
 import {el} from "../dom.js";
 import {clipText, naturalOrder} from "../widgets.js";
 
@@ -58,7 +58,7 @@ export class OperationFilter {
     const keep = (/** @type {(n: number) => unknown} */ test) => {
       for (let n = 0; n < ops.count; n++) if (found[n] && !test(n)) found[n] = 0;
     };
-    const text = this.text.value.trim().toLowerCase(), client = this.client.value.trim().replace(/^p/i, "");
+    const text = this.text.value.trim().toLowerCase(), client = this.client.value.trim().replace(/^[cp]/i, "");
     const [f, node, error] = [this.f, this.node, this.error].map(select => Number(select.value));
     const outcomes = this.outcomes.map(box => box.checked);
     if (text) {
@@ -66,7 +66,7 @@ export class OperationFilter {
       const keys = withKey(ops, ops.names.key.map(has)), values = ops.names.value.map(has);
       keep(n => keys[n] || values[ops.input[n]] || (ops.output[n] && values[ops.output[n] - 1]));
     }
-    if (client) keep(n => ops.process[n] === Number(client));
+    if (client) keep(n => clientOf(ops, ops.process[n]) === Number(client));
     if (f) keep(n => ops.f[n] === f - 1);
     if (node) keep(n => ops.node[n] === node);
     if (this.error.value) keep(n => error ? ops.error[n] === error : ops.error[n]);

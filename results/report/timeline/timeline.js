@@ -125,6 +125,7 @@ export class Timeline {
     view.subscribe(() => this.showDetails());
     drawWithView(this.plot, view, () => this.draw());
     onPlace(place => {
+      if (place.entry !== undefined) return;
       this.show(place);
       this.showDetails();
       this.draw();

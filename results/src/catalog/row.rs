@@ -94,6 +94,9 @@ pub(super) struct Labels {
     control: bool,
     expected: Option<Expectation>,
     commit: Option<String>,
+    simulated: bool,
+    /// The seeded bugs.
+    bugs: Vec<String>,
     removed: bool,
 }
 
@@ -176,6 +179,9 @@ impl Row {
 
     fn fill_from_plan(&mut self, plan: &Value) {
         self.entry.fill_from_plan(plan);
+        self.labels.simulated = crate::promise::is_simulated(plan);
+        let bugs = plan["bugs"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        self.labels.bugs = bugs.take(20).map(clean).collect();
         let context = Context::of(plan);
         self.labels.commit = context.commit.as_deref().map(clean);
         if let Some(suite) = context.suite {

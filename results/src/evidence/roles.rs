@@ -6,6 +6,7 @@
 use checkers::evidence::QuotedOperation;
 use checkers::{Evidence, Value};
 
+use super::contrast::Contrast;
 use super::{anomaly, end, key, quoted};
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -17,6 +18,14 @@ pub(crate) struct Roles<'a> {
     /// The time from the completion of `contradicts` to the invocation of `reveals`, in ns.
     pub(crate) gap: Option<u64>,
     pub(crate) shape: Shape<'a>,
+}
+
+impl<'a> Roles<'a> {
+    /// Lets the operation reveal the violation that `contrast` has found to be wrong.
+    pub(crate) fn with_culprit(self, evidence: &'a Evidence, contrast: Option<&Contrast>) -> Self {
+        let call = contrast.and_then(|it| it.culprit);
+        Roles { reveals: quoted(evidence).iter().find(|it| Some(it.call) == call).or(self.reveals), ..self }
+    }
 }
 
 /// The violations that have a sentence of their own.

@@ -7,6 +7,7 @@ use super::record::Record;
 use super::titles::anomaly_title;
 use super::words::{clean, moment};
 use super::{Case, EvidenceRef, sentences};
+use crate::evidence::contrast::Contrast;
 use crate::evidence::roles::{Roles, Shape, affected_key, roles};
 use crate::headline::{NOT_LINEARIZABLE, anomaly, quoted};
 
@@ -16,6 +17,7 @@ const MAX_KEY: usize = 1000;
 pub(super) struct Placed<'a> {
     pub(super) case: Case,
     pub(super) roles: Roles<'a>,
+    pub(super) contrast: Option<Contrast>,
     pub(super) faults: Faults<'a>,
     /// The interval in which the system went wrong.
     pub(super) interval: Option<(u64, u64)>,
@@ -27,8 +29,9 @@ pub(super) fn place<'a>(
     index: usize,
     evidence: &'a Evidence,
 ) -> Placed<'a> {
-    let roles = roles(evidence);
-    let mut sentence = sentences::describe(record, evidence, roles);
+    let contrast = record.contrast(checker, index);
+    let roles = roles(evidence).with_culprit(evidence, contrast.as_ref());
+    let mut sentence = sentences::describe(record, evidence, roles, contrast.as_ref());
     let time = record.time(roles.reveals.map(|it| it.ret_time.unwrap_or(it.call_time)));
     let already_missing = |time: u64| format!(" It was already missing at {}.", moment(time));
     let interval = roles.reveals.zip(time).map(|(last, time)| {
@@ -50,6 +53,7 @@ pub(super) fn place<'a>(
         let from = roles.contradicts.or(earlier).and_then(|it| it.ret_time).unwrap_or(last.call_time);
         (from, missed.unwrap_or(time))
     });
+    let interval = interval.map(|late| contrast.as_ref().and_then(|it| it.interval).unwrap_or(late));
     let faults = interval.zip(time).map(|((from, to), time)| Faults::around(record, from, to, time));
     let key = affected_key(evidence).map(|key| key.as_str().map_or_else(|| key.to_string(), str::to_owned));
     let case = Case {
@@ -59,7 +63,7 @@ pub(super) fn place<'a>(
         time,
         gap: record.time(roles.gap),
     };
-    Placed { case, roles, faults: faults.unwrap_or_default(), interval }
+    Placed { case, roles, contrast, faults: faults.unwrap_or_default(), interval }
 }
 
 /// Returns the title of the anomaly, as specific as the evidence allows.

@@ -75,8 +75,9 @@ impl<'a> Faults<'a> {
     /// Names the faults with their times, or says that there was none at `time`.
     pub(super) fn sentence(&self, record: &Record<'_>, time: Option<u64>) -> Option<String> {
         let timed = |attempt: &Attempt| {
-            let end = healed_at(attempt)
-                .map_or(", healing not confirmed".to_owned(), |end| format!(" to {}", moment(end)));
+            let is_frozen = attempt.heal.is_none() && record.results.stopped_at_proof();
+            let open = if is_frozen { " until the run stopped" } else { ", healing not confirmed" };
+            let end = healed_at(attempt).map_or(open.to_owned(), |end| format!(" to {}", moment(end)));
             format!("{}, from {}{end}", label(record, attempt), moment(attempt.time))
         };
         let Some(&(_, relation)) = self.0.first() else {
@@ -128,8 +129,7 @@ fn kind(attempt: &Attempt) -> String {
 
 /// Names the affected nodes, or counts them if there are more than `most`.
 fn affected(record: &Record<'_>, attempt: &Attempt, most: usize) -> Option<String> {
-    let mut nodes: Vec<String> =
-        attempt.affected().iter().map(|it| it.replace("process ", "client ")).collect();
+    let mut nodes: Vec<String> = attempt.affected().iter().map(|it| record.clients().in_text(it)).collect();
     cold::sort_by(&mut nodes, |a, b| (a.len(), a).cmp(&(b.len(), b)));
     match nodes.len() {
         0 => None,

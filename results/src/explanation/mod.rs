@@ -7,6 +7,7 @@ mod case;
 mod faults;
 mod groups;
 mod leaders;
+mod next_step;
 mod outcomes;
 mod record;
 mod sentences;

@@ -10,9 +10,11 @@ use super::{Explanation, Outcome};
 use crate::compose::exit_code;
 use crate::coverage::CoverageVerdict;
 use crate::headline::{GENERATOR_PROGRAM, PROGRAM, WORKLOAD_ENDED};
+use crate::internal::MISTAKE;
 use crate::low_service::LowService;
 use crate::nemesis::Crash;
-use crate::nemesis::events::phase;
+use crate::nemesis::events::{ProofEvent, phase};
+use crate::promise::is_simulated;
 use crate::run_results::RunResults;
 use crate::start_failure::StartFailure;
 
@@ -82,6 +84,7 @@ pub(super) fn notes(record: &Record<'_>, outcome: Outcome) -> Vec<String> {
             }));
     }
     if outcome == Outcome::Violation {
+        notes.extend(results.stopped_at_proof().then(|| early_end(record)));
         if results.exit_code == exit_code::INTERRUPTED {
             notes.push("The run was interrupted, and the violation is in the recorded part".to_owned());
         }
@@ -91,11 +94,24 @@ pub(super) fn notes(record: &Record<'_>, outcome: Outcome) -> Vec<String> {
         notes.push(format!("The system also did not recover. {}", sentence(&results.recovery.reason)));
     }
     if !matches!(outcome, Outcome::Unknown | Outcome::NotStarted) {
-        notes.extend(crash(record).map(|it| {
-            format!("The server on {} crashed unexpectedly at {} ({})", it.node, moment(it.time), it.status)
-        }));
+        notes.extend(crash(record).map(
+            |Crash { node, time, status, .. }| match status.strip_prefix(MISTAKE) {
+                Some(mistake) => format!("At {}, the program on {node} {mistake}", moment(*time)),
+                None => format!("The server on {node} crashed unexpectedly at {} ({status})", moment(*time)),
+            },
+        ));
     }
     notes.iter().map(|note| sentence(note)).collect()
+}
+
+fn early_end(record: &Record<'_>) -> String {
+    let load = record.log.phases.iter().find(|it| it.name == phase::LOAD);
+    let proof = record.log.marks_of::<ProofEvent>().next();
+    let after = load.zip(proof).map(|(load, proof)| duration(proof.time.saturating_sub(load.time)));
+    let after = after.map(|time| format!(", after {time} of load")).unwrap_or_default();
+    format!(
+        "The run stopped at its proof{after}; `--keep-going` shows the full extent and whether the damage lasts"
+    )
 }
 
 fn crash<'a>(record: &Record<'a>) -> Option<&'a Crash> {
@@ -120,6 +136,9 @@ fn tail(lines: &[impl AsRef<str>]) -> Vec<String> {
 
 fn not_started(record: &Record<'_>, failure: &StartFailure) -> Explanation {
     let next = match (&failure.node, &failure.log) {
+        (_, Some(log)) if record.results.plan["target"] == "maelstrom" => {
+            format!("Read {log}, and make the program answer `init` with `init_ok`")
+        }
         (_, Some(log)) if !failure.log_tail.is_empty() => {
             format!("Read {log}, and correct the server's command or configuration")
         }
@@ -218,15 +237,29 @@ fn unknown(record: &Record<'_>) -> Explanation {
     if let Some(crash) = crash(record) {
         let (node, time) = (record.shown(&crash.node), crash.time);
         let faults = Faults::around(record, time, time, time);
-        let next = format!("Read the log of {node} before {}", moment(time));
-        let title = format!("No verdict: the server on {node} crashed");
+        let (title, text, next) = match crash.status.strip_prefix(MISTAKE).and_then(|it| it.rsplit_once("; "))
+        {
+            Some((mistake, remedy)) => {
+                let what = mistake.split([':', '(']).next().unwrap_or_default().trim_end();
+                (
+                    format!("No verdict: {node} {what}"),
+                    format!("The program on {node} {mistake}"),
+                    remedy.to_owned(),
+                )
+            }
+            None => (
+                format!("No verdict: the server on {node} crashed"),
+                text.to_owned(),
+                format!("Read the log of {node} before {}", moment(time)),
+            ),
+        };
         return Explanation {
             fault_sentence: faults.sentence(record, Some(time)),
             node: Some(node),
             time: Some(time),
             faults: faults.listed(record),
             log_tail: tail(&crash.log_tail.lines().collect::<Vec<_>>()),
-            ..plain(Outcome::Unknown, &title, text, Some(&next))
+            ..plain(Outcome::Unknown, &title, &text, Some(&next))
         };
     }
     let undecided = format!("No verdict: the checker {} could not decide", checker.unwrap_or_default());
@@ -238,6 +271,14 @@ fn unknown(record: &Record<'_>) -> Explanation {
         let lines: Vec<&str> = lines.into_iter().flatten().filter_map(serde_json::Value::as_str).collect();
         return Explanation { log_tail: tail(&lines), ..plain(Outcome::Unknown, &undecided, text, next) };
     }
+    // More load cannot make up for a fault that this backend or machine does not have.
+    let lacks_fault = results.plan["impossible"].as_array().is_some_and(|all| !all.is_empty())
+        && results.coverage.faults.iter().any(|fault| fault.requested && fault.installed == 0);
+    let more_load = match (lacks_fault, is_simulated(&results.plan)) {
+        (true, true) => "Remove the unavailable fault from --faults, or use real nodes",
+        (true, false) => "Remove the unavailable fault from --faults, or follow `stormglass doctor`",
+        (false, _) => MORE_LOAD,
+    };
     let (title, next) = match checker {
         Some("servers") => ("No verdict: a server crashed", Some("Read the server logs")),
         Some("clients") => {
@@ -246,7 +287,7 @@ fn unknown(record: &Record<'_>) -> Explanation {
         Some("service") => ("No verdict: too few operations succeeded", Some(MORE_LOAD)),
         Some("run") => (
             "No verdict: the test was incomplete",
-            Some("Look at the coverage and the errors, and run again"),
+            Some(if lacks_fault { more_load } else { "Look at the coverage and the errors, and run again" }),
         ),
         Some(_) if text.contains("time limit") => {
             (undecided.as_str(), Some("Run `stormglass check` on this run with a longer --check-limit"))
@@ -254,7 +295,7 @@ fn unknown(record: &Record<'_>) -> Explanation {
         Some(_) => (undecided.as_str(), Some("Look at the checker's details and the errors, and run again")),
         None if results.checkers.0.is_empty() => ("No verdict: the history was not checked", None),
         None if results.coverage.verdict == CoverageVerdict::Thin => {
-            ("No violation found, but coverage was insufficient", Some(MORE_LOAD))
+            ("No violation found, but coverage was insufficient", Some(more_load))
         }
         None => ("No verdict", None),
     };

@@ -7,7 +7,9 @@ use checkers::{EventType, History, OpStatus, Operation};
 
 use super::words::{clean, moment};
 use crate::addresses::Addresses;
+use crate::evidence::contrast::Contrast;
 use crate::headline::quoted;
+use crate::lanes::Clients;
 use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
 
@@ -18,6 +20,7 @@ pub(super) struct Record<'a> {
     pub(super) log: &'a NemesisLog,
     addresses: Addresses,
     timed: bool,
+    clients: OnceCell<Clients>,
     /// The invocation positions of the successful reads.
     reads: OnceCell<Vec<usize>>,
 }
@@ -28,7 +31,31 @@ impl<'a> Record<'a> {
             (Some(first), Some(last)) => first.time < last.time,
             _ => results.evidence().flat_map(|(_, evidence)| quoted(evidence)).any(|it| it.call_time > 0),
         };
-        Record { results, history, log, addresses: Addresses::of(log), timed, reads: OnceCell::new() }
+        Record {
+            results,
+            history,
+            log,
+            addresses: Addresses::of(log),
+            timed,
+            clients: OnceCell::new(),
+            reads: OnceCell::new(),
+        }
+    }
+
+    pub(super) fn clients(&self) -> Clients {
+        *self.clients.get_or_init(|| Clients::of(self.results, self.history))
+    }
+
+    pub(super) fn client(&self, operation: &QuotedOperation) -> u32 {
+        self.clients().number(operation.process)
+    }
+
+    pub(super) fn contrast(&self, checker: &str, index: usize) -> Option<Contrast> {
+        let mut it =
+            Contrast::of(self.history, self.clients(), (checker, self.results.checker(checker)?), index)?;
+        let labels = it.labels.iter_mut().map(|(_, text)| text);
+        labels.chain(&mut it.sentence).for_each(|text| *text = clean(&self.addresses.replace(text), 600));
+        Some(it)
     }
 
     pub(super) fn is_run(&self) -> bool {

@@ -1,23 +1,30 @@
 //! Describes one piece of evidence, with clients, nodes and times.
 
+use checkers::Evidence;
 use checkers::evidence::{QuotedOperation, TransactionCycle};
-use checkers::{Evidence, Value};
 
 use super::record::Record;
 use super::words::{clean, counted, distinct, duration, name, sentence, value};
+use crate::evidence::contrast::Contrast;
 use crate::evidence::roles::{Roles, Shape, affected_key, found, written};
+use crate::evidence::wording::{fields, steps};
 use crate::headline::{anomaly, quoted};
 
 /// The longest cycle whose dependencies fit into a sentence.
 const MAX_STEPS: usize = 3;
 
-pub(super) fn describe(record: &Record<'_>, evidence: &Evidence, roles: Roles<'_>) -> String {
+pub(super) fn describe(
+    record: &Record<'_>,
+    evidence: &Evidence,
+    roles: Roles<'_>,
+    contrast: Option<&Contrast>,
+) -> String {
     let own = match evidence {
         Evidence::TransactionCycle(found) => cycle(record, found),
-        _ => pair(record, evidence, roles),
+        _ => contrast.and_then(|it| it.sentence.clone()).or_else(|| pair(record, evidence, roles)),
     };
-    let Some(own) = own else { return reported(record, evidence, roles) };
-    match checkers::internal::whereabouts(evidence.sentence()).map(|it| it.replace("process ", "client ")) {
+    let Some(own) = own else { return reported(record, evidence, roles, contrast) };
+    match checkers::internal::whereabouts(evidence.sentence()).map(|it| record.clients().in_text(it)) {
         Some(replicas) => format!("{own} {}.", super::words::capitalized(&clean(&replicas, 300))),
         None => own,
     }
@@ -25,7 +32,7 @@ pub(super) fn describe(record: &Record<'_>, evidence: &Evidence, roles: Roles<'_
 
 fn pair(record: &Record<'_>, evidence: &Evidence, roles: Roles<'_>) -> Option<String> {
     let (first, second) = (roles.contradicts?, roles.reveals?);
-    let (other, client) = (first.process, second.process);
+    let (other, client) = (record.client(first), record.client(second));
     let (then, now) = (record.ended(first), record.ended(second));
     let (by, from) = (record.via("by", first), record.via("from", second));
     let confirmed = match first.f.as_str() {
@@ -71,7 +78,7 @@ fn pair(record: &Record<'_>, evidence: &Evidence, roles: Roles<'_>) -> Option<St
         ),
         Shape::TwoHolders => {
             let verb = if second.f == "renew" { "renewed" } else { "got" };
-            let latest = quoted(evidence).iter().rfind(|it| it.process == other)?;
+            let latest = quoted(evidence).iter().rfind(|it| it.process == first.process)?;
             let mut hold = format!("granted{by} at {then}");
             if latest.call != first.call {
                 hold += &format!(", renewed at {}", record.ended(latest));
@@ -90,13 +97,13 @@ fn pair(record: &Record<'_>, evidence: &Evidence, roles: Roles<'_>) -> Option<St
 fn cycle(record: &Record<'_>, cycle: &TransactionCycle) -> Option<String> {
     let count = cycle.transactions.len();
     if cycle.steps.len() > MAX_STEPS {
-        let clients = distinct(cycle.transactions.iter().map(|it| it.process)).len();
+        let clients = distinct(cycle.transactions.iter().map(|it| record.client(it))).len();
         let last = cycle.transactions.iter().max_by_key(|it| it.ret)?;
         return Some(format!(
             "{count} transactions of {} depend on each other in a circle, so they have no valid order. \
              Client {} completed the last one{} at {}.",
             counted(clients as u64, "client"),
-            last.process,
+            record.client(last),
             record.via("on", last),
             record.ended(last)
         ));
@@ -113,7 +120,7 @@ fn cycle(record: &Record<'_>, cycle: &TransactionCycle) -> Option<String> {
         Some(format!(
             "T{} (client {}{}, at {}) {did}",
             step.from + 1,
-            it.process,
+            record.client(it),
             record.via("on", it),
             record.ended(it)
         ))
@@ -124,18 +131,10 @@ fn cycle(record: &Record<'_>, cycle: &TransactionCycle) -> Option<String> {
 
 /// Describes an operation without its client, as in `read 71` or `txn: r x [… 8,9]; append y 3`.
 pub(super) fn operation(it: &QuotedOperation) -> String {
-    let step = |step: &Value| {
-        let (f, key, result) = step.as_triple()?;
-        // Only the end of a list shows which appends a read saw.
-        let result = match result.as_list() {
-            Some([_, _, .., before, last]) => format!("[… {},{}]", value(before), value(last)),
-            _ => value(result),
-        };
-        Some(format!("{} {} {result}", f.as_str()?, name(key)))
-    };
-    let steps = it.output.as_ref().unwrap_or(&it.input).as_list().filter(|_| it.f == "txn");
-    let text = match steps.and_then(|steps| steps.iter().map(step).collect::<Option<Vec<_>>>()) {
-        Some(steps) => format!("txn: {}", steps.join("; ")),
+    let shown = it.output.as_ref().filter(|output| !output.is_nil()).unwrap_or(&it.input);
+    let steps = steps(shown).filter(|_| it.f == "txn").map(|steps| format!("txn: {steps}"));
+    let text = match steps.or_else(|| Some(format!("{} {}", it.f, fields(shown)?))) {
+        Some(text) => text,
         None => it
             .text
             .split_once(&format!(" {}: ", it.process))
@@ -146,16 +145,24 @@ pub(super) fn operation(it: &QuotedOperation) -> String {
 }
 
 /// Returns the checker's own sentence, and adds the node and the time if it lacks them.
-fn reported(record: &Record<'_>, evidence: &Evidence, roles: Roles<'_>) -> String {
+fn reported(
+    record: &Record<'_>,
+    evidence: &Evidence,
+    roles: Roles<'_>,
+    contrast: Option<&Contrast>,
+) -> String {
     let prefix = affected_key(evidence).map(|key| format!("key {key}: ")).unwrap_or_default();
     let text = evidence.sentence();
     let text = sentence(&reworded(record, text.strip_prefix(&prefix).unwrap_or(text), quoted(evidence)));
+    if let Some(addition) = contrast.and_then(|it| it.addition.as_ref()) {
+        return format!("{text} {addition}");
+    }
     let Some(last) = roles.reveals.filter(|it| record.time(it.ret_time).is_some()) else { return text };
     let (by, now) = (record.via("by", last), record.ended(last));
     if by.is_empty() && text.contains(&now) {
         return text;
     }
-    format!("{text} Client {}'s {} was answered{by} at {now}.", last.process, clean(&last.f, 30))
+    format!("{text} Client {}'s {} was answered{by} at {now}.", record.client(last), clean(&last.f, 30))
 }
 
 /// Replaces `process 3` by `client 3` and `event 205` by its time, and shortens quoted values.
@@ -170,6 +177,7 @@ fn reworded(record: &Record<'_>, text: &str, operations: &[QuotedOperation]) -> 
         });
         Some((record.when(position, record.time(time)?), digits))
     };
+    let client = |text| record.clients().leading(text);
     let (mut out, mut rest) = (String::new(), text);
     while let Some(next) = rest.chars().next() {
         let numbered =
@@ -177,12 +185,17 @@ fn reworded(record: &Record<'_>, text: &str, operations: &[QuotedOperation]) -> 
         if let Some(length) = string_length(rest) {
             out += &format!("{}\"", clean(&rest[..length - 1], 60));
             rest = &rest[length..];
-        } else if let Some(after) = numbered("process ") {
-            out += "client ";
+        } else if let Some((number, after)) = numbered("process ").and_then(client) {
+            out += &format!("client {number}");
             rest = after;
-        } else if let Some(after) = numbered("processes ") {
-            out += "clients ";
+        } else if let Some((number, after)) = numbered("processes ").and_then(client) {
+            out += &format!("clients {number}");
             rest = after;
+            let listed = |text, by: &'static str| Some((by, client(str::strip_prefix(text, by)?)?));
+            while let Some((by, (number, after))) = listed(rest, ", ").or_else(|| listed(rest, " and ")) {
+                out += &format!("{by}{number}");
+                rest = after;
+            }
         } else if let Some(after) = numbered("event ")
             && ["at ", "before ", "from ", "after ", "since "].iter().any(|word| out.ends_with(word))
             && let Some((time, digits)) = event(after)

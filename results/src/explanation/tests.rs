@@ -41,6 +41,45 @@ fn every_anomaly_has_a_title() {
 }
 
 #[test]
+fn every_anomaly_has_its_own_next_step() {
+    for listed in checkers::registry::ANOMALIES {
+        assert!(next_step::advice(listed.name).is_some(), "{}", listed.name);
+    }
+}
+
+#[test]
+fn the_next_step_points_only_to_logs_with_content() {
+    let dir = tempfile::tempdir().unwrap();
+    for (node, log) in [("n1", ""), ("n10", "started")] {
+        std::fs::create_dir_all(dir.path().join("nodes").join(node)).unwrap();
+        std::fs::write(dir.path().join("nodes").join(node).join("server.log"), log).unwrap();
+    }
+    let reworded = |step: &str| {
+        let mut it = Explanation { next_step: Some(step.to_owned()), ..Explanation::default() };
+        it.avoid_empty_logs(dir.path());
+        it.next_step.unwrap()
+    };
+    assert_eq!(reworded("Read the log of n1 around 1.000 s, and check the lease."), "Check the lease.");
+    assert!(reworded("Read the log of n1 before 1.000 s.").starts_with("The server logged nothing."));
+    for step in ["Read the logs of n1 and n10 around 1.000 s, and check it.", "Read the log of db:1."] {
+        assert_eq!(reworded(step), step);
+    }
+}
+
+#[test]
+fn clients_are_numbered_as_clients_and_the_json_keeps_the_process() {
+    let history = history(&writes(1, 0, 12));
+    let finding = Finding::new(&history, "x", "processes 12 and 13 misled process 13".to_owned(), &[24]);
+    let mut results = results(&history, invalid([finding]), true, &RunError::None);
+    results.plan["concurrency"] = 10.into();
+    let it = Explanation::of(&results, &history);
+    assert_eq!(it.sentence, "Clients 2 and 3 misled client 3.");
+    assert_eq!(json!(it.operations[0])["process"], 13);
+    assert!(it.markdown(&results).contains("| 3 |"));
+    assert!(it.brief(&results, BriefFormat::Text(80)).contains("client 3: write"));
+}
+
+#[test]
 fn every_outcome_has_a_title() {
     let history = history(&writes(30, 0, 0));
     let (valid, failed) = (|| CheckResult::valid("a"), |cause: &str| RunError::Failed(cause.to_owned()));

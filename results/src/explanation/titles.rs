@@ -43,6 +43,8 @@ const TITLES: &[(&str, &str)] = &[
     // Counters, ids, values and accounts.
     ("above-upper-bound", "Counter was too high"),
     ("below-lower-bound", "Counter was too low"),
+    ("impossible-sum", "Counter does not match its updates"),
+    ("wrong-echo", "Echo differed from the request"),
     ("wrong-value", "Read missed the latest write"),
     ("wrong-initial-value", "Wrong initial value"),
     ("value-order", "Values decreased in timestamp order"),
@@ -78,6 +80,8 @@ const TITLES: &[(&str, &str)] = &[
     ("committed-despite-no", "Commit despite a vote to abort"),
     ("acknowledged-but-aborted", "Acknowledged transaction was rolled back"),
     ("refused-but-committed", "Rejected transaction was committed"),
+    // Service.
+    ("low-availability", "Too few operations succeeded"),
     // Transactions and sessions.
     ("write-skew", "Write skew"),
     ("incompatible-order", "Two reads saw writes in different orders"),

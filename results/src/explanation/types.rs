@@ -115,6 +115,9 @@ pub struct KeyOperation {
     pub call: usize,
     /// The number of the client process.
     pub process: u32,
+    /// The number of the client, if it differs. A client continues as a new process after an unknown outcome.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) client: Option<u32>,
     /// The node that answered, if the history names it.
     pub node: Option<String>,
     /// Such as `read 71`.

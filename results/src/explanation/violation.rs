@@ -7,9 +7,10 @@ use checkers::{Evidence, Value};
 
 use super::case::{Placed, kind_title, place};
 use super::record::Record;
-use super::words::{clean, distinct, list, moment, name, sentence, value};
-use super::{Explanation, KeyOperation, Outcome, Role, groups, leaders, sentences};
+use super::words::{clean, distinct, list, name, sentence, value};
+use super::{Explanation, KeyOperation, Outcome, Role, groups, leaders, next_step, sentences};
 use crate::check_results::CheckerResult;
+use crate::evidence::contrast::Contrast;
 use crate::evidence::roles::{Roles, Shape, affected_key};
 use crate::headline::{anomaly, quoted, strongest};
 
@@ -27,7 +28,7 @@ pub(super) fn explain<'a>(record: &Record<'a>, checker: &str, result: &'a Checke
         ..Explanation::default()
     };
     let Some((index, evidence)) = strongest(result) else { return general };
-    let Placed { mut case, roles, faults, interval } = place(record, checker, index, evidence);
+    let Placed { mut case, roles, contrast, faults, interval } = place(record, checker, index, evidence);
     let element = match (roles.shape, evidence) {
         (Shape::NotInSet(element) | Shape::NotInQueue(element), _) => Some(value(element)),
         (_, Evidence::SetElement(found)) => Some(value(&found.element)),
@@ -45,7 +46,7 @@ pub(super) fn explain<'a>(record: &Record<'a>, checker: &str, result: &'a Checke
     if let Some(it) = &release {
         let when = record.when(it.call, it.call_time);
         case.sentence +=
-            &format!(" In between, client {} sent a release at {when}, which succeeded.", it.process);
+            &format!(" In between, client {} sent a release at {when}, which succeeded.", record.client(it));
     }
     let released = release.as_ref().map(|_| "after a release by another client".to_owned());
     let mut title = kind_title(evidence);
@@ -59,14 +60,14 @@ pub(super) fn explain<'a>(record: &Record<'a>, checker: &str, result: &'a Checke
         title += &format!(" {element}");
     }
     title += &on_keys(evidence);
-    title.extend(cause.or_else(|| faults.phrase(record)).or(released).map(|cause| format!(", {cause}")));
-    let operations = operations(record, evidence, roles, release.as_ref());
+    title.extend(cause.or(released).or_else(|| faults.phrase(record)).map(|cause| format!(", {cause}")));
+    let operations = operations(record, evidence, roles, contrast.as_ref(), release.as_ref());
     let is_cycle = matches!(evidence, Evidence::TransactionCycle(_));
     Explanation {
         title,
         sentence: case.sentence,
         fault_sentence: faults.sentence(record, case.time).or_else(|| stored_faults(record, case.time)),
-        next_step: Some(next_step(record, evidence, roles, &operations, interval)),
+        next_step: Some(next_step::of(record, evidence, roles, &operations, interval)),
         notes,
         anomaly: Some(clean(anomaly_name(anomaly(evidence)), 60)),
         key: case.key,
@@ -108,6 +109,7 @@ fn operations(
     record: &Record<'_>,
     evidence: &Evidence,
     roles: Roles<'_>,
+    contrast: Option<&Contrast>,
     extra: Option<&QuotedOperation>,
 ) -> Vec<KeyOperation> {
     let role = |it: &QuotedOperation| match Some(it.call) {
@@ -124,56 +126,14 @@ fn operations(
         role: role(it),
         call: it.call,
         process: it.process,
+        client: Some(record.client(it)).filter(|client| *client != it.process),
         node: record.node(it),
-        text: sentences::operation(it),
+        text: contrast
+            .and_then(|contrast| contrast.label(it.call))
+            .map_or_else(|| sentences::operation(it), |text| clean(text, 160)),
         status: clean(&it.fate, 10),
         from: record.time(Some(it.call_time)),
         to: record.time(it.ret_time),
     });
     described.collect()
-}
-
-fn next_step(
-    record: &Record<'_>,
-    evidence: &Evidence,
-    roles: Roles<'_>,
-    operations: &[KeyOperation],
-    interval: Option<(u64, u64)>,
-) -> String {
-    let advice = match (roles.shape, anomaly(evidence)) {
-        (_, "stale-read" | "stale") => {
-            "check how a node makes sure that its data is current before it answers a read"
-        }
-        (_, "lost" | "lost-write" | "lost-append") => {
-            "check that a write is on disk and on enough replicas before it is acknowledged"
-        }
-        (_, "diverged" | "stuck-transaction") => {
-            "check whether the nodes only need more time, which `--opt settle=SECONDS` gives them"
-        }
-        (Shape::TwoHolders, _) if operations.iter().any(|it| it.text.starts_with("release")) => {
-            "check that a release verifies the owner of the lock"
-        }
-        (Shape::TwoHolders, _) => "check how the first grant could expire early or be lost",
-        (_, "G2-item" | "G2" | "g2" | "write-skew") => {
-            "check that the transactions run as serializable, because snapshot isolation allows write skew"
-        }
-        _ if matches!(evidence, Evidence::TransactionCycle(_)) => {
-            "check that the transactions run at the isolation level that was tested"
-        }
-        _ => "compare the evidence with the guarantee that the system documents",
-    };
-    let Some((from, to)) = interval.filter(|_| record.is_run()) else { return sentence(advice) };
-    let involved =
-        operations.iter().rev().filter(|it| roles.contradicts.is_none() || it.role != Role::Context);
-    let nodes = distinct(involved.filter_map(|it| it.node.clone()));
-    let logs = match nodes.len() {
-        1 => format!("the log of {}", nodes[0]),
-        2..=MAX_NAMES => format!("the logs of {}", list(&nodes)),
-        _ => "the server logs".to_owned(),
-    };
-    let when = match to.saturating_sub(from) {
-        0..100_000_000 => format!("around {}", moment(to)),
-        _ => format!("from {} to {}", moment(from), moment(to)),
-    };
-    format!("Read {logs} {when}, and {advice}.")
 }

@@ -5,7 +5,7 @@ use std::hash::Hash;
 
 use checkers::Value;
 
-use crate::text::visible;
+use crate::text::{natural_key, visible};
 
 /// Limits in bytes.
 const MAX_VALUE: usize = 60;
@@ -53,12 +53,12 @@ pub(crate) fn counted(count: u64, noun: &str) -> String {
 }
 
 /// Formats a value as short JSON.
-pub(super) fn value(value: &Value) -> String {
+pub(crate) fn value(value: &Value) -> String {
     clean(&value.to_string(), MAX_VALUE)
 }
 
 /// Formats a key, which needs no quotes.
-pub(super) fn name(key: &Value) -> String {
+pub(crate) fn name(key: &Value) -> String {
     key.as_str().filter(|text| !text.is_empty()).map_or_else(|| value(key), |text| clean(text, MAX_VALUE))
 }
 
@@ -71,7 +71,7 @@ pub(crate) fn list(items: &[String]) -> String {
 }
 
 /// Capitalizes the first word, unless it is a name such as `n1`.
-pub(super) fn capitalized(text: &str) -> String {
+pub(crate) fn capitalized(text: &str) -> String {
     let mut text = text.to_owned();
     let word = text.split(' ').next().unwrap_or_default().trim_end_matches([':', ',']);
     if !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_lowercase()) {
@@ -84,6 +84,11 @@ pub(super) fn capitalized(text: &str) -> String {
 pub(super) fn sentence(text: &str) -> String {
     let text = capitalized(&clean(text.trim(), MAX_SENTENCE));
     if text.is_empty() || text.ends_with(['.', '!', '?', '…']) { text } else { text + "." }
+}
+
+/// Sorts by a name, with `n2` before `n10`.
+pub(crate) fn natural_sort<T>(items: &mut [T], name: fn(&T) -> &String) {
+    checkers::internal::cold::sort_by(items, |a, b| natural_key(name(a)).cmp(&natural_key(name(b))));
 }
 
 /// Removes repetitions from a sequence, and keeps its order.

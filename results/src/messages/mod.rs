@@ -3,18 +3,26 @@
 //! | module | contents |
 //! |---|---|
 //! | `cause` | finds the entries that led to a violation |
+//! | `topic` | the key, element or transaction that an entry is about |
+//! | `lines` | groups similar entries, and orders them by importance |
 //! | `story` | tells them in a few lines |
 
 pub(crate) mod cause;
+mod lines;
 mod story;
+#[cfg(test)]
+mod tests;
+mod topic;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
 
 use checkers::internal::cold;
 use serde::{Deserialize, Serialize};
+
+use crate::hash::FastMap;
 
 /// The name of the file in a run's directory.
 pub const MESSAGES: &str = "messages.jsonl";
@@ -135,27 +143,48 @@ impl Journal {
     }
 
     pub(crate) fn new(mut entries: Vec<Entry>) -> Self {
-        let mut lanes = std::collections::HashSet::new();
+        let mut lanes: FastMap<String, ()> = FastMap::default();
         entries.retain(|entry| {
-            let mut fits =
-                |name: &String| lanes.contains(name) || lanes.len() < MAX_LANES && lanes.insert(name.clone());
+            let mut fits = |name: &String| {
+                lanes.contains_key(name)
+                    || lanes.len() < MAX_LANES && lanes.insert(name.clone(), ()).is_none()
+            };
             !entry.node.is_empty()
                 && fits(&entry.node)
                 && (!entry.is_message() || !entry.to.is_empty() && fits(&entry.to))
         });
-        cold::sort_by_key(&mut entries, |entry| (entry.time, entry.id));
-        let positions: HashMap<u64, u64> = entries.iter().map(|entry| entry.id).zip(0..).collect();
+        // Stormglass's own files are in order and numbered from 1, so they need neither sorting nor a map.
+        let mut last = (0, 0);
+        let is_plain = entries.iter().all(|entry| {
+            let (time, id) = std::mem::replace(&mut last, (entry.time, entry.id));
+            time <= entry.time && entry.id == id + 1
+        });
+        let mut positions: FastMap<u64, u64> = FastMap::default();
+        if !is_plain {
+            cold::sort_by_key(&mut entries, |entry| (entry.time, entry.id));
+            positions.extend(entries.iter().map(|entry| entry.id).zip(0..));
+        }
         for (entry, position) in entries.iter_mut().zip(0..) {
             entry.id = position;
             // A cause precedes its effect, so no file can make a search go in a circle.
             entry.after.retain_mut(|id| {
-                positions.get(id).is_some_and(|found| {
-                    *id = *found;
-                    *id < position
-                })
+                let found = if is_plain { id.checked_sub(1) } else { positions.get(id).copied() };
+                *id = found.unwrap_or(u64::MAX);
+                *id < position
             });
         }
         Journal { entries }
+    }
+
+    /// Returns the servers whose first role says that they are Byzantine.
+    pub(crate) fn liars(&self) -> Vec<&str> {
+        let first = self.entries.iter().take_while(|entry| entry.time == 0).take(MAX_LANES);
+        let lies = |it: &&Entry| {
+            it.state.get("role").and_then(Option::as_deref).is_some_and(|it| it.ends_with("(lies)"))
+        };
+        let mut liars: Vec<&str> = first.filter(lies).map(|entry| entry.node.as_str()).collect();
+        liars.dedup();
+        liars
     }
 
     /// Returns the position of the first entry at or after `time`.

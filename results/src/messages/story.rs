@@ -2,94 +2,91 @@
 
 use super::cause::Cause;
 use super::{Entry, Journal, Kind};
-use crate::explanation::words::{clean, list, moment};
+use crate::explanation::words::{clean, list};
 
-const MAX_LINES: usize = 12;
-const MAX_CONTENT: usize = 90;
-
-/// Entries that one line tells, such as a message to several servers.
-struct Line<'a> {
-    entries: Vec<&'a Entry>,
-    /// Lines with a lower rank are kept first.
-    rank: u8,
-}
+const MAX_CONTENT: usize = 100;
 
 impl Cause {
-    /// Returns lines such as `3.209 s: n1 sent Commit to n2 (dropped: partition)`, in order of time.
+    /// Returns lines such as `3.209 s: n1 → n2: Commit (dropped: partition)`, in order of time.
     pub(crate) fn story(&self, journal: &Journal) -> Vec<String> {
-        let mut lines: Vec<Line<'_>> = Vec::new();
-        for entry in self.entries.iter().map(|at| &journal.entries[*at]) {
-            let Some(rank) = self.rank(entry) else { continue };
-            let is_same = |line: &&mut Line<'_>| {
-                let it = line.entries[0];
-                let is_alike = (it.event, &it.message_type, &it.text, &it.lost)
-                    == (entry.event, &entry.message_type, &entry.text, &entry.lost);
-                let is_near =
-                    entry.time - it.time < 10_000_000 && entry.client().is_none() && it.client().is_none();
-                is_alike && is_near && it.state == entry.state && (it.node == entry.node || it.to == entry.to)
-            };
-            match lines.iter_mut().rev().find(is_same) {
-                Some(line) => line.entries.push(entry),
-                None => lines.push(Line { entries: vec![entry], rank }),
-            }
-        }
-        while lines.len() > MAX_LINES {
-            let distance = |line: &Line<'_>| (line.entries[0].id as usize).abs_diff(self.focus);
-            let least = (0..lines.len()).max_by_key(|at| (lines[*at].rank, distance(&lines[*at])));
-            lines.remove(least.unwrap_or_default());
-        }
-        lines
-            .iter()
-            .map(|line| format!("{}: {}", moment(line.entries[0].time), sentence(&line.entries)))
-            .collect()
-    }
-
-    fn rank(&self, entry: &Entry) -> Option<u8> {
-        let at = entry.id as usize;
-        Some(match entry.event {
-            Kind::Conflict | Kind::Fact => 0,
-            _ if at == self.focus || self.answer == Some(at) => 0,
-            _ if self.anchors.contains(&at) => {
-                if self.conflict.is_some() {
-                    3
-                } else {
-                    1
-                }
-            }
-            Kind::Message if !entry.lost.is_empty() || entry.copy => 2,
-            Kind::Crash | Kind::Start | Kind::Pause | Kind::Resume => 2,
-            Kind::State if entry.state.get("role").is_some_and(Option::is_some) => 2,
-            Kind::Log => 3,
-            Kind::Message => 4,
-            Kind::State | Kind::Fsync | Kind::End => return None,
-        })
+        let tell = |line: &Vec<usize>| {
+            let entries: Vec<&Entry> = line.iter().map(|at| &journal.entries[*at]).collect();
+            format!("{:.3} s: {}", entries[0].time as f64 / 1e9, sentence(journal, &entries))
+        };
+        self.lines.iter().map(tell).collect()
     }
 }
 
-fn sentence(entries: &[&Entry]) -> String {
-    let names = |name: fn(&Entry) -> &String| {
-        let mut names: Vec<String> = Vec::new();
-        for name in entries.iter().map(|entry| clean(name(entry), 30)) {
-            names.extend((!names.contains(&name)).then_some(name));
-        }
-        list(&names)
+fn names<'a>(all: impl IntoIterator<Item = &'a String>) -> String {
+    let mut names: Vec<String> = all.into_iter().map(|name| clean(name, 30)).collect();
+    checkers::internal::cold::sort_by(&mut names, |a, b| (a.len(), a).cmp(&(b.len(), b)));
+    names.dedup();
+    list(&names)
+}
+
+/// Returns a field of the state of an entry's server at that entry.
+fn field(journal: &Journal, at: &Entry, name: &str) -> Option<String> {
+    let earlier = journal.entries[..=at.id as usize].iter().rev();
+    let value =
+        earlier.filter(|it| it.event == Kind::State && it.node == at.node).find_map(|it| it.state.get(name));
+    Some(clean(value?.as_deref()?, 40))
+}
+
+/// Returns words such as `leader in term 4`.
+fn role(journal: &Journal, at: &Entry) -> Option<String> {
+    let role = field(journal, at, "role")?;
+    Some(field(journal, at, "term").map_or_else(|| role.clone(), |term| format!("{role} in term {term}")))
+}
+
+/// Returns whether a server answered a client without a message from another server since the request.
+fn is_unconfirmed(journal: &Journal, answer: &Entry) -> bool {
+    let mut causes = answer.after.iter().map(|at| &journal.entries[*at as usize]);
+    let Some(asked) = causes.rfind(|it| it.node == answer.to).and_then(|it| it.arrived) else { return false };
+    let is_news = |it: &Entry| {
+        it.arrived.is_some_and(|at| asked < at && at <= answer.time)
+            && it.to == answer.node
+            && it.client().is_none()
     };
-    let (entry, who) = (entries[0], names(|entry| &entry.node));
+    !journal.entries[..answer.id as usize].iter().any(is_news)
+}
+
+fn messages(journal: &Journal, entries: &[&Entry]) -> String {
+    let first = entries[0];
+    let (mut from, to) = (names(entries.iter().map(|it| &it.node)), names(entries.iter().map(|it| &it.to)));
+    let mut notes = Vec::new();
+    if first.client() == Some(&first.to) {
+        from.extend(role(journal, first).map(|role| format!(" as {role}")));
+        notes
+            .extend(is_unconfirmed(journal, first).then(|| "without hearing from another server".to_owned()));
+    }
+    let times =
+        entries.iter().filter(|it| (&it.node, &it.to) == (&first.node, &first.to) && !it.copy).count();
+    notes.extend((times > 1).then(|| format!("{times} times")));
+    notes.extend(entries.iter().any(|it| it.copy).then(|| "duplicated".to_owned()));
+    let lost: Vec<&Entry> = entries.iter().copied().filter(|it| !it.lost.is_empty()).collect();
+    if let Some(reason) = lost.first().map(|it| clean(&it.lost, 40)) {
+        let arrived_too = lost.iter().any(|it| {
+            entries
+                .iter()
+                .any(|other| other.lost.is_empty() && (&other.node, &other.to) == (&it.node, &it.to))
+        });
+        let which = match entries.iter().all(|it| it.node == first.node) {
+            _ if lost.len() == entries.len() => String::new(),
+            true => format!(" for {}", names(lost.iter().map(|it| &it.to))),
+            false => format!(" from {}", names(lost.iter().map(|it| &it.node))),
+        };
+        notes.push(format!("{}dropped{which}: {reason}", if arrived_too { "some " } else { "" }));
+    }
+    let notes = if notes.is_empty() { String::new() } else { format!(" ({})", notes.join("; ")) };
+    format!("{from} → {to}: {}{notes}", clean(&first.content(), MAX_CONTENT))
+}
+
+fn sentence(journal: &Journal, entries: &[&Entry]) -> String {
+    let (entry, who) = (entries[0], names(entries.iter().map(|it| &it.node)));
     let text = clean(&entry.text, 2 * MAX_CONTENT);
     match entry.event {
-        Kind::Message => {
-            let fate = match entry.lost.as_str() {
-                "" if entry.copy => " (duplicate)".to_owned(),
-                "" => String::new(),
-                reason => format!(" (dropped: {})", clean(reason, 40)),
-            };
-            format!("{who} → {}: {}{fate}", names(|entry| &entry.to), clean(&entry.content(), MAX_CONTENT))
-        }
-        Kind::State => {
-            let field = |name: &str| entry.state.get(name).and_then(Option::as_deref).map(|it| clean(it, 40));
-            let term = field("term").map(|term| format!(" in term {term}")).unwrap_or_default();
-            format!("{who} became {}{term}", field("role").unwrap_or_default())
-        }
+        Kind::Message => messages(journal, entries),
+        Kind::State => format!("{who} became {}", role(journal, entry).unwrap_or_default()),
         Kind::Conflict => text,
         Kind::Fact => format!("{who} {text}"),
         Kind::Start => format!("{who} started"),

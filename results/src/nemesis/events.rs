@@ -269,6 +269,15 @@ values! {
         pub role: Option<String>,
     }
 
+    /// An existing server answered from a new process.
+    #[doc(hidden)]
+    pub struct RestartEvent = "server-restart" {
+        /// The name of the server's node.
+        pub node: String,
+        /// When the process started according to its uptime, in nanoseconds.
+        pub started: u64,
+    }
+
     /// The user should know of a risk or a problem that does not change the verdict.
     #[non_exhaustive]
     pub struct WarningEvent = "warning" {

@@ -170,8 +170,8 @@ pub(super) fn find(
     for scope in Scope::all(answers) {
         let problems: Vec<_> = answers.problems.iter().filter(|it| scope.contains(&it.request)).collect();
         let successes: Vec<_> = answers.successes.iter().filter(|it| scope.contains(&it.request)).collect();
-        let next_success =
-            |problem: &Problem<'_>| successes.partition_point(|it| it.time <= problem.middle());
+        let times: Vec<u64> = successes.iter().map(|it| it.time).collect();
+        let next_success = |problem: &Problem<'_>| times.partition_point(|time| *time <= problem.middle());
         let is_explained = |problem: &Problem<'_>| {
             listed.iter().filter(|(wider, _)| wider.contains(&problem.request)).any(|(_, intervals)| {
                 let latest = intervals.range(..=problem.to.saturating_add(MARGIN)).next_back();

@@ -1,13 +1,16 @@
-//! The address, product, version and role of each server over time.
+//! The address, product, version, role and restarts of each server over time.
 
 use checkers::internal::cold;
 use serde::Serialize;
 
 use super::WallClock;
+use crate::explanation::words::{clean, list};
 use crate::nemesis::NemesisLog;
-use crate::nemesis::events::{FromValue, ServerEvent};
+use crate::nemesis::events::{FromValue, RestartEvent, ServerEvent};
 
 const MAX_SERVERS: usize = 1000;
+/// The number of servers whose restarts get a sentence.
+const MAX_RESTARTED: usize = 5;
 
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Server {
@@ -15,6 +18,8 @@ pub(crate) struct Server {
     pub(crate) address: Option<String>,
     /// What the server first reported, followed by each change.
     pub(crate) states: Vec<State>,
+    /// The estimated times at which an existing server started again, in ns.
+    restarts: Vec<u64>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -35,11 +40,50 @@ pub(super) fn all(log: &NemesisLog, clock: WallClock) -> Vec<Server> {
         if let Some(server) = servers.iter_mut().find(|server| server.node == node) {
             server.states.extend(state);
         } else if servers.len() < MAX_SERVERS {
-            servers.push(Server { node, address, states: state.into_iter().collect() });
+            servers.push(Server { node, address, states: state.into_iter().collect(), restarts: Vec::new() });
+        }
+    }
+    for mark in log.marks_of::<RestartEvent>() {
+        let RestartEvent { node, started } = RestartEvent::read(&mark.value);
+        if let Some(server) = servers.iter_mut().find(|server| server.node == node) {
+            server.restarts.push(started.min(mark.time));
         }
     }
     cold::sort_by_key(&mut servers, |server| (server.node.len(), server.node.clone()));
     servers
+}
+
+/// Returns sentences about the existing servers that restarted, or that ended the run in another role.
+pub(super) fn changes(servers: &[Server], clock: WallClock) -> Vec<String> {
+    let name = |server: &Server| clean(server.name(), 100);
+    let restart = |server: &Server| {
+        let (first, name) = (*server.restarts.first()?, name(server));
+        let of_day = clock.0.map(|_| format!(" ({})", clock.time_of_day(first))).unwrap_or_default();
+        let when = format!("at about {:.1} s{of_day}", first as f64 / 1e9);
+        Some(match server.restarts.len() {
+            1 => format!("The server {name} restarted {when}."),
+            count => format!("The server {name} restarted at least {count} times, first {when}."),
+        })
+    };
+    let mut sentences: Vec<String> = servers.iter().filter_map(restart).collect();
+    if sentences.len() > MAX_RESTARTED {
+        let others = sentences.split_off(MAX_RESTARTED - 1).len();
+        sentences.push(format!("{others} more servers restarted; see results.json."));
+    }
+    let mut moves: Vec<(String, Vec<String>)> = Vec::new();
+    for server in servers.iter().filter(|server| server.address.is_some()) {
+        let roles = server.roles();
+        let (Some((_, first)), Some((_, last))) = (roles.first(), roles.last()) else { continue };
+        let change = clean(&format!("from {first} to {last}"), 140);
+        match moves.iter_mut().find(|(known, _)| *known == change) {
+            _ if first == last => {}
+            Some((_, names)) => names.push(name(server)),
+            None => moves.push((change, vec![name(server)])),
+        }
+    }
+    let moves = moves.iter().map(|(change, names)| format!("The role of {} changed {change}.", list(names)));
+    sentences.extend(moves);
+    sentences
 }
 
 impl Server {

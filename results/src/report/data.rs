@@ -11,6 +11,7 @@ use super::errors::{self, Nodes};
 use super::operations::{TimeScale, table};
 use super::trim::{Limits, last_lines, trimmed, trimmed_text};
 use crate::impact::while_active;
+use crate::lanes::Clients;
 use crate::nemesis::events::{
     OperationsEvent, PacingEvent, Payload, ServerEvent, WallClockEvent, WarningEvent,
 };
@@ -60,15 +61,23 @@ fn resolve_alias(mut object: Value, field: &str) -> Value {
 pub(super) fn value<'o>(input: &ReportInput<'_>, overview: impl FnOnce() -> &'o Overview) -> Value {
     let ReportInput { results, history, .. } = input;
     let evidence: Vec<&Evidence> = results.evidence().map(|(_, evidence)| evidence).collect();
-    let encode = || table(history, &evidence, TimeScale::of(history));
+    let clients = Clients::of(results, history);
+    let encode = || table(history, clients, &evidence, TimeScale::of(history));
     // Encoding the operations takes about as long as everything else.
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().spawn_scoped(scope, encode).ok();
-        assemble(input, overview(), || thread.and_then(|thread| thread.join().ok()).unwrap_or_else(encode))
+        assemble(input, overview(), clients, || {
+            thread.and_then(|thread| thread.join().ok()).unwrap_or_else(encode)
+        })
     })
 }
 
-fn assemble(input: &ReportInput<'_>, overview: &Overview, operations: impl FnOnce() -> Value) -> Value {
+fn assemble(
+    input: &ReportInput<'_>,
+    overview: &Overview,
+    clients: Clients,
+    operations: impl FnOnce() -> Value,
+) -> Value {
     let ReportInput { results, history, .. } = input;
     let scale = TimeScale::of(history);
     let log = NemesisLog::of(history);
@@ -103,6 +112,7 @@ fn assemble(input: &ReportInput<'_>, overview: &Overview, operations: impl FnOnc
         "schedule": input.schedule.map(|schedule| trimmed(schedule, PROSE)),
         "clock": {"tick_ns": scale.tick_ns, "timed": scale.timed, "first": first, "last": last},
         "events": history.len(),
+        "clients": clients,
         "bands": bands,
     });
     data["phases"] = log
@@ -172,7 +182,7 @@ fn assemble(input: &ReportInput<'_>, overview: &Overview, operations: impl FnOnc
     let nodes = Nodes::of(&results.plan);
     data["nodes"] = data["plan"]["nodes"].clone();
     data["errors"] = errors::json(history, &nodes);
-    data["overview"] = super::overview::json(overview, &nodes);
+    data["overview"] = super::overview::json(results, overview, &nodes);
     data["explanation"] = json!(overview.explanation());
     data["explanation"]["markdown"] = overview.explanation().markdown(results).into();
     data["messages"] = overview
@@ -181,7 +191,7 @@ fn assemble(input: &ReportInput<'_>, overview: &Overview, operations: impl FnOnc
         .map(|(journal, cause)| super::messages::json(journal, cause.as_ref()))
         .into();
     let addresses = Addresses::of(&log);
-    super::scene::attach(&mut data, input, &addresses);
+    super::scene::attach(&mut data, input, &addresses, clients);
     data["operations"] = operations();
     for path in WITH_NODES {
         if let Some(part) = data.pointer_mut(path) {
@@ -243,7 +253,7 @@ fn band(attempt: &Attempt, from: u64, to: Option<u64>, with_evidence: bool) -> V
 }
 
 fn checkers(results: &RunResults, history: &History) -> Value {
-    let checkers = results.checkers.0.iter().map(|(name, result)| {
+    let checkers = results.shown_checkers().map(|(name, result)| {
         let evidence: Vec<Value> = result
             .evidence
             .iter()

@@ -141,7 +141,7 @@ struct Group<'h> {
 
 /// Returns the most frequent groups, and the number of operations with other errors.
 pub(super) fn json(history: &History, nodes: &Nodes<'_>) -> Value {
-    let (mut distinct, mut total) = (HashMap::new(), 0);
+    let (mut distinct, mut total) = (crate::hash::FastMap::default(), 0);
     for operation in history.operations() {
         let Some((at, event)) = operation.completion else { continue };
         let Some(error) = event.error() else { continue };

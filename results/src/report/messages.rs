@@ -3,7 +3,7 @@
 //! The entries are cut into chunks that are compressed separately, so that the page decodes only what it shows. If
 //! they exceed the budget, the chunks that are farthest from the cause are left out.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::io::Write;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -13,6 +13,7 @@ use serde_json::{Value as Json, json};
 
 use super::columns::Column;
 use crate::explanation::words::clean;
+use crate::hash::FastMap;
 use crate::messages::cause::Cause;
 use crate::messages::{CLIENT, Entry, Journal, Kind};
 use crate::text::natural_key;
@@ -33,7 +34,7 @@ type State<'a> = BTreeMap<&'a str, &'a str>;
 /// Numbers names in the order of their first use.
 #[derive(Default)]
 struct Names<'a> {
-    numbers: HashMap<&'a str, u64>,
+    numbers: FastMap<&'a str, u64>,
     names: Vec<&'a str>,
 }
 
@@ -88,9 +89,9 @@ pub(super) fn json(journal: &Journal, cause: Option<&Cause>) -> Json {
             after.push(entry.after.last().map_or(0, |cause| entry.id - cause));
             texts.push(text(entry));
         }
-        let numbers = deflated(&columns.iter().flat_map(Column::bytes).copied().collect::<Vec<u8>>());
+        let numbers = deflated(&columns.each_ref().map(Column::bytes).concat());
         let before: Json = lanes.names.iter().map(|lane| json!(states[at].get(lane).map(fields))).collect();
-        let texts = deflated(json!({"texts": texts, "states": before}).to_string().as_bytes());
+        let texts = deflated(format!(r#"{{"texts":{},"states":{before}}}"#, Json::Array(texts)).as_bytes());
         bytes += numbers.len() + texts.len();
         if bytes > MAX_BYTES {
             break;
@@ -105,13 +106,24 @@ pub(super) fn json(journal: &Journal, cause: Option<&Cause>) -> Json {
     json!({
         "chunk_entries": CHUNK_ENTRIES,
         "chunks": chunks.collect::<Json>(),
+        "median_latency": median_latency(entries),
         "lanes": lanes.json(),
+        "liars": journal.liars().iter().map(|name| clean(name, MAX_NAME)).collect::<Json>(),
         "types": types.json(),
         "reasons": reasons.json(),
         "cause": cause.map(|it| json!({
             "entries": it.entries, "focus": it.focus, "anchors": it.anchors, "answer": it.answer, "conflict": it.conflict,
         })),
     })
+}
+
+/// Returns the median of a sample of the latencies, in µs. The page cannot compute it from the few chunks it decodes.
+fn median_latency(entries: &[Entry]) -> usize {
+    let all = entries.iter().filter_map(|entry| Some(entry.arrived?.saturating_sub(entry.time) / 1000));
+    let mut sample: Vec<usize> =
+        all.step_by(entries.len() / CHUNK_ENTRIES + 1).map(|it| it as usize).collect();
+    checkers::internal::cold::sort_by_key(&mut sample, |latency| *latency);
+    sample.get(sample.len() / 2).copied().unwrap_or_default()
 }
 
 /// Returns the servers and then the clients, each in natural order.
@@ -137,17 +149,19 @@ fn heartbeats(entries: &[Entry]) -> Vec<bool> {
     for entry in entries.iter().filter(|entry| !entry.is_message()) {
         entry.after.iter().for_each(|cause| has_effect[*cause as usize] = true);
     }
-    let mut last: HashMap<(&str, &str, &str), (&str, usize)> = HashMap::new();
+    let mut last: FastMap<(&str, &str, &str), (&str, usize, bool)> = FastMap::default();
     let mut marks = vec![false; entries.len()];
     for entry in entries.iter().filter(|entry| entry.is_message() && entry.client().is_none()) {
-        let name = entry.message_type.to_lowercase();
-        let is_named = name.contains("heartbeat") || ["ping", "pong"].contains(&name.as_str());
-        let (text, repeats) = last.entry((&entry.node, &entry.to, &entry.message_type)).or_insert(("", 0));
+        let (text, repeats, is_named) =
+            last.entry((&entry.node, &entry.to, &entry.message_type)).or_insert_with(|| {
+                let name = entry.message_type.to_lowercase();
+                ("", 0, name.contains("heartbeat") || ["ping", "pong"].contains(&name.as_str()))
+            });
         *repeats = if *text == entry.text { *repeats + 1 } else { 1 };
         *text = &entry.text;
         let is_idle = |cause: &u64| marks[*cause as usize] && !has_effect[*cause as usize];
         let is_answer = !entry.after.is_empty() && entry.after.iter().all(is_idle);
-        marks[entry.id as usize] = is_named || !has_effect[entry.id as usize] && (*repeats > 2 || is_answer);
+        marks[entry.id as usize] = *is_named || !has_effect[entry.id as usize] && (*repeats > 2 || is_answer);
     }
     marks
 }

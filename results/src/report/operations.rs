@@ -1,6 +1,6 @@
 //! Encodes the operations of a history as columns for the timeline and the charts.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::hash::Hash;
 
 use checkers::{EventType, Evidence, History, OpStatus, Operation, ValueRef};
@@ -8,7 +8,8 @@ use serde_json::json;
 
 use super::columns::Column;
 use super::trim::trimmed_text;
-use crate::lanes::Lanes;
+use crate::hash::FastMap;
+use crate::lanes::{Clients, Lanes};
 use crate::nemesis::plain;
 use crate::text::visible;
 
@@ -53,12 +54,18 @@ impl TimeScale {
 }
 
 /// Returns the operations in the format that the page's scripts read.
-pub(super) fn table(history: &History, evidence: &[&Evidence], scale: TimeScale) -> serde_json::Value {
-    limited_table(history, evidence, scale, MAX_DRAWN, MAX_SAMPLE_BYTES)
+pub(super) fn table(
+    history: &History,
+    clients: Clients,
+    evidence: &[&Evidence],
+    scale: TimeScale,
+) -> serde_json::Value {
+    limited_table(history, clients, evidence, scale, MAX_DRAWN, MAX_SAMPLE_BYTES)
 }
 
 fn limited_table(
     history: &History,
+    clients: Clients,
     evidence: &[&Evidence],
     scale: TimeScale,
     max_drawn: usize,
@@ -66,7 +73,7 @@ fn limited_table(
 ) -> serde_json::Value {
     let total = history.operations().count();
     let mut selection = Selection::new(history, evidence, max_drawn as f64 / total.max(1) as f64);
-    let lanes = Lanes::new(history);
+    let lanes = Lanes::of_clients(history, clients);
     let keyed = is_keyed(history);
     let value_length = (VALUES_BUDGET / total.clamp(1, max_drawn)).clamp(24, MAX_VALUE_CHARS);
     let encode = |selection: &Selection| {
@@ -163,9 +170,9 @@ impl Selection {
     }
 
     fn contains(&self, number: usize, operation: &Operation<'_>) -> bool {
-        let uniform = (number as f64 * self.share).floor() < ((number + 1) as f64 * self.share).floor();
+        let drawn = |count: usize| (count as f64 * self.share).floor();
         self.share >= 1.0
-            || uniform
+            || drawn(number) < drawn(number + 1)
             || self.quoted.contains(&operation.call)
             || self.windows.iter().any(|(first, last)| (*first..=*last).contains(&operation.call))
     }
@@ -174,7 +181,7 @@ impl Selection {
 /// Assigns a number to each distinct item, and formats the item only once.
 #[derive(Default)]
 struct Dictionary<K> {
-    numbers: HashMap<K, u64>,
+    numbers: FastMap<K, u64>,
     texts: Vec<serde_json::Value>,
 }
 
@@ -343,7 +350,9 @@ mod tests {
     fn sample_with_long_values_is_thinned_to_its_size_limit() {
         let line = |n| format!(r#"{{"time":0,"process":{n},"type":"invoke","f":"add","value":"{n:0200}"}}"#);
         let history = history(&(0..400).map(line).collect::<Vec<_>>().join("\n"));
-        let table = |max_drawn| limited_table(&history, &[], TimeScale::of(&history), max_drawn, 20_000);
+        let table = |max_drawn| {
+            limited_table(&history, Clients::default(), &[], TimeScale::of(&history), max_drawn, 20_000)
+        };
         assert!((15_000..=20_000).contains(&table(300).to_string().len()));
         assert_eq!(table(400)["count"], 400);
     }

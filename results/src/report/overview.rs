@@ -5,11 +5,13 @@ use serde_json::{Value, json};
 use super::errors::Nodes;
 use super::trim::{Limits, trimmed};
 use crate::overview::Overview;
+use crate::promise;
+use crate::run_results::RunResults;
 
 const LIMITS: Limits = Limits { characters: 1000, elements: 1000 };
 const ERRORS_PER_OUTAGE: usize = 3;
 
-pub(super) fn json(overview: &Overview, nodes: &Nodes<'_>) -> Value {
+pub(super) fn json(results: &RunResults, overview: &Overview, nodes: &Nodes<'_>) -> Value {
     let clock = overview.clock;
     let changes = |changes: Vec<(u64, String)>| -> Vec<String> {
         let mut changes = changes.into_iter();
@@ -36,7 +38,13 @@ pub(super) fn json(overview: &Overview, nodes: &Nodes<'_>) -> Value {
             "faults": outage.faults,
         })
     });
+    let settings =
+        promise::changed_settings(results).map(|(it, default)| format!("{it} (default: {default})"));
     let data = json!({
+        "promise": promise::sentence(results),
+        "settings": settings.collect::<Vec<_>>(),
+        "stopped_at_proof": results.stopped_at_proof(),
+        "success_rate": results.success_rate(),
         "is_run": overview.is_run,
         "unix_ms": clock.0,
         "warnings": overview.warnings,

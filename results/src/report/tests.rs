@@ -130,7 +130,12 @@ fn sampling_keeps_quoted_operations() {
     }
     let history = History::new(events).unwrap();
     let table = |evidence: &[&Evidence]| {
-        operations::table(&history, evidence, operations::TimeScale { tick_ns: 1, timed: true })
+        operations::table(
+            &history,
+            Default::default(),
+            evidence,
+            operations::TimeScale { tick_ns: 1, timed: true },
+        )
     };
     let plain = table(&[]);
     assert_eq!((&plain["sampled"], &plain["total"]), (&json!(true), &json!(total)));

@@ -90,6 +90,7 @@ fn successes_are_counted_by_class_and_not_during_healing() {
         json!({
             "progress": 5,
             "load": {"ok": 6, "changes": 5},
+            "load_span": [0, 6 * SECOND],
             "under_faults": {"ok": 3, "changes": 2},
             "by_fault": {"kill": {"ok": 2, "changes": 1}, "pause": {"ok": 2, "changes": 1}},
         })
@@ -142,4 +143,15 @@ fn progress_depends_on_workload() {
     ] {
         assert_eq!(run_with((f, value.clone()), "xx", &[]).shortfall.is_none(), counts, "{f} {value}");
     }
+}
+
+#[test]
+fn coverage_says_that_the_only_server_was_down() {
+    let service = Service { is_single_server: true, ..run("w--w", &[kill(1, 3, &["n1"])]) };
+    let mut coverage = Coverage {
+        verdict: CoverageVerdict::Sufficient,
+        ..Coverage::of(&history(""), &Requirements::of_file())
+    };
+    service.refine(&mut coverage);
+    assert!(coverage.reason.ends_with("because the only server was down."), "{}", coverage.reason);
 }

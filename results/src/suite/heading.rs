@@ -69,8 +69,14 @@ impl CampaignResults {
         ] {
             remarks.extend((count > 0).then(|| counted(count, noun) + state));
         }
-        if !suite.missing_shards.is_empty() {
-            remarks.push(format!("shards missing: {}", listed(&suite.missing_shards, usize::to_string)));
+        let is_complete = |shard: &usize| self.attempts.iter().any(|it| it.shard == *shard && it.complete);
+        let owners = self.cases.iter().flat_map(|case| &case.missing).map(|run| run.shard);
+        let mut unfinished = Vec::from_iter(cold::set(owners.filter(|_| suite.shards.is_some())));
+        unfinished.retain(|shard| !is_complete(shard) && !suite.missing_shards.contains(shard));
+        for (shards, state) in [(&unfinished, "did not finish"), (&suite.missing_shards, "left no results")] {
+            if !shards.is_empty() {
+                remarks.push(format!("{} {state}", listed(shards, |index| format!("shard {index}"))));
+            }
         }
         let verdict = match self.exit_code() {
             // A harness failure has the worse exit code, but a violation matters more to the reader.

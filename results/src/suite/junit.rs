@@ -47,15 +47,23 @@ impl SuiteRun {
     /// # Errors
     /// Returns errors of the XML writer. The contents of a run cannot cause any.
     pub fn junit(&self, class: &str, name: &str) -> Result<String, SerializeError> {
-        let outcome = control_outcome(self);
-        let status = described(
-            status_of(self.exit_code),
-            kind(self, outcome),
-            &self.reason,
-            &details(self, &self.rerun),
-        );
+        self.junit_with(class, name, None)
+    }
+
+    /// Like [`SuiteRun::junit`], and also says what was checked.
+    #[doc(hidden)]
+    pub fn junit_with(
+        &self,
+        class: &str,
+        name: &str,
+        promise: Option<&str>,
+    ) -> Result<String, SerializeError> {
+        let (outcome, lines) = (control_outcome(self), details(self, &self.rerun, promise));
+        let status = described(status_of(self.exit_code), kind(self, outcome), &self.reason, &lines);
+        let mut test = TestCase::new(sanitize(name), status);
+        test.add_properties(promise.map(|text| Property::new("promise", sanitize(text))));
         let mut suite = TestSuite::new(sanitize(class));
-        add(&mut suite, TestCase::new(sanitize(name), status), self.took);
+        add(&mut suite, test, self.took);
         report("Stormglass", vec![suite])
     }
 }
@@ -244,6 +252,7 @@ impl<'a> Writer<'a> {
         let mut test = TestCase::new(name, status);
         test.add_property(Property::new("seed", run.seed.to_string()));
         test.add_property(Property::new("exit-code", run.exit_code.to_string()));
+        test.add_properties(view.promise().map(|text| Property::new("promise", sanitize(text))));
         for (program, version) in &run.versions {
             test.add_property(Property::new(sanitize(&format!("version.{program}")), sanitize(version)));
         }
@@ -329,15 +338,16 @@ pub(crate) fn described(
 }
 
 /// The command comes first because some readers show only two lines of a body.
-fn details(run: &SuiteRun, rerun: &str) -> Vec<String> {
+fn details(run: &SuiteRun, rerun: &str, promise: Option<&str>) -> Vec<String> {
     let mut lines = vec![run_again(rerun)];
+    lines.extend(promise.map(sanitize));
     lines.extend((!run.crashed).then(|| format!("exit code: {}", run.exit_code)));
     lines.extend(run.folder.iter().map(|folder| format!("files: {}", sanitize(folder))));
     lines
 }
 
 fn run_details(view: &RunView<'_>) -> Vec<String> {
-    let (finding, mut lines) = (view.finding(), details(view.run, &view.rerun()));
+    let (finding, mut lines) = (view.finding(), details(view.run, &view.rerun(), view.promise()));
     lines.extend(finding.moment().map(|moment| format!("time: {moment}")));
     lines.extend(finding.further().map(sanitize).chain(view.other_results(sanitize)));
     lines

@@ -160,8 +160,12 @@ fn run_note(view: &RunView<'_>, link: &dyn Fn(&str) -> String) -> String {
     if !finding.sentence.starts_with(char::is_alphabetic) {
         note.push_str("Reason: ");
     }
-    let sentences: Vec<_> =
-        [finding.sentence.as_str()].into_iter().chain(finding.further()).map(sentence).collect();
+    let sentences: Vec<_> = [finding.sentence.as_str()]
+        .into_iter()
+        .chain(view.promise())
+        .chain(finding.further())
+        .map(sentence)
+        .collect();
     let _ = writeln!(note, "{}", sentences.join(" "));
     let files = view.files().map(|(label, path)| format!("{label}: {}", link(&path)));
     list(&mut note, &mut files.into_iter().chain(view.other_results(sentence)));
@@ -222,7 +226,7 @@ fn command(text: &str) -> String {
     format!("run again: {}", text.chars().map(escape).collect::<String>())
 }
 
-/// Like [`cell`], for text between backticks, where a backslash would show.
+/// Like [`cell`], for text between backticks, where a backslash or an entity would show.
 fn code(text: &str) -> String {
-    escape(&shorten(text, MAX_CELL_CHARS)).replace('`', "'")
+    visible(&shorten(text, MAX_CELL_CHARS)).replace('|', "\\|").replace('`', "'")
 }

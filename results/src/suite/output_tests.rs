@@ -307,3 +307,14 @@ fn terminal_output_is_a_plain_table_that_fits_the_window() {
         assert!(text.lines().all(|line| line.chars().count() <= width && !line.contains('\x1b')), "{text}");
     }
 }
+
+#[test]
+fn the_heading_names_unfinished_and_missing_shards() {
+    let mut plan = plan(7, 1, 6);
+    (plan.shards, plan.cases[0].shards) = (Some(3), vec![1, 1, 2, 2, 3, 3]);
+    let mut campaign = Campaign::new(plan);
+    campaign.add_attempt(Attempt { complete: true, ..Attempt::new("a".to_owned(), 1) });
+    campaign.add_attempt(Attempt::new("b".to_owned(), 2));
+    let line = campaign.judge(None).summary_line();
+    assert!(line.ends_with("result, shard 2 did not finish, shard 3 left no results"), "{line}");
+}

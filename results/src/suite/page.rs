@@ -106,6 +106,7 @@ fn of_run(view: &RunView<'_>, worst: Option<usize>) -> Value {
             "title": sentence(&finding.title),
             "caption": view.caption(&finding),
             "sentence": sentence(&finding.sentence),
+            "promise": view.promise().map(sentence),
             "further": finding.further().map(sentence).chain(retried).collect::<Vec<_>>(),
             "others": others.collect::<Vec<_>>(),
             "folder": view.run.folder.as_deref().map(sentence),
@@ -133,6 +134,7 @@ fn of_case(view: &CaseView<'_>, earlier: &str) -> Value {
     let mut data = json!({
         "name": visible(&case.name),
         "command": visible(&case.command),
+        "promise": view.promise().map(sentence),
         "precedent": visible(&case.precedent),
         "expected": case.expected.to_string(),
         "exit_code": view.verdict.exit_code,

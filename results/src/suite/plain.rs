@@ -118,7 +118,7 @@ impl Text {
         self.add(&format!("{} ", view.sign()), &view.case.name);
         self.add("  ", &view.caption(&finding));
         self.add("  ", &finding.line());
-        finding.further().for_each(|sentence| self.add("  ", sentence));
+        view.promise().into_iter().chain(finding.further()).for_each(|sentence| self.add("  ", sentence));
         view.other_results(str::to_owned).iter().for_each(|other| self.add("  ", other));
         if let Some((label, path)) = view.files() {
             self.lines.push(format!("  {label:11}{}", visible(&dir.join(path).to_string_lossy())));

@@ -162,6 +162,12 @@ impl<'a> CaseView<'a> {
         if self.is_skipped() { "–" } else { sign(self.verdict.exit_code) }
     }
 
+    /// Returns what the runs of the case checked, in the words of the most important one that says it.
+    pub(super) fn promise(&self) -> Option<&str> {
+        let runs = self.runs.iter().filter(|run| !run.control && run.promise().is_some());
+        runs.min_by_key(|run| run.rank)?.promise()
+    }
+
     /// Says how many runs were as expected.
     pub(super) fn share(&self) -> String {
         if self.is_skipped() {
@@ -272,6 +278,10 @@ impl RunView<'_> {
     /// Returns a name such as `control, seed 7`.
     pub(super) fn name(&self) -> String {
         format!("{}{}", if self.control { "control, " } else { "" }, self.run.name())
+    }
+
+    pub(super) fn promise(&self) -> Option<&str> {
+        self.details?.promise.as_deref()
     }
 
     pub(super) fn finding(&self) -> Finding {

@@ -5,6 +5,8 @@ use std::fmt::Write as _;
 use super::FullSummary;
 use super::lead::paragraph;
 use crate::context::{Context, SuiteCase};
+use crate::coverage::installed;
+use crate::promise;
 use crate::service::Served;
 use crate::text::{shorten, visible, visible_command, visible_lines};
 
@@ -20,13 +22,14 @@ impl FullSummary<'_> {
             markdown(explanation.title.trim(), 300),
             markdown(&paragraph(&explanation), 2000)
         );
-        for note in &explanation.notes {
+        for note in promise::line(results).iter().chain(&explanation.notes) {
             let _ = writeln!(out, "{}\n", markdown(note, 1000));
         }
         if !explanation.log_tail.is_empty() {
             let log = fenced("text", &visible_lines(&explanation.log_tail.join("\n")));
             let _ = writeln!(out, "The end of the {}:\n\n{log}", explanation.log_name());
         }
+        item(&mut out, "Broken invariant", explanation.invariant.clone());
         item(&mut out, "When", self.when(&explanation));
         item(&mut out, "Fault", explanation.fault_sentence.clone());
         item(&mut out, "Next", explanation.next_step.clone());
@@ -52,8 +55,8 @@ impl FullSummary<'_> {
         item(&mut out, "Recovery", self.recovery_line());
         item(&mut out, "Error", self.error_lines());
         item(&mut out, "Servers", self.server_lines());
-        let changed =
-            self.changed_settings().map(|(setting, default)| format!("{setting} (default: {default})"));
+        let changed = promise::changed_settings(results)
+            .map(|(setting, default)| format!("{setting} (default: {default})"));
         item(&mut out, "Changed setting", changed);
         self.write_context(&mut out);
         out
@@ -90,7 +93,7 @@ impl FullSummary<'_> {
         let results = self.results;
         if !results.checkers.0.is_empty() {
             out.push_str("| checker | verdict | algorithm | time |\n|---|---|---|---:|\n");
-            for (name, result) in &results.checkers.0 {
+            for (name, result) in results.shown_checkers() {
                 let _ = writeln!(
                     out,
                     "| {} | {} | {} | {} ms |",
@@ -103,6 +106,11 @@ impl FullSummary<'_> {
             out.push('\n');
         }
         let coverage = &results.coverage;
+        if results.stopped_at_proof() {
+            item(out, "Injected", [installed(&coverage.faults)]);
+            out.push('\n');
+            return self.write_outage_table(out);
+        }
         let _ = writeln!(out, "Coverage: {}\n", markdown(&coverage.reason, 1000));
         if !coverage.faults.is_empty() {
             out.push_str(

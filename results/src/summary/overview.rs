@@ -26,14 +26,6 @@ impl FullSummary<'_> {
         groups.iter().map(|(versions, names)| format!("{versions}: {}", names.join(", "))).collect()
     }
 
-    /// Returns each setting that the target changed as `name=value`, with the server's default.
-    pub(super) fn changed_settings(&self) -> impl Iterator<Item = (String, &str)> {
-        self.results.plan["changed_settings"].as_array().into_iter().flatten().filter_map(|setting| {
-            let text = |field: &str| setting[field].as_str();
-            Some((format!("{}={}", text("name")?, text("value")?), text("default")?))
-        })
-    }
-
     /// Returns the longest outages in order of time, and a note about the others.
     fn longest_outages(&self, limit: usize) -> (Vec<&Outage>, Option<String>) {
         let mut outages: Vec<&Outage> = self.overview.outages.iter().collect();

@@ -10,6 +10,7 @@ use super::{Color, FullSummary, MAX_LISTED, WIDTH};
 use crate::compose::exit_code;
 use crate::coverage::{CoverageVerdict, FaultCoverage};
 use crate::explanation::Explanation;
+use crate::promise;
 use crate::run_results::HARNESS;
 use crate::service::Served;
 use crate::start_failure::StartFailure;
@@ -128,13 +129,14 @@ impl FullSummary<'_> {
 
     fn render(&self, mut screen: Screen, explanation: &Explanation) -> Screen {
         self.write_verdict(&mut screen);
-        write_explanation(&mut screen, explanation);
+        write_explanation(&mut screen, explanation, promise::sentence(self.results));
         screen.row("cause", explanation.invariant.clone(), 3);
         screen.row("when", self.when(explanation), 2);
         screen.row("fault", explanation.fault_sentence.clone(), 20);
         screen.row("warning", limited(self.overview.warnings.clone()), 6);
         screen.row("servers", limited(self.server_lines()), 3);
-        let changed: Vec<String> = self.changed_settings().map(|(setting, _)| setting).collect();
+        let changed: Vec<String> =
+            promise::changed_settings(self.results).map(|(setting, _)| setting).collect();
         screen.row(
             "settings",
             (!changed.is_empty()).then(|| format!("not default: {}", changed.join(", "))),
@@ -185,6 +187,12 @@ impl FullSummary<'_> {
         screen.row("note", notes.find(|note| !is_said(note)).map(str::to_owned), 3);
 
         let coverage = &results.coverage;
+        if results.stopped_at_proof() {
+            let injected = coverage.faults.iter().filter(|fault| fault.installed > 0);
+            let lines =
+                injected.map(|it| format!("{}: {} installed", self.fault_name(&it.class), it.installed));
+            return screen.row("faults", limited(lines.collect()), 2);
+        }
         let verdict = match coverage.verdict {
             CoverageVerdict::Sufficient => "sufficient".to_owned(),
             CoverageVerdict::Thin if is_said(&coverage.reason) => "insufficient".to_owned(),
@@ -201,7 +209,7 @@ impl FullSummary<'_> {
     /// Returns one line for each verdict, the worst first.
     fn checker_lines(&self) -> Vec<String> {
         let line = |(icon, verdict)| {
-            let all = self.results.checkers.0.iter();
+            let all = self.results.shown_checkers();
             let names: Vec<String> = all
                 .filter(|(name, result)| name != HARNESS && result.verdict == verdict)
                 .map(|(name, result)| match result.algorithm.as_str() {
@@ -249,13 +257,13 @@ impl FullSummary<'_> {
     }
 }
 
-fn write_explanation(screen: &mut Screen, explanation: &Explanation) {
+fn write_explanation(screen: &mut Screen, explanation: &Explanation, promise: Option<String>) {
     for line in screen.wrapped(&explanation.title, 2, 2) {
         let line = screen.styled("1", &line);
         let _ = writeln!(screen.out, "  {line}");
     }
     screen.paragraph("  ", &paragraph(explanation), 8);
-    for note in &explanation.notes {
+    for note in promise.iter().chain(&explanation.notes) {
         screen.paragraph("  ", note, 4);
     }
     if !explanation.log_tail.is_empty() {

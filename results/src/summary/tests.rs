@@ -43,6 +43,7 @@ fn terminal_summary_matches_snapshot() {
 ✕ INVALID  raft-kv · set  (exit code 1)
   Acknowledged data was lost
   Element 7 was acknowledged and never seen again. The check found at least 1 violation.
+  Checked for lost and unexpected elements in the final reads.
 
   checkers   ✕ invalid: set (set-full)
   coverage   insufficient: The fault `kill` was requested but never tried.
@@ -130,4 +131,13 @@ fn a_valid_run_keeps_its_warnings_and_has_its_verdict_on_the_last_screen() {
         assert!(text.lines().rev().take(23).any(|line| line.contains(" VALID ")), "{text}");
         assert_eq!(text.matches(" VALID ").count(), verdicts, "{text}");
     }
+}
+
+#[test]
+fn the_markdown_names_a_broken_invariant() {
+    let results = results("element 7 was lost", json!({}), &[]);
+    let mut overview = Overview::of(&results, &history(""));
+    overview.explanation.invariant = Some("At 1 s, n1 aborted what n2 had committed.".to_owned());
+    let markdown = Summary { results: &results, report: None }.with(&overview).markdown();
+    assert!(markdown.contains("- Broken invariant: At 1 s, n1 aborted what n2 had committed."), "{markdown}");
 }

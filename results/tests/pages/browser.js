@@ -42,8 +42,8 @@ export async function open(t, address, {hash = "", width = 1280, height = 800, .
 }
 
 /** Fails if axe-core finds a violation of any of its default rules. */
-export async function assertAccessible(page) {
+export async function assertAccessible(page, selector = "html") {
   await page.evaluate(axe.source);
-  const violations = await page.evaluate(async () => (await window.axe.run({resultTypes: ["violations"]})).violations);
+  const violations = await page.evaluate(async part => (await window.axe.run(part, {resultTypes: ["violations"]})).violations, selector);
   assert.deepEqual(violations.flatMap(({id, nodes}) => nodes.slice(0, 3).map(node => `${id} at ${node.target}: ${node.failureSummary}`)), []);
 }

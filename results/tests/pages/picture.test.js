@@ -5,14 +5,9 @@ import {readFileSync, writeFileSync} from "node:fs";
 import {test} from "node:test";
 
 import {assertAccessible, open} from "./browser.js";
+import {fault, nemesis, op} from "./events.js";
 import {reportOf} from "./program.js";
 
-const ns = seconds => Math.round(seconds * 1e9);
-const op = (process, node, from, to, f, value, answer = value, type = "ok") =>
-  [{time: ns(from), process, type: "invoke", f, value}, {time: ns(to), process, node, type, f, value: answer}];
-const nemesis = (at, f, value, outcome) => ({time: ns(at), process: "nemesis", type: "info", f, value, outcome});
-const fault = (f, from, to, value) =>
-  [nemesis(from, f, {action: "install", id: from, ...value}, "installed"), nemesis(to, f, {action: "heal", id: from, ...value}, "healed")];
 const PARTITION = [
   ...fault("partition", 1, 4, {kind: "primaries", grudge: {n1: ["n4"], n4: ["n1", "n5"], n5: ["n4"]}}),
   nemesis(0.1, "primaries", {n4: 1}), nemesis(1.5, "primaries", {n4: 1, n5: 2}), nemesis(4.1, "primaries", {n5: 2}),
@@ -48,7 +43,7 @@ test("a stale read shows the fault, both leaders, the node of each answer, the g
     ...op(3, "n5", 2.2, 2.21, "write", 9, 9, "fail"), ...op(3, "n5", 2.4, 2.41, "write", 3, 3, "info"), ...op(1, "n5", 5, 5.1, "read", null, 2),
   ], ["--model", "register"]));
   const rows = await rowsOf(page);
-  assert.match(rows, /^Fault \| partition: n4 cut off from n1, n5\nLeader \| n4 believes it leads \(term 1\) \| n5 leads \(term 2\)/);
+  assert.match(rows, /^Fault \| partition: n4 cut off from n1, n5\nLeader \| n4 leads \(term 1\) \| n4 believes it leads \(term 1\) \| n5 leads \(term 2\)/);
   assert.match(rows, /n5 \| client 2 \| write 2, acknowledged at 2.100 s\n545 ms later\nn4 \| client 2 \| ✕ read → 1/);
   assert.match(await textVersion(page), /only be 1 from 0.501 s to 2.000 s.*only be 1 or 2 from.*only be 2 from 2.100 s to 2.400 s.*only be 2 or 3 from/);
   const [write, read] = [await barOf(page, ".contradicts"), await barOf(page, ".violation")];

@@ -197,3 +197,30 @@ test("an invalid run of 2a1217b gets the whole report", async t => {
   assert.doesNotMatch(await page.innerText("body"), /\[object |\bundefined\b|\bNaN\b|2000ms --/);
   await assertAccessible(page);
 });
+
+test("the top says what was checked, also for a run of the first release", async t => {
+  const page = await open(t, releasedReport(OLD_VALID, ({plan}) => Object.assign(plan, {backend: "simulated", changed_settings: [{name: "fsync", value: "off", default: "on"}]})));
+  await assertText(page, "#verdict", "Simulated run; checked for linearizability.", "fsync=off (default: on)");
+});
+
+test("a run that stopped at its proof says so, and its figures cover the load", async t => {
+  const page = await open(t, runReport([
+    phase(50_000, "load"), writes(50_000, 98), operation(51_000, "n1", "write", 1), operation(51_999, "n1", "read", 50_000),
+    nemesis(52_000, "pause", {id: 1, action: "install", nodes: ["n1"]}, {outcome: "installed"}), nemesis(52_100, "proof", {anomaly: "stale-read"}),
+  ], {faults: ["partition"]}));
+  await assertText(page, "#verdict", "The run stopped at its proof, after 2.1 s of load; --keep-going shows", "until the run stopped");
+  await assertText(page, "#availability", "50 successes per second");
+  assert.equal(await page.evaluate(() => Math.round(window.stormglass.view.from)), 50);
+  await assertText(page, "#charts", /intervals of \d+ ms/);
+  await openAll(page);
+  assert.doesNotMatch(await page.innerText("#coverage"), /insufficient|never tried|was proven; /);
+  await assertAccessible(page);
+});
+
+test("a restart of an existing server is at the top", async t => {
+  const page = await open(t, runReport([
+    nemesis(0, "server", {node: "n1", address: "db1:6379", product: "Redis"}), phase(1, "load"), writes(10, 30),
+    nemesis(6000, "server-restart", {node: "n1", started: 4e9}), ending(7000),
+  ]));
+  await assertText(page, "#verdict", "The server db1:6379 restarted at about 4.0 s (08:55:42.0 UTC).");
+});

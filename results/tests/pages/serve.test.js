@@ -214,3 +214,14 @@ test("a hunt is listed, and its page leads to the report of its finding", LIMIT,
   await page.getByRole("link", {name: "Open report"}).first().click();
   await page.getByRole("heading", {name: /^Lost set element/}).first().waitFor();
 });
+
+test("the list names a simulation and its seeded bug, and finds them", LIMIT, async t => {
+  const root = scratch();
+  store(root, 1, VALID);
+  store(root, 2, VALID, {backend: "simulated", bugs: ["raft.leader-reads-locally"]});
+  const page = await open(t, (await serve(t, root)).address, {hash: "#q=simulated", width: 390});
+  await page.waitForSelector("td.col-run");
+  assert.deepEqual(await seeds(page), [2]);
+  assert.match(await page.innerText("td.col-run"), /simulated.*seeded bug raft.leader-reads-locally/s);
+  assert.deepEqual(await overflowing(page), []);
+});

@@ -68,3 +68,11 @@ test("suite page", async t => {
     await page.getByText("the report", {exact: true}).waitFor();
   });
 });
+
+test("a failure of a suite says what was checked", async t => {
+  const dir = scratch(), run = "redis-lock --backend simulated -t 2s -r 50 -f none --bug lock.majority-not-checked";
+  writeFileSync(join(dir, "s.toml"), `title = 't'\n[[case]]\nname = 'a'\nrun = '${run}'\nexpect = 'valid'\nseeds = [1]`);
+  assert.equal(stormglass(["suite", "s.toml"], {cwd: dir, env: {...process.env, GITHUB_STEP_SUMMARY: ""}}).status, 1);
+  const page = await open(t, join(dir, "runs/suite-s/index.html"));
+  assert.match(await page.innerText("#failures"), /Simulated run; checked for lock progress and lock safety.*\sstormglass run redis-lock/s);
+});

@@ -15,6 +15,8 @@
 //! | [`connection`] | a client's connection to one server |
 //! | [`wire`] | framing and encoding |
 //! | [`simulator`] | runs cores in virtual time, with simulated links and disks |
+//! | `describe` | words for the messages, logs and states of the built-in servers |
+//! | `stepped` | a program in any language as a simulated server |
 //! | `this_thread` | tells failpoints and connections that they are in a simulation |
 //! | [`simple`] | a smaller trait than [`Core`], for servers with a fixed membership |
 
@@ -22,6 +24,7 @@ pub mod bugs;
 mod compat;
 pub mod connection;
 pub mod core;
+mod describe;
 pub mod failpoints;
 pub mod identity;
 #[doc(hidden)]
@@ -30,6 +33,8 @@ mod named;
 pub mod server;
 pub mod simple;
 pub mod simulator;
+#[doc(hidden)]
+pub mod stepped;
 pub mod store;
 mod this_thread;
 pub mod wire;

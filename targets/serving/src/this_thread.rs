@@ -5,6 +5,7 @@ use std::cell::Cell;
 thread_local! {
     static IS_SIMULATED: Cell<bool> = const { Cell::new(false) };
     static IS_RECORDING: Cell<bool> = const { Cell::new(false) };
+    static IS_LOGGING: Cell<bool> = const { Cell::new(false) };
     static HAS_CRASHED: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -24,6 +25,15 @@ pub(crate) fn set_recording(is_recording: bool) {
 /// Returns whether the simulation keeps a journal.
 pub(crate) fn is_recording() -> bool {
     IS_RECORDING.get()
+}
+
+pub(crate) fn set_logging(is_logging: bool) {
+    IS_LOGGING.set(is_logging);
+}
+
+/// Returns whether the simulation keeps the logs of its servers.
+pub(crate) fn is_logging() -> bool {
+    IS_LOGGING.get()
 }
 
 /// Crashes the server that is being simulated. Returns `false` outside a simulation.

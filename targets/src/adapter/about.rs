@@ -44,6 +44,12 @@ pub struct About<'a> {
     pub refers_to_secrets: bool,
     /// The protocol to use with `--endpoint`, if the target can test existing servers.
     pub endpoint_kind: Option<Kind>,
+    /// Whether it is a program that only a simulation can run. Such a program can get any operation.
+    #[doc(hidden)]
+    pub is_stepped: bool,
+    /// The varieties of `network` that break the system's assumptions. They are injected only by name.
+    #[doc(hidden)]
+    pub excluded_varieties: &'a [&'static str],
 }
 
 impl<'a> About<'a> {
@@ -66,6 +72,8 @@ impl<'a> About<'a> {
             has_client_program: false,
             refers_to_secrets: false,
             endpoint_kind: None,
+            is_stepped: false,
+            excluded_varieties: &[],
         }
     }
 }

@@ -49,6 +49,9 @@ pub struct Capabilities<'a> {
     pub drills: Option<&'a dyn Drills>,
     /// It can add and remove members.
     pub membership: Option<&'a dyn Membership>,
+    /// Its servers talk through their standard input and output. The backend starts a router and passes it here.
+    #[doc(hidden)]
+    pub routed: Option<&'a (dyn std::any::Any + Send + Sync)>,
 }
 
 /// Servers that are installed programs.
@@ -60,6 +63,12 @@ pub trait Installation: Send + Sync {
     #[doc(hidden)]
     fn changed_settings(&self, _options: &TargetOptions) -> Vec<ChangedSetting> {
         Vec::new()
+    }
+
+    /// Returns the isolation level that the target's own clients ask the database for.
+    #[doc(hidden)]
+    fn client_isolation(&self, _options: &TargetOptions) -> Option<String> {
+        None
     }
 }
 

@@ -1,5 +1,7 @@
 //! Reads the product and version from the answers of servers.
 
+use std::time::Duration;
+
 use crate::types::ServerInfo;
 
 /// The `INFO` field of each product. Redis is last, because the others also report the version of Redis
@@ -23,7 +25,9 @@ pub(super) fn redis_hello(name: &str, version: &str) -> ServerInfo {
 pub(super) fn redis_info<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Option<ServerInfo> {
     let (version, product) =
         REDIS_PRODUCTS.into_iter().find_map(|(name, product)| Some((get(name)?, product)))?;
-    Some(ServerInfo::new(product).with_version(version.trim_start_matches("df-v")))
+    let uptime = get("uptime_in_seconds").and_then(|seconds| seconds.parse().ok()).map(Duration::from_secs);
+    let process = get("run_id").map(str::to_owned).zip(uptime);
+    Some(ServerInfo { process, ..ServerInfo::new(product).with_version(version.trim_start_matches("df-v")) })
 }
 
 /// Reads the result of `SELECT version()`.

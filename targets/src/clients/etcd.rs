@@ -30,6 +30,7 @@ mod txn;
 mod watch;
 
 use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use checkers::{Name, Value};
@@ -156,6 +157,14 @@ impl Protocol for EtcdClient {
             version: member.version,
             ..ServerInfo::new("etcd")
         })
+    }
+
+    /// etcd reports its start and not its uptime, so a server whose clock is behind seems older.
+    async fn process(&self, address: &str) -> Option<(String, Duration)> {
+        let page = self.page(address, "/metrics").await;
+        let start = page.lines().find_map(|line| line.strip_prefix("process_start_time_seconds "))?;
+        let since_epoch = Duration::try_from_secs_f64(start.parse().ok()?).ok()?;
+        Some((start.to_owned(), UNIX_EPOCH.elapsed().ok()?.saturating_sub(since_epoch)))
     }
 
     async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {

@@ -234,6 +234,12 @@ pub trait Protocol: Send + Sync {
         None
     }
 
+    /// Returns [`ServerInfo::process`] if that takes a further request, which only existing servers get.
+    #[doc(hidden)]
+    async fn process(&self, _address: &str) -> Option<(String, std::time::Duration)> {
+        None
+    }
+
     /// Returns a digest of each server's data, or `None` if the protocol has no digests. Servers with
     /// equal data have equal digests.
     async fn digests(&self, _addresses: &[String]) -> Option<Vec<Result<String, String>>> {

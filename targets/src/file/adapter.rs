@@ -251,6 +251,12 @@ impl Installation for FileTarget {
         })
     }
 
+    fn client_isolation(&self, options: &TargetOptions) -> Option<String> {
+        let option = self.definition.options.iter().find(|it| it.name == "isolation" && !it.secret)?;
+        Some(options.get(&option.name).unwrap_or(&option.default).to_owned())
+            .filter(|level| !level.is_empty())
+    }
+
     fn changed_settings(&self, options: &TargetOptions) -> Vec<ChangedSetting> {
         // Runs store these values, so they must not have secrets.
         let is_secret = |name: &str| self.definition.options.iter().any(|it| it.secret && it.name == name);

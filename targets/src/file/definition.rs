@@ -160,7 +160,7 @@ fn independent_servers(source: &Source, top: &Table, client: &ClientDefinition) 
 }
 
 /// Returns the supported cluster sizes and the location of the field that limits them.
-fn sizes(top: &Table) -> Result<(RangeInclusive<usize>, Location), FileError> {
+pub(super) fn sizes(top: &Table) -> Result<(RangeInclusive<usize>, Location), FileError> {
     let bound = |name: &str, default: i64| match top.field(name) {
         Some(field) => field.number(1..=MAX_NODES, "number of nodes"),
         None => Ok(default),
@@ -174,7 +174,7 @@ fn sizes(top: &Table) -> Result<(RangeInclusive<usize>, Location), FileError> {
     Ok((min as usize..=max as usize, location))
 }
 
-fn default_nodes(top: &Table, sizes: &RangeInclusive<usize>) -> Result<Option<usize>, FileError> {
+pub(super) fn default_nodes(top: &Table, sizes: &RangeInclusive<usize>) -> Result<Option<usize>, FileError> {
     let sizes = *sizes.start() as i64..=*sizes.end() as i64;
     let number =
         top.field("default_nodes").map(|field| field.number(sizes, "number of nodes")).transpose()?;
@@ -182,7 +182,7 @@ fn default_nodes(top: &Table, sizes: &RangeInclusive<usize>) -> Result<Option<us
 }
 
 /// Validates a target name, which is also used as a directory name.
-fn name(text: &Text) -> Result<String, FileError> {
+pub(super) fn name(text: &Text) -> Result<String, FileError> {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
     if !text.text.is_empty() && text.text.len() <= MAX_NAME_BYTES && text.text.chars().all(plain) {
         return Ok(text.text.clone());
@@ -191,7 +191,7 @@ fn name(text: &Text) -> Result<String, FileError> {
     Err(text.location.error(format!("`{}` is not a valid target name; {allowed}", text.text)))
 }
 
-fn name_of_file(source: &Source, location: &Location) -> Result<String, FileError> {
+pub(super) fn name_of_file(source: &Source, location: &Location) -> Result<String, FileError> {
     let stem = source.file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
     name(&Text { text: stem, location: location.clone() })
         .map_err(|error| location.error(format!("{} in name = \"…\"", error.reason)))

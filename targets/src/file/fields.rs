@@ -209,14 +209,20 @@ impl<'d> Field<'d> {
         Ok(Text { text: text.to_owned(), location })
     }
 
-    /// Returns a list of strings or decimal numbers as texts.
-    pub fn words(&self) -> Result<Vec<String>, FileError> {
-        let word = |item: &Field| match item.value.get_ref() {
-            DeValue::Integer(number) if number.radix() == 10 => Ok(number.as_str().to_owned()),
-            DeValue::Float(number) => Ok(number.as_str().to_owned()),
-            _ => Ok(item.text()?.text),
+    /// Returns a string, a decimal number or a boolean as text.
+    pub fn word(&self) -> Result<Text, FileError> {
+        let text = match self.value.get_ref() {
+            DeValue::Integer(number) if number.radix() == 10 => number.as_str().to_owned(),
+            DeValue::Float(number) => number.as_str().to_owned(),
+            DeValue::Boolean(flag) => flag.to_string(),
+            _ => return self.text(),
         };
-        self.list()?.iter().map(word).collect()
+        Ok(Text { text, location: self.location.clone() })
+    }
+
+    /// Returns a list of such values.
+    pub fn words(&self) -> Result<Vec<String>, FileError> {
+        self.list()?.iter().map(|item| Ok(item.word()?.text)).collect()
     }
 
     /// Looks the value up in `words`. The error lists the valid choices.

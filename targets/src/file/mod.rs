@@ -20,6 +20,7 @@
 //! | `own_workloads`, `workload_defaults` | the file's workloads, and what the system guarantees |
 //! | `changed_settings` | how the servers differ from their defaults |
 //! | `hunt` | what a hunt may do to the system |
+//! | `stepped` | a file with a `[simulation]` table |
 //! | `members` | membership changes |
 
 mod adapter;
@@ -46,6 +47,7 @@ mod probes;
 mod secret;
 mod stages;
 mod step;
+mod stepped;
 mod template;
 mod validate;
 mod workload_defaults;
@@ -130,6 +132,28 @@ struct StartRequest {
 pub fn load(path: &Path) -> Result<FileTarget, FileError> {
     let (text, base_dir) = read_file(path)?;
     FileTarget::read(Arc::from(path), &text, base_dir)
+}
+
+/// Like [`load`], and also reads a file with a `[simulation]` table.
+pub(crate) fn load_any(path: &Path) -> Result<Arc<dyn crate::target::Target>, FileError> {
+    let (text, base_dir) = read_file(path)?;
+    let source = Source::new(Arc::from(path), &text);
+    let parsed = source.parse()?;
+    let top = fields::Table::whole(&source, parsed.get_ref());
+    if top.field(stepped::TABLE).is_some() {
+        return Ok(Arc::new(stepped::SteppedTarget::read(&source, &top, &base_dir)?));
+    }
+    Ok(Arc::new(FileTarget::read(Arc::from(path), &text, base_dir)?))
+}
+
+/// Returns whether a target file has a `[simulation]` table.
+pub(crate) fn is_stepped(path: &Path) -> bool {
+    let has_table = |text: &str| {
+        Source::new(Arc::from(path), text)
+            .parse()
+            .is_ok_and(|it| it.get_ref().keys().any(|key| key.get_ref() == stepped::TABLE))
+    };
+    read_file(path).is_ok_and(|(text, _)| text.contains(stepped::TABLE) && has_table(&text))
 }
 
 /// Returns the text of a file and its directory.

@@ -27,14 +27,13 @@ impl OptionDefinition {
 pub(super) fn read(name: &str, field: &Field) -> Result<OptionDefinition, FileError> {
     let name = name.to_owned();
     if !field.is_table() {
-        let default = field.text()?.text;
+        let default = field.word()?.text;
         let summary = format!("default: `{default}`");
         return Ok(OptionDefinition { name, summary, default, values: Vec::new(), secret: false });
     }
     let table = field.table_of(&["default", "values", "summary", "secret"])?;
-    let default = table.required("default", "set it to the value to use without --opt")?.text()?;
-    let values = table.texts("values")?.unwrap_or_default();
-    let values: Vec<String> = values.into_iter().map(|value| value.text).collect();
+    let default = table.required("default", "set it to the value to use without --opt")?.word()?;
+    let values = table.field("values").map(|field| field.words()).transpose()?.unwrap_or_default();
     if !values.is_empty() && !values.contains(&default.text) {
         return Err(default
             .location

@@ -47,6 +47,10 @@ impl WorkloadDefaults {
         Ok(WorkloadDefaults(groups.into_iter().flatten().collect()))
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Renders and validates the defaults of one workload, as names and values.
     pub(super) fn render(
         &self,

@@ -23,6 +23,7 @@ const SETTINGS: &[Setting] = &[
         "how the store is broken or awkward, such as forgets-writes or lagging-replica (default: correct)",
     ),
     Setting::choice("odd-node", ODD_NODES, "node that lags, is empty or is stale: n1, n2 (default) or n3"),
+    Setting::choice("workload", WORKLOAD_NAMES, "workload that the store serves (default: that of the run)"),
 ];
 
 /// A request on its way to the store.
@@ -79,7 +80,7 @@ impl Server for ReferenceServer {
         let odd =
             io.setting("odd-node").trim_start_matches('n').parse().map_or(0, |number: usize| number - 1);
         let mut server = ReferenceServer {
-            store: Store::new(behavior, io.servers(), odd),
+            store: Store::new(behavior, io.servers(), odd).serving(io.setting("workload")),
             resumed_at: Duration::ZERO,
             seen: BTreeSet::new(),
             delayed: Vec::new(),

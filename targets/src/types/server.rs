@@ -20,12 +20,15 @@ pub struct ServerInfo {
     pub version: Option<String>,
     /// The role in the product's own terms, such as `replica` or `leader`.
     pub role: Option<String>,
+    /// A text that differs after each start of the server's process, and the time since that start.
+    #[doc(hidden)]
+    pub process: Option<(String, std::time::Duration)>,
 }
 
 impl ServerInfo {
     /// Describes a server whose version and role are unknown.
     pub fn new(product: impl Into<String>) -> Self {
-        ServerInfo { product: product.into(), version: None, role: None }
+        ServerInfo { product: product.into(), version: None, role: None, process: None }
     }
 
     /// Sets the version.

@@ -30,7 +30,8 @@ fn run_with_timeouts(workload: &str, bug: &str, client: &str, timeouts: bool) ->
     let path = dir.path().join("store.toml");
     let text = format!(
         "[node]\ncommand = 'true'\n[client]\nprotocol = 'json-lines'\naddress = 'unused:1'\n\
-         command = ['/usr/bin/python3', '-S', '{STORE}', '{bug}']\n{client}"
+         command = ['/usr/bin/python3', '-S', '{STORE}', '{}', '{bug}']\n{client}",
+        workload.name()
     );
     std::fs::write(&path, text).unwrap();
     let target = targets::file::load(&path).unwrap();
@@ -83,14 +84,19 @@ fn every_workload_accepts_the_correct_store_and_names_the_anomaly_of_a_faulty_on
         ("append", "commits-aborted", "G1a"),
         ("atomic-commit", "aborts", "acknowledged-but-aborted"),
         ("bank", "loses-update", "wrong-total"),
+        ("broadcast", "forgets", "lost"),
         ("convergence", "diverges", "diverged"),
         ("counter", "forgets", "below-lower-bound"),
+        ("echo", "garbles", "wrong-echo"),
         ("election", "splits", "two-leaders"),
+        ("g-counter", "forgets", "below-lower-bound"),
+        ("g-set", "forgets", "lost"),
         ("kafka", "forgets", "lost-write"),
         ("lock", "shares", "two-holders"),
         ("locks", "shares", "two-holders"),
         ("long-fork", "forks", "long-fork"),
         ("monotonic", "backdates", "value-order"),
+        ("pn-counter", "forgets", "impossible-sum"),
         ("queue", "redelivers", "duplicated"),
         ("register", "forgets", "stale-read"),
         ("rw-register", "commits-aborted", "G1a"),

@@ -1,6 +1,6 @@
 """A client program that is its own in-memory store and serves every workload.
 
-It is correct unless its argument names a bug.
+It is correct unless its last argument names a bug. For `g-counter` and `pn-counter`, pass that name too.
 """
 
 import json
@@ -83,7 +83,9 @@ def perform(f, value, number):
         case "txn", [[_, int(), _], *_]:
             return transact_on_registers(value, bug)
         case "read", None:
-            return ok(elements)
+            return ok(sum(elements) if {"g-counter", "pn-counter"} & set(sys.argv) else elements)
+        case "echo", _:
+            return ok(value[1:] if bug == "garbles" else value)
         case "final-read", [key, _] if bug == "diverges":
             return ok([key, -number])
         case (("read" | "final-read"), [key, _]):

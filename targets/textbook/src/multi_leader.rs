@@ -3,12 +3,22 @@
 //! Each update carries the version vector of its origin, and a site applies it only after all that the origin had
 //! applied: causal broadcast (Birman, Schiper and Stephenson, 1991). The data types are those of Shapiro et al.,
 //! "Conflict-free Replicated Data Types", 2011.
+//!
+//! ```text
+//! n1                        n2                        n3
+//!  |-- update a ------------>|                         |
+//!  |-- update a ---- lost    |-- update b, after a --->|  holds b
+//!  |<------------------------- Have(version vector) ---|
+//!  |-- update a -------------------------------------->|  applies a, then b
+//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::internal::{RecentKeys, field, listed, server, shown};
 use serving::simple::{About, Caller, Request, Response, Routing, SeededBug, Server, Setting, Status};
+use tracing::info;
 
 const OVERTAKES_CAUSE: &str = "multi.update-overtakes-cause";
 const WALL_CLOCKS: &str = "multi.wall-clocks-decide";
@@ -89,6 +99,15 @@ impl Update {
     fn number(&self) -> usize {
         self.after[self.origin]
     }
+
+    fn describe(&self) -> String {
+        let origin = server(self.origin);
+        match &self.change {
+            Change::Put(key, value) => format!("{key} = {} from {origin}", shown(*value)),
+            Change::Increment(key, by) => format!("increment {key} by {by} from {origin}"),
+            Change::Add(element) => format!("add {element} from {origin}"),
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -117,6 +136,7 @@ pub(crate) struct Site {
     set: BTreeSet<i64>,
     clock: u64,
     sync_at: Duration,
+    recent: RecentKeys,
 }
 
 /// Returns whether `from` sends the updates of `origin` to `to`.
@@ -163,10 +183,19 @@ impl Server for Site {
     });
 
     fn start(io: &mut Io<'_>) -> Self {
-        let (held, registers, counters, set) = Default::default();
+        let (held, registers, counters, set, recent) = Default::default();
         let (logs, reported) = (vec![Vec::new(); io.servers()], vec![Vec::new(); io.servers()]);
-        let mut site =
-            Site { logs, held, reported, registers, counters, set, clock: 0, sync_at: Duration::ZERO };
+        let mut site = Site {
+            logs,
+            held,
+            reported,
+            registers,
+            counters,
+            set,
+            clock: 0,
+            sync_at: Duration::ZERO,
+            recent,
+        };
         for update in io.load::<usize, Update>("log").into_values() {
             site.apply(io, &update);
             site.logs[update.origin].push(update);
@@ -193,6 +222,7 @@ impl Server for Site {
             Request::Delete { key } => Change::Put(key, None),
             Request::Increment { key, by } if io.setting("conflicts") == "last-write" => {
                 let sum = values(&key).first().unwrap_or(&0) + by;
+                info!("added {by} to its own copy, {}, and wrote {key} = {sum}", sum - by);
                 Change::Put(key, Some(sum))
             }
             Request::Increment { key, by } => Change::Increment(key, by),
@@ -241,6 +271,28 @@ impl Server for Site {
     fn status(&self) -> Status {
         Status::new(false, 0, self.logs.iter().map(Vec::len).sum::<usize>() as u64)
     }
+
+    fn describe(&self, message: &Message) -> String {
+        match message {
+            Message::Updates(updates) => format!("Update {}", listed(updates, Update::describe)),
+            Message::Have(vector) => {
+                format!("Heartbeat with the updates per site: {}", listed(vector, usize::to_string))
+            }
+        }
+    }
+
+    fn state(&self) -> Vec<(String, String)> {
+        let mut state = vec![
+            field("updates per site", &listed(&self.logs, |log| log.len().to_string())),
+            field("waiting updates", &self.held.len()),
+        ];
+        state.extend((!self.set.is_empty()).then(|| field("elements", &self.set.len())));
+        state.extend(self.recent.fields(&|key| match self.registers.get(key) {
+            Some(versions) => listed(versions, |version| shown(version.value)),
+            None => shown(self.counters.get(key)),
+        }));
+        state
+    }
 }
 
 impl Site {
@@ -254,6 +306,7 @@ impl Site {
                 self.held.insert((update.origin, update.number()), update);
             // BUG multi.ring-loops: the site takes its own update for a new one.
             } else if update.origin == io.me() && io.has_bug(RING_LOOPS) {
+                info!("repeated its own update: {}", update.describe());
                 self.apply(io, &update);
             }
         }
@@ -267,6 +320,9 @@ impl Site {
             let ready = next
                 .find(|key| self.held.get(key).is_some_and(|update| ignores_causes || has_causes(update)));
             let Some(update) = ready.and_then(|key| self.held.remove(&key)) else { return };
+            if ignores_causes && !has_causes(&update) {
+                info!("applied {} before updates that its origin had seen", update.describe());
+            }
             self.accept(io, update);
         }
     }
@@ -286,6 +342,9 @@ impl Site {
 
     fn apply(&mut self, io: &Io<'_>, update: &Update) {
         self.clock = self.clock.max(update.stamp);
+        if let Change::Put(key, _) | Change::Increment(key, _) = &update.change {
+            self.recent.touch(key);
+        }
         let (key, value) = match &update.change {
             Change::Put(key, value) => (key, *value),
             Change::Increment(key, by) => return *self.counters.entry(key.clone()).or_default() += by,
@@ -298,10 +357,27 @@ impl Site {
         versions.push(Version { stamp: update.stamp, origin: update.origin, number: update.number(), value });
         versions.sort_by_key(|version| (version.stamp, version.origin));
         if !keeps_siblings {
+            // A restart replays the log at time zero. A write that replaces what its origin had seen is no conflict.
+            if let [loser, winner] = versions[..]
+                && !io.now().is_zero()
+                && (loser.origin == update.origin && loser.number == update.number()
+                    || loser.number >= update.after[loser.origin])
+            {
+                info!(
+                    "discarded {key} = {} from {}, because {key} = {} from {} has a later timestamp",
+                    shown(loser.value),
+                    server(loser.origin),
+                    shown(winner.value),
+                    server(winner.origin)
+                );
+            }
             versions.drain(..versions.len() - 1);
         }
         // BUG multi.forgets-tombstones: nothing remains for an older write to lose against.
         if io.has_bug(FORGETS_TOMBSTONES) {
+            if versions.iter().any(|version| version.value.is_none()) {
+                info!("removed {key} and kept no tombstone");
+            }
             versions.retain(|version| version.value.is_some());
         }
     }

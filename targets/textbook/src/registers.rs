@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serving::internal::{RecentKeys, describe_request, shown};
 use serving::simple::{Request, RequestId, Response};
 
 /// Returns the register that a request uses, or `None` if it is about something else.
@@ -30,15 +31,32 @@ pub(crate) fn apply(register: &mut Option<i64>, request: &Request) -> Response {
     Response::Done
 }
 
+/// Displays an entry of a log, where `None` is a no-op.
+pub(crate) struct Described<'a>(pub(crate) &'a Option<(RequestId, Request)>);
+
+impl std::fmt::Display for Described<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.0 {
+            Some((_, request)) => f.write_str(&describe_request(request)),
+            None => f.write_str("no-op"),
+        }
+    }
+}
+
 /// The registers behind a replicated log. A request that the log has twice is executed once.
 #[derive(Default)]
 pub(crate) struct Machine {
     registers: BTreeMap<String, Option<i64>>,
     /// The number and the response of each client's last request.
     sessions: BTreeMap<u32, (u64, Response)>,
+    recent: RecentKeys,
 }
 
 impl Machine {
+    pub(crate) fn state(&self) -> Vec<(String, String)> {
+        self.recent.fields(&|key| shown(self.registers.get(key).copied().flatten()))
+    }
+
     /// Returns the response to a request that must not be executed any more.
     pub(crate) fn recall(&self, id: RequestId) -> Option<Response> {
         match self.sessions.get(&id.client)? {
@@ -52,6 +70,7 @@ impl Machine {
 
     pub(crate) fn execute(&mut self, id: RequestId, request: &Request) -> Response {
         self.recall(id).unwrap_or_else(|| {
+            self.recent.touch(key(request).unwrap_or_default());
             let response = apply(
                 self.registers.entry(key(request).unwrap_or_default().to_owned()).or_default(),
                 request,

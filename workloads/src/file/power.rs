@@ -27,7 +27,7 @@ impl Compiled {
     fn on_store(self: &Arc<Self>, behavior: Behavior, concurrency: u32, operations: u64) -> DryRun {
         let (run, options) = (Run::dry(Arc::clone(self)), dry_run::options(concurrency));
         let [setup, load, finals] = Phase::ALL.map(|phase| run.generator(phase, &options));
-        let ran = Phases { setup, load, finals }.run(behavior, &options, operations);
+        let ran = Phases { name: "", setup, load, finals }.run(behavior, &options, operations);
         DryRun { is_complete: ran.is_complete && !run.is_cut_short(), ..ran }
     }
 

@@ -36,6 +36,8 @@ pub struct Detection {
 
 /// The generators of a workload.
 pub(crate) struct Phases {
+    /// The name of a built-in workload, or an empty one.
+    pub(crate) name: &'static str,
     pub(crate) setup: Option<Box<dyn Generator>>,
     pub(crate) load: Option<Box<dyn Generator>>,
     pub(crate) finals: Option<Box<dyn Generator>>,
@@ -54,6 +56,7 @@ pub(crate) fn options(concurrency: u32) -> WorkloadOptions {
 impl Phases {
     fn of(workload: &dyn Workload, options: &WorkloadOptions) -> Self {
         Phases {
+            name: workload.name(),
             setup: workload.setup_generator(options),
             load: Some(workload.generator(options)),
             finals: workload.final_generator(options),
@@ -69,7 +72,7 @@ impl Phases {
         let all = [self.setup, Some(load), self.finals].into_iter().flatten().map(awaited).collect();
 
         let node_of = |process: u32| (process % options.concurrency.max(1) % options.nodes) as usize;
-        let mut store = Store::new(behavior, options.nodes as usize, 1);
+        let mut store = Store::new(behavior, options.nodes as usize, 1).serving(self.name);
         let max_operations = operations + OTHER_OPERATIONS;
         let simulation = Simulation { max_operations, ..Simulation::with_clients(options.concurrency) };
         let mut trace = simulation.run(&mut phases(all), |call, _| {
@@ -142,7 +145,9 @@ mod tests {
             assert_eq!(violation.map(|result| result.reason), None, "{}", entry.name);
             let detections = detections(workload.as_ref(), 6).unwrap();
             let detects = |behavior| detections.iter().any(|it| it.behavior == behavior && it.is_detected);
-            assert!(detects(Behavior::ForgetsWrites) || detects(Behavior::GrantsTwice), "{}", entry.name);
+            let otherwise =
+                if entry.name == "echo" { Behavior::InventsValues } else { Behavior::GrantsTwice };
+            assert!(detects(Behavior::ForgetsWrites) || detects(otherwise), "{}", entry.name);
         }
     }
 }

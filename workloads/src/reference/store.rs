@@ -28,6 +28,8 @@ const REPEAT_AFTER: u64 = 3;
 /// The time between the steps of a request without isolation. Requests then overlap at 100 a second.
 const STEP: Duration = Duration::from_millis(15);
 const TERM: Duration = Duration::from_millis(100);
+/// The register of a counter without a name.
+const SUM: &str = "sum";
 /// No workload reaches this number.
 const INVENTED: i64 = 1 << 40;
 
@@ -81,6 +83,8 @@ pub struct Store {
     repeats: VecDeque<(u64, Kept)>,
     requests: u64,
     changes: u64,
+    /// Whether `add` and `read` mean a counter rather than a set.
+    adds_amounts: bool,
 }
 
 impl Store {
@@ -96,7 +100,14 @@ impl Store {
             repeats: VecDeque::new(),
             requests: 0,
             changes: 0,
+            adds_amounts: false,
         }
+    }
+
+    /// Tells the store its built-in workload, because the requests of some sets and counters look alike.
+    #[must_use]
+    pub fn serving(self, workload: &str) -> Self {
+        Store { adds_amounts: matches!(workload, "g-counter" | "pn-counter"), ..self }
     }
 
     /// Performs a request of the set-up correctly and on all nodes. A check must notice more than missing tables.
@@ -112,11 +123,28 @@ impl Store {
 
     /// Performs a request.
     pub fn perform(&mut self, request: &Request<'_>) -> Answer {
+        if !self.adds_amounts {
+            return self.respond(request);
+        }
+        let Op { f, value } = request.op;
+        let op = Op::new(if *f == "add" { "increment" } else { f.as_str() }, Value::pair(SUM, value.clone()));
+        let mut answer = self.respond(&Request { op: &op, ..*request });
+        if let Some(Outcome::Ok(value)) = &mut answer.outcome {
+            *value = value.as_pair().and_then(|(_, sum)| sum.as_int()).unwrap_or(0).into();
+        }
+        answer
+    }
+
+    fn respond(&mut self, request: &Request<'_>) -> Answer {
         self.catch_up(request.now);
         self.requests += 1;
         match request.op.f.as_str() {
             _ if self.behavior == Behavior::StopsAnswering && self.requests > HEALTHY_FOR => Answer::NONE,
             "open" => self.prepare(request),
+            "echo" if self.behavior == Behavior::InventsValues && self.requests.is_multiple_of(ONE_IN) => {
+                Answer::ok(INVENTED.into())
+            }
+            "echo" => Answer::ok(request.op.value.clone()),
             "leader" => Answer::ok(self.leader(request)),
             _ => match self.decide(request) {
                 Ok((answer, changes)) if changes.is_empty() => Answer::ok(self.present(request.op, answer)),

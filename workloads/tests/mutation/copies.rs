@@ -63,8 +63,8 @@ fn assert_like_built_in(definition: &Definition) {
 #[test]
 fn each_built_in_workload_has_a_file_that_detects_the_same_mutations() {
     let files = copies_of_built_in();
-    // `atomic-commit` has no file, because a file cannot send its operations to a built-in client.
-    let expressible = workloads::all().iter().filter(|entry| entry.name != "atomic-commit");
+    // A workload without capabilities has no file, because no built-in client offers it.
+    let expressible = workloads::all().iter().filter(|entry| !(entry.build)().requires().is_empty());
     assert_eq!(files.len(), expressible.count());
     // With a thread each, one run reports every file that differs.
     std::thread::scope(|scope| {

@@ -35,7 +35,10 @@ impl Case {
     }
 
     fn all() -> impl Iterator<Item = Case> {
-        let all = workloads::all().iter().map(|entry| Case::new(entry.name, &[]));
+        // These judge only some answers. The table of reference stores tests them.
+        let is_left_out = |name| ["broadcast", "echo", "g-counter", "g-set", "pn-counter"].contains(&name);
+        let all = workloads::all().iter().filter(move |entry| !is_left_out(entry.name));
+        let all = all.map(|entry| Case::new(entry.name, &[]));
         all.inspect(|case| {
             assert_eq!(case.rejection_reason(&case.steps, &Initial::default()), None, "{}", case.name)
         })

@@ -92,6 +92,12 @@ pub trait Links: Send + Sync {
         None
     }
 
+    /// Completes when a server has made the rest of the run pointless, with a message for the user.
+    #[doc(hidden)]
+    async fn halted(&self) -> String {
+        std::future::pending().await
+    }
+
     /// Returns the node addresses for one client thread. A client that can be partitioned individually
     /// has its own address for each node.
     fn nodes_for(&self, _client: u32, nodes: &[NodeAddress]) -> Vec<NodeAddress> {

@@ -4,7 +4,7 @@ mod group;
 mod start;
 mod supervised;
 
-use std::os::fd::RawFd;
+use std::os::fd::{OwnedFd, RawFd};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -29,6 +29,9 @@ pub const NO_SERVER: &str = "the server is not running";
 /// log.
 pub type OnCrash = Arc<dyn Fn(&str, &UnexpectedExit, &str) + Send + Sync>;
 
+/// Creates the standard input and output for each start of a server.
+type OpenPipes = Box<dyn Fn() -> std::io::Result<[OwnedFd; 2]> + Send + Sync>;
+
 /// The name and location of a local node.
 #[derive(Clone, Debug)]
 pub struct LocalNodeConfig {
@@ -45,6 +48,7 @@ pub struct LocalNode {
     config: LocalNodeConfig,
     on_crash: OnCrash,
     has_host_name: bool,
+    pipes: Option<OpenPipes>,
     /// Locked for the duration of each task.
     state: Mutex<State>,
     /// The number of queued tasks that will kill the server. Any of them cuts a grace period short.
@@ -66,6 +70,7 @@ impl LocalNode {
             config,
             on_crash,
             has_host_name: false,
+            pipes: None,
             state: Mutex::default(),
             pending_kills: Arc::default(),
         }
@@ -76,6 +81,13 @@ impl LocalNode {
     pub fn with_disk(mut self, options: DiskOptions) -> Self {
         self.state.get_mut().disk = NodeDisk::Wanted(options);
         self
+    }
+
+    /// Connects the standard input and output of each server process, and runs it in the data directory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_pipes(self, open: OpenPipes) -> Self {
+        LocalNode { pipes: Some(open), ..self }
     }
 
     /// Gives the processes the node's name as their host name. The names must be installed.

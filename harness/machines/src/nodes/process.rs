@@ -133,6 +133,8 @@ pub(super) struct SpawnOptions {
     pub(super) log_name: Option<String>,
     pub(super) clears_env: bool,
     pub(super) user: User,
+    /// The standard input and output. The log then gets only the standard error.
+    pub(super) pipes: Option<[OwnedFd; 2]>,
 }
 
 impl ServerProcess {
@@ -158,7 +160,7 @@ impl ServerProcess {
 
     pub(super) fn spawn_with(
         spec: &ProcessSpec,
-        SpawnOptions { netns, clock, host_name, log_name, clears_env, user }: SpawnOptions,
+        SpawnOptions { netns, clock, host_name, log_name, clears_env, user, pipes }: SpawnOptions,
         dir: &Path,
         log: &Path,
         on_crash: impl FnOnce(UnexpectedExit) + Send + 'static,
@@ -191,6 +193,9 @@ impl ServerProcess {
             // In a separate group, signals reach the children too and Ctrl-C does not reach the server.
             .process_group(0)
             .kill_on_drop(true);
+        if let Some([input, output]) = pipes {
+            command.stdin(input).stdout(output);
+        }
         if spec.program == Program::Own {
             command.arg0("stormglass");
         }

@@ -31,6 +31,7 @@ mod choice;
 mod custom;
 pub(super) mod file;
 mod flags;
+mod maelstrom;
 mod outputs;
 mod stored;
 
@@ -115,13 +116,19 @@ impl Subject {
     }
 
     fn of_file(args: &CheckArgs, path: PathBuf) -> Result<Self, AnyError> {
-        let history = file::fit_names(file::fit_keys(file::read(&path, args.format)?, args)?, args);
+        let history = file::read(&path, args.format)?;
+        let origin = maelstrom::Origin::of(&path, &history);
+        let args = &origin.complete(args);
+        let history = file::fit_names(file::fit_keys(history, args)?, args);
         let is_exported = NemesisLog::of(&history).phases.iter().any(|it| it.name == phase::LOAD);
         let mut plan = json!({"file": path.file_name().map(|name| name.to_string_lossy())});
         if !history.warnings().is_empty() {
             plan["warnings"] = json!(history.warnings());
         }
+        let history = maelstrom::fit_shapes(history, args)?;
         let mut chosen = choose(args, &plan, is_exported)?;
+        origin.fit_checkers(&mut chosen, &history);
+        origin.fit_plan(&mut plan, &chosen);
         if !is_exported && args.workload.as_deref() == Some("counter") {
             chosen.fit_single_counter(&history);
         }
@@ -189,7 +196,10 @@ impl Subject {
         }
         let outputs = Outputs { args, run: run.as_ref() };
         outputs.validate(path)?;
-        let is_default = |flag: &flags::Flag| flag.name == "--workload" && plan["workload"] == flag.value;
+        let is_default = |flag: &flags::Flag| {
+            let name = workloads::by_name(&flag.value).map_or(flag.value.as_str(), |entry| entry.name);
+            flag.name == "--workload" && (plan["workload"] == flag.value || plan["workload"] == name)
+        };
         let given = flags::given(args).into_iter().filter(|flag| !is_default(flag));
         let check_flags: Vec<String> = given.map(|flag| flag.to_arg()).collect();
         let is_original_check =

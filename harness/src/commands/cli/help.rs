@@ -9,7 +9,7 @@ const TASKS: [(&str, &[&str]); 6] = [
     ("Test a system", &["run", "suite", "merge"]),
     ("Read results", &["explain", "report", "serve"]),
     ("Find and fix a bug", &["hunt", "explore", "shrink", "confirm"]),
-    ("Add your own system", &["new", "try"]),
+    ("Add your own system", &["new", "try", "maelstrom"]),
     ("Work with histories", &["check", "convert"]),
     ("Look up and maintain", &["list", "doctor", "clean", "manual"]),
 ];
@@ -43,7 +43,7 @@ pub(super) fn with_tasks(program: Command) -> Command {
         for name in names {
             let about = program.find_subcommand(name).and_then(Command::get_about);
             let _ =
-                writeln!(template, "  {literal}{name:<7}{literal:#}  {}", about.cloned().unwrap_or_default());
+                writeln!(template, "  {literal}{name:<9}{literal:#}  {}", about.cloned().unwrap_or_default());
         }
     }
     let _ = write!(template, "\n{header}Options:{header:#}\n{{options}}{{after-help}}");

@@ -16,7 +16,7 @@ use crate::engine::flags::duration;
   stormglass check store/test/latest --workload list-append -c serializable
   stormglass check history.csv --model register --counterexample small.jsonl")]
 pub(crate) struct CheckArgs {
-    /// Run directory, Jepsen test directory, history file, or `-` for stdin
+    /// Run directory, Jepsen or Maelstrom test directory, history file, or `-` for stdin
     pub(crate) path: PathBuf,
     /// Format of the history file (see `stormglass list formats`) [default: auto-detect]
     #[arg(long, value_name = "NAME")]

@@ -9,6 +9,7 @@
 //! | `stored_runs` | `explain`, `report` and `serve` |
 //! | `search` | `explore`, `shrink` and `confirm` |
 //! | `own_system` | `new` and `try` |
+//! | `maelstrom` | `maelstrom` |
 //! | `histories` | `check` and `convert` |
 //! | `lookup`, `maintenance` | `list` and `manual`; `doctor` and `clean` |
 //! | `hidden` | `node`, `agent` and `bench` |
@@ -18,6 +19,7 @@ mod help;
 mod hidden;
 mod histories;
 mod lookup;
+mod maelstrom;
 mod maintenance;
 mod own_system;
 mod search;
@@ -35,9 +37,10 @@ pub(crate) use histories::CheckArgs;
 pub use histories::{ConvertArgs, OutputFormat};
 pub(crate) use lookup::ListArgs;
 pub use lookup::{Listing, Manual, ManualArgs};
+pub(crate) use maelstrom::{MaelstromArgs, MaelstromCommand, TestArgs};
 pub(crate) use maintenance::CleanArgs;
 pub use maintenance::DoctorArgs;
-pub(crate) use own_system::{Language, Pipeline};
+pub(crate) use own_system::{Language, Pipeline, SimulatedLanguage};
 pub use own_system::{NewArgs, TryArgs};
 pub(crate) use search::ExploreArgs;
 pub use search::{ConfirmArgs, ShrinkArgs};
@@ -81,6 +84,7 @@ pub(crate) enum Command {
     Confirm(ConfirmArgs),
     New(NewArgs),
     Try(TryArgs),
+    Maelstrom(MaelstromArgs),
     Check(Box<CheckArgs>),
     Convert(ConvertArgs),
     List(ListArgs),

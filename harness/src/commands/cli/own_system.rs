@@ -12,7 +12,8 @@ use crate::engine::flags::duration;
 #[non_exhaustive]
 #[command(after_help = "Examples:
   stormglass new my-store
-  stormglass new tests/my-store --client go --ci gitlab")]
+  stormglass new tests/my-store --client go --ci gitlab
+  stormglass new my-raft --simulated rust")]
 pub struct NewArgs {
     /// The directory to write to; its last part names the system
     #[arg(value_name = "NAME")]
@@ -23,6 +24,17 @@ pub struct NewArgs {
     /// The CI system of the pipeline
     #[arg(long, value_name = "SYSTEM", default_value = "github")]
     pub(crate) ci: Pipeline,
+    /// Write a program for the simulator in this language, with a target file and a test
+    #[arg(long, value_name = "LANGUAGE", conflicts_with_all = ["client", "ci"])]
+    pub(crate) simulated: Option<SimulatedLanguage>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum SimulatedLanguage {
+    Rust,
+    Go,
+    Python,
+    Node,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

@@ -7,7 +7,7 @@ use results::internal::{Cell, Hunt, NO_FAULTS};
 use results::nemesis::events::phase;
 use results::nemesis::{Attempt, NemesisLog, Outcome};
 
-use crate::faults::FaultClass;
+use crate::faults::{FaultClass, PartitionKind};
 
 #[derive(Default)]
 pub(crate) struct Activity {
@@ -86,6 +86,13 @@ impl Activity {
 
 fn failover(fault: &Attempt, log: &NemesisLog, served: &[u64]) -> Option<u64> {
     let healed = fault.heal.as_ref()?.time;
+    if log.primaries.is_empty() && fault.kind.as_deref() == Some(PartitionKind::Primaries.name()) {
+        // The primary was a guess, so only the longest outage shows when it was replaced.
+        let during = served.iter().copied().filter(|at| (fault.time..healed).contains(at));
+        let times = Vec::from_iter([fault.time].into_iter().chain(during).chain([healed]));
+        let resumed = times.windows(2).max_by_key(|pair| pair[1] - pair[0])?[1];
+        return (resumed < healed).then(|| resumed - fault.time);
+    }
     let before = log.primaries.iter().rfind(|it| it.time <= fault.time).map_or(&[][..], |it| &it.claims);
     let is_new = |(node, _): &(String, _)| before.iter().all(|(known, _)| known != node);
     let replaced = match before {

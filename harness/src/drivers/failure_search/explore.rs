@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use checkers::registry::anomaly_matches;
@@ -13,11 +14,12 @@ use serde::Serialize;
 use super::failure::{BROKEN_INVARIANT, CRASH, NOT_RECOVERED};
 use super::guide::Guide;
 use super::pool::{self, Order, Search};
+use super::repeat;
 use super::sample::{Sample, simulate};
 use super::scenario::Scenario;
 
 /// One in this many seeds runs twice, and both runs must have the same trace.
-const REPEAT_ONE_IN: u64 = 100;
+pub(crate) const REPEAT_ONE_IN: u64 = 100;
 /// A guided run depends on the results up to this many runs before it.
 const GUIDED_WINDOW: usize = 8;
 /// The new states of this many runs show how fast the search still finds any.
@@ -72,7 +74,7 @@ pub(crate) struct Exploration {
     unchanged_lead: i64,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) struct Failure {
     pub(crate) count: u64,
     pub(crate) exit_code: u8,
@@ -85,9 +87,24 @@ pub(crate) struct Failure {
     pub(crate) run: Option<String>,
     #[serde(skip)]
     pub(crate) scenario: Scenario,
+    /// Whether the report of that run begins with this failure.
+    #[serde(skip)]
+    pub(crate) is_in_title: bool,
+    /// Whether a stepped program hung, exited or broke the protocol.
+    #[serde(skip)]
+    pub(crate) is_defect: bool,
 }
 
 impl Exploration {
+    /// Notes that the stored run of a failure has another trace.
+    pub(crate) fn add_difference(&mut self, of: &Failure, explain: impl FnOnce() -> String) {
+        self.failures.entry(NOT_REPEATABLE.to_owned()).or_insert_with(|| {
+            self.repeated += 1;
+            let (exit_code, reason) = (exit_code::HARNESS_FAILURE, explain());
+            Failure { count: 1, exit_code, reason, is_in_title: false, ..of.clone() }
+        });
+    }
+
     /// Returns the worst exit code. A few seeds with too little coverage do not make the others unknown.
     pub(crate) fn exit_code(&self) -> u8 {
         let order =
@@ -125,18 +142,27 @@ pub(crate) fn explore(
     let mut explorer =
         Explorer { base, settings, interrupt, on_progress, began, issued: 0, guide, states, recent, found };
     let window = if settings.is_guided { GUIDED_WINDOW } else { 8 * settings.jobs };
+    let has_defect = AtomicBool::new(false);
     pool::run(&mut explorer, settings.jobs, Order::Fixed(window), |scenario: &Scenario| {
+        // The search ends at an earlier seed, and must not wait for another hang.
+        if has_defect.load(Relaxed) {
+            return Default::default();
+        }
         let repeats =
             settings.repeats_all || scenario.seed().wrapping_sub(base.seed()).is_multiple_of(REPEAT_ONE_IN);
-        (simulate(scenario, interrupt), repeats.then(|| simulate(scenario, interrupt).trace.hash))
+        let (sample, difference) =
+            if repeats { repeat::twice(scenario, interrupt) } else { (simulate(scenario, interrupt), None) };
+        has_defect.fetch_or(sample.trace.defect.is_some(), Relaxed);
+        let again = (repeats && sample.trace.defect.is_none()).then_some(difference);
+        (sample, again)
     });
     explorer.found
 }
 
 impl Search for Explorer<'_> {
     type Job = Scenario;
-    /// The run, and the trace hash of its repetition.
-    type Result = (Sample, Option<u64>);
+    /// The run and, if it was repeated, how the repetition differed.
+    type Result = (Sample, Option<Option<String>>);
 
     fn next(&mut self) -> Option<Scenario> {
         if self.issued >= self.settings.seeds || self.began.elapsed() >= self.settings.budget {
@@ -166,7 +192,8 @@ impl Search for Explorer<'_> {
         found.repeated += u64::from(again.is_some());
         found.simulated_seconds += sample.duration.as_secs_f64();
         found.seconds = self.began.elapsed().as_secs_f64();
-        let failures = failures(&sample, again, self.settings.stop_at.as_deref().unwrap_or_default());
+        let failures =
+            failures(&sample, again.flatten(), self.settings.stop_at.as_deref().unwrap_or_default());
         let is_over = self.settings.stop_at.as_ref().is_some_and(|names| {
             failures
                 .iter()
@@ -198,12 +225,19 @@ impl Search for Explorer<'_> {
                 reason,
                 trace,
                 run: None,
+                is_in_title: false,
+                is_defect: sample.trace.defect.is_some(),
                 scenario: scenario.clone(),
             };
             found.failures.entry(name.to_owned()).or_insert_with(first).count += 1;
         }
         (self.on_progress)(found);
-        if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        // Every further seed would wait as long for a program that hangs.
+        if is_over || sample.trace.defect.is_some() {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
     }
 }
 
@@ -226,7 +260,11 @@ impl Explorer<'_> {
 
 /// Returns the name, exit code and reason of each failure of a run. A further name of a violation is listed
 /// only if it is `wanted`.
-fn failures<'s>(sample: &'s Sample, again: Option<u64>, wanted: &[String]) -> Vec<(&'s str, u8, String)> {
+fn failures<'s>(
+    sample: &'s Sample,
+    difference: Option<String>,
+    wanted: &[String],
+) -> Vec<(&'s str, u8, String)> {
     let is_asked_for = |name: &&str| {
         wanted.iter().any(|it| anomaly_matches(it, name))
             && !sample
@@ -234,6 +272,9 @@ fn failures<'s>(sample: &'s Sample, again: Option<u64>, wanted: &[String]) -> Ve
                 .iter()
                 .any(|(reported, _)| wanted.iter().any(|it| anomaly_matches(it, reported)))
     };
+    if let Some(defect) = &sample.trace.defect {
+        return vec![(HARNESS_FAILURE, exit_code::HARNESS_FAILURE, defect.clone())];
+    }
     let (mut all, code) = (Vec::new(), sample.exit_code);
     match code {
         exit_code::INVALID if sample.reported.is_empty() => {
@@ -258,10 +299,6 @@ fn failures<'s>(sample: &'s Sample, again: Option<u64>, wanted: &[String]) -> Ve
     all.extend(
         sample.trace.disagreement.clone().map(|reason| (BROKEN_INVARIANT, exit_code::UNKNOWN, reason)),
     );
-    if again.is_some_and(|hash| hash != sample.trace.hash) {
-        let reason = "two runs of this seed differ; the server must not read a clock, draw its own random numbers \
-                      or iterate over a HashMap";
-        all.push((NOT_REPEATABLE, exit_code::HARNESS_FAILURE, reason.to_owned()));
-    }
+    all.extend(difference.map(|reason| (NOT_REPEATABLE, exit_code::HARNESS_FAILURE, reason)));
     all
 }

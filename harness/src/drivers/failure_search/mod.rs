@@ -9,6 +9,7 @@
 //! | `calls` | the file operations of a real run |
 //! | `pool` | performs runs side by side |
 //! | `explore`, `guide` | many simulated seeds, and schedules that lead to new states |
+//! | `repeat` | checks that a simulated seed repeats |
 //! | `shrink` | the smallest scenario that still fails |
 
 pub(crate) mod activity;
@@ -17,6 +18,7 @@ pub(crate) mod explore;
 pub(crate) mod failure;
 mod guide;
 pub(crate) mod pool;
+pub(crate) mod repeat;
 pub(crate) mod sample;
 pub(crate) mod scenario;
 pub(crate) mod shrink;

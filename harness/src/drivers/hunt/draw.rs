@@ -3,6 +3,15 @@
 //! This is swarm testing (Groce et al., 2012): a run has few varieties of fault, because frequent kills, for
 //! example, never let a log grow long. Small clusters prevail, since most failures need three nodes (Alquraan et
 //! al., 2018).
+//!
+//! A run draws:
+//!
+//! - a workload and its number of keys, and one to three fault varieties with their nodes; one run in ten has none,
+//!   and one up to eight
+//! - at times a trigger, or a drill or membership change timed into elections
+//! - a fault interval from 20 ms to twelve failovers, and a length; one run in 16 is four times as long
+//! - three to five nodes, up to 64 clients, a rate and a timeout
+//! - the options that the target marks as safe to vary
 
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -13,8 +22,8 @@ use rand_chacha::ChaCha8Rng;
 use results::internal::{Measured, NO_FAULTS};
 
 use super::appeal::Appeal;
-use super::contest;
 use super::menu::{Choice, Menu};
+use super::{contest, disorder};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::engine::flags::Concurrency;
@@ -33,6 +42,10 @@ const MIN_FAILOVER: f64 = 0.4;
 const LONG_ONE_IN: u32 = 16;
 /// One run in this many contests a planned change, if the target has any and none of these flags is given.
 const CONTESTED_ONE_IN: u32 = 10;
+/// The same for disorder before a failover, if the target is a Maelstrom program.
+const DISORDERED_ONE_IN: u32 = 3;
+/// Such programs are written for learning, with slow elections.
+const ROUTED_FAILOVER: f64 = 4.0;
 const TIMING_FLAGS: [&str; 4] = ["when", "at_elections", "max_faults", "fault_interval"];
 /// The operations of a short simulated run, whose cost follows from them.
 const SIMULATED_OPERATIONS: f64 = 3000.0;
@@ -78,6 +91,8 @@ enum Style {
     Classic,
     /// See [`contest`].
     Contested,
+    /// See [`disorder`].
+    Disordered,
     Swarm,
 }
 
@@ -92,7 +107,7 @@ pub(super) struct Drawer<'a> {
 
 /// Returns the runs that find the most failures in real systems, and then each workload without faults.
 pub(super) fn classics(menu: &Menu) -> Vec<Classic> {
-    let isolation = if menu.plan().target.elects_primary() { "partition:primaries" } else { "partition:one" };
+    let isolation = if menu.has_primary() { "partition:primaries" } else { "partition:one" };
     let set = surest_workload(menu);
     let mut all = vec![(0, isolation), (set, "disk:lose-unsynced@all"), (set, "crash-loop@majority")];
     // A system that starts slowly has time for only a few runs.
@@ -153,7 +168,8 @@ impl Drawer<'_> {
     }
 
     fn failover_seconds(&self) -> f64 {
-        self.measured.failover_seconds.unwrap_or(UNKNOWN_FAILOVER).max(MIN_FAILOVER)
+        let unknown = if self.base.is_routed() { ROUTED_FAILOVER } else { UNKNOWN_FAILOVER };
+        self.measured.failover_seconds.unwrap_or(unknown).max(MIN_FAILOVER)
     }
 
     /// Draws a valid run.
@@ -214,8 +230,12 @@ impl Drawer<'_> {
         let contested = (may_contest && random.random_ratio(1, CONTESTED_ONE_IN))
             .then(|| contest::faults(menu, self.failover_seconds(), random))
             .flatten();
+        let disordered = (may_contest && self.base.is_routed() && random.random_ratio(1, DISORDERED_ONE_IN))
+            .then(|| disorder::faults(menu, random))
+            .flatten();
         let (style, workload) = match classic {
             Some(classic) => (Style::Classic, classic.workload),
+            None if disordered.is_some() => (Style::Disordered, any),
             None if contested.is_none() => (Style::Swarm, any),
             None => (Style::Contested, if random.random() { surest_workload(menu) } else { any }),
         };
@@ -223,7 +243,7 @@ impl Drawer<'_> {
         let faults = match classic {
             Some(classic) if classic.faults == NO_FAULTS => Vec::new(),
             Some(classic) => vec![Choice { entry: classic.faults.clone(), is_promised: true }],
-            None => contested.unwrap_or_else(|| self.faults(plan, random)),
+            None => disordered.or(contested).unwrap_or_else(|| self.faults(random)),
         };
         let args = &mut scenario.args;
         args.workload = Some(workload.clone());
@@ -239,7 +259,7 @@ impl Drawer<'_> {
                 Style::Classic => sizes.first(),
                 // Half of an even cluster is a majority once one member is gone.
                 Style::Contested if even.is_some() && random.random_ratio(2, 3) => even,
-                Style::Contested | Style::Swarm => sizes.choose(random),
+                Style::Contested | Style::Disordered | Style::Swarm => sizes.choose(random),
             }
             .copied();
         }
@@ -258,6 +278,8 @@ impl Drawer<'_> {
         self.size(&mut scenario, plan, has_faults, style, random);
         if style == Style::Contested {
             scenario = contest::staged(&scenario, random).unwrap_or(scenario);
+        } else if style == Style::Disordered {
+            scenario = disorder::staged(&scenario, self.failover_seconds(), random).unwrap_or(scenario);
         }
         let classes = faults.iter().map(Choice::class).chain(faults.is_empty().then_some(NO_FAULTS));
         Drawn {
@@ -268,7 +290,7 @@ impl Drawer<'_> {
     }
 
     /// Draws one to three varieties. One run in ten has none, and one in ten many.
-    fn faults(&self, plan: &Plan, random: &mut ChaCha8Rng) -> Vec<Choice> {
+    fn faults(&self, random: &mut ChaCha8Rng) -> Vec<Choice> {
         let menu = &self.menu.faults;
         let share = |choice: &Choice| {
             let siblings = menu.iter().filter(|other| other.class() == choice.class()).count();
@@ -291,7 +313,7 @@ impl Drawer<'_> {
         {
             chosen.extend(menu.iter().find(|choice| choice.entry == POWER_FAILURE).cloned());
         }
-        let leader = if plan.target.elects_primary() { "primaries" } else { "one" };
+        let leader = if self.menu.has_primary() { "primaries" } else { "one" };
         for choice in chosen.iter_mut().filter(|choice| !choice.entry.contains('@')) {
             let aims: &[&str] = match choice.class() {
                 "network" if HOLDS_LINKS.contains(&choice.kind()) => &[leader, leader, "one", "majority"],
@@ -365,6 +387,7 @@ impl Drawer<'_> {
             _ if is_classic => 2.5 * failover.min(UNKNOWN_FAILOVER),
             // Several leaders follow each other in one partition.
             _ if style == Style::Contested => log_uniform(random, 3.0 * failover, 6.0 * failover),
+            _ if style == Style::Disordered => 2.5 * failover,
             0 => log_uniform(random, 0.02, failover),
             1 | 2 => log_uniform(random, failover / 2.0, 2.0 * failover),
             3 | 4 => log_uniform(random, 5.0 * failover, 12.0 * failover),
@@ -374,6 +397,7 @@ impl Drawer<'_> {
         let seconds = match (has_faults, is_classic) {
             (false, _) => 3.0,
             (true, true) => 2.5 * interval,
+            (true, false) if style == Style::Disordered => (3.0 * interval).max(10.0),
             (true, false) => {
                 (interval * random.random_range(3.0..9.0)).clamp(3.0, 15.0_f64.max(2.0 * interval))
             }
@@ -403,6 +427,10 @@ impl Drawer<'_> {
             0 => log_uniform(random, 1.0, 3.0),
             _ => log_uniform(random, most.min(4.0), most),
         };
+        // A client of a Maelstrom program stays with one node, and waits for each answer.
+        let is_routed = self.base.is_routed();
+        let clients =
+            if is_routed { (args.nodes.unwrap_or(5) * random.random_range(1..=4)) as f64 } else { clients };
         if self.is_free("concurrency") {
             args.concurrency = Concurrency::Clients(clients.round() as u32);
         }
@@ -412,6 +440,7 @@ impl Drawer<'_> {
         };
         if self.is_free("rate") {
             args.rate = match is_simulated {
+                false if is_routed => round(log_uniform(random, 20.0, 100.0)),
                 // Races between clients need all the speed that the system has.
                 false if !has_faults || !is_classic && random.random_ratio(1, 10) => 0.0,
                 false if is_classic => round(fastest.min(200.0)),
@@ -421,7 +450,8 @@ impl Drawer<'_> {
         if self.is_free("op_timeout") {
             // Clients that wait for a dead node test nothing, so quick systems also get a short timeout.
             let least: f64 = if !is_classic && random.random_ratio(1, 3) { 0.5 } else { 2.0 };
-            args.op_timeout = time(least.max(5.0 * latency_seconds));
+            let (least, margin) = if is_routed { (least.min(1.0), 2.0) } else { (least, 5.0) };
+            args.op_timeout = time(least.max(margin * latency_seconds));
         }
         if self.is_free("recovery_limit") {
             args.recovery_limit = args.recovery_limit.max(time(4.0 * failover));

@@ -6,8 +6,13 @@ use super::draw::{Drawer, Drawn};
 use crate::faults::{Fault, NodeSelector, Step};
 
 /// The first fault lasts this long. A system that shows no failover in it gets the long one.
-pub(super) const SHORT_FAULT: Duration = Duration::from_secs(4);
+const SHORT_FAULT: Duration = Duration::from_secs(4);
 const LONG_FAULT: Duration = Duration::from_secs(40);
+/// A Maelstrom program gets its load before it has a leader, and its tutorial waits up to 4 s for each election.
+const ROUTED_LOAD: Duration = Duration::from_secs(8);
+const ROUTED_FAULT: Duration = Duration::from_secs(10);
+/// At full speed, few runs could share a core.
+const ROUTED_RATE: f64 = 200.0;
 const MARGIN: Duration = Duration::from_millis(500);
 
 impl Drawer<'_> {
@@ -21,15 +26,21 @@ impl Drawer<'_> {
         let args = &mut drawn.scenario.args;
         args.time_limit = Duration::from_millis(if is_simulated { 500 } else { 2000 });
         if !self.args.given.contains("rate") {
-            args.rate = 0.0;
+            args.rate = if self.base.is_routed() { ROUTED_RATE } else { 0.0 };
+        }
+        if self.base.is_routed() {
+            args.time_limit = ROUTED_LOAD;
         }
         drawn
     }
 
+    pub(super) fn quick_failover(&self, seed: u64) -> Option<Drawn> {
+        self.failover(seed, if self.base.is_routed() { ROUTED_FAULT } else { SHORT_FAULT })
+    }
+
     /// Returns a run in which the system loses its primary, or else any node, if it promises to survive that.
-    pub(super) fn failover(&self, seed: u64, length: Duration) -> Option<Drawn> {
-        let has_primary = self.menu.plan().target.elects_primary();
-        let fault = match has_primary {
+    fn failover(&self, seed: u64, length: Duration) -> Option<Drawn> {
+        let fault = match self.menu.has_primary() {
             true if self.menu.promises("partition:primaries") => {
                 Fault::Partition { kind: "primaries".to_owned(), grudge: None }
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use results::internal::NO_FAULTS;
 use targets::adapter::HuntSettings;
+use targets::internal::maelstrom;
 
 use crate::drivers::failure_search::activity::variety;
 use crate::drivers::failure_search::scenario::Scenario;
@@ -108,6 +109,11 @@ impl Menu {
         }
     }
 
+    /// Returns whether faults can be aimed at a primary. The router guesses that of a Maelstrom program.
+    pub(super) fn has_primary(&self) -> bool {
+        self.plan().target.elects_primary() || self.plan().target.name() == maelstrom::NAME
+    }
+
     pub(super) fn plan(&self) -> &Plan {
         &self.workloads[0].1
     }
@@ -127,7 +133,13 @@ impl Menu {
                 plan(entry, *nodes).is_ok_and(|plan| plan.impossible.is_empty() && plan.refusal.is_none())
             })
         };
-        let promised: Vec<String> = self.settings.survives.iter().flat_map(|entry| expand(entry)).collect();
+        let mut promised: Vec<String> =
+            self.settings.survives.iter().flat_map(|entry| expand(entry)).collect();
+        let excluded = crate::engine::lookup::excluded_varieties(self.plan().target.as_ref());
+        promised.retain(|entry| {
+            let variety = entry.strip_prefix("network:").and_then(|rest| rest.split('@').next());
+            self.settings.survives.contains(entry) || variety.is_none_or(|it| !excluded.contains(&it))
+        });
         if let Some((_, error)) =
             promised.iter().filter_map(|entry| plan(entry, None).err()).find(|(is_syntax, _)| *is_syntax)
         {
@@ -194,8 +206,9 @@ impl Menu {
 fn workloads(args: &HuntArgs, calm: &Scenario) -> Result<Vec<(String, Plan)>, String> {
     let target =
         crate::engine::lookup::target_by_name(&args.run.target).map_err(|error| error.to_string())?;
-    // Nothing says which workloads a client program from the command line has.
-    let offered = target.workloads().iter().take(if args.run.client.is_some() { 1 } else { usize::MAX });
+    // Nothing says which workloads a program from the command line has.
+    let has_one = args.run.client.is_some() || target.name() == maelstrom::NAME;
+    let offered = target.workloads().iter().take(if has_one { 1 } else { usize::MAX });
     let names = args
         .run
         .workload
@@ -206,6 +219,7 @@ fn workloads(args: &HuntArgs, calm: &Scenario) -> Result<Vec<(String, Plan)>, St
         let mut scenario = calm.clone();
         scenario.args.workload = Some(name.clone());
         match scenario.plan() {
+            Ok(plan) if plan.custom.is_none() => possible.push((plan.workload.name().to_owned(), plan)),
             Ok(plan) => possible.push((name, plan)),
             Err(refusal) => _ = error.get_or_insert(refusal.to_string()),
         }

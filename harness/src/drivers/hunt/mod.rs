@@ -5,6 +5,7 @@
 //! | `menu` | the workloads and faults to choose from |
 //! | `measure`, `draw` | the first runs, which set the time scales; the flags of each later run |
 //! | `contest` | the runs with a planned change during elections |
+//! | `disorder` | the runs in which old messages arrive just before a failover |
 //! | `points` | the runs with faults at file operations |
 //! | `appeal` | which kinds of run to draw less often |
 //! | `search` | performs the runs and counts them |
@@ -15,6 +16,7 @@
 
 mod appeal;
 mod contest;
+mod disorder;
 mod display;
 mod draw;
 pub(crate) mod file;
@@ -39,6 +41,7 @@ use results::internal::{Finding, Hunt};
 use results::suite::KnownIssue;
 
 use crate::drivers::failure_search::failure::KINDS;
+use crate::drivers::failure_search::pool;
 use crate::drivers::failure_search::sample::Sample;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::{HuntArgs, NOT_FOR_HUNT};
@@ -74,7 +77,7 @@ const REAL: Times = Times {
 const SHRINKING_PART: u32 = 3;
 /// The load of a real run takes at most this part of the budget.
 const LOAD_PART: f64 = 6.0;
-/// Real runs mostly wait. They are added until they use this share of the cores, up to this many for each core.
+/// Real runs mostly wait. They are added until they use this share of the cores, up to this multiple of the default.
 const CPU_SHARE: f64 = 0.75;
 const MAX_JOBS_PER_CORE: usize = 3;
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
@@ -238,9 +241,11 @@ impl<'a> Hunter<'a> {
         self.times.budget.saturating_sub(self.spent_before + reserve)
     }
 
-    /// Shrinks the findings in order while there is time. Returns whether it tried any.
+    /// Shrinks the findings, violations first, while there is time. Returns whether it tried any.
     fn shrink_findings(&mut self) -> Result<bool, Stop> {
-        let (waiting, [usual, least, most]) = (self.to_shrink(), self.times.shrinking);
+        let (mut waiting, [usual, least, most]) = (self.to_shrink(), self.times.shrinking);
+        // A logged error must not take the time that a violation needs.
+        waiting.sort_by_key(|at| self.hunt.findings[*at].anomalies.is_empty());
         for (done, at) in waiting.iter().enumerate() {
             // One small case is worth more than several attempts that end early.
             let share = (self.left() / (waiting.len() - done) as u32).clamp(usual / 2, most).min(self.left());
@@ -275,7 +280,9 @@ impl<'a> Hunter<'a> {
             .map(|measured| measured.cores_per_run)
             .filter(|cores| is_free && *cores > 0.0)
         {
-            Some(cores) => ((jobs as f64 * CPU_SHARE / cores) as usize).clamp(jobs, jobs * MAX_JOBS_PER_CORE),
+            Some(cores) => {
+                ((pool::cores() as f64 * CPU_SHARE / cores) as usize).clamp(jobs, jobs * MAX_JOBS_PER_CORE)
+            }
             None => jobs,
         }
     }

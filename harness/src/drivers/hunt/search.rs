@@ -2,27 +2,32 @@
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use machines::exit::Exit;
 use machines::interrupt::Interrupt;
 use results::compose::exit_code;
 use results::internal::{Finding, Hunt, Measured, Weight};
 
 use super::appeal::Appeal;
 use super::draw::{Classic, Drawn, classics, outlasts_failover};
-use super::measure::SHORT_FAULT;
 use super::{Hunter, Stop, folder};
+use crate::drivers::failure_search::explore::REPEAT_ONE_IN;
 use crate::drivers::failure_search::failure::{BROKEN_INVARIANT, Failure, NOT_RECOVERED};
 use crate::drivers::failure_search::pool::{self, Search};
+use crate::drivers::failure_search::repeat;
 use crate::drivers::failure_search::sample::{Sample, Sampler};
+use crate::engine::lookup::is_stepped;
 
 /// A simulated run depends on the results up to this many runs before it.
 const WINDOW: usize = 16;
 /// The runs that measure the system come before all others.
 const MEASURING_RUNS: u64 = 2;
+/// By this run, a stepped program's process has usually been reused, which shows its global variables.
+const FIRST_REUSE: u64 = 10;
 /// A run with fewer successes has tested nothing.
 const MIN_OPERATIONS: usize = 20;
 /// A real run with less load is not worth its start, in seconds.
@@ -71,8 +76,7 @@ struct Searcher<'h, 'a> {
 pub(super) fn measure(hunter: &mut Hunter<'_>) -> Result<(), Stop> {
     let seeds = [hunter.next_seed(), hunter.next_seed()];
     let drawer = hunter.drawer();
-    let mut queue =
-        Vec::from_iter(drawer.failover(seeds[1], SHORT_FAULT).map(|drawn| (Purpose::Failover, drawn)));
+    let mut queue = Vec::from_iter(drawer.quick_failover(seeds[1]).map(|drawn| (Purpose::Failover, drawn)));
     queue.push((Purpose::Throughput, drawer.healthy(seeds[0])));
     let (runs, before) = (queue.len().min(hunter.jobs()), cpu_ticks());
     perform(hunter, queue, false)?;
@@ -117,10 +121,13 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
     let least_recovery =
         if hunter.args.given.contains("recovery_limit") { Duration::ZERO } else { PATIENT_RECOVERY };
     let least_timeout = hunter.base.args.op_timeout;
+    // The hunt then ends at an earlier run, and must not wait for another hang.
+    let has_defect = AtomicBool::new(false);
     let work = |(_, drawn): &(Purpose, Drawn)| {
-        let shared = machine.read().ok().filter(|_| !is_cancelled());
+        let shared = machine.read().ok().filter(|_| !is_cancelled() && !has_defect.load(Relaxed));
         let (began, ticks) = (Instant::now(), (!drawn.scenario.repeats_exactly()).then(cpu_ticks).flatten());
         let sample = shared.and_then(|_shared| sampler.take(&drawn.scenario))?;
+        has_defect.fetch_or(sample.trace.defect.is_some(), Relaxed);
         let seconds = began.elapsed().as_secs_f64();
         let mut alone = Alone::NotNeeded;
         // Runs that share few cores can starve each other.
@@ -222,7 +229,25 @@ impl Searcher<'_, '_> {
         (first + self.hunter.hunt.drawn.saturating_sub(MEASURING_RUNS) * step) as usize
     }
 
+    /// Ends the hunt if a stepped program hangs, exits, breaks the protocol or does not repeat.
+    fn check_program(&self, drawn: &Drawn, sample: &Sample) -> Result<(), Stop> {
+        let Hunter { hunt, menu, interrupt, .. } = &*self.hunter;
+        let is_new =
+            |failure: &Failure| hunt.findings.iter().all(|known| known.fingerprint != failure.fingerprint());
+        let is_due = hunt.runs.is_multiple_of(REPEAT_ONE_IN)
+            || hunt.runs == FIRST_REUSE
+            || hunt.findings.len() < MAX_FINDINGS && sample.failures.iter().any(is_new);
+        let problem = sample.trace.defect.clone().or_else(|| {
+            let is_due = is_due && sample.has_verdict() && is_stepped(menu.plan().target.as_ref());
+            is_due.then(|| repeat::in_new_process(&drawn.scenario, sample, interrupt))?
+        });
+        problem.map_or(Ok(()), |problem| {
+            Err((Exit::HarnessFailure, format!("{problem}\nrun again: {}", drawn.scenario.command())))
+        })
+    }
+
     fn enter(&mut self, purpose: Purpose, drawn: &Drawn, ended: &Ended) -> Result<(), Stop> {
+        self.check_program(drawn, &ended.sample)?;
         let (sample, hunt) = (&ended.sample, &mut self.hunter.hunt);
         if purpose == Purpose::Throughput
             && (!sample.has_verdict() || sample.ok_count == 0 && sample.failures.is_empty())

@@ -101,6 +101,15 @@ impl Judged {
         self.history.events().filter(|event| !event.process.is_nemesis()).map(|event| event.to_event())
     }
 
+    /// Checks the history in Maelstrom's format, without any flag.
+    pub(super) fn check_as_maelstroms(&self) -> RunResults {
+        let dir = tempfile::tempdir().unwrap();
+        let text = results::internal::maelstrom::history_edn(&self.results, &self.history);
+        std::fs::write(dir.path().join("history.edn"), text).unwrap();
+        results_of(&[dir.path().display().to_string()])
+            .unwrap_or_else(|error| panic!("{}: {error}", self.command))
+    }
+
     /// Stores the run and checks it, under another `promise` if one is given.
     pub(super) fn check(
         &self,

@@ -30,6 +30,9 @@ const SETUPS: [Setup; 6] = [
     Setup { nodes: 1, rate: Some(0), odd_node: 1 },
 ];
 
+/// These have the checkers of `set` and `counter`, so one setup for each cell is enough.
+const VARIANTS: [&str; 4] = ["broadcast", "g-set", "g-counter", "pn-counter"];
+
 const WAYS: [Way; 3] = [Way::Run, Way::RunWithWorkload, Way::File];
 
 struct Cell<'a> {
@@ -75,7 +78,11 @@ impl Cell<'_> {
         match self.expected {
             Expected::Unaffected if self.rank > 0 => &[],
             Expected::Unaffected => &SETUPS[..1],
-            _ if self.section.has_levels() && self.rank > 0 => std::slice::from_ref(&SETUPS[self.turn() % 3]),
+            _ if self.section.has_levels() && self.rank > 0
+                || VARIANTS.contains(&self.section.heading.as_str()) =>
+            {
+                std::slice::from_ref(&SETUPS[self.turn() % 3])
+            }
             _ if self.behavior.needs_replicas() => &SETUPS[..3],
             _ => &SETUPS,
         }
@@ -145,6 +152,22 @@ fn every_workload_judges_every_reference_store_as_the_table_says() {
     let mut found = found.into_inner().unwrap();
     found.sort();
     assert!(found.is_empty(), "{} of {verdicts} verdicts differ:\n{}", found.len(), found.join("\n"));
+}
+
+#[test]
+fn a_history_in_maelstroms_format_gets_the_verdict_of_its_run() {
+    use Behavior::{Correct, EmptyNode, InventsValues, LaggingReplica};
+    let others = ["echo", "unique-ids", "register", "append", "rw-register", "kafka"];
+    for section in
+        table::read().iter().filter(|it| [&VARIANTS[..], &others].concat().contains(&it.heading.as_str()))
+    {
+        for (behavior, rank) in [(Correct, 0), (LaggingReplica, 0), (EmptyNode, 1), (InventsValues, 0)] {
+            let promise = section.promises().get(rank).copied().flatten();
+            let run = Judged::of((section, promise), behavior, behavior, SETUPS[0]);
+            let again = run.check_as_maelstroms();
+            assert!(Verdict::of(&again) == Verdict::of(&run.results), "{}: {}", run.command, again.reason);
+        }
+    }
 }
 
 #[test]

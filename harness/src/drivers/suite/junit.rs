@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use machines::exit::{self, Exit};
 use machines::output::print_error;
+use results::internal::promise;
 use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::write_atomic;
@@ -37,14 +38,14 @@ impl JunitFile {
         junit.name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         junit.file = Some((path.to_owned(), open_directory(path).map_err(|error| unwritable(path, &error))?));
         let reason = "Stormglass ended without a result: it was killed or ran out of memory.";
-        junit.write(SuiteRun::failed(0, reason.to_owned()))?;
+        junit.write(SuiteRun::failed(0, reason.to_owned()), None)?;
         Ok(junit)
     }
 
     /// Prints and records an error that prevented a verdict, and returns its exit code.
     pub(crate) fn error(&self, exit: Exit, error: &dyn Display) -> Exit {
         let exit_code = print_error(exit, error).code();
-        self.finish(SuiteRun { exit_code, reason: error.to_string(), ..SuiteRun::default() })
+        self.finish(SuiteRun { exit_code, reason: error.to_string(), ..SuiteRun::default() }, None)
     }
 
     /// Records a verdict and returns the exit code. Without `rerun`, the body has this process's command.
@@ -60,26 +61,29 @@ impl JunitFile {
         if !run.did_not_start() {
             run.reason = Summary { results, report: None }.with(overview).line();
         }
-        self.finish(SuiteRun { rerun: rerun.unwrap_or_default().to_owned(), folder, ..run })
+        let run = SuiteRun { rerun: rerun.unwrap_or_default().to_owned(), folder, ..run };
+        self.finish(run, promise(results).as_deref())
     }
 
     /// If the file cannot be replaced, it keeps its first error, so the exit code must not be 0.
-    fn finish(&self, run: SuiteRun) -> Exit {
+    fn finish(&self, run: SuiteRun, promise: Option<&str>) -> Exit {
         let verdict = exit::with_code(run.exit_code);
-        match self.write(run) {
+        match self.write(run, promise) {
             Err(exit) if verdict == Exit::Valid => exit,
             _ => verdict,
         }
     }
 
-    fn write(&self, mut run: SuiteRun) -> Result<(), Exit> {
+    fn write(&self, mut run: SuiteRun, promise: Option<&str>) -> Result<(), Exit> {
         let Some((path, _)) = &self.file else { return Ok(()) };
         run.took = self.began.elapsed().as_secs_f64();
         if run.rerun.is_empty() {
             let words: Vec<_> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
             run.rerun = shell_words(&without_secrets(&words));
         }
-        self.replace(&run.junit(self.class, &self.name).map_err(|error| unwritable(path, &error))?)
+        self.replace(
+            &run.junit_with(self.class, &self.name, promise).map_err(|error| unwritable(path, &error))?,
+        )
     }
 
     /// Replaces the report by a whole one.

@@ -38,7 +38,7 @@ pub(crate) fn test_clients(
         output::note(&format!("warning: the server of {node} ended ({})", end.status))
     });
     let (Environment { seats, links, keeper, .. }, _) =
-        backend.create(&plan.keeping, &nodes, &on_crash, &runtime, &interrupt)?;
+        backend.create(&plan.keeping, &nodes, &on_crash, &runtime, &interrupt, std::time::Instant::now())?;
     let cluster = Cluster::new(Arc::clone(&plan.target), plan.options.clone(), seats);
     let on_event = |event| match event {
         DeployEvent::Notice(line) => output::note(&visible(&line)),

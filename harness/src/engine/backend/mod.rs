@@ -1,12 +1,16 @@
 //! Selects and prepares a backend.
 //!
 //! Setup has two stages, because entering the sandbox and forking must happen before the program starts
-//! a second thread. The real backends are in `machines`. `simulated` is here, because it writes to the history.
+//! a second thread. The real backends are in `machines`. `simulated` and `routed` are here, because they
+//! write to the run's files.
 
 mod kind;
+mod message_links;
+pub(crate) mod routed;
 pub(crate) mod simulated;
 
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use machines::backend::docker::{self, CleanupProcess};
 use machines::backend::local::{self, LocalOptions};
@@ -15,7 +19,7 @@ use machines::backend::{Environment, endpoints};
 use machines::interrupt::Interrupt;
 use machines::nodes::kept::Keeping;
 use machines::nodes::{OnCrash, host_names};
-use machines::sandbox::{self, Sandbox};
+use machines::sandbox::{self, Sandbox, SandboxError};
 use serde_json::{Value as Json, json};
 use tokio::runtime::{Builder, Runtime};
 
@@ -41,6 +45,8 @@ pub(crate) enum Backend {
     Endpoints,
     /// Servers in one thread and virtual time.
     Simulated(simulated::Options),
+    /// Maelstrom's programs on this machine.
+    Routed(routed::Options),
 }
 
 /// A backend whose single-threaded setup is done.
@@ -55,6 +61,8 @@ pub(crate) enum PreparedBackend {
     Endpoints,
     /// A simulation needs none either, so that many can share a process.
     Simulated(simulated::Options),
+    /// The router needs no namespaces, so these programs also run where the kernel allows no sandbox.
+    Routed(Option<Sandbox>, routed::Options),
 }
 
 type AnyError = Box<dyn std::error::Error>;
@@ -63,7 +71,7 @@ impl Backend {
     /// Returns the kind of this backend, without its options.
     pub(crate) const fn kind(&self) -> BackendKind {
         match self {
-            Backend::Local(_) => BackendKind::Local,
+            Backend::Local(_) | Backend::Routed(_) => BackendKind::Local,
             Backend::Docker(_) => BackendKind::Docker,
             Backend::Ssh { .. } => BackendKind::Ssh,
             Backend::Endpoints => BackendKind::Endpoints,
@@ -120,6 +128,14 @@ impl Backend {
                 host_names::prepare();
                 PreparedBackend::Sandbox(sandbox, options.clone())
             }
+            Backend::Routed(options) => {
+                let _ = std::fs::create_dir_all(out);
+                let sandbox = match sandbox::enter(&sandbox::Options { keep_visible: vec![out.to_owned()] }) {
+                    Err(SandboxError::Unshare { .. }) => None,
+                    entered => Some(entered?),
+                };
+                PreparedBackend::Routed(sandbox, options.clone())
+            }
             Backend::Docker(options) => {
                 let cleanup = CleanupProcess::start()?;
                 host_names::prepare();
@@ -136,7 +152,9 @@ impl PreparedBackend {
     /// Describes the sandbox for the stored run, or returns `null` if there is none.
     pub(crate) fn record(&self) -> Json {
         match self {
-            PreparedBackend::Sandbox(sandbox, _) => json!(sandbox),
+            PreparedBackend::Sandbox(sandbox, _) | PreparedBackend::Routed(Some(sandbox), _) => {
+                json!(sandbox)
+            }
             _ => Json::Null,
         }
     }
@@ -152,7 +170,8 @@ impl PreparedBackend {
     }
 
     /// Creates the nodes and links, with addresses that suit a kept cluster. `nodes` has each node's name and the
-    /// absolute path of its local directory. Simulated nodes come with their [`Simulation`].
+    /// absolute path of its local directory. `began` is the start of the run's clock. Simulated nodes come with
+    /// their [`Simulation`].
     ///
     /// # Errors
     /// Fails if the backend fails or the run is interrupted. Everything created so far is removed.
@@ -163,6 +182,7 @@ impl PreparedBackend {
         on_crash: &OnCrash,
         runtime: &Runtime,
         interrupt: &Interrupt,
+        began: Instant,
     ) -> Result<(Environment, Option<Simulation>), AnyError> {
         let names = nodes.iter().map(|(name, dir)| (name.as_str(), dir.as_path()));
         let environment = match self {
@@ -186,6 +206,7 @@ impl PreparedBackend {
                     names.zip(&hosts).map(|((name, dir), host)| SshNode { name, host, dir }).collect();
                 runtime.block_on(interrupt.or(ssh::create(&nodes, &options, on_crash)))?
             }
+            PreparedBackend::Routed(_, options) => routed::create(&options, nodes, on_crash, began)?,
             PreparedBackend::Endpoints => endpoints::create(names),
             PreparedBackend::Simulated(options) => {
                 let names = names.map(|(name, _)| name.to_owned()).collect();

@@ -1,9 +1,11 @@
 //! The values of flags whose default depends on the target or on other flags.
 
 use targets::Target;
+use targets::internal::is_stepped;
 
 use super::args::RunArgs;
 use crate::engine::backend::BackendKind;
+use crate::engine::lookup::is_file_name;
 
 /// The default cluster size.
 const DEFAULT_NODES: usize = 5;
@@ -13,7 +15,8 @@ pub(crate) fn default_nodes(target: &dyn Target) -> usize {
     target.default_nodes().unwrap_or(DEFAULT_NODES).clamp(*target.nodes().start(), *target.nodes().end())
 }
 
-/// Returns the selected backend. `--endpoint`, `--node` and `--image` each imply one.
+/// Returns the selected backend. `--endpoint`, `--node` and `--image` each imply one, and so does a target file
+/// with a `[simulation]` table.
 pub(crate) fn backend_kind(args: &RunArgs) -> BackendKind {
     if args.backend == Some(BackendKind::Simulated) {
         return BackendKind::Simulated;
@@ -21,9 +24,12 @@ pub(crate) fn backend_kind(args: &RunArgs) -> BackendKind {
     if !args.endpoint.is_empty() {
         return BackendKind::Endpoints;
     }
-    args.backend.unwrap_or(match (args.hosts.is_empty(), &args.image) {
+    args.backend.unwrap_or_else(|| match (args.hosts.is_empty(), &args.image) {
         (false, _) => BackendKind::Ssh,
         (true, Some(_)) => BackendKind::Docker,
+        (true, None) if is_file_name(&args.target) && is_stepped(args.target.as_ref()) => {
+            BackendKind::Simulated
+        }
         (true, None) => BackendKind::Local,
     })
 }

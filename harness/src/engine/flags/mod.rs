@@ -11,7 +11,7 @@
 mod args;
 pub(crate) mod defaults;
 pub(crate) mod opt_file;
-mod quantities;
+pub(crate) mod quantities;
 pub(crate) mod rerun;
 mod resilience;
 pub(crate) mod shell;

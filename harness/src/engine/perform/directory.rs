@@ -50,6 +50,7 @@ pub(crate) struct Stored {
     pub(crate) dir: RunDir,
     pub(crate) results: RunResults,
     pub(crate) overview: Overview,
+    pub(crate) history: Arc<History>,
 }
 
 /// Performs a run in a new directory under the plan's `out`, and writes its results there.
@@ -106,7 +107,7 @@ pub(crate) fn perform_stored(
     if let Err(left) = &run.cleanup {
         output::note(&format!("warning: after the run, {left}"));
     }
-    Ok(Stored { dir, results, overview })
+    Ok(Stored { dir, results, overview, history: run.history })
 }
 
 fn announce(plan: &Plan, progress: &Progress) {

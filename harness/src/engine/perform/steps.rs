@@ -70,8 +70,9 @@ pub(super) fn perform(
     // `storage.end` and the check must also run after a failure, so errors are kept as values from here on.
     let nodes: Result<Vec<_>, AnyError> =
         plan.nodes.iter().map(|name| Ok((name.clone(), storage.node_dir(name)?))).collect();
-    let created =
-        nodes.and_then(|nodes| backend.create(&plan.keeping, &nodes, &on_crash, &runtime, interrupt));
+    let created = nodes.and_then(|nodes| {
+        backend.create(&plan.keeping, &nodes, &on_crash, &runtime, interrupt, recorder.began())
+    });
     let (environment, simulation) = match created {
         Ok((environment, simulation)) => (Ok(with_proxy(environment, plan.create_proxy())), simulation),
         Err(error) => (Err(error), None),
@@ -89,6 +90,8 @@ pub(super) fn perform(
     let trace = simulation.as_ref().map(|simulation| simulation.finish(&recorder));
     storage.end(plan, &mut plan_json, &recorder, simulation.as_ref().zip(trace.as_ref()))?;
     drop(simulation);
+    // Any other error is a consequence of the defect.
+    let ran = trace.as_ref().and_then(|trace| trace.defect.clone()).map_or(ran, |defect| Err(defect.into()));
     if let Some(error) = ran.as_ref().err().filter(|error| !error.is::<Interrupted>()) {
         record_event(&recorder, &HarnessFailureEvent { reason: Some(StrictString(error.to_string())) });
     }

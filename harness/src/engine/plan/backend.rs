@@ -6,13 +6,34 @@ use disk::NameRule;
 use machines::backend::docker;
 use machines::backend::local::LocalOptions;
 use machines::backend::ssh::SshOptions;
+use targets::internal::maelstrom::{Maelstrom, Settings};
 use targets::{Target, TargetOptions};
 
 use super::faults::FaultPlan;
 use crate::engine::backend::{Backend, BackendKind, simulated};
 use crate::engine::flags::RunArgs;
+use crate::engine::flags::defaults::backend_kind;
 use crate::engine::lookup::PlanError;
 use crate::faults::FaultClass;
+
+/// Returns the options of a Maelstrom program, if that is the target.
+pub(super) fn routed_settings(
+    args: &RunArgs,
+    target: &dyn Target,
+    options: &TargetOptions,
+) -> Result<Option<Settings>, PlanError> {
+    let bad = |message: &str| Err(PlanError::Bad(message.to_owned()));
+    match Maelstrom::of(target) {
+        None => Ok(None),
+        Some(_) if backend_kind(args) != BackendKind::Local => bad(
+            "Maelstrom programs run as local processes in real time; use `run` or `hunt` without another backend",
+        ),
+        Some(_) if args.pcap.is_some() || args.mtu.is_some() || args.client.is_some() => {
+            bad("Maelstrom programs have no sockets; remove --pcap, --mtu and --client")
+        }
+        Some(_) => Settings::of(options).map(Some).map_err(|error| PlanError::Bad(error.to_string())),
+    }
+}
 
 /// Validates the backend's flags and builds its configuration.
 pub(super) fn configure(

@@ -13,12 +13,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use network::address::MAX_LANES;
+use targets::internal::maelstrom::Settings;
 use targets::{Target, TargetOptions};
 
 use crate::engine::backend::BackendKind;
 use crate::engine::doctor;
 use crate::engine::flags::RunArgs;
-use crate::engine::lookup::PlanError;
+use crate::engine::lookup::{PlanError, excluded_varieties};
 use crate::faults::kinds::rolling::Roll;
 use crate::faults::profile::{Profile, standard_specs};
 use crate::faults::spec::NamedSpec;
@@ -34,6 +35,15 @@ const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
 const INTERVALS_PER_RUN: u32 = 4;
 /// The default interval is not shortened below this.
 const MIN_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A Maelstrom program gets the partitions that Maelstrom lacks only by name.
+const NOT_DRAWN_FOR_MAELSTROM: &[(FaultClass, &str)] = &[
+    (FaultClass::Network, "tamper"),
+    (FaultClass::Partition, "one-way"),
+    (FaultClass::Partition, "flapping"),
+    (FaultClass::Partition, "swizzle"),
+    (FaultClass::Partition, "bridge"),
+];
 
 /// The part of a plan that concerns faults.
 pub(super) struct FaultPlan {
@@ -98,12 +108,14 @@ pub(super) struct ClusterInfo<'a> {
     pub(super) fault_files: &'a [PathBuf],
     /// Takes the place of a file for `--schedule`.
     pub(super) schedule: Option<&'a Schedule>,
+    /// The options of a Maelstrom program, if that is the target.
+    pub(super) routed: Option<&'a Settings>,
 }
 
 impl ClusterInfo<'_> {
     /// Existing servers report their roles, although a run does not wait for them to elect a primary.
     fn has_primaries(&self) -> bool {
-        self.target.elects_primary() || self.backend_kind == BackendKind::Endpoints
+        self.target.elects_primary() || self.backend_kind == BackendKind::Endpoints || self.routed.is_some()
     }
 }
 
@@ -246,7 +258,7 @@ fn drawn(
         let uses_proxy = connections::uses_proxy(&spec, cluster);
         if is_profile
             && !uses_proxy
-            && spec.classes().into_iter().any(|class| has_no_effect(class, args, target))
+            && spec.classes().into_iter().any(|class| has_no_effect(class, args, cluster))
         {
             continue;
         }
@@ -286,13 +298,17 @@ fn drawn(
         has_primaries: target.elects_primary(),
         impossible: match backend_kind {
             BackendKind::Simulated => simulated::UNSIMULATED,
+            _ if cluster.routed.is_some() => NOT_DRAWN_FOR_MAELSTROM,
             BackendKind::Local if is_profile && !target.restarts_after_fsync_error() => {
                 &[(FaultClass::Disk, "fsync-error")]
             }
             BackendKind::Local => &[],
             BackendKind::Docker | BackendKind::Ssh | BackendKind::Endpoints => doctor::SWITCH_ONLY_FAULTS,
         }
-        .to_vec(),
+        .iter()
+        .copied()
+        .chain(excluded_varieties(target).iter().map(|variety| (FaultClass::Network, *variety)))
+        .collect(),
         failpoints: target.failpoints().iter().map(|point| point.name.to_owned()).collect(),
     };
     let kinds: Vec<String> = narrowed.iter().map(|(class, kind)| format!("{class}:{kind}")).collect();
@@ -334,10 +350,12 @@ fn drawn(
 
 /// Returns whether this class would have no effect. Profiles omit such classes, as they omit partitions
 /// for a single node.
-fn has_no_effect(class: FaultClass, args: &RunArgs, target: &dyn Target) -> bool {
+fn has_no_effect(class: FaultClass, args: &RunArgs, cluster: &ClusterInfo<'_>) -> bool {
     use FaultClass::*;
     match class {
-        Network => target.has_independent_servers(),
+        // Most Maelstrom programs keep nothing on disk, so a restart says nothing about them.
+        Kill | Terminate | CrashLoop | Limit | Disk => cluster.routed.is_some_and(|it| !it.is_durable),
+        Network => cluster.target.has_independent_servers(),
         // Servers reach failpoints only when they write.
         Failpoint => {
             let workload = args.workload.as_deref().and_then(workloads::by_name);
@@ -495,6 +513,9 @@ fn validate(spec: &FaultSpec, target: &dyn Target, nodes: &[String]) -> Result<(
 /// depends on the hosts.
 fn unavailable_reason(class: FaultClass, kind: Option<&str>, cluster: &ClusterInfo<'_>) -> Option<String> {
     use FaultClass::*;
+    if cluster.routed.is_some() && matches!(class, Partition | Network) {
+        return (kind == Some("tamper")).then(|| "the router passes whole messages".to_owned());
+    }
     let target = cluster.target;
     let target_limitation = match class {
         Membership => target.membership().is_none().then_some("does not support membership changes"),

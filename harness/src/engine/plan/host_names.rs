@@ -23,7 +23,11 @@ pub(super) fn warning(backend: &Backend, has_client_programs: bool) -> Option<St
             "a partition of one client does not cut connections to these names; make sure that the client \
              program uses only the addresses of its greeting"
         }
-        Backend::Local(_) | Backend::Docker(_) | Backend::Endpoints | Backend::Simulated(_) => return None,
+        Backend::Local(_)
+        | Backend::Docker(_)
+        | Backend::Endpoints
+        | Backend::Simulated(_)
+        | Backend::Routed(_) => return None,
     };
     Some(format!("the target file seems to use n1, n2, … as host names, but {problem}"))
 }

@@ -104,6 +104,10 @@ pub(super) fn split_options(
             return Err(PlanError::unknown("option for this target", name, &known));
         }
     }
+    // The requests of some sets and counters look alike.
+    if target.name() == "reference" && base.ends_with("-counter") {
+        chosen.options.insert(0, ("workload".to_owned(), base.to_owned()));
+    }
     chosen.settings.splice(..0, defaults.iter().map(|(name, value)| format!("{name}={value}")));
     Ok(chosen)
 }

@@ -12,7 +12,7 @@ use workloads::{Capability, Operation, Workload};
 
 use super::Plan;
 use crate::engine::flags::RunArgs;
-use crate::engine::lookup::{PlanError, workload_by_name};
+use crate::engine::lookup::{PlanError, is_stepped, workload_by_name};
 use crate::engine::workload_file::{Custom, RunFacts};
 
 /// Refuses a run in which a checker would never hear from some node, because a client asks only its own.
@@ -44,8 +44,8 @@ impl Chosen {
             let known: Vec<&str> = own.chain(workloads::all().iter().map(|entry| entry.name)).collect();
             PlanError::unknown("workload", name, &known)
         })?;
-        if !has_client && !offered.contains(&name) {
-            if target.has_client_program() {
+        if !has_client && !offered.contains(&name) && !offered.contains(&workload.name()) {
+            if target.has_client_program() || is_stepped(target) {
                 return Err(PlanError::Bad(format!(
                     "the target offers only {}; if its client supports `{name}`, add that to `workloads` in the target file",
                     offered.join(", ")
@@ -96,7 +96,7 @@ impl Chosen {
             }
         };
         custom.workload.validate(concurrency, has_programs).map_err(PlanError::Bad)?;
-        if !has_programs {
+        if !has_programs && !is_stepped(target) {
             let supported = custom.workload.require(&capabilities(target), target.compares_and_sets(options));
             supported.map_err(|error| PlanError::Bad(error.to_string()))?;
         }
@@ -154,7 +154,7 @@ impl Plan {
     pub(crate) fn has_custom_operations(&self) -> bool {
         let (requests, operations) = (Requests::of(self.workload.requires()), self.workload.operations());
         self.custom.is_some()
-            && self.has_client_program()
+            && (self.has_client_program() || is_stepped(self.target.as_ref()))
             && (operations.is_empty()
                 || operations.iter().any(|it| it.name() != CRASH && !requests.contains(&it.example)))
     }

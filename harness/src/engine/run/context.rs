@@ -1,4 +1,8 @@
 //! Collects the [`Context`] of a run from the machine, the CI system and the suite that started it.
+//!
+//! For the frequency, a single run reads the 100 newest runs in its directory, and counts those with the same
+//! arguments, commit and Stormglass version. Other seeds count only if no other run has its seed, and uncommitted
+//! changes are not detected. A run of a suite counts the earlier runs of its case in the same `suite` process.
 
 use std::path::Path;
 

@@ -42,6 +42,7 @@ use super::settle::Settled;
 use super::setup::SetUp;
 use super::shared::SharedServers;
 use super::{monitor, proxied, support};
+use crate::engine::backend::Backend;
 use crate::engine::plan::Plan;
 use crate::engine::workload_file::Generators;
 use crate::faults::runner::expected_crashes::ExpectedCrashes;
@@ -202,13 +203,16 @@ impl Phases<'_> {
         user: &Interrupt,
     ) -> Result<(), ExecuteError> {
         let mut phases = std::pin::pin!(self.run(fault_runtime));
-        let mut failure = None;
+        let (mut failure, is_real) = (None, !self.plan.backend.kind().has_virtual_time());
         let mut prover = Prover::start(self.plan, self.recorder.beside(results::store::file::HISTORY));
         loop {
             tokio::select! {
                 biased;
-                (node, loss) = self.cluster.lost(), if failure.is_none() => failure = Some(self.note_loss(node, loss)),
-                () = user.raised(), if !self.interrupt.is_raised() => {}
+                (node, loss) = self.cluster.lost(), if is_real && failure.is_none() => failure = Some(self.note_loss(node, loss)),
+                message = self.links.halted(), if is_real && !self.interrupt.is_raised() => {
+                    self.progress.println(&format!("{}; ending the run", visible(&message)));
+                }
+                () = user.raised(), if !self.interrupt.is_raised() => self.progress.note_interrupt(),
                 Some(()) = OptionFuture::from(self.shared.map(SharedServers::exit_requested)) => return Ok(()),
                 Some(anomaly) = OptionFuture::from(prover.as_ref().map(Prover::anomaly)) => {
                     prover = None;
@@ -340,6 +344,10 @@ impl Phases<'_> {
         self.phase(phase::HEAL);
         let runner = Arc::clone(self.runner);
         let unhealed = fault_runtime.spawn(async move { runner.heal_all().await }).await?;
+        if self.shared.is_some() && self.interrupt.is_raised() {
+            // The operator needs the roles in which the drills have left the servers.
+            self.servers.refresh().await;
+        }
         for error in &unhealed.servers {
             self.progress.println(&format!("healing: {}", visible(&restart_error(error))));
         }
@@ -508,7 +516,11 @@ impl Phases<'_> {
         let asked = if self.plan.workload.takes_turns() { all.min(names.len() as u32) } else { all };
         let required = (0..asked).filter(|thread| home_node(thread).is_none_or(|home| !lost.contains(home)));
         let mut until_serving = UntilServing::new(generator, required);
-        if self.plan.workload.takes_turns() {
+        // Maelstrom accepts programs in which only the leader serves.
+        let needs_one = matches!(self.plan.backend, Backend::Routed(_));
+        if needs_one {
+            until_serving = until_serving.taking_one();
+        } else if self.plan.workload.takes_turns() {
             until_serving = until_serving.taking_turns(names.len() as u32).with_holders(holders);
         }
         let clients = until_serving.waiting();
@@ -525,6 +537,7 @@ impl Phases<'_> {
         let down = self.describe_damaged(lost).await;
         let served_at = until_serving.served_at().map(|_| began + until_serving.unavailable_for());
         let (recovered, at, reason) = match served_at {
+            Some(at) if needs_one => (Some(true), at, "a client was served".to_owned()),
             Some(at) if lost.is_empty() => (Some(true), at, "every client was served".to_owned()),
             Some(at) => (Some(true), at, format!("{down}; the clients of the other nodes were served again")),
             None if is_excused(unhealed, names.len()) => (None, now, down),
@@ -532,6 +545,7 @@ impl Phases<'_> {
                 (0, unasked) => {
                     (None, now, format!("{unasked} of {clients} clients had no operation to try"))
                 }
+                _ if needs_one => (Some(false), now, "no client had an ok operation".to_owned()),
                 (refused, _) => {
                     let cause = servers.first().map(|error| format!(". {}", restart_error(error)));
                     let cause = cause.unwrap_or_default();

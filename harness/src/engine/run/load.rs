@@ -264,11 +264,13 @@ impl Load {
         // Wake up every second, so that an idle run also notices recorder errors. A sleep of no time would stop
         // a virtual clock.
         let wait = until.map_or(1_000_000_000, |t| t.saturating_sub(now)).clamp(1, 1_000_000_000);
+        // A virtual second takes no time, and only generator programs use `wake`.
+        let is_real = !serving::simulator::is_active();
         let first = tokio::select! {
             biased;
             completion = self.completions.recv() => Some(completion.ok_or(LoadError::WorkerLost)?),
-            () = interrupt.raised() => None,
-            () = self.wake.notified() => None,
+            () = interrupt.raised(), if is_real => None,
+            () = self.wake.notified(), if is_real => None,
             () = tokio::time::sleep(Duration::from_nanos(wait)) => None,
         };
         if let Some(completion) = first {

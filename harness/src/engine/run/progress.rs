@@ -22,6 +22,9 @@ const DRAW_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a plain line is printed if standard error is not a terminal.
 const PRINT_INTERVAL: Duration = Duration::from_secs(5);
 
+/// Shown in place of a phase that an interrupt ends.
+const STOPPING: &str = "stopping";
+
 /// How much progress output to print.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verbosity {
@@ -114,6 +117,16 @@ impl Progress {
         *self.shared.load.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), limit));
     }
 
+    /// Ends the countdown, and says which faults the run must wait for.
+    pub(crate) fn note_interrupt(&self) {
+        *self.shared.phase.lock().unwrap_or_else(PoisonError::into_inner) = STOPPING.to_owned();
+        *self.shared.load.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        let watched = self.shared.watched.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if let Some(line) = watched.and_then(|(_, runner)| awaited_faults(&runner)) {
+            self.println(&line);
+        }
+    }
+
     /// Prints a line above the status line.
     pub fn println(&self, line: &str) {
         self.shared.println(line);
@@ -166,6 +179,11 @@ impl Drop for Progress {
     }
 }
 
+fn awaited_faults(runner: &FaultRunner) -> Option<String> {
+    let faults = runner.unfinished_faults();
+    (!faults.is_empty()).then(|| format!("waiting for {} to end", visible(&faults.join(" and "))))
+}
+
 fn tick(shared: &Shared) {
     let every = if shared.bar.is_some() { DRAW_INTERVAL } else { PRINT_INTERVAL };
     let (mut last_count, mut last_time) = (0, Instant::now());
@@ -201,6 +219,10 @@ fn tick(shared: &Shared) {
             let faults = if faults.is_empty() { "no faults".to_owned() } else { faults.join(", ") };
             let waiting = runner.waiting_for().map(|what| format!("; next fault waits for {what}"));
             status.faults = recorder.addresses().replace(&(faults + &waiting.unwrap_or_default()));
+            if status.phase == STOPPING {
+                status.faults =
+                    awaited_faults(runner).unwrap_or_else(|| "waiting for open requests".to_owned());
+            }
         }
         match &shared.bar {
             Some(bar) => bar.set_message(status.live(output::width(&std::io::stderr()))),

@@ -64,6 +64,11 @@ impl<G: Generator> UntilServing<G> {
         UntilServing { nodes: Some(nodes.max(1)), ..self }
     }
 
+    /// Lets one success of any client count for all.
+    pub(super) fn taking_one(self) -> Self {
+        UntilServing { waiting: [Thread::Client(0)].into(), ..self.taking_turns(1) }
+    }
+
     /// Starts from the holds that the load left open.
     pub(super) fn with_holders(self, holders: Holders) -> Self {
         UntilServing { holders, ..self }

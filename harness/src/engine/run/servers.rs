@@ -1,4 +1,4 @@
-//! Records the address, product, version and role of each server, and their changes.
+//! Records the address, product, version and role of each server, their changes, and restarts of existing servers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use machines::nodes::Cluster;
 use machines::nodes::cluster::futures_all;
-use results::nemesis::events::ServerEvent;
+use results::nemesis::events::{RestartEvent, ServerEvent};
 use results::text::shorten;
 use targets::{NodeAddress, ServerInfo};
 use tokio::time::{sleep, timeout};
@@ -18,12 +18,37 @@ const POLL_INTERVAL: Duration = Duration::from_secs(3);
 const TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_CHARS: usize = 60;
 const MAX_NODES: usize = 1000;
+/// Uptimes are rounded, and some depend on the server's clock.
+const UPTIME_ERROR: Duration = Duration::from_secs(5);
+
+/// The processes that have answered at one address.
+#[derive(Default)]
+struct Processes {
+    ids: Vec<String>,
+    last_answer: u64,
+}
+
+impl Processes {
+    /// Notes an answer, and returns the time of the restart that it reveals. A known or an old process is no
+    /// restart, but another server behind a load balancer.
+    fn note(&mut self, id: String, uptime: Duration, now: u64) -> Option<u64> {
+        let previous = std::mem::replace(&mut self.last_answer, now);
+        if self.ids.contains(&id) {
+            return None;
+        }
+        self.ids.push(id);
+        let silence = Duration::from_nanos(now.saturating_sub(previous));
+        (self.ids.len() > 1 && uptime <= silence + UPTIME_ERROR)
+            .then(|| now - uptime.min(silence).as_nanos() as u64)
+    }
+}
 
 /// What the history says about each server so far.
 pub(super) struct ServerLog {
     cluster: Arc<Cluster>,
     recorder: Arc<Recorder>,
     known: Mutex<BTreeMap<String, ServerEvent>>,
+    processes: Mutex<BTreeMap<String, Processes>>,
 }
 
 impl ServerLog {
@@ -33,6 +58,7 @@ impl ServerLog {
             cluster: Arc::clone(cluster),
             recorder: Arc::clone(recorder),
             known: Mutex::default(),
+            processes: Mutex::default(),
         };
         log.note_addresses();
         Arc::new(log)
@@ -54,13 +80,22 @@ impl ServerLog {
 
     async fn ask(&self, node: NodeAddress) {
         let answer = timeout(TIMEOUT, self.cluster.target().describe(&node, self.cluster.options())).await;
-        let Ok(Some(ServerInfo { product, version, role, .. })) = answer else { return };
+        let Ok(Some(ServerInfo { product, version, role, process, .. })) = answer else { return };
         let short = |text: String| shorten(&text, MAX_CHARS);
         self.note(&node, |server| {
             server.product = Some(short(product));
             server.version = version.map(short).or(server.version.take());
             server.role = role.map(short);
         });
+        // The harness records the restarts of its own servers as faults or crashes.
+        if let Some((id, uptime)) = process.filter(|_| self.cluster.target().endpoint(&node).is_some()) {
+            let mut all = self.processes.lock().unwrap_or_else(PoisonError::into_inner);
+            let node = node.name.to_string();
+            if let Some(started) = all.entry(node.clone()).or_default().note(id, uptime, self.recorder.now())
+            {
+                record_event(&self.recorder, &RestartEvent { node, started });
+            }
+        }
     }
 
     /// Returns all nodes, including servers that clients discovered during the run. Those have the next
@@ -87,5 +122,20 @@ impl ServerLog {
         if *server != before {
             record_event(&self.recorder, &*server);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_new_and_young_process_is_a_restart() {
+        const SECOND: u64 = 1_000_000_000;
+        let mut processes = Processes::default();
+        let answers = [("a", 0, 1), ("a", 3, 4), ("b", 900, 7), ("a", 9, 10), ("c", 1, 13), ("d", 5, 16)];
+        let restarts = answers
+            .map(|(id, uptime, now)| processes.note(id.into(), Duration::from_secs(uptime), now * SECOND));
+        assert_eq!(restarts, [None, None, None, None, Some(12 * SECOND), Some(13 * SECOND)]);
     }
 }

@@ -18,6 +18,7 @@ use workloads::Capability;
 
 use crate::engine::flags::shell::shell_words;
 use crate::engine::plan::Plan;
+use crate::faults::Fault;
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 
@@ -60,13 +61,23 @@ impl<'a> SharedServers<'a> {
             evictions.poll().await;
             warnings
         });
-        let warnings = preflight.await?;
+        let mut warnings = preflight.await?;
+        warnings.extend(self.harmful_drills());
         let evictions = Arc::clone(&self.evictions);
         let work = async move {
             tokio::join!(evictions.footprint.renew(), evictions.watch());
         };
         self.tasks.lock().await.spawn_on(work, runtime);
         Ok(warnings)
+    }
+
+    fn harmful_drills(&self) -> impl Iterator<Item = String> {
+        let drills = self.plan.target.drills(&self.plan.options).into_iter();
+        drills.filter_map(|drill| {
+            let is_it = |fault: &Fault| matches!(fault, Fault::Drill(planned) if planned.name == drill.name);
+            let harm = drill.harm.filter(|_| self.plan.schedule.faults().any(is_it))?;
+            Some(format!("the drill `{}` {harm}", drill.name))
+        })
     }
 
     /// Fails if the workload may write keys that would stay on the servers.

@@ -3,6 +3,10 @@
 //! A schedule is drawn without knowing how long the system takes to recover. Its steps therefore begin in
 //! their order, and a step that has to wait delays all later ones by the same time. This is a pure state
 //! machine: every time is an argument, counted from the start of the load.
+//!
+//! With a profile and without `--fault-interval`, faults follow the longest failover that the run has seen: an
+//! outage of two failovers, and at least 1 s, ends its faults. An outage of 1 s ends a kill or pause of a majority.
+//! The faults of a slow system last up to four times as long.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;

@@ -26,7 +26,13 @@ fn failover_respects_priorities_and_leaves_no_chained_replica() {
     let Some(servers) = Redis::replicated(SYSTEM, 2, &[]) else { return };
     servers[1].request("config set replica-priority 0");
     let (ended, event) = drill(&servers[0], "failover", "");
-    ended.without_violation();
+    let notes = ended.without_violation().json()["explanation"]["notes"].to_string();
+    for (at, change) in [(0, "from primary to replica"), (2, "from replica to primary")] {
+        assert!(
+            notes.contains(&format!("The role of {} changed {change}.", servers[at].address())),
+            "{notes}"
+        );
+    }
     assert!(is_installed(&event, "drill"), "{event}");
     assert_eq!(primaries(&servers), [2]);
     eventually("two direct replicas", || servers[2].request("info").contains("connected_slaves:2"));

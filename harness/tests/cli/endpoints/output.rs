@@ -269,3 +269,49 @@ fn slowly_starting_servers_are_named_with_their_version() {
     assert_names_version("postgres", "psql", "PostgreSQL");
     assert_names_version("zookeeper", "java", "ZooKeeper");
 }
+
+fn assert_restart_is_told(mut trial: Trial, address: &str) {
+    trial.await_writes();
+    eventually("the restart", || trial.dir.history().iter().any(|it| it["f"] == "server-restart"));
+    let output = trial.interrupt();
+    output.assert_shows(&format!("The server {address} restarted at about "));
+    assert_eq!(output.results()["servers"][0]["restarts"].as_array().map(Vec::len), Some(1));
+}
+
+#[test]
+fn a_restart_of_redis_is_recorded_and_told() {
+    let Some(mut redis) = Redis::start(&[]) else { return };
+    let trial = Trial::start(&format!("redis --endpoint {} -w queue -t 10m", redis.address()));
+    redis.restart();
+    assert_restart_is_told(trial, &redis.address());
+}
+
+#[test]
+fn a_restart_of_etcd_is_recorded_and_told() {
+    let Some(mut etcd) = Etcd::start(SYSTEM, &[]) else { return };
+    let trial = Trial::start(&format!("etcd --endpoint {} -c 2 -t 10m", etcd.address()));
+    etcd.restart();
+    assert_restart_is_told(trial, &etcd.address());
+}
+
+#[test]
+fn an_interrupt_names_the_fault_that_it_waits_for() {
+    let Some(redis) = Redis::start(&[]) else { return };
+    let dir = TestDir::new();
+    let [begun, end] = ["begun", "end"].map(|name| dir.path().join(name));
+    let wait = format!("touch {}; until [ -e {} ]; do sleep 0.05; done", begun.display(), end.display());
+    let file = dir.file(
+        "faults.toml",
+        &format!(
+            "[fault.switch]\nbegin = '{wait}'\nseen.changes = 'test -e {} && echo yes || echo no'\n",
+            end.display()
+        ),
+    );
+    let flags = format!("-r 20 -t 10m --fault-interval 200ms --fault-file {file} -f command:switch");
+    let mut running = Running::start(dir.run(&format!("redis --endpoint {} {flags}", redis.address())));
+    running.await_some("the fault", |_| begun.exists().then_some(()));
+    running.signal(Signal::SIGINT);
+    running.await_stderr("waiting for command switch to end");
+    fs::write(end, "").unwrap();
+    running.end_within(LIMIT).with_code(130);
+}

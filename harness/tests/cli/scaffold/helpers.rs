@@ -235,7 +235,11 @@ fn the_documented_methods_serve_every_workload() {
     let project = project(&dir, "python");
     fs::write(project.join("memory.py"), include_str!("clients/in_memory.py")).unwrap();
     let variants = ["write-skew --opt predicates=true", "bank --opt negative-balances=true"];
-    for workload in workloads::all().iter().map(|workload| workload.name).chain(variants) {
+    let has_methods = |entry: &&workloads::registry::Entry| {
+        entry.name == "atomic-commit" || !(entry.build)().requires().is_empty()
+    };
+    for workload in workloads::all().iter().filter(has_methods).map(|workload| workload.name).chain(variants)
+    {
         // The data has no mutex, so only one client may change it.
         let clients = if workload == "watch" { 2 } else { 1 };
         let run = "stormglass run target.toml --client 'python3 memory.py' -f none -t 1s -r 200 --min-operations 50 --op-timeout 1m";

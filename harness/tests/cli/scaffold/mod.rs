@@ -3,6 +3,7 @@
 mod frameworks;
 mod helpers;
 mod projects;
+mod simulated;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -6,6 +6,7 @@ use checkers::{EventRef, EventType, OpStatus, Process, ValueRef};
 use serde_json::{Value as Json, json};
 
 use super::source::Object;
+use crate::evidence::wording::{field, word};
 
 /// A hold is followed for at most this many events.
 const MAX_EVENTS: usize = 500_000;
@@ -85,15 +86,6 @@ pub(super) fn add(
 fn latest_acquire(object: &Object<'_>, process: Process, before: usize) -> Option<usize> {
     let mut own = object.before(before).rev().take(MAX_EVENTS).filter(|it| it.process() == process);
     own.find(|it| it.invocation.f == "acquire" && it.status() == OpStatus::Ok).map(|it| it.call)
-}
-
-/// Returns a string without the colon of an EDN keyword.
-fn word(value: ValueRef<'_>) -> Option<&str> {
-    Some(value.as_str()?.trim_start_matches(':'))
-}
-
-fn field<'h>(map: ValueRef<'h>, name: &str) -> Option<ValueRef<'h>> {
-    map.as_map()?.find(|(key, _)| word(*key) == Some(name)).map(|(_, value)| value)
 }
 
 /// Returns a duration in the answer or else the request of an operation, in nanoseconds.

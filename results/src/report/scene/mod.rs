@@ -18,17 +18,20 @@ use serde_json::{Value as Json, json};
 use self::source::{Object, Source};
 use super::ReportInput;
 use crate::addresses::Addresses;
+use crate::evidence::contrast::Contrast;
 use crate::evidence::roles::roles;
 use crate::explanation::words;
 use crate::headline::{PROGRAM, quoted};
+use crate::lanes::Clients;
 use crate::run_results::CheckerResult;
 
 const MAX_OPERATIONS: usize = 120;
 /// A failing window is often a single read. Earlier operations fill it up to this number.
 const MIN_OPERATIONS: usize = 4;
 
-/// Adds a `scene` to each piece of evidence in the page data, and the parts `losses` and `service_scene`.
-pub(super) fn attach(data: &mut Json, input: &ReportInput<'_>, addresses: &Addresses) {
+/// Adds a `scene` and a `comparison` to each piece of evidence in the page data, and the parts
+/// `losses` and `service_scene`.
+pub(super) fn attach(data: &mut Json, input: &ReportInput<'_>, addresses: &Addresses, clients: Clients) {
     let ReportInput { results, history, .. } = input;
     let mut source = Source::new(history, addresses, &results.evidence().collect::<Vec<_>>());
     // These clients ask every server, but earlier versions recorded their home node.
@@ -41,7 +44,10 @@ pub(super) fn attach(data: &mut Json, input: &ReportInput<'_>, addresses: &Addre
     for ((name, result), checker) in results.checkers.0.iter().zip(checkers) {
         for (place, shown) in checker["evidence"].as_array_mut().into_iter().flatten().enumerate() {
             let index = shown["index"].as_u64().map_or(place, |index| index as usize);
-            shown["scene"] = scenes.scene(name, result, index).into();
+            let contrast = Contrast::of(history, clients, (name, result), index);
+            shown["scene"] = scenes.scene(name, result, index, contrast.as_ref()).into();
+            shown["comparison"] = json!(contrast.map(|it| it.table));
+            addresses.replace_in_json(&mut shown["comparison"]);
         }
     }
     data["losses"] = scenes.losses.into_iter().map(|(_, losses)| losses).collect();
@@ -49,7 +55,7 @@ pub(super) fn attach(data: &mut Json, input: &ReportInput<'_>, addresses: &Addre
         || !data["low_service"].is_null()
         || results.checkers.0.iter().any(|(name, result)| match result.verdict {
             checkers::Verdict::Invalid => result.evidence.iter().all(|it| quoted(it).is_empty()),
-            checkers::Verdict::Unknown => name == "service" || name == "stats",
+            checkers::Verdict::Unknown => ["service", "servers", "stats"].contains(&name.as_str()),
             checkers::Verdict::Valid => false,
         });
     data["service_scene"] = lacks_service.then(|| service::scene(&source)).flatten().into();
@@ -64,16 +70,23 @@ struct Scenes<'s> {
 }
 
 impl Scenes<'_> {
-    fn scene(&mut self, checker: &str, result: &CheckerResult, index: usize) -> Option<Json> {
+    fn scene(
+        &mut self,
+        checker: &str,
+        result: &CheckerResult,
+        index: usize,
+        contrast: Option<&Contrast>,
+    ) -> Option<Json> {
         let (source, evidence) = (self.source, result.evidence.get(index)?);
         // Stored results may lie beside a truncated history.
         if quoted(evidence).iter().any(|it| it.ret.unwrap_or(it.call) >= source.history.len()) {
             return None;
         }
-        let roles = roles(evidence);
+        let roles = roles(evidence).with_culprit(evidence, contrast);
         let last = roles.reveals.or(quoted(evidence).last())?;
         let object = source.object(checker, evidence);
         let (mut operations, optional) = operations(&object, result, evidence, last.call);
+        operations.extend(contrast.iter().flat_map(|it| it.added(evidence)).map(|call| object.quote(call)));
         let mut total = operations.len();
         let role = |call: usize| match () {
             () if roles.reveals.is_some_and(|it| it.call == call) => "reveals",
@@ -87,7 +100,12 @@ impl Scenes<'_> {
         operations.truncate(MAX_OPERATIONS);
         cold::sort_by_key(&mut operations, |it| it.call);
         let mut drawn: Vec<Json> = operations.iter().map(|it| source.drawn(it, role(it.call))).collect();
-        let mut scene = json!({"index": index, "gap": roles.gap.map(words::duration)});
+        for (shown, it) in drawn.iter_mut().zip(&operations) {
+            if let Some(label) = contrast.and_then(|contrast| contrast.label(it.call)) {
+                shown["text"] = words::clean(&source.addresses.replace(label), 160).into();
+            }
+        }
+        let mut scene = json!({"gap": roles.gap.map(words::duration)});
         let problem = match evidence {
             Evidence::Finding(found) => found.problem.as_str(),
             Evidence::SetElement(found) => found.problem.as_str(),

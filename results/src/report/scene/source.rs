@@ -1,6 +1,5 @@
 //! Reads the operations of one key from the history, and words them.
 
-use std::collections::HashMap;
 use std::fmt::Display;
 
 use checkers::evidence::QuotedOperation;
@@ -8,6 +7,8 @@ use checkers::{Evidence, History, Operation, Value, ValueRef};
 use serde_json::{Value as Json, json};
 
 use crate::addresses::Addresses;
+use crate::evidence::wording::{fields, steps};
+use crate::hash::FastMap;
 use crate::headline::quoted;
 use crate::nemesis::plain;
 use crate::report::operations::TimeScale;
@@ -20,10 +21,10 @@ pub(super) struct Source<'h> {
     pub(super) history: &'h History,
     /// Whether the node of an operation is the one that answered it.
     pub(super) has_nodes: bool,
-    addresses: &'h Addresses,
+    pub(super) addresses: &'h Addresses,
     scale: TimeScale,
     /// The invocations on each key that has evidence. `None` has those of the whole history.
-    calls: HashMap<Option<ValueRef<'h>>, Vec<usize>>,
+    calls: FastMap<Option<ValueRef<'h>>, Vec<usize>>,
 }
 
 /// One register, lock, set or queue.
@@ -39,7 +40,7 @@ impl<'h> Source<'h> {
         addresses: &'h Addresses,
         evidence: &[(&str, &Evidence)],
     ) -> Self {
-        let mut calls: HashMap<_, Vec<usize>> = evidence
+        let mut calls: FastMap<_, Vec<usize>> = evidence
             .iter()
             .map(|(checker, evidence)| (key(history, checker, evidence), Vec::new()))
             .collect();
@@ -161,7 +162,7 @@ fn text(operation: &QuotedOperation) -> String {
     let shown = |value: &Value| match value.as_str().filter(is_summary) {
         Some(summary) => brief(&summary),
         None if value.is_nil() => "nothing".to_owned(),
-        None => brief(value),
+        None => fields(value).map_or_else(|| brief(value), |text| brief(&text)),
     };
     let token = output.iter().chain([input]).find_map(|it| it.get("token")).filter(|it| !it.is_nil());
     let f = brief(f);
@@ -176,7 +177,9 @@ fn text(operation: &QuotedOperation) -> String {
             let values: Vec<String> = input.as_list().into_iter().flatten().map(shown).collect();
             format!("cas {}", values.join(" to "))
         }
-        ("txn", Some(output)) if !output.is_nil() => format!("txn {}", shown(output)),
+        ("txn", Some(output)) if !output.is_nil() => {
+            format!("txn {}", steps(output).map_or_else(|| shown(output), |steps| brief(&steps)))
+        }
         ("read" | "final-read" | "get" | "dequeue" | "pop", Some(output))
             if input.is_nil() || input == output =>
         {

@@ -2,6 +2,13 @@
 //!
 //! Only its own attempt writes there, and no file is ever rewritten. Attempts can therefore share a
 //! suite directory without locks, and be copied over each other.
+//!
+//! | file | content |
+//! |---|---|
+//! | `campaign.json` | The plan. Each case has its settings, its `seeds`, a `fingerprint` of its arguments and files, and the `shards` of its runs |
+//! | `attempt.json` | `format`, `campaign` and the `attempt`: `id`, `shard`, `began` (Unix seconds), and the cases that are `unavailable` on its machine |
+//! | `journal.jsonl` | A line per run, with `case` (an index into the plan), `control`, `run` and `details`. The last line may be incomplete |
+//! | `ended.json` | Like `attempt.json`, with the `seconds` spent, the number of runs `recorded`, and whether the attempt was `complete`. Absent if it was killed |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};

@@ -67,6 +67,9 @@ pub struct RunDetails {
     /// Whether the result was read from the run's directory because the journal lacked it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub recovered: bool,
+    /// What was checked, and under which conditions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::suite) promise: Option<String>,
     /// What went wrong. It is boxed because most runs have none, and a merge holds all runs in memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::suite) explanation: Option<Box<Finding>>,
@@ -100,6 +103,7 @@ impl RunRecord {
     /// Condenses the results of a run.
     pub fn of(key: RunKey, results: &RunResults) -> Self {
         let mut record = RunRecord::new(key, SuiteRun::from(results));
+        record.details.promise = crate::promise::line(results);
         // A checker can report a violation without naming an anomaly.
         if results.verdict == Verdict::Invalid {
             record.run.exit_code = exit_code::INVALID;

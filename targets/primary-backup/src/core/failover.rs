@@ -107,6 +107,7 @@ impl Node {
         self.reset_election_timer();
         let epoch = self.epoch.max(self.election.newest).next(self.rank(), self.members.len());
         self.election.newest = epoch;
+        info!("timed out, and stands for election in term {}", epoch.0);
         self.election.candidate = Some(CandidateState { epoch, votes: BTreeSet::new() });
         if self.config.failover == Failover::Majority {
             let place = self.replica.position();
@@ -136,6 +137,11 @@ impl Node {
         if place < self.replica.position() && !self.config.bugs.has(Bug::PromotesLaggard) {
             return;
         }
+        let own = self.replica.position().number;
+        info!(
+            "voted for {from} in term {}; {from} has {} changes, and this server {own}",
+            epoch.0, place.number
+        );
         self.accept_epoch(epoch);
         self.election.candidate = None;
         self.reset_election_timer();

@@ -5,11 +5,13 @@
 //! | `primary` | **start here**: handles client requests and waits for acknowledgements |
 //! | `replica` | stores the local data and applies the primary's changes |
 //! | `failover` | detects a failed primary and elects a new one |
+//! | `words` | describes messages for the report's diagram |
 
 mod failover;
 mod primary;
 mod replica;
 mod simulated;
+mod words;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serving::internal::CollectTree;
 use serving::{Envelope, NodeId, Token};
+use tracing::info;
 
 use super::{Message, Node};
 use crate::api::{Failure, Response};
@@ -244,6 +245,7 @@ impl Node {
     /// Gives up the primary role and fails all pending requests.
     pub(super) fn step_down(&mut self) {
         if let Some(primary_state) = self.primary_state.take() {
+            info!("stepped down, because a later term has begun");
             self.fail_pending(primary_state.waiting, "the primary stepped down");
         }
     }

@@ -2,16 +2,22 @@
 
 use std::ops::Bound;
 
+use serving::internal::RecentKeys;
 use serving::{NodeId, Outputs, Stored, Write};
+use tracing::{Level, info};
 
 use super::{Data, InitError, Message, Node, on_disk, read};
 use crate::log::{Change, Entry, Epoch, Log, Position};
+
+/// One copy logs at most this many discarded keys.
+const MAX_LOGGED: usize = 5000;
 
 /// The local data. Writes reach the disk asynchronously, so acknowledgements must wait for them.
 #[derive(Debug)]
 pub(super) struct Replica {
     data: Data,
     log: Log,
+    pub(super) recent: RecentKeys,
 }
 
 impl Replica {
@@ -28,7 +34,7 @@ impl Replica {
             Some(bytes) => read(&[on_disk::POSITION], bytes)?,
             None => Position::default(),
         };
-        Ok(Replica { data, log: Log::from(place, backlog) })
+        Ok(Replica { data, log: Log::from(place, backlog), recent: RecentKeys::default() })
     }
 
     pub(super) fn data(&self) -> &Data {
@@ -83,6 +89,7 @@ impl Replica {
             Change::Nothing => {}
             Change::Put { key, value } => {
                 out.writes.push(Write::put(disk_key(key), value));
+                self.recent.touch(key);
                 self.data.insert(key.clone(), value.clone());
             }
             Change::Delete { key } => {
@@ -150,6 +157,16 @@ impl Node {
         // Ignore a delayed copy that newer changes from the same primary have superseded.
         let is_late = own.epoch == place.epoch && own.number >= place.number;
         if !is_late {
+            if tracing::enabled!(Level::INFO) {
+                info!(
+                    "replaced its data ({} changes) with the copy from {from} ({})",
+                    own.number, place.number
+                );
+                let gone = self.data().iter().filter(|(key, _)| !data.contains_key(*key));
+                for (key, value) in gone.take(MAX_LOGGED) {
+                    info!("discarded {key} = {value}, which the copy from {from} lacks");
+                }
+            }
             self.replica.replace(place, data, self.config.backlog, &mut self.out);
         }
         let place = self.replica.position();

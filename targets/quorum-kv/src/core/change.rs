@@ -32,6 +32,18 @@ pub struct Paxos {
     step: Step,
 }
 
+impl Paxos {
+    pub(super) fn describe(&self) -> String {
+        let step = match self.step {
+            Step::Prepare => "Prepare",
+            Step::Promise(_) => "Promise",
+            Step::Accept(_) => "Accept",
+            Step::Accepted => "Accepted",
+        };
+        format!("{step} the members of epoch {}", self.epoch)
+    }
+}
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 enum Step {
     /// Phase 1a.

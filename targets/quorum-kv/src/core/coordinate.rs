@@ -12,11 +12,13 @@ use std::time::Duration;
 
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
+use serving::internal::listed;
 use serving::{NodeId, Token};
+use tracing::info;
 
 use super::layout::is_quorum;
 use super::replica::KeySelector;
-use super::{Call, Data, Node, OpId};
+use super::{Call, Data, Node, OpId, words};
 use crate::api::{Failure, Request, Response};
 use crate::bugs::Bug;
 use crate::config::{ReadRepair, Stamps};
@@ -269,13 +271,15 @@ impl Node {
         data.iter().filter(|(key, _)| belongs(key)).map(|(key, v)| (key.clone(), v.clone())).collect()
     }
 
-    pub(super) fn on_fetched(&mut self, op: OpId, replica: NodeId, data: Data) {
+    pub(super) fn on_fetched(&mut self, op: OpId, from: NodeId, owner: Option<NodeId>, data: Data) {
+        let replica = owner.unwrap_or(from);
         if let Some(Operation { phase: Phase::Querying(found), .. }) = self.operations.open.get_mut(&op) {
             // A replica and its fallback may both respond.
             let known = found.entry(replica).or_default();
             for (key, versions) in data {
                 known.entry(key).or_default().merge(&versions);
             }
+            self.log_fallback(op, from, owner);
             self.advance(op);
         }
     }
@@ -289,11 +293,23 @@ impl Node {
         match self.operations.open.get_mut(&op) {
             Some(Operation { phase: Phase::Writing { acked, .. }, .. }) => {
                 acked.insert(counted);
+                self.log_fallback(op, from, owner);
                 self.advance(op);
             }
             Some(_) => {}
             None => self.on_hints_delivered(op),
         }
+    }
+
+    fn log_fallback(&self, op: OpId, from: NodeId, owner: Option<NodeId>) {
+        let Some(owner) = owner else { return };
+        let Some(Operation { wanted, phase, .. }) = self.operations.open.get(&op) else { return };
+        let (key, quorum) =
+            (words::keys(wanted), if matches!(phase, Phase::Querying(_)) { "read" } else { "write" });
+        info!(
+            "counted {from} in place of {owner} for the {quorum} quorum of {key}, whose replicas are {}",
+            listed(&self.layout.replicas(key), NodeId::to_string)
+        );
     }
 
     /// Completes the current phase if a quorum has responded.
@@ -433,6 +449,7 @@ impl Node {
                 (Phase::Writing { acked, .. }, _) => (acked.len(), true),
             };
             let reason = format!("only {answers} replicas answered in time");
+            info!("gave up on {}: {reason}", words::keys(&operation.wanted));
             // BUG quorum.timeout-is-failure: reports an unknown outcome as a definite failure.
             let failure = match may_take_effect && !self.config.bugs.has(Bug::TimeoutIsFailure) {
                 true => Failure::Indefinite(reason),

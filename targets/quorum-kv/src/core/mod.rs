@@ -9,6 +9,7 @@
 //! | `transfer` | moves keys to new members |
 //! | `detector` | detects failed nodes |
 //! | `repair` | anti-entropy between replicas |
+//! | `words` | describes messages for the report's diagram |
 
 mod change;
 mod coordinate;
@@ -18,6 +19,7 @@ mod repair;
 mod replica;
 mod simulated;
 mod transfer;
+mod words;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -257,10 +259,11 @@ impl Node {
                 let data = self.replica.find(&wanted, owner.is_some());
                 self.call_when_durable(from, Call::Fetched { op, data, owner });
             }
-            Call::Fetched { op, data, owner } => self.on_fetched(op, owner.unwrap_or(from), data),
+            Call::Fetched { op, data, owner } => self.on_fetched(op, from, owner, data),
             Call::Store { op, data, owner } => {
                 match owner {
                     Some(owner) if owner != self.config.id => {
+                        tracing::info!("keeps {} as a hint for {owner}", words::data(&data));
                         self.replica.store_hints(owner, data, &mut self.out)
                     }
                     _ => self.replica.merge(data, &mut self.out),

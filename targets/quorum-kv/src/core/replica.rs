@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::internal::RecentKeys;
 use serving::{NodeId, Outputs, Stored, Write, wire};
 
 use super::{BadStored, Call, Data, Node, OpId, on_disk, read};
@@ -49,6 +50,7 @@ pub(super) struct Replica {
     hints: BTreeMap<NodeId, Data>,
     /// Hint deliveries that are not yet acknowledged.
     in_flight: BTreeMap<OpId, HintDelivery>,
+    pub(super) recent: RecentKeys,
 }
 
 #[derive(Debug)]
@@ -122,6 +124,7 @@ impl Replica {
     pub(super) fn merge(&mut self, data: Data, out: &mut Outputs<Node>) {
         for (key, versions) in data {
             let disk_key = [&[on_disk::DATA], key.as_bytes()].concat();
+            self.recent.touch(&key);
             let kept = self.data.entry(key).or_default();
             if kept.merge(&versions) {
                 out.writes.push(Write::put(disk_key, kept));
@@ -184,6 +187,7 @@ impl Node {
                 false => batch.into_iter().filter(|(key, _)| self.layout.belongs_to(key, receiver)).collect(),
             };
             let op = self.operations.next_id();
+            tracing::info!("hands its hints for {} keys to {receiver}", batch.len());
             self.replica.in_flight.insert(op, HintDelivery { owner, data: batch.clone(), since: now });
             self.call(receiver, Call::Store { op, data: batch, owner: None });
         }
@@ -201,6 +205,7 @@ impl Node {
         let oldest = self.now.wall.saturating_sub(self.config.tombstone_grace).as_micros() as u64;
         let is_old = |versions: &Versions| versions.is_deleted() && versions.time() < oldest;
         for (key, _) in self.replica.data.extract_if(.., |_, versions| is_old(versions)) {
+            tracing::info!("discarded the tombstone of {key}, because its grace period is over");
             self.out.writes.push(Write::Delete { key: [&[on_disk::DATA], key.as_bytes()].concat() });
         }
     }

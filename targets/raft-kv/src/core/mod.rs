@@ -199,6 +199,10 @@ impl Raft {
         self.hard.term
     }
 
+    pub(crate) fn leader(&self) -> Option<NodeId> {
+        self.leader
+    }
+
     /// Returns the in-memory log.
     pub fn log(&self) -> &Log {
         &self.log

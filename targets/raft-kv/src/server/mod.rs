@@ -2,11 +2,12 @@
 //!
 //! [`serving`] provides the sockets, the storage thread and the clock. This module adds the Raft options
 //! (`args`), logging (`log`), failpoints, and the leader's address in responses. `simulated` does the same for a
-//! simulation.
+//! simulation, and `words` describes its messages.
 
 mod args;
 mod log;
 mod simulated;
+mod words;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -16,6 +17,7 @@ pub use args::{Args, Options};
 pub use serving::server::{EXIT_DATA_CORRUPT, EXIT_DISK_FAILED, ServerError};
 
 use serving::Core;
+use serving::internal::RecentKeys;
 use serving::server::{self, Disk, Ready};
 use serving::simulator::Fact;
 
@@ -80,6 +82,7 @@ pub struct RaftServer {
     responses: Vec<(Token, Response)>,
     /// `None` unless a simulation collects them.
     facts: Option<Vec<Fact>>,
+    recent: RecentKeys,
 }
 
 impl Core for RaftServer {
@@ -100,7 +103,12 @@ impl Core for RaftServer {
                 self.failpoints.iter().for_each(Failpoints::disarm);
                 return self.responses.push((token, Response::Value(Value::Nil)));
             }
-            serving::Input::Request { token, request } => Input::Request { token, request },
+            serving::Input::Request { token, request } => {
+                if let Request::Get { key } = &request {
+                    self.recent.touch(key);
+                }
+                Input::Request { token, request }
+            }
         };
         self.raft.step(now.monotonic, input);
     }
@@ -110,6 +118,7 @@ impl Core for RaftServer {
         self.hit_failpoints(&outputs);
         if let Some(facts) = &mut self.facts {
             simulated::add_facts(self.id, &outputs, facts);
+            simulated::note_keys(&outputs, &mut self.recent);
         }
         self.has_applied = !outputs.applied.is_empty();
         let Outputs { persist, send, send_when_durable, responses, events, .. } = outputs;
@@ -175,6 +184,7 @@ impl RaftServer {
             has_applied: false,
             responses: Vec::new(),
             facts: None,
+            recent: RecentKeys::default(),
         })
     }
 

@@ -1,15 +1,18 @@
 //! Lets the server run in a simulation. The disk behaves as [`storage`](crate::storage) does, with the same
 //! seeded bugs and failpoints.
 
+use serving::internal::{RecentKeys, field, shown};
 use serving::server::NodeArgs;
 use serving::simulator::{Digest, Fact, Observation, Simulated, Stage};
 
-use super::{Options, RaftServer};
-use crate::api::RoleName;
+use super::{Options, RaftServer, words};
+use crate::api::{Request, Response, RoleName};
 use crate::bugs::Bug;
-use crate::core::{Durable, Event, Log, Outputs, Persist};
+use crate::core::{Durable, Event, Log, Message, Outputs, Persist};
 use crate::failpoints::{Failpoint, Failpoints};
 use crate::types::{HardState, Identity, NodeId, Payload};
+
+const LEADER: &str = "the leader of term";
 
 impl Simulated for RaftServer {
     type Args = Options;
@@ -88,6 +91,48 @@ impl Simulated for RaftServer {
     fn take_facts(&mut self) -> Vec<Fact> {
         self.facts.as_mut().map(std::mem::take).unwrap_or_default()
     }
+
+    fn describe_message(&self, message: &Message) -> String {
+        words::message(message)
+    }
+
+    fn describe_request(request: &Request) -> String {
+        words::request(request)
+    }
+
+    fn describe_response(response: &Response) -> String {
+        words::response(response)
+    }
+
+    fn describe_fact(&self, fact: &Fact) -> String {
+        if fact.subject == LEADER {
+            return format!("won term {}", fact.key);
+        }
+        let Some(entry) = self.raft.log().get(fact.key) else { return String::new() };
+        format!("applied entry {} ({}, term {})", fact.key, words::payload(&entry.payload), entry.term)
+    }
+
+    fn state(&self) -> Vec<(String, String)> {
+        let raft = &self.raft;
+        let mut state = vec![
+            field("role", &raft.role_name()),
+            field("term", &raft.term()),
+            field("leader", &shown(raft.leader())),
+            field("last entry", &raft.log().last_index()),
+            field("committed", &raft.commit()),
+            field("members", &words::members(raft.members())),
+        ];
+        state.extend(self.recent.fields(&|key| words::value(&raft.machine().get(key))));
+        state
+    }
+}
+
+pub(super) fn note_keys(outputs: &Outputs, recent: &mut RecentKeys) {
+    for entry in &outputs.applied {
+        if let Payload::Command(it) = &entry.payload {
+            recent.touch(it.command.key());
+        }
+    }
 }
 
 /// States election safety and state machine safety (figure 3). A breach of the other properties leads to a
@@ -95,7 +140,7 @@ impl Simulated for RaftServer {
 pub(super) fn add_facts(id: NodeId, outputs: &Outputs, facts: &mut Vec<Fact>) {
     for event in &outputs.events {
         if let Event::Role { role: RoleName::Leader, term, .. } = event {
-            facts.push(Fact { subject: "the leader of term", key: *term, value: Digest::of(id) });
+            facts.push(Fact { subject: LEADER, key: *term, value: Digest::of(id) });
         }
     }
     for entry in &outputs.applied {

@@ -15,7 +15,7 @@ mod about;
 mod api;
 mod io;
 mod node;
-mod words;
+pub(crate) mod words;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -24,6 +24,7 @@ pub use about::{About, Need, Promise, Routing, SeededBug, Setting, Values};
 pub use api::{Caller, Request, RequestId, Response, Status};
 pub use io::Io;
 pub use node::{Call, Node, Reply, System};
+pub(crate) use words::status as describe_status;
 
 /// A server whose behavior depends only on its inputs.
 ///
@@ -55,7 +56,7 @@ pub trait Server: Sized + Send + 'static {
 
     /// Describes a message for the report's diagram. The first word is its type, and types that contain
     /// `Heartbeat` are folded. The default is the name of its variant, followed by JSON.
-    fn describe(message: &Self::Message) -> String {
+    fn describe(&self, message: &Self::Message) -> String {
         words::message(serde_json::to_value(message).unwrap_or_default())
     }
 

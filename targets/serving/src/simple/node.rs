@@ -114,7 +114,7 @@ impl<S: Server> DynServer for S {
     }
 
     fn describe(&self, bytes: &[u8]) -> String {
-        wire::decode(bytes).map(|message| <S as Server>::describe(&message)).unwrap_or_default()
+        wire::decode(bytes).map(|message| Server::describe(self, &message)).unwrap_or_default()
     }
 
     fn state(&self) -> Vec<(String, String)> {

@@ -3,18 +3,10 @@
 use serde_json::Value as Json;
 
 use super::api::{Request, Response, Status};
+use crate::describe::listed;
 
-const MAX_LISTED: usize = 12;
-
-/// Lists the last items.
-fn last<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
-    let hidden = items.len().saturating_sub(MAX_LISTED);
-    let more = (hidden > 0).then(|| format!("{hidden} others"));
-    let all: Vec<String> = more.into_iter().chain(items[hidden..].iter().map(show)).collect();
-    if all.is_empty() { "none".to_owned() } else { all.join(", ") }
-}
-
-pub(super) fn request(request: &Request) -> String {
+/// Describes a request, as in `write r4 = 1`.
+pub fn request(request: &Request) -> String {
     match request {
         Request::Read { key } => format!("read {key}"),
         Request::Write { key, value } => format!("write {key} = {value}"),
@@ -33,14 +25,20 @@ pub(super) fn request(request: &Request) -> String {
     }
 }
 
-pub(super) fn response(response: &Response) -> String {
+/// Describes a response, as in `value 1`.
+pub fn response(response: &Response) -> String {
     match response {
         Response::Done => "ok".to_owned(),
         Response::Value(Some(value)) => format!("value {value}"),
         Response::Value(None) => "value none".to_owned(),
-        Response::Elements(elements) => format!("elements {}", last(elements, i64::to_string)),
-        Response::Balances(all) => format!("balances {}", last(all, |(name, sum)| format!("{name} = {sum}"))),
-        Response::Outcomes(all) => format!("outcomes {}", last(all, |(txn, state)| format!("{txn} {state}"))),
+        Response::Elements(elements) => format!("elements {}", listed(elements, i64::to_string)),
+        Response::Balances(all) => {
+            format!("balances {}", listed(all, |(name, sum)| format!("{name} = {sum}")))
+        }
+        Response::Outcomes(all) if all.len() > 3 => format!("outcomes of {} transactions", all.len()),
+        Response::Outcomes(all) => {
+            format!("outcomes {}", listed(all, |(txn, state)| format!("{txn} {state}")))
+        }
         Response::Json(json) => format!("ok {json}"),
         Response::Mismatch => "mismatch".to_owned(),
         Response::InsufficientFunds => "failed for insufficient funds".to_owned(),
@@ -61,7 +59,7 @@ pub(super) fn message(message: Json) -> String {
     }
 }
 
-pub(super) fn status(status: Status) -> Vec<(String, String)> {
+pub(crate) fn status(status: Status) -> Vec<(String, String)> {
     if status == Status::default() {
         return Vec::new();
     }

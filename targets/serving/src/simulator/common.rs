@@ -1,5 +1,7 @@
 //! The part of a simulation that does not depend on the kind of server.
 
+use std::time::Duration;
+
 use tokio::sync::oneshot;
 
 use super::disk::{DiskFault, Loss};
@@ -7,8 +9,12 @@ use super::heap::Micros;
 use super::host::{Exit, Host, take_log};
 use super::journal::Journal;
 use super::links::{LinkFault, Links, Party};
-use super::model::Fact;
+use super::model::{Abort, Fact};
 use super::trace::Tracer;
+use crate::core::Now;
+use crate::this_thread::take_crash;
+
+pub(super) const EXIT_PANIC: i32 = 101;
 
 /// A request or a response of any core.
 pub(super) type Payload = Box<dyn std::any::Any + Send>;
@@ -37,6 +43,7 @@ pub(super) trait DynEngine: Send {
     fn pause(&mut self, server: usize, is_paused: bool);
     fn set_disk(&mut self, server: usize, fault: DiskFault) -> u64;
     fn degrade(&mut self, fault: &dyn Fn(usize, usize) -> LinkFault) -> Vec<(usize, usize, u64)>;
+    fn announce_connections(&mut self);
     fn ask(&mut self, server: usize, client: Party, request: Payload, reply: oneshot::Sender<Payload>);
 }
 
@@ -57,10 +64,7 @@ impl Common {
 
     /// Moves what a server has just logged to its log and to the journal.
     pub(super) fn collect_log(&mut self, server: usize) {
-        if !self.keeps_logs {
-            return;
-        }
-        let log = take_log();
+        let Some(log) = self.keeps_logs.then(take_log).filter(|log| !log.is_empty()) else { return };
         self.hosts[server].write_log(self.now, &log);
         for line in log.lines() {
             let line = line.trim_start();
@@ -70,15 +74,49 @@ impl Common {
 
     /// Compares a fact with those that were stated before.
     pub(super) fn fact(&mut self, server: usize, fact: Fact, words: &dyn Fn() -> String) {
+        let is_first = self.tracer.trace.disagreement.is_none();
         let is_conflict = self.tracer.fact(self.now, server, fact);
         if !self.journal.is_on {
             return;
         }
         if !is_conflict {
             self.journal.fact(self.now, server, &fact, words);
-        } else if let Some(sentence) = self.journal.conflict(self.now, server, &fact, &words()) {
+        } else if let Some(sentence) = self.journal.conflict(self.now, server, &fact, words)
+            && is_first
+        {
             self.tracer.disagree(self.now, &sentence);
         }
+    }
+
+    /// Returns how a server that has unwound ends, or `None` if it has ended the whole simulation.
+    pub(super) fn exit_after(&mut self, panic: Payload) -> Option<Exit> {
+        take_crash();
+        let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
+        let reason = match panic.downcast_ref() {
+            Some(Abort::Run(defect)) => {
+                self.tracer.trace.defect = Some(defect.clone());
+                return None;
+            }
+            Some(Abort::Server(reason)) => reason.clone(),
+            None => format!("panicked: {}", text.unwrap_or("no message")),
+        };
+        Some(Exit::Failed(EXIT_PANIC, reason))
+    }
+
+    /// Returns the clocks of a server that started at this time.
+    pub(super) fn clocks(&self, server: usize, started: Micros) -> Now {
+        Now {
+            monotonic: Duration::from_micros(self.now - started),
+            wall: self.hosts[server].wall_clock(self.now),
+        }
+    }
+
+    /// Returns whether two servers run, and can reach each other.
+    pub(super) fn can_talk(&mut self, one: usize, other: usize) -> bool {
+        let mut ways = [(one, other), (other, one)].into_iter();
+        one != other
+            && ways
+                .all(|(from, to)| self.hosts[from].process.is_running() && !self.links.link(from, to).is_cut)
     }
 
     /// Ends the process of a server.

@@ -56,6 +56,8 @@ pub(super) struct Disk<C: Simulated> {
     /// After a failed fsync, the kernel has marked the pages clean. They stay off the disk, and the writes after
     /// them are unreadable without them.
     has_hole: bool,
+    /// Whether the last fsync failed, and the server continued.
+    pub(super) has_failed: bool,
     pub(super) last_batch: u64,
     pub(super) fault: DiskFault,
     /// The writes and fsyncs under the current fault.
@@ -71,6 +73,7 @@ impl<C: Simulated> Disk<C> {
             queued: Vec::new(),
             syncing: None,
             has_hole: false,
+            has_failed: false,
             last_batch: 0,
             fault: DiskFault::default(),
             affected: 0,
@@ -139,9 +142,10 @@ impl<C: Simulated> Disk<C> {
         failpoints: &Failpoints<Failpoint>,
     ) -> Result<Option<u64>, Stop> {
         let Some(batch) = self.syncing.take() else { return Ok(None) };
+        self.has_failed = false;
         let syncs = C::syncs(args, self.cached.last().map_or(&[], Vec::as_slice));
         if syncs && let Err(stop) = self.try_fsync() {
-            self.has_hole = true;
+            (self.has_hole, self.has_failed) = (true, true);
             if !C::ignores_failed_fsync(args) {
                 return Err(stop);
             }
@@ -160,6 +164,13 @@ impl<C: Simulated> Disk<C> {
         // The process may have died before its write reached the kernel.
         if self.syncing.take().is_some() && self.stream.chance(0.5) {
             self.cached.pop();
+        }
+        for group in std::mem::take(&mut self.cached) {
+            if C::is_atomic(&group) {
+                self.cached.push(group);
+            } else {
+                self.cached.extend(group.into_iter().map(|write| vec![write]));
+            }
         }
         let all = self.cached.len();
         let kept = match loss {

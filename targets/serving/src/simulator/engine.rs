@@ -1,22 +1,23 @@
 //! The event loop of a simulation. For each server, it does what `server::driver` does for a process.
 
+mod control;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::Duration;
 
 use clap::{Args, FromArgMatches};
 use tokio::sync::oneshot;
 
-use super::common::{Common, DynEngine, Payload};
-use super::disk::{Disk, DiskFault, Loss, Stop};
+use super::common::{Common, DynEngine, EXIT_PANIC, Payload};
+use super::disk::{Disk, Loss, Stop};
 use super::heap::{Heap, Micros};
 use super::host::{Exit, capture_log};
 use super::journal::{Causes, Id};
-use super::links::{LinkFault, Party};
-use super::model::Simulated;
+use super::links::Party;
+use super::model::{Notice, Simulated};
 use super::stream::Stream;
-use crate::core::{Envelope, Input, Now, Outputs, Token};
+use crate::core::{Envelope, Input, Outputs, Token};
 use crate::failpoints::{Failpoint, FailpointCommand, Failpoints};
 use crate::identity::{Identity, Members};
 use crate::server::EXIT_DISK_FAILED;
@@ -34,7 +35,6 @@ const MAX_EVENTS: usize = 1_000_000;
 const MAX_OWN_MESSAGES: usize = 100_000;
 /// Held links drop further messages.
 const MAX_QUEUED: usize = 100_000;
-const EXIT_PANIC: i32 = 101;
 const PARTITION: &str = "partition";
 const DOWN: &str = "the server was down";
 
@@ -42,6 +42,7 @@ enum Event<C: Simulated> {
     Message { from: usize, sender: crate::NodeId, message: C::Message, entry: Id },
     Request { token: Token, request: C::Request, entry: Id },
     Response { reply: oneshot::Sender<Payload>, response: Payload, entry: Id },
+    Notice(Notice),
     Fsynced,
     Tick,
     Wake,
@@ -53,7 +54,7 @@ impl<C: Simulated> Event<C> {
             Event::Message { entry, .. } | Event::Request { entry, .. } | Event::Response { entry, .. } => {
                 *entry
             }
-            Event::Fsynced | Event::Tick | Event::Wake => 0,
+            Event::Notice(_) | Event::Fsynced | Event::Tick | Event::Wake => 0,
         }
     }
 }
@@ -83,6 +84,8 @@ struct Live<C: Simulated> {
     busy_until: Micros,
     inbox: Vec<Event<C>>,
     has_hung: bool,
+    /// The peers that it was told are connected.
+    connected: BTreeMap<usize, crate::NodeId>,
 }
 
 /// Adds to the arguments of a server what a command line cannot say.
@@ -151,6 +154,9 @@ impl<C: Simulated> Engine<C> {
 
     /// Runs code of a server, and ends its process if that fails or panics.
     fn run(&mut self, server: usize, work: impl FnOnce(&mut Self) -> Result<(), Exit>) {
+        if self.common.tracer.trace.defect.is_some() {
+            return;
+        }
         let keeps_logs = self.common.keeps_logs;
         let guarded = || catch_unwind(AssertUnwindSafe(|| work(self)));
         let result = if keeps_logs { capture_log(guarded) } else { guarded() };
@@ -158,12 +164,10 @@ impl<C: Simulated> Engine<C> {
         let exit = match result {
             Ok(Ok(())) => return,
             Ok(Err(exit)) => exit,
-            Err(panic) => {
-                take_crash();
-                let text =
-                    panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
-                Exit::Failed(EXIT_PANIC, format!("panicked: {}", text.unwrap_or("no message")))
-            }
+            Err(panic) => match self.common.exit_after(panic) {
+                Some(exit) => exit,
+                None => return,
+            },
         };
         if let Exit::Failed(_, reason) = &exit {
             self.common.hosts[server].write_log(self.common.now, &format!("ERROR stopped: {reason}"));
@@ -179,6 +183,7 @@ impl<C: Simulated> Engine<C> {
             live.inbox.iter().for_each(|event| self.common.journal.settle(event.entry(), Err(DOWN)));
         }
         self.servers[server].identity.take_if(|_| loss == Loss::Everything);
+        self.announce_connections();
         self.servers[server].disk.crash(loss)
     }
 
@@ -204,7 +209,7 @@ impl<C: Simulated> Engine<C> {
             None => node.initial_identity(),
         };
         let identity = server.identity.insert(identity.map_err(|error| bad(error.to_string()))?);
-        server.live = Some(Live {
+        let live = server.live.insert(Live {
             core: C::recover(args, identity, disk, server.stream.bits()).map_err(bad)?,
             id: identity.id,
             failpoints: Failpoints::default(),
@@ -217,7 +222,9 @@ impl<C: Simulated> Engine<C> {
             busy_until: 0,
             inbox: Vec::new(),
             has_hung: false,
+            connected: BTreeMap::new(),
         });
+        live.core.notice(self.common.clocks(number, live.started), Notice::Started);
         self.flush(number)
     }
 
@@ -288,7 +295,12 @@ impl<C: Simulated> Engine<C> {
             return Ok(());
         };
         self.common.journal.receive(self.common.now, event.entry());
+        let clocks = self.common.clocks(number, live.started);
         let (kind, input) = match event {
+            Event::Notice(notice) => {
+                live.core.notice(clocks, notice);
+                return Ok(());
+            }
             Event::Message { sender, message, .. } => (1, Input::Message { from: sender, message }),
             Event::Request { token, request, .. } => match C::order(&request) {
                 Some(order) => {
@@ -314,6 +326,9 @@ impl<C: Simulated> Engine<C> {
             Event::Fsynced => {
                 let Some(batch) = disk.end(&live.core, args, &live.failpoints)? else { return Ok(()) };
                 live.persisted = batch;
+                if disk.has_failed {
+                    live.core.notice(clocks, Notice::FsyncFailed);
+                }
                 self.common.journal.fsync(self.common.now, number, batch);
                 (3, Input::Persisted { batch })
             }
@@ -323,10 +338,8 @@ impl<C: Simulated> Engine<C> {
             }
             Event::Wake | Event::Response { .. } => return Ok(()),
         };
-        let now = self.common.now;
-        self.common.tracer.event(now, number, kind);
-        let wall = self.common.hosts[number].wall_clock(now);
-        live.core.step(Now { monotonic: Duration::from_micros(now - live.started), wall }, input);
+        self.common.tracer.event(self.common.now, number, kind);
+        live.core.step(clocks, input);
         unless_crashed()
     }
 
@@ -457,94 +470,5 @@ impl<C: Simulated> Engine<C> {
     fn swallow(&mut self, reply: oneshot::Sender<Payload>) {
         self.swallowed.retain(|reply| !reply.is_closed());
         self.swallowed.push(reply);
-    }
-}
-
-impl<C: Simulated> DynEngine for Engine<C> {
-    fn common(&mut self) -> &mut Common {
-        &mut self.common
-    }
-
-    fn advance(&mut self, to: Micros) {
-        while let Some((at, (server, process, event))) = self.heap.pop_due(to) {
-            self.common.now = at;
-            self.deliver(server, process, event);
-        }
-        self.common.now = self.common.now.max(to);
-    }
-
-    fn next_time(&self) -> Option<Micros> {
-        self.heap.next_time()
-    }
-
-    fn start(&mut self, server: usize, words: &[String]) {
-        let process = &mut self.common.hosts[server].process;
-        (process.number, process.exit) = (process.number + 1, None);
-        self.common.journal.begin_step();
-        self.common.journal.note(self.common.now, server, "start", "");
-        self.run(server, |engine| engine.boot(server, words));
-    }
-
-    fn stop(&mut self, server: usize, loss: Loss) -> usize {
-        self.common.journal.begin_step();
-        self.end(server, Exit::Stopped, loss)
-    }
-
-    fn pause(&mut self, server: usize, is_paused: bool) {
-        self.common.hosts[server].process.is_paused = is_paused;
-        self.common.journal.begin_step();
-        self.common.journal.note(self.common.now, server, if is_paused { "pause" } else { "resume" }, "");
-        self.common.tracer.sample(&self.common.hosts, self.common.in_flight);
-        self.push(self.common.now, server, Event::Wake);
-    }
-
-    fn set_disk(&mut self, number: usize, fault: DiskFault) -> u64 {
-        let Server { live, disk, .. } = &mut self.servers[number];
-        disk.fault = fault;
-        let affected = std::mem::take(&mut disk.affected);
-        if live.as_mut().is_some_and(|live| std::mem::take(&mut live.has_hung)) {
-            self.push(self.common.now, number, Event::Fsynced);
-        }
-        affected
-    }
-
-    fn degrade(&mut self, fault: &dyn Fn(usize, usize) -> LinkFault) -> Vec<(usize, usize, u64)> {
-        let Common { now, links, .. } = &mut self.common;
-        let ended = links.degrade(fault);
-        // As on real nodes. Otherwise a long delay would outlast its healing, and the final reads would come too early.
-        self.heap.make_due(
-            *now,
-            |(to, _, event)| matches!(event, Event::Message { from, .. } if ended.contains(&(*from, *to))),
-        );
-        let is_released = |(to, _, event): &mut (usize, u32, Event<C>)| matches!(event, Event::Message { from, .. } if !links.link(*from, *to).fault.hold.is_total);
-        let mut released: Vec<_> = self.queued.extract_if(.., is_released).collect();
-        // The messages that were still on their way must not overtake the queue.
-        released.extend(std::iter::from_fn(|| self.heap.pop_due(*now)).map(|(_, event)| event));
-        released.into_iter().for_each(|event| self.heap.push(*now, event));
-        let restored = ended.into_iter().filter_map(|(from, to)| {
-            let link = links.link(from, to);
-            (link.fault == LinkFault::default()).then(|| (from, to, std::mem::take(&mut link.affected)))
-        });
-        restored.collect()
-    }
-
-    fn ask(&mut self, number: usize, client: Party, request: Payload, reply: oneshot::Sender<Payload>) {
-        let Ok(request) = request.downcast::<C::Request>() else { return };
-        let Common { now, journal, links, open, .. } = &mut self.common;
-        let entry =
-            journal.send(*now, (client, Party::Server(number)), &[], &|| C::describe_request(&request));
-        if links.is_cut(client, Party::Server(number)) {
-            journal.settle(entry, Err(PARTITION));
-            return self.swallow(reply);
-        }
-        let Server { live: Some(live), client_stream, .. } = &mut self.servers[number] else {
-            return journal.settle(entry, Err(DOWN));
-        };
-        self.last_token += 1;
-        let token = Token(self.last_token);
-        live.open.insert(token, (client, reply, entry));
-        *open += 1;
-        let at = *now + client_stream.within(CLIENT_LATENCY);
-        self.push(at, number, Event::Request { token, request: *request, entry });
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Recording draws no random numbers and adds no events, so a seed has the same trace with and without it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::heap::Micros;
 use super::links::Party;
@@ -13,6 +13,8 @@ const MAX_ENTRIES: usize = 2_000_000;
 const MAX_TEXT_BYTES: usize = 2_000;
 /// A server that resumes after a pause takes thousands of inputs at once. Only the last are kept as causes.
 const MAX_CAUSES: usize = 8;
+/// The violation that a run reports often concerns a later conflict than the first.
+const MAX_CONFLICTS: usize = 500;
 
 /// The number of an [`Entry`], from 1. What is not recorded has 0.
 pub(super) type Id = u32;
@@ -63,6 +65,8 @@ pub(super) struct Journal {
     servers: BTreeMap<usize, Server>,
     /// The first statement of each fact. It becomes an entry only if it is contradicted.
     facts: BTreeMap<(&'static str, u64), Entry>,
+    /// The facts that were contradicted, each with the server that did so.
+    conflicts: BTreeSet<(&'static str, u64, usize)>,
 }
 
 impl Journal {
@@ -203,8 +207,12 @@ impl Journal {
         time: Micros,
         server: usize,
         fact: &Fact,
-        words: &str,
+        words: &dyn Fn() -> String,
     ) -> Option<String> {
+        if self.conflicts.len() >= MAX_CONFLICTS || !self.conflicts.insert((fact.subject, fact.key, server)) {
+            return None;
+        }
+        let words = &words();
         let mut first = self.facts.get(&(fact.subject, fact.key))?.clone();
         let Party::Server(other) = first.place else { return None };
         let (has_words, topic) =

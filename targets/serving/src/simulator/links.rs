@@ -188,7 +188,8 @@ impl Link {
     }
 }
 
-pub(super) struct Links {
+/// The links between all servers. The router of Maelstrom programs also uses them, in real time.
+pub struct Links {
     servers: usize,
     between_servers: Vec<Link>,
     /// The cut links of clients, as `(from, to)`.
@@ -200,7 +201,8 @@ pub(super) struct Links {
 }
 
 impl Links {
-    pub(super) fn new(seed: u64, servers: usize) -> Self {
+    /// Creates healthy links.
+    pub fn new(seed: u64, servers: usize) -> Self {
         let link = |number| Link {
             stream: Stream::new(seed, ("link", number / servers, number % servers)),
             fault: LinkFault::default(),
@@ -226,8 +228,60 @@ impl Links {
         &mut self.between_servers[from * self.servers + to]
     }
 
+    /// Returns when a message and its duplicate arrive, or why it is lost. A healthy link adds no delay.
+    ///
+    /// # Errors
+    /// Fails if a fault drops the message.
+    pub fn route(
+        &mut self,
+        from: usize,
+        to: usize,
+        now: u64,
+        size: usize,
+    ) -> Result<[Option<u64>; 2], &'static str> {
+        let link = self.link(from, to);
+        if !link.is_cut && link.fault == LinkFault::default() {
+            return Ok([Some(now), None]);
+        }
+        let arrivals = link.send(now, || size);
+        arrivals[0].map(|_| arrivals).ok_or(if link.is_cut { "partition" } else { "loss" })
+    }
+
+    /// Counts a message that reaches the end of a link. Returns `false` if the link holds it.
+    ///
+    /// # Errors
+    /// Fails if the link has been cut meanwhile.
+    pub fn arrive(&mut self, from: usize, to: usize, size: usize) -> Result<bool, &'static str> {
+        let link = self.link(from, to);
+        if link.is_cut {
+            link.drop_message();
+            return Err("partition");
+        }
+        if link.fault.hold.is_total {
+            link.affected += 1;
+            return Ok(false);
+        }
+        link.bytes += size as u64;
+        self.connections += u64::from(!std::mem::replace(&mut link.is_connected, true));
+        Ok(true)
+    }
+
+    /// Returns whether a link between servers is cut or degraded.
+    pub fn has_faults(&self) -> bool {
+        self.between_servers.iter().any(|link| link.is_cut || link.fault != LinkFault::default())
+    }
+
+    /// Returns those of the links that are healthy, with the number of messages that their faults have affected.
+    pub fn restored(&mut self, links: &[(usize, usize)]) -> Vec<(usize, usize, u64)> {
+        let restored = links.iter().filter_map(|&(from, to)| {
+            let link = self.link(from, to);
+            (link.fault == LinkFault::default()).then(|| (from, to, std::mem::take(&mut link.affected)))
+        });
+        restored.collect()
+    }
+
     /// Ends the connections of a server.
-    pub(super) fn disconnect(&mut self, server: usize) {
+    pub fn disconnect(&mut self, server: usize) {
         for other in 0..self.servers {
             self.link(server, other).is_connected = false;
             self.link(other, server).is_connected = false;
@@ -235,13 +289,13 @@ impl Links {
     }
 
     /// Returns the number of connections, and the bytes on each link since the first call.
-    pub(super) fn activity(&mut self) -> (u64, Vec<u64>) {
+    pub fn activity(&mut self) -> (u64, Vec<u64>) {
         self.counts_bytes = true;
         (self.connections, self.between_servers.iter().map(|link| link.bytes).collect())
     }
 
     /// Replaces the partition. Returns the links that it opens, with the messages that each has dropped.
-    pub(super) fn cut(&mut self, mut cuts: BTreeSet<(Party, Party)>) -> Vec<(usize, usize, u64)> {
+    pub fn cut(&mut self, mut cuts: BTreeSet<(Party, Party)>) -> Vec<(usize, usize, u64)> {
         let mut opened = Vec::new();
         for (number, link) in self.between_servers.iter_mut().enumerate() {
             let (from, to) = (number / self.servers, number % self.servers);
@@ -255,7 +309,7 @@ impl Links {
     }
 
     /// Replaces all conditions. Returns the links whose fault has ended or changed.
-    pub(super) fn degrade(&mut self, fault: impl Fn(usize, usize) -> LinkFault) -> Vec<(usize, usize)> {
+    pub fn degrade(&mut self, fault: impl Fn(usize, usize) -> LinkFault) -> Vec<(usize, usize)> {
         let mut ended = Vec::new();
         for (number, link) in self.between_servers.iter_mut().enumerate() {
             let (from, to) = (number / self.servers, number % self.servers);
@@ -269,7 +323,7 @@ impl Links {
     }
 
     /// Returns whether the link between a client and a server is cut in this direction.
-    pub(super) fn is_cut(&self, from: Party, to: Party) -> bool {
+    pub fn is_cut(&self, from: Party, to: Party) -> bool {
         let all = |party| if let Party::Client(_) = party { Party::Clients } else { party };
         !self.client_cuts.is_empty()
             && (self.client_cuts.contains(&(from, to)) || self.client_cuts.contains(&(all(from), all(to))))

@@ -32,8 +32,11 @@ pub use host::{EPOCH, Exit, Process};
 #[doc(hidden)]
 pub use journal::{Entry, Happening};
 #[doc(hidden)]
-pub use links::Hold;
+pub use links::{Hold, Links};
 pub use links::{Jitter, LinkFault, Party};
+pub(crate) use model::Abort;
+#[doc(hidden)]
+pub use model::Notice;
 pub use model::{Fact, Observation, Simulated, Stage};
 pub use stream::{Digest, Stream};
 pub use trace::Trace;

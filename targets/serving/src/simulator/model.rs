@@ -1,7 +1,7 @@
 //! What the simulator needs to know about a server, beyond its [`Core`].
 
-use crate::core::Core;
-use crate::identity::Identity;
+use crate::core::{Core, Now};
+use crate::identity::{Identity, NodeId};
 use crate::server::NodeArgs;
 
 /// A core that can run in a [`World`](super::World). It takes the same command line as its process.
@@ -10,6 +10,10 @@ pub trait Simulated: Core {
     type Args: clap::Args + Send;
     /// The contents of a disk. The default is an empty disk.
     type Disk: Default + Send;
+
+    /// Whether the core wants to [`notice`](Self::notice) connections.
+    #[doc(hidden)]
+    const TAKES_NOTICES: bool = false;
 
     /// Returns the options that all servers share.
     fn node(args: &Self::Args) -> &NodeArgs;
@@ -30,6 +34,16 @@ pub trait Simulated: Core {
     fn syncs(_args: &Self::Args, _writes: &[Self::Write]) -> bool {
         true
     }
+
+    /// Returns whether a power failure keeps these writes together or not at all.
+    #[doc(hidden)]
+    fn is_atomic(_writes: &[Self::Write]) -> bool {
+        true
+    }
+
+    /// Takes an event that is no [`Input`](crate::Input). A flush follows.
+    #[doc(hidden)]
+    fn notice(&mut self, _now: Now, _notice: Notice) {}
 
     /// Returns whether the server continues after a failed fsync.
     fn ignores_failed_fsync(_args: &Self::Args) -> bool {
@@ -77,6 +91,26 @@ pub trait Simulated: Core {
     fn state(&self) -> Vec<(String, String)> {
         Vec::new()
     }
+}
+
+/// An event that only some servers care about.
+#[derive(Clone, Copy, Debug)]
+pub enum Notice {
+    /// The server has started.
+    Started,
+    /// The fsync whose end is the next input has failed.
+    FsyncFailed,
+    /// The peer runs, and the links to and from it are open.
+    Connected(NodeId),
+    /// That is no longer so.
+    Disconnected(NodeId),
+}
+
+/// The payload with which a core unwinds to end something, with the reason.
+pub(crate) enum Abort {
+    Server(String),
+    /// Nothing that the simulation did from here on would mean anything.
+    Run(String),
 }
 
 /// A point in the life of a write.

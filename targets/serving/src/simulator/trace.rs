@@ -25,6 +25,9 @@ pub struct Trace {
     /// The subject of that fact.
     #[doc(hidden)]
     pub disputed: &'static str,
+    /// Why the simulation could not continue, such as a program that hangs.
+    #[doc(hidden)]
+    pub defect: Option<String>,
 }
 
 pub(super) struct Tracer {
@@ -68,16 +71,19 @@ impl Tracer {
         self.trace.states.insert(Digest::of((servers, traffic, self.trace.disagreement.is_some())));
     }
 
-    /// Notes a fact. Returns whether it is the first that contradicts an earlier one.
+    /// Notes a fact. Returns whether it contradicts an earlier one.
     pub(super) fn fact(&mut self, at: Micros, server: usize, Fact { subject, key, value }: Fact) -> bool {
         let (known, first) = *self.facts.entry((subject, key)).or_insert((value, server));
-        let is_first = known != value && self.trace.disagreement.is_none();
-        if is_first {
+        if known != value && self.trace.disagreement.is_none() {
             let (server, first) = (server + 1, first + 1);
             self.trace.disputed = subject;
-            self.disagree(at, &format!("n{server} contradicted what n{first} had taken as {subject} {key}"));
+            // A hash tells a reader nothing. The subject keeps its words, because findings are known by them.
+            let fact = subject
+                .strip_suffix(" with the hash")
+                .map_or_else(|| format!("{subject} {key}"), |it| it.replace("on the ", "on a "));
+            self.disagree(at, &format!("n{server} contradicted what n{first} had taken as {fact}"));
         }
-        is_first
+        known != value
     }
 
     pub(super) fn disagree(&mut self, at: Micros, sentence: &str) {

@@ -54,6 +54,7 @@ impl Drop for Entered {
     fn drop(&mut self) {
         this_thread::set_simulated(false);
         this_thread::set_recording(false);
+        this_thread::set_logging(false);
         CURRENT.take();
     }
 }
@@ -147,6 +148,7 @@ impl World {
 
     /// Keeps what the servers log, which costs time.
     pub fn keep_logs(&self) {
+        this_thread::set_logging(true);
         self.with(|state| state.engine.common().keeps_logs = true);
     }
 
@@ -227,7 +229,11 @@ impl World {
     /// Replaces the cut links, each `(from, to)`. Returns the links between servers that are open again, with
     /// the number of messages that each has dropped.
     pub fn cut(&self, links: BTreeSet<(Party, Party)>) -> Vec<(usize, usize, u64)> {
-        self.with(|state| state.engine.common().links.cut(links))
+        self.with(|state| {
+            let opened = state.engine.common().links.cut(links);
+            state.engine.announce_connections();
+            opened
+        })
     }
 
     /// Replaces the conditions of all links between servers. Returns the links that are healthy again, with the

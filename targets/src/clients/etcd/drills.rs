@@ -21,7 +21,9 @@ use crate::drill::{Drill, DrillRequest};
 
 pub(super) const DRILLS: &[Drill] = &[
     Drill::new("move-leader", "transfers the leadership to another member"),
-    Drill::new("compact", "discards the history of all keys, including those of other users"),
+    Drill::new("compact", "discards the history of all keys, including those of other users").harming(
+        "discards the history of all keys, including those of other users, and ends their lagging watches",
+    ),
     Drill::new("defragment", "rewrites a member's database, which blocks that member").on_selected_nodes(),
     Drill::new("snapshot", "streams a backup from a member and discards it").on_selected_nodes(),
 ];

@@ -13,22 +13,27 @@ use crate::clients::resp::Reply;
 use crate::drill::DrillOutcome::{self, NotNow, Refused, Unknown};
 use crate::drill::{Drill, DrillRequest};
 
+const LOSES_WRITES: &str = "can lose acknowledged writes, including those of other users";
+
 const FAILOVER: Drill = Drill::new(
     "failover",
     "FAILOVER: the primary hands over to a replica that has caught up (6.2 or later, without Sentinel)",
 );
 const SENTINEL_FAILOVER: Drill =
-    Drill::new("sentinel-failover", "SENTINEL FAILOVER: a Sentinel promotes a replica; can lose writes");
+    Drill::new("sentinel-failover", "SENTINEL FAILOVER: a Sentinel promotes a replica; can lose writes")
+        .harming(LOSES_WRITES);
 const CLUSTER_FAILOVER: Drill =
     Drill::new("cluster-failover", "CLUSTER FAILOVER: a replica catches up and is elected");
 const FORCE: Drill = Drill::new(
     "cluster-failover-force",
     "CLUSTER FAILOVER FORCE: a replica is elected without catching up; can lose writes",
-);
+)
+.harming(LOSES_WRITES);
 const TAKEOVER: Drill = Drill::new(
     "cluster-failover-takeover",
     "CLUSTER FAILOVER TAKEOVER: a replica takes the slots without an election; can lose writes",
-);
+)
+.harming(LOSES_WRITES);
 
 pub(crate) const ALL: &[Drill] = &[FAILOVER, SENTINEL_FAILOVER, CLUSTER_FAILOVER, FORCE, TAKEOVER];
 pub(crate) const WITH_REPLICAS: &[Drill] = &[FAILOVER];

@@ -9,7 +9,7 @@ use checkers::{Name, Process, Value};
 use futures_util::future::{BoxFuture, select_all};
 use serving::simple::{Call, Node, Reply, Request, RequestId, Response, Routing};
 use tokio::time::timeout;
-use workloads::{Client, Op};
+use workloads::{Client, Op, Outcome};
 
 use super::translate;
 use crate::clients::definite::ClientError;
@@ -40,13 +40,30 @@ pub(super) fn open(
         Routing::Remembered => Route::Primary,
         _ => Route::Home,
     };
-    Box::new(StoreClient::new(
-        Arc::new(SimpleProtocol { ids, voters }),
-        nodes,
-        home,
-        route,
-        options.op_timeout,
-    ))
+    let protocol = Arc::new(SimpleProtocol { ids, voters });
+    let client = StoreClient::new(protocol, nodes, home, route, options.op_timeout);
+    if routing == Routing::Vote {
+        Box::new(Voting { client, no_node: Name::from("") })
+    } else {
+        Box::new(client)
+    }
+}
+
+/// Takes the answer on which several servers agree, so the history names no node.
+struct Voting {
+    client: StoreClient,
+    no_node: Name,
+}
+
+#[async_trait]
+impl Client for Voting {
+    async fn invoke(&mut self, op: &Op) -> Outcome {
+        self.client.invoke(op).await
+    }
+
+    fn last_node(&self) -> Option<&Name> {
+        Some(&self.no_node)
+    }
 }
 
 struct Ids {

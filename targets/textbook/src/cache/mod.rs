@@ -3,6 +3,17 @@
 //! An entry expires one TTL after its value was *requested*, so no delay can make a read staler than that. A write
 //! keeps older values from being put back, by the leases of Nishtala et al., "Scaling Memcache at Facebook", 2013,
 //! or by versions.
+//!
+//! ```text
+//! client           cache                 store            other caches
+//!   |-- read ------->|  miss               |                   |
+//!   |                |-- Fetch ----------->|                   |
+//!   |<-- value ------|<-- Fetched ---------|                   |
+//!   |                |                     |                   |
+//!   |-- write ------>|-- Write ----------->|  commit           |
+//!   |                |<-- Written ---------|-- Invalidate ---->|  evict
+//!   |<-- ok ---------|  evict              |                   |
+//! ```
 
 mod store;
 
@@ -10,8 +21,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serving::internal::CollectTree;
+use serving::internal::{CollectTree, RecentKeys, field, listed, shown};
 use serving::simple::{About, Caller, Request, Response, Routing, SeededBug, Server, Setting};
+use tracing::info;
 
 use store::Store;
 
@@ -106,6 +118,7 @@ pub(crate) struct Cache {
     queue: BTreeMap<Ticket, Queued>,
     last: Ticket,
     flush_at: Duration,
+    recent: RecentKeys,
 }
 
 impl Server for Cache {
@@ -157,6 +170,7 @@ impl Server for Cache {
             queue: io.load("queue").into_iter().map(queued).collect_map(),
             last: (start, 0),
             flush_at: Duration::ZERO,
+            recent: RecentKeys::default(),
         }
     }
 
@@ -214,6 +228,32 @@ impl Server for Cache {
             self.flush(io);
         }
     }
+
+    fn describe(&self, message: &Message) -> String {
+        match message {
+            Message::Fetch(_, key) => format!("Fetch {key}"),
+            Message::Fetched(_, value, version) => {
+                format!("Fetched value {}, version {version}", shown(*value))
+            }
+            Message::Scan(_) => "Scan the set".to_owned(),
+            Message::Scanned(_, elements) => format!("Scanned {} elements", elements.len()),
+            Message::Write(writes) => {
+                format!("Write {}", listed(writes, |(_, key, value)| format!("{key} = {value}")))
+            }
+            Message::Written(_, version) => format!("Written up to version {version}"),
+            Message::Invalidate(key, version) => format!("Invalidate {key}, version {version}"),
+        }
+    }
+
+    fn state(&self) -> Vec<(String, String)> {
+        let role = if self.store.is_some() { "store and cache" } else { "cache" };
+        let mut state = vec![field("role", &role), field("unconfirmed writes", &self.queue.len())];
+        state.extend(self.recent.fields(&|key| {
+            self.entries.get(key).map_or_else(|| "not cached".to_owned(), |(value, _)| shown(*value))
+        }));
+        state.extend(self.store.iter().flat_map(Store::state));
+        state
+    }
 }
 
 impl Cache {
@@ -223,10 +263,12 @@ impl Cache {
     }
 
     fn read(&mut self, io: &mut Io<'_>, caller: Caller, key: String) {
+        self.recent.touch(&key);
         let unflushed = self.queue.values().rev().find(|write| write.caller.is_none() && write.key == key);
         let cached =
             self.entries.get(&key).filter(|(_, expires)| io.now() < *expires).map(|(value, _)| *value);
         if let Some(value) = unflushed.map(|write| Some(write.value)).or(cached) {
+            info!("answered from its cache that {key} = {}", shown(value));
             return io.respond(caller, Response::Value(value));
         }
         let reader = (caller, self.floors.get(&key).copied().unwrap_or(0));
@@ -249,6 +291,8 @@ impl Cache {
         let is_current = !is_revoked && self.floors.get(&key).is_none_or(|floor| version >= *floor);
         // BUG cache.puts-old-value-back: whatever the store returned is cached.
         if is_current || io.has_bug(PUTS_OLD_BACK) {
+            let late = if is_current { "" } else { ", fetched before the last invalidation," };
+            info!("cached {key} = {}{late} for up to {}", shown(value), io.setting("ttl"));
             self.entries.insert(key.clone(), (value, began + io.duration("ttl")));
         }
         for (caller, floor) in readers {
@@ -269,6 +313,9 @@ impl Cache {
         // BUG cache.write-behind-in-memory: the queue is not stored.
         if is_behind && !io.has_bug(QUEUE_IN_MEMORY) {
             io.put("queue", &ticket, &(&key, value));
+        }
+        if is_behind {
+            info!("queued {key} = {value} for the store");
         }
         self.queue
             .insert(ticket, Queued { key, value, caller: (!is_behind).then_some(caller), since: io.now() });
@@ -302,7 +349,9 @@ impl Cache {
     }
 
     fn invalidate(&mut self, io: &Io<'_>, key: &str, version: u64) {
-        self.entries.remove(key);
+        if let Some((value, _)) = self.entries.remove(key) {
+            info!("evicted {key} = {}", shown(value));
+        }
         if io.setting("freshness") == "versions" {
             let floor = self.floors.entry(key.to_owned()).or_default();
             *floor = version.max(*floor);

@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serving::internal::{RecentKeys, shown};
+use tracing::info;
+
 use super::{ELEMENT, Io, Message, REQUEST_LIMIT, Ticket};
 
 const MAX_LATENCY_MS: u64 = 30;
@@ -19,6 +22,7 @@ pub(super) struct Store {
     delayed: Vec<(Duration, usize, Message)>,
     /// When each reader finishes its last read.
     busy_until: [Duration; READERS],
+    recent: RecentKeys,
 }
 
 impl Store {
@@ -29,7 +33,13 @@ impl Store {
             marks: io.load("marks"),
             delayed: Vec::new(),
             busy_until: [Duration::ZERO; READERS],
+            recent: RecentKeys::default(),
         }
+    }
+
+    pub(super) fn state(&self) -> impl Iterator<Item = (String, String)> {
+        let rows = self.recent.fields(&|key| shown(self.rows.get(key)));
+        rows.into_iter().map(|(name, value)| (name + " in the store", value))
     }
 
     pub(super) fn take(&mut self, io: &mut Io<'_>, from: usize, request: Message) {
@@ -68,6 +78,8 @@ impl Store {
         for (ticket, key, value) in writes {
             if ticket > *mark {
                 (*mark, self.version) = (ticket, self.version + 1);
+                info!("stored {key} = {value} as version {}", self.version);
+                self.recent.touch(&key);
                 io.put("rows", &key, &value);
                 if io.setting("freshness") != "ttl" {
                     let invalidation = Message::Invalidate(key.clone(), self.version);

@@ -3,14 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use serving::internal::CollectTree;
+use serving::internal::{CollectTree, describe_response};
 use serving::simple::{Caller, Request, Response};
+use tracing::info;
 
 use super::decision::Decisions;
 use super::participant::{Access, Work};
-use super::{FORGETS_DECISION, Io, Message, TIMEOUT, TxnId, shard_of};
+use super::{FORGETS_DECISION, Io, Message, Name, TIMEOUT, TxnId, shard_of};
 
 struct Active {
+    name: Name,
     caller: Caller,
     members: Vec<usize>,
     /// The members that have not voted.
@@ -60,6 +62,7 @@ impl Coordinator {
         self.active.insert(
             id,
             Active {
+                name: Name(id, label),
                 caller,
                 missing: members.iter().copied().collect_set(),
                 members,
@@ -93,6 +96,7 @@ impl Coordinator {
             if matches!(io.setting("protocol"), "3pc" | "replicated") {
                 return decisions.propose_commit(io, id, active.members.clone());
             }
+            info!("decided to commit {}: all {} participants voted yes", active.name, active.members.len());
             self.committed.insert(id, ());
             // BUG commit.forgets-decision: the decision stays in memory.
             if !io.has_bug(FORGETS_DECISION) {
@@ -106,6 +110,7 @@ impl Coordinator {
     /// Aborts a transaction for which a vote is missing. No server can have committed it.
     fn abort(&mut self, io: &mut Io<'_>, id: TxnId, response: Response) {
         let Some(active) = self.active.remove(&id) else { return };
+        info!("decided to abort {}: {}", active.name, describe_response(&response));
         active.members.iter().for_each(|member| io.send(*member, &Message::Decided(id, false)));
         io.respond(active.caller, response);
     }
@@ -121,8 +126,11 @@ impl Coordinator {
     }
 
     /// Answers a participant that has missed the decision.
-    pub(super) fn tell(&self, io: &mut Io<'_>, id: TxnId, to: usize) {
+    pub(super) fn tell(&self, io: &mut Io<'_>, name @ Name(id, _): Name, to: usize) {
         if !self.active.contains_key(&id) {
+            if !self.committed.contains_key(&id) {
+                info!("has no record of a commit of {name}, and tells n{} to abort", to + 1);
+            }
             io.send(to, &Message::Decided(id, self.committed.contains_key(&id)));
         }
     }

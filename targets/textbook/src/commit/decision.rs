@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serving::internal::CollectTree;
 
-use super::{Io, TxnId};
+use super::{Io, Name, TxnId};
 
 type Ballot = (u64, usize);
 
@@ -21,6 +21,26 @@ pub(crate) enum Message {
     Accept(Ballot, bool),
     Accepted(Ballot),
     Outbid(Ballot),
+}
+
+impl Message {
+    pub(super) fn describe(self, name: Name) -> String {
+        let ballot = |(round, server): Ballot| format!("ballot {round}/n{}", server + 1);
+        let decision = |commits| if commits { "commit" } else { "abort" };
+        match self {
+            Message::Prepare(it) => format!("Recover {name}, {}", ballot(it)),
+            Message::Promise(it, known) => {
+                let known = known.map_or("nothing", |(_, commits)| decision(commits));
+                format!("Promise on {name}, {}; has accepted {known}", ballot(it))
+            }
+            Message::Accept((0, _), _) => format!("PreCommit {name}"),
+            Message::Accept(it, commits) => {
+                format!("Propose to {} {name}, {}", decision(commits), ballot(it))
+            }
+            Message::Accepted(_) => format!("Ack {name}"),
+            Message::Outbid(it) => format!("Reject {name}; has promised {}", ballot(it)),
+        }
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]

@@ -5,6 +5,17 @@
 //! | `coordinator`, `participant` | two-phase commit with presumed abort, and two-phase locking without waits |
 //! | `decision` | the third phase, or the replicated coordinator: the decision is itself agreed on |
 //! | `saga` | transfers as local steps with a compensation, without locks |
+//!
+//! ```text
+//! client        coordinator              participants
+//!   |-- request -->|                          |
+//!   |              |-- Prepare -------------->|  lock, and store the transaction
+//!   |              |<-- Vote -----------------|  yes from all
+//!   |              |   2pc: store the commit  |
+//!   |              |-- Accept --------------->|  3pc, and to all servers in replicated
+//!   |              |<-- Accepted -------------|  from a majority
+//!   |<-- response -|-- Decided -------------->|  apply, and unlock
+//! ```
 
 mod coordinator;
 mod decision;
@@ -14,8 +25,10 @@ mod saga;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::internal::describe_response;
 use serving::simple::{About, Caller, Request, Response, Routing, SeededBug, Server, Setting};
 use serving::simulator::Digest;
+use tracing::info;
 
 use coordinator::Coordinator;
 use decision::Decisions;
@@ -82,6 +95,25 @@ pub(crate) struct TxnId {
     /// The number of the coordinator's start.
     start: u64,
     number: u64,
+}
+
+impl std::fmt::Display for TxnId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}.{}.{}", self.coordinator + 1, self.start, self.number)
+    }
+}
+
+/// Names a transaction by the client's number for it, or else by its id.
+#[derive(Clone, Copy)]
+struct Name(TxnId, Option<i64>);
+
+impl std::fmt::Display for Name {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Name(_, Some(label)) => write!(f, "transaction {label}"),
+            Name(id, None) => write!(f, "transaction {id}"),
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -173,7 +205,7 @@ impl Server for Commit {
                 self.participant.finish(io, id, commits);
                 self.coordinator.answer(io, id, commits);
             }
-            Message::Ask(id) => self.coordinator.tell(io, id, from),
+            Message::Ask(id) => self.coordinator.tell(io, self.participant.name(id), from),
             Message::Decision(id, message) => self.decisions.message(io, id, from, message),
             Message::Saga(message) => self.sagas.message(io, &mut self.participant, from, message),
         }
@@ -183,6 +215,11 @@ impl Server for Commit {
         self.coordinator.tick(io);
         self.sagas.tick(io);
         for (id, members, is_read_only) in self.participant.overdue(io) {
+            info!(
+                "timed out: it voted yes on {}, and has no decision from n{}",
+                self.participant.name(id),
+                id.coordinator + 1
+            );
             match io.setting("protocol") {
                 // BUG commit.participant-decides-alone: a participant that has voted yes may not.
                 _ if io.has_bug(DECIDES_ALONE) => self.participant.finish(io, id, false),
@@ -195,5 +232,25 @@ impl Server for Commit {
                 _ => io.send(id.coordinator, &Message::Ask(id)),
             }
         }
+    }
+
+    fn describe(&self, message: &Message) -> String {
+        let name = |id: &TxnId| self.participant.name(*id);
+        match message {
+            Message::Prepare(id, work) => format!("Prepare {}{}", Name(*id, work.label), work.describe()),
+            Message::Vote(id, Ok(_)) => format!("Vote yes on {}", name(id)),
+            Message::Vote(id, Err(response)) => {
+                format!("Vote no on {}: {}", name(id), describe_response(response))
+            }
+            Message::Decided(id, true) => format!("Commit {}", name(id)),
+            Message::Decided(id, false) => format!("Abort {}", name(id)),
+            Message::Ask(id) => format!("Ask for the decision on {}", name(id)),
+            Message::Decision(id, message) => message.describe(name(id)),
+            Message::Saga(message) => message.describe(),
+        }
+    }
+
+    fn state(&self) -> Vec<(String, String)> {
+        self.participant.state()
     }
 }

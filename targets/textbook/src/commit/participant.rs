@@ -1,16 +1,19 @@
 //! The accounts of one shard. A prepared transaction holds its locks until its decision, also across a restart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serving::internal::CollectTree;
+use serving::internal::{CollectTree, field, listed};
 use serving::simple::Response;
 
-use super::{Io, Message, TIMEOUT, TxnId};
+use super::{Io, Message, Name, TIMEOUT, TxnId};
 
 /// One in this many votes on a transaction without accounts is no.
 const NO_ONE_IN: u64 = 100;
+/// How many transactions and accounts the state shows.
+const MAX_SHOWN: usize = 8;
+const MAX_LATE: usize = 12;
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Access {
@@ -29,6 +32,15 @@ pub(crate) struct Work {
 }
 
 impl Work {
+    pub(super) fn describe(&self) -> String {
+        let access = |(name, access): &(String, Access)| match access {
+            Access::Read => format!("read {name}"),
+            Access::Open(balance) => format!("open {name} with {balance}"),
+            Access::Add { amount, .. } => format!("change {name} by {amount}"),
+        };
+        if self.accesses.is_empty() { String::new() } else { format!(": {}", listed(&self.accesses, access)) }
+    }
+
     fn is_read_only(&self) -> bool {
         self.label.is_none() && self.accesses.iter().all(|(_, access)| *access == Access::Read)
     }
@@ -48,6 +60,8 @@ pub(super) struct Participant {
     finished: BTreeMap<TxnId, (Option<i64>, bool)>,
     /// The state of each transaction with a label.
     states: BTreeMap<i64, &'static str>,
+    /// The last labels that ended after many later ones had begun. The state shows them too.
+    late: VecDeque<i64>,
 }
 
 const fn state(has_committed: bool) -> &'static str {
@@ -63,7 +77,25 @@ impl Participant {
         let states =
             ended.chain(prepared.values().filter_map(|work| Some((work.label?, "prepared")))).collect_map();
         let prepared = prepared.into_iter().map(|(id, work)| (id, (work, TIMEOUT))).collect_map();
-        Participant { balances: io.load("balances"), prepared, finished, states }
+        Participant { balances: io.load("balances"), prepared, finished, states, late: VecDeque::new() }
+    }
+
+    pub(super) fn name(&self, id: TxnId) -> Name {
+        let label = self.prepared.get(&id).map(|(work, _)| work.label);
+        Name(id, label.or_else(|| Some(self.finished.get(&id)?.0)).flatten())
+    }
+
+    pub(super) fn state(&self) -> Vec<(String, String)> {
+        let mut state = vec![field(
+            "prepared",
+            &listed(&self.prepared, |(id, (work, _))| Name(*id, work.label).to_string()),
+        )];
+        let late = self.late.iter().filter_map(|label| self.states.get_key_value(label));
+        let latest = self.states.iter().rev().take(MAX_SHOWN).chain(late);
+        state.extend(latest.map(|(label, it)| (format!("transaction {label}"), (*it).to_owned())));
+        let balances = self.balances.iter().take(MAX_SHOWN);
+        state.extend(balances.map(|(name, balance)| (format!("account {name}"), balance.to_string())));
+        state
     }
 
     pub(super) fn outcomes(&self, label: Option<i64>) -> Vec<(i64, String)> {
@@ -133,13 +165,20 @@ impl Participant {
     fn record(&mut self, io: &mut Io<'_>, id: TxnId, work: &Work, commits: bool) {
         if !work.is_read_only() {
             io.put("finished", &id, &(work.label, commits));
-            io.agree(
+            io.agree_that(
                 "the decision on the transaction with the hash",
                 serving::simulator::Digest::of(id),
                 commits,
+                format_args!("{} {}", state(commits), Name(id, work.label)),
             );
+            tracing::info!("{} {}", state(commits), Name(id, work.label));
             self.finished.insert(id, (work.label, commits));
-            self.states.extend(work.label.map(|label| (label, state(commits))));
+            let Some(label) = work.label else { return };
+            self.states.insert(label, state(commits));
+            if self.states.range(label..).nth(MAX_SHOWN).is_some() {
+                self.late.truncate(MAX_LATE - 1);
+                self.late.push_front(label);
+            }
         }
     }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serving::internal::CollectTree;
 use serving::simple::{Caller, Response};
+use tracing::info;
 
 use super::participant::{Access, Participant};
 use super::{COMPENSATES_TWICE, Io, TIMEOUT, TxnId, shard_of};
@@ -55,6 +56,28 @@ pub(crate) struct Event {
 pub(crate) enum Message {
     Event(Event),
     Received(EventId),
+}
+
+impl Event {
+    fn describe(&self) -> String {
+        let Transfer { from, to, amount, .. } = &self.transfer;
+        let step = match self.step {
+            Step::Debit => format!("Debit {amount} from {from}"),
+            Step::Credit => format!("Credit {amount} to {to}"),
+            Step::Refund => format!("Refund {amount} to {from}"),
+            Step::Answer(_) => "Finish".to_owned(),
+        };
+        format!("{}{step} in saga {}", if self.is_report { "Next step: " } else { "" }, self.id.saga)
+    }
+}
+
+impl Message {
+    pub(super) fn describe(&self) -> String {
+        match self {
+            Message::Event(event) => event.describe(),
+            Message::Received(id) => format!("Ack event {} of saga {}", id.position, id.saga),
+        }
+    }
 }
 
 pub(super) struct Sagas {
@@ -116,7 +139,15 @@ impl Sagas {
                 // BUG commit.compensates-twice: a refund does not look for an earlier delivery.
                 let is_careless =
                     matches!(event.step, Step::Refund) && !event.is_report && io.has_bug(COMPENSATES_TWICE);
-                if self.handled.insert(id, ()).is_none() || is_careless {
+                let is_new = self.handled.insert(id, ()).is_none();
+                if is_new || is_careless {
+                    if !event.is_report {
+                        info!(
+                            "{} the step \"{}\"",
+                            if is_new { "took" } else { "repeated" },
+                            event.describe()
+                        );
+                    }
                     io.put("handled", &id, &());
                     self.handle(io, accounts, event);
                 }

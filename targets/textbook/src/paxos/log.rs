@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serving::internal::CollectTree;
+use serving::internal::{CollectTree, field, listed};
 use serving::simple::{Caller, Request, RequestId, Response};
+use tracing::info;
 
-use super::{ACCEPTS_LOWER, Ballot, Io, PROMISE_NOT_PERSISTED, REQUEST_LIMIT, RESEND, Votes};
-use crate::registers::Machine;
+use super::{
+    ACCEPTS_LOWER, Ballot, Io, PROMISE_NOT_PERSISTED, REQUEST_LIMIT, RESEND, Votes, describe_ballot,
+};
+use crate::registers::{Described, Machine};
 
 const BACKOFF_MS: u64 = 40;
 /// The most chosen entries in one message.
@@ -41,6 +44,35 @@ pub(crate) enum Message {
     Chosen(u64, Vec<Entry>),
     /// The sender knows the entries before this slot.
     Knows(u64),
+}
+
+impl Message {
+    pub(super) fn describe(&self) -> String {
+        let in_slot = |slot: u64, entry: &Entry| format!("slot {slot}: {}", Described(entry));
+        match self {
+            Message::Prepare { ballot, from_slot } => {
+                format!("Prepare {} from slot {from_slot}", describe_ballot(*ballot))
+            }
+            Message::Promise { ballot, accepted } => {
+                let accepted = listed(accepted, |(slot, _, entry)| in_slot(*slot, entry));
+                format!("Promise {}; has accepted {accepted}", describe_ballot(*ballot))
+            }
+            Message::Accept { ballot, slot, entry } => {
+                format!("Accept {}, {}", in_slot(*slot, entry), describe_ballot(*ballot))
+            }
+            Message::Accepted { ballot, slot } => {
+                format!("Accepted slot {slot}, {}", describe_ballot(*ballot))
+            }
+            Message::Outbid(higher) => format!("Reject because it has promised {}", describe_ballot(*higher)),
+            Message::Chosen(first, entries) => {
+                format!(
+                    "Chosen {}",
+                    listed(entries.iter().enumerate(), |(at, entry)| in_slot(first + at as u64, entry))
+                )
+            }
+            Message::Knows(count) => format!("Heartbeat with {count} chosen slots"),
+        }
+    }
 }
 
 enum Phase {
@@ -101,6 +133,21 @@ impl Log {
 
     pub(super) fn chosen(&self) -> u64 {
         self.chosen.len() as u64
+    }
+
+    pub(super) fn state(&self) -> Vec<(String, String)> {
+        let phase = match self.phase {
+            Phase::Idle => "idle",
+            Phase::Preparing { .. } => "preparing",
+            Phase::Leading { .. } => "proposing",
+        };
+        let mut state = vec![
+            field("proposer", &phase),
+            field("promised", &describe_ballot(self.promised)),
+            field("chosen slots", &self.chosen()),
+        ];
+        state.extend(self.machine.state());
+        state
     }
 
     pub(super) fn request(&mut self, io: &mut Io<'_>, caller: Caller, request: Request) {
@@ -183,6 +230,7 @@ impl Log {
                     }
                 }
                 if votes.add(io, from) {
+                    info!("won {} after {}", describe_ballot(promised), votes.describe(io, "promised"));
                     let next_slot = found.keys().next_back().map_or(0, |slot| slot + 1).max(known);
                     // Any of these entries may already be chosen, so the proposer must keep them.
                     let inherit = |slot| {
@@ -204,8 +252,13 @@ impl Log {
                 if accepted == *ballot =>
             {
                 if open.get_mut(&slot).is_some_and(|(_, votes)| votes.add(io, from))
-                    && let Some((entry, _)) = open.remove(&slot)
+                    && let Some((entry, votes)) = open.remove(&slot)
                 {
+                    info!(
+                        "chose {} for slot {slot} after {}",
+                        Described(&entry),
+                        votes.describe(io, "accepted")
+                    );
                     broadcast(io, Message::Chosen(slot, vec![entry]));
                 }
             }
@@ -221,7 +274,8 @@ impl Log {
 
     fn learn(&mut self, io: &mut Io<'_>, first: u64, entries: Vec<Entry>) {
         for (slot, entry) in (first..).zip(entries) {
-            io.agree("the value of slot", slot, &entry);
+            let deed = format_args!("learned \"{}\" for slot {slot}", Described(&entry));
+            io.agree_that("the value of slot", slot, &entry, deed);
             if slot >= self.chosen() {
                 self.ahead.insert(slot, entry);
             }

@@ -1,6 +1,17 @@
 //! Paxos (Lamport, "Paxos Made Simple", 2001) in two forms. Every server is proposer, acceptor and learner.
 //!
 //! `register` runs single-decree Paxos on each key, and `log` agrees on a sequence of requests.
+//!
+//! ```text
+//! client          proposer                       acceptors
+//!   |-- request --->|                               |
+//!   |               |-- Prepare(ballot) ----------->|  store the promise
+//!   |               |<-- Promise(ballot, value) ----|  from a majority
+//!   |               |   apply the request to the value with the highest ballot
+//!   |               |-- Accept(ballot, value) ----->|  store the value
+//!   |               |<-- Accepted ------------------|  from a majority
+//!   |<-- response --|                               |
+//! ```
 
 mod log;
 mod register;
@@ -8,6 +19,7 @@ mod register;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::internal::{field, listed, server};
 use serving::simple::{About, Caller, Request, Response, SeededBug, Server, Setting, Status};
 
 const PROMISE_NOT_PERSISTED: &str = "paxos.promise-not-persisted";
@@ -90,6 +102,15 @@ impl Votes {
         }
         self.0.len() >= io.majority()
     }
+
+    /// Returns words such as `3 of 5 accepted: n1, n2, n4`.
+    fn describe(&self, io: &Io<'_>, verb: &str) -> String {
+        format!("{} of {} {verb}: {}", self.0.len(), io.servers(), listed(&self.0, |from| server(*from)))
+    }
+}
+
+fn describe_ballot((round, proposer): Ballot) -> String {
+    format!("ballot {round}/{}", server(proposer))
 }
 
 enum Mode {
@@ -183,5 +204,23 @@ impl Server for Paxos {
 
     fn status(&self) -> Status {
         Status::new(self.is_first, 0, if let Mode::Log(log) = &self.mode { log.chosen() } else { 0 })
+    }
+
+    fn describe(&self, message: &Message) -> String {
+        match message {
+            Message::Alive(_) => "Heartbeat".to_owned(),
+            Message::Register(message) => message.describe(),
+            Message::Log(message) => message.describe(),
+        }
+    }
+
+    fn state(&self) -> Vec<(String, String)> {
+        let mut state = match &self.mode {
+            Mode::Register(registers) => registers.state(),
+            Mode::Log(log) => log.state(),
+        };
+        let role = if self.is_first { "leader" } else { "follower" };
+        state.extend((!self.anyone_proposes).then(|| field("role", &role)));
+        state
     }
 }

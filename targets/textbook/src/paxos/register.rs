@@ -6,9 +6,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::internal::{RecentKeys, shown};
 use serving::simple::{Caller, Request, Response};
+use tracing::info;
 
-use super::{ACCEPTS_LOWER, Ballot, Io, PROMISE_NOT_PERSISTED, REQUEST_LIMIT, RESEND, REUSES_BALLOT, Votes};
+use super::{
+    ACCEPTS_LOWER, Ballot, Io, PROMISE_NOT_PERSISTED, REQUEST_LIMIT, RESEND, REUSES_BALLOT, Votes,
+    describe_ballot,
+};
 use crate::registers;
 
 /// Outbid proposers wait for a random time up to this, so that they do not outbid each other for ever.
@@ -21,6 +26,23 @@ pub(crate) struct Message {
     /// Tells the answers of one round from those of the round before.
     round: u64,
     kind: Kind,
+}
+
+impl Message {
+    pub(super) fn describe(&self) -> String {
+        let (key, ballot) = (&self.key, describe_ballot(self.ballot));
+        match self.kind {
+            Kind::Prepare => format!("Prepare {key}, {ballot}"),
+            Kind::Promise(accepted, value) => {
+                format!("Promise {ballot}; has {key} = {} from {}", shown(value), describe_ballot(accepted))
+            }
+            Kind::Accept(value) => format!("Accept {key} = {}, {ballot}", shown(value)),
+            Kind::Accepted => format!("Accepted {key}, {ballot}"),
+            Kind::Outbid(higher) => {
+                format!("Reject {key}, {ballot}; has promised {}", describe_ballot(higher))
+            }
+        }
+    }
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -68,6 +90,7 @@ struct Proposer {
 pub(super) struct Registers {
     acceptors: BTreeMap<String, Acceptor>,
     proposers: BTreeMap<String, Proposer>,
+    recent: RecentKeys,
 }
 
 fn broadcast(io: &mut Io<'_>, message: &Message) {
@@ -81,7 +104,19 @@ impl Registers {
         if io.has_bug(ACCEPTS_LOWER) {
             acceptors.values_mut().for_each(|acceptor| acceptor.promised = Ballot::default());
         }
-        Registers { acceptors, proposers: BTreeMap::new() }
+        Registers { acceptors, proposers: BTreeMap::new(), recent: RecentKeys::default() }
+    }
+
+    pub(super) fn state(&self) -> Vec<(String, String)> {
+        self.recent.fields(&|key| {
+            let Acceptor { promised, accepted, value } = self.acceptors.get(key).copied().unwrap_or_default();
+            format!(
+                "{} from {}; promised {}",
+                shown(value),
+                describe_ballot(accepted),
+                describe_ballot(promised)
+            )
+        })
     }
 
     pub(super) fn request(&mut self, io: &mut Io<'_>, caller: Caller, request: Request) {
@@ -135,6 +170,12 @@ impl Registers {
                 round.newest = round.newest.filter(|(newest, _)| *newest > ballot).or(Some((ballot, value)));
                 if round.votes.add(io, from) {
                     let mut value = round.newest.and_then(|(_, value)| value);
+                    info!(
+                        "found {} = {} after {}",
+                        message.key,
+                        shown(value),
+                        round.votes.describe(io, "promised")
+                    );
                     let apply = |waiting: Waiting| {
                         let response = registers::apply(&mut value, &waiting.request);
                         (waiting, response)
@@ -145,7 +186,13 @@ impl Registers {
                     broadcast(io, &round.message);
                 }
             }
-            (Kind::Accept(_), Kind::Accepted) if round.votes.add(io, from) => {
+            (Kind::Accept(value), Kind::Accepted) if round.votes.add(io, from) => {
+                info!(
+                    "chose {} = {} after {}",
+                    message.key,
+                    shown(*value),
+                    round.votes.describe(io, "accepted")
+                );
                 round.batch.drain(..).for_each(|(waiting, response)| io.respond(waiting.caller, response));
                 proposer.round = None;
                 self.propose(io, &message.key);
@@ -164,12 +211,22 @@ impl Registers {
     /// Returns the answer if the message is for the acceptor.
     fn as_acceptor(&mut self, io: &mut Io<'_>, Message { key, ballot, kind, .. }: &Message) -> Option<Kind> {
         let (Kind::Prepare | Kind::Accept(_)) = kind else { return None };
+        self.recent.touch(key);
         let acceptor = self.acceptors.entry(key.clone()).or_default();
         if *ballot < acceptor.promised {
             return Some(Kind::Outbid(acceptor.promised));
         }
         let is_new = std::mem::replace(&mut acceptor.promised, *ballot) != *ballot;
         if let Kind::Accept(value) = kind {
+            if *ballot < acceptor.accepted {
+                info!(
+                    "discarded {key} = {} from {} for {key} = {} from the lower {}",
+                    shown(acceptor.value),
+                    describe_ballot(acceptor.accepted),
+                    shown(*value),
+                    describe_ballot(*ballot)
+                );
+            }
             (acceptor.accepted, acceptor.value) = (*ballot, *value);
             io.put("acceptors", key, acceptor);
             return Some(Kind::Accepted);
@@ -216,6 +273,9 @@ impl Registers {
 impl Proposer {
     /// Ends the round. A later proposer may still adopt its value, so its changes must not be tried again.
     fn abandon(&mut self, io: &mut Io<'_>, reason: &str) {
+        if let Some(Round { message, .. }) = &self.round {
+            info!("gave up {} on {}: {reason}", describe_ballot(message.ballot), message.key);
+        }
         for (waiting, response) in self.round.take().into_iter().flat_map(|round| round.batch) {
             match response {
                 Response::Done => io.respond(waiting.caller, Response::Unknown(reason.to_owned())),

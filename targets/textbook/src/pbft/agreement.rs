@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use serving::internal::{listed, server};
 use serving::simulator::Digest;
+use tracing::info;
 
 use super::message::{Certificate, Entry, Message, Phase, Signed, Vote, votes_needed};
-use super::{F, Io, Replica, primary};
+use super::{F, Io, REPLICAS, Replica, primary};
+use crate::registers::Described;
 
 /// The slots after the stable checkpoint that are in use. A lying primary cannot skip beyond them.
 pub(super) const WINDOW: u64 = 512;
@@ -37,6 +40,12 @@ impl Slot {
 
     fn votes_for(&self, vote: Vote) -> impl Iterator<Item = &Signed<Vote>> {
         self.votes.values().filter(move |signed| signed.content == vote)
+    }
+
+    /// Returns words such as `3 of 4 votes: n1, n2, n4`.
+    fn describe_votes(&self, vote: Vote) -> String {
+        let signers: Vec<usize> = self.votes_for(vote).map(|signed| signed.signer).collect();
+        format!("{} of {REPLICAS} votes: {}", signers.len(), listed(signers.iter().copied(), server))
     }
 
     /// A slot normally becomes stable within two reports.
@@ -154,6 +163,7 @@ impl Replica {
             io.put("slots", &number, slot);
             self.broadcast(io, &Message::Vote(Signed::new(io, commit)));
         } else if slot.committed.is_none() && has_quorum(commit) {
+            info!("committed \"{}\" in slot {number} with {}", Described(entry), slot.describe_votes(commit));
             self.slots.entry(number).or_default().committed = Some(entry.clone());
             self.execute_committed(io);
         }

@@ -2,6 +2,7 @@
 
 use serving::simple::{Request, RequestId, Response};
 use serving::simulator::Digest;
+use tracing::info;
 
 use super::message::{Certificate, Entry, Message, Phase, Signed, Vote};
 use super::{Io, REPLICAS};
@@ -46,6 +47,7 @@ impl Liar {
         self.recorded.push(message.clone());
         let (old, to) = (io.random(self.recorded.len() as u64) as usize, io.random(REPLICAS as u64) as usize);
         if to != io.me() {
+            info!("replayed an old message to n{}", to + 1);
             io.send(to, &self.recorded[old]);
         }
         if self.recorded.len() > MAX_RECORDED {
@@ -54,8 +56,11 @@ impl Liar {
     }
 
     pub(super) fn answer(&self, io: &mut Io<'_>, response: Response) -> Response {
+        if !self.forges || io.random(LIE_ONE_IN) > 0 {
+            return response;
+        }
+        info!("lied to a client about the result of its request");
         match response {
-            _ if !self.forges || io.random(LIE_ONE_IN) > 0 => response,
             Response::Value(_) => Response::Value(Some(-1)),
             Response::Done => Response::Mismatch,
             _ => Response::Done,
@@ -69,12 +74,22 @@ impl Liar {
         };
         let mut message = message.clone();
         match &mut message {
-            Message::PrePrepare { slot, entry, .. } if is_misled(*slot) => *entry = None,
+            Message::PrePrepare { slot, entry, .. } if is_misled(*slot) => {
+                info!(
+                    "lied about slot {slot}: proposed a no-op to two replicas, and the request to the third"
+                );
+                *entry = None;
+            }
             Message::Vote(vote) if is_misled(vote.content.slot) => {
+                info!("lied about slot {}: voted for both a no-op and the request", vote.content.slot);
                 *vote = Signed::new(io, Vote { digest: Digest::of(Entry::None), ..vote.content });
             }
-            Message::Executed(_, entries) if self.forges => entries.fill(invented()),
+            Message::Executed(_, entries) if self.forges => {
+                info!("lied to n{} about the requests that it has executed", to + 1);
+                entries.fill(invented());
+            }
             Message::ViewChange(change) if self.forges && change.content.view % 2 == 0 => {
+                info!("forged the certificates in its view change");
                 let mut content = change.content.clone();
                 for Certificate { view, slot, entry, votes } in &mut content.prepared {
                     *entry = invented();
@@ -89,6 +104,7 @@ impl Liar {
         }
         match message {
             Message::Vote(vote) if self.forges && vote.content.slot % SLOT_ONE_IN == SLOT_ONE_IN - 1 => {
+                info!("forged votes on slot {} in the names of the other replicas", vote.content.slot);
                 in_all_names(&vote).into_iter().for_each(|vote| io.send(to, &Message::Vote(vote)));
             }
             message => io.send(to, &message),

@@ -10,21 +10,33 @@
 //! | `view_change` | replaces a primary that does not get requests executed |
 //! | `checkpoint` | discards old slots, and brings lagging replicas up to date |
 //! | `liar` | changes what the faulty replica sends |
+//! | `words` | describes messages for the report's diagram |
+//!
+//! ```text
+//! client                  primary                 backups
+//!   |-- request ------------>|----------------------->|  the client sends it to all four
+//!   |                        |-- PrePrepare(slot) --->|
+//!   |                        |<======= Prepare ======>|  all to all; 3 equal votes prepare it
+//!   |                        |<======= Commit =======>|  all to all; 3 equal votes commit it
+//!   |<-- response -----------|------------------------|  the client needs 2 equal responses
+//! ```
 
 mod agreement;
 mod checkpoint;
 mod liar;
 mod message;
 mod view_change;
+mod words;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serving::internal::field;
 use serving::simple::{
     About, Caller, Request, RequestId, Response, Routing, SeededBug, Server, Setting, Status,
 };
 
-use crate::registers::{self, Machine};
+use crate::registers::{self, Described, Machine};
 use agreement::Slot;
 use liar::Liar;
 use message::{Entry, Message, NewView, Progress, Signed, ViewChange};
@@ -212,6 +224,26 @@ impl Server for Replica {
     fn status(&self) -> Status {
         Status::new(self.leads(), self.view, self.executed.len() as u64)
     }
+
+    fn describe(&self, message: &Message) -> String {
+        words::message(self, message)
+    }
+
+    fn state(&self) -> Vec<(String, String)> {
+        let role = match self.is_active {
+            true if self.leads() => "primary",
+            true => "backup",
+            false => "candidate",
+        };
+        let lies = if self.liar.is_some() { " (lies)" } else { "" };
+        let mut state = vec![
+            field("role", &format_args!("{role}{lies}")),
+            field("term", &self.view),
+            field("executed slots", &self.executed.len()),
+        ];
+        state.extend(self.machine.state());
+        state
+    }
 }
 
 const fn primary(view: u64) -> usize {
@@ -243,7 +275,8 @@ impl Replica {
         let slot = self.executed.len() as u64;
         io.put("executed", &slot, &entry);
         if self.liar.is_none() {
-            io.agree("the request in slot", slot, &entry);
+            let deed = format_args!("executed \"{}\" in slot {slot}", Described(&entry));
+            io.agree_that("the request in slot", slot, &entry, deed);
         }
         if let Some((id, request)) = &entry {
             let response = self.machine.execute(*id, request);

@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use tracing::info;
+
 use super::checkpoint::proven;
 use super::message::{Certificate, Message, NewView, Signed, ViewChange, signers};
 use super::{DROPS_PREPARED, F, Io, QUORUM, Replica, primary};
+use crate::registers::Described;
 
 /// How long a request or a view change may take. It doubles up to four times this.
 const TIMEOUT: Duration = Duration::from_millis(300);
@@ -29,6 +32,7 @@ impl Replica {
             self.view_since
         };
         if io.now() >= since + TIMEOUT * (1 << self.failed_views.min(2)) {
+            info!("timed out in view {}, and asks for the next", self.view);
             self.failed_views += 1;
             self.leave_view(io, self.view + 1);
         }
@@ -98,10 +102,15 @@ impl Replica {
             (view, true, io.now(), self.first_free);
         io.put("view", &(), &(view, false));
         io.put("first-free", &(), &self.first_free);
+        info!("began view {view}, in which n{} is the primary", primary(view) + 1);
         for slot in self.low()..self.first_free {
             let mut entry = latest.get(&slot).and_then(|certificate| certificate.entry.clone());
             // BUG pbft.view-change-drops-prepared: the slot gets a no-op, and its request is forgotten.
-            if let Some((id, _)) = entry.take_if(|_| io.has_bug(DROPS_PREPARED)) {
+            if let Some((id, request)) = entry.take_if(|_| io.has_bug(DROPS_PREPARED)) {
+                info!(
+                    "put a no-op in slot {slot} of view {view}, where \"{}\" was prepared",
+                    Described(&Some((id, request)))
+                );
                 self.waiting.remove(&id);
             }
             self.accept(io, slot, entry);

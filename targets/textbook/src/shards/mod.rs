@@ -7,6 +7,15 @@
 //! |---|---|
 //! | `owner` | the ranges of one server, their splits and their moves |
 //! | `router` | forwards requests, and reads across ranges |
+//!
+//! ```text
+//! old owner                              new owner                all servers
+//!   |  store that the range is given up      |                        |
+//!   |  reject requests for it                |                        |
+//!   |-- Transfer(range, rows) -------------->|  store, and serve      |
+//!   |   repeated until acknowledged          |-- Owns(range) -------->|  update the routing table
+//!   |<-- Received ---------------------------|                        |
+//! ```
 
 mod owner;
 mod router;
@@ -14,9 +23,10 @@ mod router;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::internal::{describe_request, describe_response, listed};
 use serving::simple::{About, Caller, Request, RequestId, Response, Routing, SeededBug, Server, Setting};
 
-use owner::{Owner, Range, Transfer};
+use owner::{Owner, Range, Transfer, place};
 use router::Router;
 
 const WRITES_DURING_MOVE: &str = "shards.writes-during-move";
@@ -177,5 +187,31 @@ impl Server for Shards {
             self.gossip_at = io.now() + GOSSIP_INTERVAL;
             self.owner.announce(io);
         }
+    }
+
+    fn describe(&self, message: &Message) -> String {
+        match message {
+            Message::Owns(ranges) => {
+                format!("Heartbeat from the owner of {}", listed(ranges, Range::to_string))
+            }
+            Message::Transfer(transfer) => transfer.describe(),
+            Message::Received(range) => format!("Received {range}"),
+            Message::Forward(_, request) => format!("Forward {}", describe_request(request)),
+            Message::Answer(_, Some(response)) => format!("Answer {}", describe_response(response)),
+            Message::Answer(_, None) | Message::Scanned(_, _, None) => "NotOwner".to_owned(),
+            Message::Scan(_, position) => format!("Scan from {}", place(*position)),
+            Message::Scanned(_, position, Some((elements, end))) => {
+                format!(
+                    "Scanned {} to {}: elements {}",
+                    place(*position),
+                    place(*end),
+                    listed(elements, i64::to_string)
+                )
+            }
+        }
+    }
+
+    fn state(&self) -> Vec<(String, String)> {
+        self.owner.state()
     }
 }

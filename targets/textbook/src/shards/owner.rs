@@ -7,8 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::internal::{RecentKeys, describe_request, field, listed, server, shown};
 use serving::simple::{Request, RequestId, Response};
 use serving::simulator::Digest;
+use tracing::info;
 
 use super::{Io, Message, SCANS_PAST_END, TRUSTS_ROUTING, WRITES_DURING_MOVE};
 use crate::registers;
@@ -19,6 +21,7 @@ const FIXED_WIDTH: u64 = 10;
 /// A range with more rows splits, unless its server already has [`MAX_RANGES`].
 const SPLIT_ROWS: usize = 16;
 const MAX_RANGES: usize = 6;
+const MAX_SEARCHED: usize = 200;
 /// The key of a row that is an element of the set.
 const ELEMENT: &str = "";
 
@@ -32,6 +35,22 @@ pub(crate) struct Range {
     pub(super) version: u64,
 }
 
+/// Shortens a position. Hashes are shown in thousandths of all hashes.
+pub(super) fn place(position: u64) -> String {
+    match position {
+        u64::MAX => "the end".to_owned(),
+        _ if position > u64::from(u32::MAX) => (position / (u64::MAX / 1000)).to_string(),
+        _ => position.to_string(),
+    }
+}
+
+/// A range is named after its start.
+impl std::fmt::Display for Range {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "range {}", place(self.start))
+    }
+}
+
 /// The position and the key of a row.
 type RowId = (u64, String);
 
@@ -41,6 +60,15 @@ pub(crate) struct Transfer {
     rows: Vec<(RowId, i64)>,
     /// The new owner must not execute a forwarded request that the old one has executed.
     sessions: BTreeMap<u32, u64>,
+}
+
+impl Transfer {
+    pub(super) fn describe(&self) -> String {
+        let row = |((_, key), value): &(RowId, i64)| {
+            if key == ELEMENT { format!("element {value}") } else { format!("{key} = {value}") }
+        };
+        format!("Move {} with {}", self.range, listed(&self.rows, row))
+    }
 }
 
 pub(super) fn initial_ranges(io: &Io<'_>) -> Vec<Range> {
@@ -75,6 +103,7 @@ pub(super) struct Owner {
     /// The ranges that this server serves although it has given them up. Only seeded bugs have any.
     former: Vec<Range>,
     move_at: Duration,
+    recent: RecentKeys,
 }
 
 impl Owner {
@@ -86,6 +115,7 @@ impl Owner {
             outgoing: io.load("outgoing"),
             received: io.load("received"),
             former: Vec::new(),
+            recent: RecentKeys::default(),
             move_at: io.duration("rebalance-interval"),
         };
         if !io.load_one::<bool>("has-started") {
@@ -94,6 +124,25 @@ impl Owner {
             initial.iter().filter(|range| range.owner == me).for_each(|range| owner.own(io, *range));
         }
         owner
+    }
+
+    pub(super) fn state(&self) -> Vec<(String, String)> {
+        let mut state = vec![
+            field("owns", &listed(self.ranges.values(), Range::to_string)),
+            field(
+                "is moving",
+                &listed(self.outgoing.values(), |it| format!("{} to {}", it.range, server(it.range.owner))),
+            ),
+        ];
+        state.extend(
+            (!self.former.is_empty()).then(|| field("also serves", &listed(&self.former, Range::to_string))),
+        );
+        // The rows are ordered by position, so a large table is not searched for a key.
+        let value = |key: &str| self.rows.iter().find(|((_, it), _)| it == key).map(|(_, value)| value);
+        if self.rows.len() <= MAX_SEARCHED {
+            state.extend(self.recent.fields(&|key| shown(value(key))));
+        }
+        state
     }
 
     fn own(&mut self, io: &mut Io<'_>, range: Range) {
@@ -112,7 +161,13 @@ impl Owner {
     /// Returns `None` if this server does not own the key.
     pub(super) fn serve(&mut self, io: &mut Io<'_>, id: RequestId, request: &Request) -> Option<Response> {
         let Some(row) = row_of(io, request) else { return Some(Response::unsupported()) };
-        self.range_at(row.0)?;
+        let range = *self.range_at(row.0)?;
+        if self.ranges.get(&range.start) != Some(&range) {
+            info!(
+                "served \"{}\" from its old copy of {range}, which it has given away",
+                describe_request(request)
+            );
+        }
         let mut value = self.rows.get(&row).copied();
         let response = match request {
             Request::Read { .. } => return Some(Response::Value(value)),
@@ -139,6 +194,9 @@ impl Owner {
     }
 
     fn write(&mut self, io: &mut Io<'_>, row: RowId, value: Option<i64>) {
+        if row.1 != ELEMENT {
+            self.recent.touch(&row.1);
+        }
         if let Some(value) = value {
             io.put("rows", &row, &value);
             self.rows.insert(row, value);
@@ -181,6 +239,7 @@ impl Owner {
             rows.iter().for_each(|(row, _)| self.write(io, row.clone(), None));
         }
         let range = Range { owner, version: range.version + 1, ..range };
+        info!("began to move {range} to {}", server(owner));
         let transfer = Transfer { range, rows, sessions: self.sessions.clone() };
         io.delete("ranges", &range.start);
         io.put("outgoing", &(range.start, range.version), &transfer);
@@ -196,6 +255,7 @@ impl Owner {
             (*middle > range.start).then_some((Range { version: range.version + 1, ..*range }, *middle))
         };
         if let Some((range, middle)) = self.ranges.values().rev().find_map(middle) {
+            info!("split {range} at {}", place(middle));
             self.own(io, Range { end: middle, ..range });
             self.own(io, Range { start: middle, ..range });
         }
@@ -210,6 +270,7 @@ impl Owner {
         // The range may have moved on since the first copy of this message.
         if self.received.insert((range.start, range.version), ()).is_none() {
             io.put("received", &(range.start, range.version), &());
+            info!("took over {range} from {}", server(from));
             self.own(io, range);
             rows.into_iter().for_each(|(row, value)| self.write(io, row, Some(value)));
             sessions.into_iter().for_each(|(client, number)| self.note_session(io, client, number));
@@ -220,6 +281,7 @@ impl Owner {
 
     pub(super) fn complete_move(&mut self, io: &mut Io<'_>, range: Range) {
         if self.outgoing.remove(&(range.start, range.version)).is_some() {
+            info!("finished the move of {range} to {}", server(range.owner));
             io.delete("outgoing", &(range.start, range.version));
         }
         if !io.has_bug(TRUSTS_ROUTING) {

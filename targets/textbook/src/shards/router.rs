@@ -6,7 +6,7 @@ use std::time::Duration;
 use serving::internal::CollectTree;
 use serving::simple::{Caller, Request, RequestId, Response};
 
-use super::owner::{Range, row_of};
+use super::owner::{Range, place, row_of};
 use super::{GOSSIP_INTERVAL, Io, Message, SCANS_BY_OLD_MAP};
 
 const REQUEST_LIMIT: Duration = Duration::from_millis(700);
@@ -94,6 +94,13 @@ impl Router {
         routed.elements.extend(elements);
         // BUG shards.scans-by-old-map: the range may have been split since the table was updated.
         routed.position = if io.has_bug(SCANS_BY_OLD_MAP) { end.max(presumed_end) } else { end };
+        if routed.position != end {
+            tracing::info!(
+                "continues a scan at {}, by its own table, and not at {}",
+                place(routed.position),
+                place(end)
+            );
+        }
         if routed.position < u64::MAX {
             return self.send(io, id);
         }

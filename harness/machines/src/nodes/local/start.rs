@@ -101,7 +101,10 @@ impl LocalNode {
             log_name: (name != Launch::SERVER).then(|| name.clone()),
             clears_env: !launch.inherit_env,
             user,
+            pipes: self.pipes.as_ref().map(|open| open()).transpose()?,
         };
+        // Such a program knows nothing of the data directory, so its relative paths must lead there.
+        let dir = &if self.pipes.is_some() { self.data() } else { dir.clone() };
         let log_from = log.metadata().map_or(0, |log| log.len());
         let (process, clock) = ServerProcess::spawn_with(&spec, options, dir, &log, on_crash)?;
         let (pid, handle) = (process.pid(), process.handle());

@@ -4,10 +4,9 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use results::internal::{is_complaint, source_position, stable};
 use results::text::shorten;
 use targets::adapter::HuntSettings;
-
-use super::stable::{source_position, stable};
 
 /// Only the start of a longer log is read.
 const MAX_BYTES: u64 = 64 << 20;
@@ -176,14 +175,13 @@ fn describe(first: &str, rest: &[&str], has_trace: bool) -> LogError {
 
 /// Returns the line that most likely says why a server has exited.
 pub(super) fn last_complaint(tail: &str) -> Option<&str> {
-    let complains = |line: &&str| {
-        let line = line.to_lowercase();
-        ["error", "fatal", "panic", "failed", "cannot", "corrupt", "exception"]
-            .iter()
-            .any(|word| line.contains(word))
-    };
     // An earlier complaint is more likely about a peer that a fault has stopped.
-    tail.lines().rev().filter(|line| !line.trim().is_empty()).take(5).find(complains).map(str::trim)
+    tail.lines()
+        .rev()
+        .filter(|line| !line.trim().is_empty())
+        .take(5)
+        .find(|line| is_complaint(line))
+        .map(str::trim)
 }
 
 #[cfg(test)]

@@ -4,22 +4,23 @@
 //! |---|---|
 //! | `logs` | panics and sanitizer reports in a server's log |
 //! | `assertions` | the output of the Antithesis SDKs |
-//! | `stable` | removes from a message what differs between runs |
 //! | `moment` | when a failure showed, for shrinking |
 
 pub(crate) mod assertions;
 mod logs;
 mod moment;
-mod stable;
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use checkers::History;
+use checkers::registry::anomaly_name;
 use results::compose::exit_code;
-use results::internal::reported_anomalies;
+use results::explanation::Outcome;
+use results::internal::{MISTAKE, reported_anomalies, stable};
 use results::nemesis::events::{FromValue, WarningEvent, phase};
 use results::nemesis::{Crash, NemesisLog};
+use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::file::NODES;
 use targets::adapter::HuntSettings;
@@ -28,7 +29,6 @@ use crate::engine::backend::simulated::BROKEN;
 use assertions::Assertions;
 use logs::LogError;
 pub(crate) use moment::Moment;
-use stable::stable;
 
 pub(crate) const CRASH: &str = "server-crash";
 pub(crate) const NOT_RECOVERED: &str = "not-recovered";
@@ -72,6 +72,23 @@ impl Failure {
     pub(crate) fn to_keep(&self) -> String {
         if self.is_anomaly() || self.name == NOT_RECOVERED { self.name.clone() } else { self.fingerprint() }
     }
+}
+
+/// Returns what the report of a stored run says about the failure with this name.
+pub(crate) fn in_report(name: &str, overview: &Overview) -> Option<String> {
+    let explanation = overview.explanation();
+    if name == BROKEN_INVARIANT {
+        let warning = || overview.warnings().iter().find(|text| text.starts_with(BROKEN)).cloned();
+        return explanation.invariant.clone().or_else(warning);
+    }
+    let is_meant = |anomaly: &String| anomaly_name(anomaly) == anomaly_name(name);
+    if explanation.anomaly.as_ref().is_some_and(is_meant)
+        || name == NOT_RECOVERED && explanation.outcome == Outcome::NotRecovered
+    {
+        return Some(explanation.line());
+    }
+    let group = explanation.groups.iter().find(|group| is_meant(&group.anomaly))?;
+    Some(format!("{}. {}", group.title, group.cases.first()?.sentence))
 }
 
 /// A run that has been checked.
@@ -144,6 +161,15 @@ impl Run<'_> {
         let describe = |crashes: &Vec<&Crash>| {
             let (Crash { node, status, log_tail, time, .. }, last) = (*crashes.first()?, crashes.last()?);
             self.phase_start(phase::LOAD)?;
+            if let Some(mistake) = status.strip_prefix(MISTAKE) {
+                let what = stable(mistake.split([':', ';', '(']).next().unwrap_or_default().trim_end());
+                return Some(self.failure(
+                    CRASH,
+                    what,
+                    format!("the program on {node} {mistake}"),
+                    Some(*time),
+                ));
+            }
             let rules = self.files.map(|(_, rules)| rules.clone()).unwrap_or_default();
             // A long stack trace pushes its message out of the tail.
             let error = logs::find(log_tail, &rules).pop().or_else(|| self.errors_in_log(node).pop());

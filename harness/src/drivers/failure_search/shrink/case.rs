@@ -11,7 +11,7 @@ use serde_json::json;
 use targets::internal::holds_assertions;
 
 use super::{Best, story};
-use crate::drivers::failure_search::failure::{Failure, KINDS, NOT_RECOVERED};
+use crate::drivers::failure_search::failure::{Failure, KINDS, NOT_RECOVERED, in_report};
 use crate::drivers::failure_search::sample::{Sample, store_simulated};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::suite::rate::Rate;
@@ -192,7 +192,9 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
     let mut results = dir.read_results()?.ok_or("the smallest run has no results")?;
     let (history, _) = dir.read_history()?.unwrap_or_default();
     let sample = Sample::of(&results, &history, Some((dir.path(), &best.scenario.hunt_settings())));
-    let failure = sample.shown(wanted).ok_or("the stored run does not show the failure")?.clone();
+    let mut failure = sample.shown(wanted).ok_or("the stored run does not show the failure")?.clone();
+    let overview = Overview::of_stored(dir.path(), &results, &history);
+    failure.sentence = in_report(&failure.name, &overview).unwrap_or(failure.sentence);
     let story = story::tell(&best.scenario, &results, &history, &failure);
     results.plan["rerun"] = json!(best.scenario.spelled_out(&out.join(SCHEDULE))?.command());
     if is_shrunk {
@@ -200,7 +202,6 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
         results.plan["shrunk"] =
             json!({"story": story, "size": best.size(), "failures": failures, "runs": runs});
     }
-    let overview = Overview::of_stored(dir.path(), &results, &history);
     dir.write_plan(&results.plan)?;
     dir.write_file(file::RESULTS, &results_json(&results, &overview)?)?;
     write_pages(&dir, &results, || &overview, &history)?;

@@ -289,12 +289,13 @@ fn shorter_faults(scenario: &Scenario, _: &Moment) -> Vec<Cut> {
 
 fn fewer_nodes(scenario: &Scenario, _: &Moment) -> Vec<Cut> {
     let nodes = scenario.args.nodes.unwrap_or(0);
+    let names = scenario.plan().map(|plan| plan.nodes).unwrap_or_default();
     let smaller = |count: usize| {
-        let gone: Vec<String> = (count + 1..=nodes).map(|number| format!("n{number}")).collect();
+        let gone = names.get(count..)?;
         let steps = scenario
             .steps()
             .iter()
-            .map(|step| Some(Step { fault: without_nodes(&step.fault, &gone)?, ..step.clone() }));
+            .map(|step| Some(Step { fault: without_nodes(&step.fault, gone, &names[0])?, ..step.clone() }));
         let mut smaller = scenario.with_steps(steps.collect::<Option<_>>()?);
         smaller.args.nodes = Some(count);
         Some(cut(format!("--nodes {count}"), smaller, false))
@@ -302,8 +303,8 @@ fn fewer_nodes(scenario: &Scenario, _: &Moment) -> Vec<Cut> {
     [2, 1].into_iter().filter(|fewer| nodes > *fewer).filter_map(|fewer| smaller(nodes - fewer)).collect()
 }
 
-/// Removes nodes from a fault. One that then has none strikes `n1` instead.
-fn without_nodes(fault: &Fault, gone: &[String]) -> Option<Fault> {
+/// Removes nodes from a fault. One that then has none strikes `first` instead.
+fn without_nodes(fault: &Fault, gone: &[String], first: &str) -> Option<Fault> {
     let strip = |names: &mut Json| {
         names.as_array_mut().map(|names| names.retain(|name| gone.iter().all(|gone| name != gone)))
     };
@@ -312,7 +313,7 @@ fn without_nodes(fault: &Fault, gone: &[String]) -> Option<Fault> {
         && strip(nodes).is_some()
         && *nodes == json!([])
     {
-        *nodes = json!(["n1"]);
+        *nodes = json!([first]);
     }
     if let Some(Json::Object(links)) = fault.get_mut("grudge") {
         links.retain(|name, senders| {
@@ -327,7 +328,7 @@ fn fewer_struck(scenario: &Scenario, _: &Moment) -> Vec<Cut> {
     let mut cuts = Vec::new();
     for (position, step) in scenario.steps().iter().enumerate() {
         for node in step.fault.nodes().filter(|nodes| nodes.len() > 1).unwrap_or_default() {
-            let Some(fault) = without_nodes(&step.fault, std::slice::from_ref(node)) else { continue };
+            let Some(fault) = without_nodes(&step.fault, std::slice::from_ref(node), node) else { continue };
             let mut steps = scenario.steps().to_vec();
             steps[position].fault = fault;
             cuts.push(cut(format!("a fault without {node}"), scenario.with_steps(steps), false));

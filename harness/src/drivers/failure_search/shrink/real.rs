@@ -1,5 +1,8 @@
 //! Shrinks a failure of real nodes. A budget has room for few runs, so the largest cuts come first, each with one
 //! run, and only a cut that fails gets more.
+//!
+//! A large cut has three chances. One that removes faults must then fail in one of two more runs, and any other cut
+//! in both. A result that then never fails is dropped for the run before shrinking.
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;

@@ -5,7 +5,6 @@
 //! `select!`s must be `biased`, and it must not iterate over a `HashMap` or have two tasks wait on one `watch`.
 
 mod journal;
-mod links;
 mod node;
 
 use std::path::PathBuf;
@@ -23,9 +22,9 @@ use serving::simulator::{Digest, Entered, Party, Trace, World};
 use targets::{NodeAddress, Target, TargetOptions};
 
 use super::kind::BackendKind;
+use super::message_links::MessageLinks;
 use crate::faults::runner::record;
 use crate::recorder::Recorder;
-use links::SimulatedLinks;
 use node::SimulatedNode;
 
 /// The field of `plan.json` that has [`summary`].
@@ -80,7 +79,7 @@ impl Simulation {
         };
         let environment = Environment {
             seats: names.iter().enumerate().map(seat).collect(),
-            links: Arc::new(SimulatedLinks { world: world.clone(), names: names.clone() }),
+            links: Arc::new(MessageLinks { carrier: Box::new(world.clone()), names: names.clone() }),
             description: BackendKind::Simulated.name().to_owned(),
             keeper: Box::new(NoTeardown),
         };

@@ -24,7 +24,13 @@ fn await_every_drill(mut run: Run) {
 #[test]
 fn drills_take_effect_on_endpoints() {
     let Some(members) = Etcd::cluster(NEW, 2, None, &[]) else { return };
-    await_every_drill(Run::start(&members[0], &drill_args()));
+    let mut run = Run::start(&members[0], &drill_args());
+    run.await_next("an operation", |event| event["type"] == "invoke");
+    let history = run.dir.history();
+    let mut before_load = history.iter().take_while(|event| event["value"]["phase"] != "load");
+    let warning = "the drill `compact` discards the history of all keys";
+    assert!(before_load.any(|event| event["f"] == "warning" && event.to_string().contains(warning)));
+    await_every_drill(run);
     let logs = members[0].server.log() + &members[1].server.log();
     for line in ["leadership transfer finished", "finished defragment", "successfully sent database snapshot"]
     {

@@ -9,7 +9,7 @@ const DATES: [&str; 19] = [
 const SOURCES: [&str; 9] = [".rs:", ".go:", ".c:", ".cc:", ".cpp:", ".h:", ".java:", ".zig:", ".js:"];
 
 /// Returns the message with `#` in place of each varying part. Positions in source files stay.
-pub(super) fn stable(message: &str) -> String {
+pub fn stable(message: &str) -> String {
     let mut words: Vec<String> = Vec::new();
     for word in message.split_whitespace().take(MAX_WORDS).filter(|word| !DATES.contains(word)) {
         let word =
@@ -23,7 +23,7 @@ pub(super) fn stable(message: &str) -> String {
 }
 
 /// Returns `log.rs:12` for a word such as `src/log.rs:12:5:`.
-pub(super) fn source_position(word: &str) -> Option<&str> {
+pub fn source_position(word: &str) -> Option<&str> {
     let line = SOURCES.iter().find_map(|extension| Some(word.find(extension)? + extension.len()))?;
     let digits = word[line..].bytes().take_while(u8::is_ascii_digit).count();
     let start = word[..line].rfind(['/', '(', '"', '\'']).map_or(0, |at| at + 1);

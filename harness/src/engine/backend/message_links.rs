@@ -1,6 +1,8 @@
-//! Applies partitions and link conditions to the simulated network.
+//! Applies partitions and link conditions to a network of whole messages: a simulation's, or the router's.
 //!
-//! A simulated link needs no probe. The evidence counts the messages that each fault has affected.
+//! Such a link needs no probe. The evidence counts the messages that each fault has affected.
+
+use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use machines::backend::{LinkCheck, LinkConditions, LinkError, Links};
@@ -12,12 +14,54 @@ use targets::NodeAddress;
 
 use crate::faults::simulated::NO_BYTES;
 
-pub(super) struct SimulatedLinks {
-    pub(super) world: World,
+/// The links whose fault has ended, each with the number of messages that it has affected.
+pub(super) type Ended = Vec<(usize, usize, u64)>;
+
+/// A network that passes whole messages.
+#[async_trait]
+pub(super) trait Carrier: Send + Sync {
+    fn cut(&self, links: BTreeSet<(Party, Party)>) -> Ended;
+
+    fn degrade(&self, fault: &dyn Fn(usize, usize) -> LinkFault) -> Ended;
+
+    fn activity(&self) -> (u64, Vec<u64>);
+
+    /// Whether a partition counts as injected even if it has dropped no message.
+    fn counts_idle_cuts(&self) -> bool {
+        false
+    }
+
+    /// See [`Links::traffic`].
+    fn traffic(&self) -> Option<Json> {
+        None
+    }
+
+    /// See [`Links::halted`].
+    async fn halted(&self) -> String {
+        std::future::pending().await
+    }
+}
+
+impl Carrier for World {
+    fn cut(&self, links: BTreeSet<(Party, Party)>) -> Ended {
+        World::cut(self, links)
+    }
+
+    fn degrade(&self, fault: &dyn Fn(usize, usize) -> LinkFault) -> Ended {
+        World::degrade(self, fault)
+    }
+
+    fn activity(&self) -> (u64, Vec<u64>) {
+        World::activity(self)
+    }
+}
+
+pub(super) struct MessageLinks {
+    pub(super) carrier: Box<dyn Carrier>,
     pub(super) names: Vec<String>,
 }
 
-impl SimulatedLinks {
+impl MessageLinks {
     fn party(&self, name: &str) -> Result<Party, LinkError> {
         let server = self.names.iter().position(|node| node == name).map(Party::Server);
         let client =
@@ -39,10 +83,13 @@ impl SimulatedLinks {
 }
 
 #[async_trait]
-impl Links for SimulatedLinks {
+impl Links for MessageLinks {
     async fn impose(&self, partition: &Partition) -> Result<LinkCheck, LinkError> {
         let cuts = partition.blocked().map(|(from, to)| Ok((self.party(from)?, self.party(to)?)));
-        let opened = self.world.cut(cuts.collect::<Result<_, _>>()?);
+        let mut opened = self.carrier.cut(cuts.collect::<Result<_, _>>()?);
+        if self.carrier.counts_idle_cuts() {
+            opened.retain(|(.., dropped)| *dropped > 0);
+        }
         Ok(self.check(json!({"links_cut": partition.blocked().count()}), "counted_while_cut", &opened))
     }
 
@@ -58,7 +105,7 @@ impl Links for SimulatedLinks {
         if link_conditions.values().any(|conditions| conditions.tamper > 0.0) {
             return Err(LinkError::Cannot(NO_BYTES.to_owned()));
         }
-        let restored = self.world.degrade(|from, to| {
+        let restored = self.carrier.degrade(&|from, to| {
             let link = (self.names[from].clone(), self.names[to].clone());
             let mut fault = link_conditions.get(&link).map(link_fault).unwrap_or_default();
             if let Some(&Hold { is_total, stalled, overtaken, replayed, longest_us }) = holds.get(&link) {
@@ -72,8 +119,16 @@ impl Links for SimulatedLinks {
     }
 
     fn activity(&self) -> Option<LinkActivity> {
-        let (connections, bytes) = self.world.activity();
+        let (connections, bytes) = self.carrier.activity();
         Some(LinkActivity { connections, bytes })
+    }
+
+    fn traffic(&self) -> Option<Json> {
+        self.carrier.traffic()
+    }
+
+    async fn halted(&self) -> String {
+        self.carrier.halted().await
     }
 
     fn nodes_for(&self, client: u32, nodes: &[NodeAddress]) -> Vec<NodeAddress> {

@@ -1,0 +1,27 @@
+//! Checks the share of successful operations that Maelstrom's `--availability` demands.
+
+use checkers::evidence::Finding;
+use checkers::{CheckResult, Evidence, History, OpStatus};
+use serde_json::Value as Json;
+
+pub(super) const NAME: &str = "availability";
+
+pub(super) fn check(history: &History, plan: &Json) -> Option<CheckResult> {
+    let options =
+        plan["options"].as_array().filter(|_| plan["target"] == targets::internal::maelstrom::NAME)?;
+    let demanded = options.iter().rev().find_map(|option| option.as_str()?.strip_prefix("availability="))?;
+    let demanded: f64 = if demanded == "total" { 1.0 } else { demanded.parse().ok()? };
+    let missed: Vec<usize> =
+        history.operations().filter(|it| it.status() != OpStatus::Ok).map(|it| it.call).collect();
+    let all = history.operations().count();
+    if (all - missed.len()) as f64 >= demanded * all as f64 {
+        return Some(CheckResult::valid("counting"));
+    }
+    let sentence = format!(
+        "{} of {all} operations did not succeed, but the required availability is {} %",
+        missed.len(),
+        100.0 * demanded
+    );
+    let finding = Finding::new(history, "low-availability", sentence, &missed[..missed.len().min(3)]);
+    Some(CheckResult::invalid("counting", vec![Evidence::Finding(finding)]))
+}

@@ -1,0 +1,211 @@
+//! Programs that the simulator steps, in the projects of `stormglass new --simulated`.
+
+use std::fs;
+use std::path::PathBuf;
+
+use serde_json::Value as Json;
+
+use super::{edit, execute, have};
+use crate::program::{Ended, TestDir};
+
+const SHORT: &str = "-n 3 -t 1s -r 40 --fault-interval 200ms";
+
+const PRIMARY: &str = r#"
+workloads = ["register", "own"]
+[options]
+factor = 1.5
+hasty = false
+[simulation]
+command = ["python3", "primary.py"]
+cas = false
+leader = true
+membership = true
+roles = ["primary", "spare"]
+fsync = "explicit"
+[workload.own]
+check = "unique-ids"
+load = [{ f = "generate" }]
+"#;
+
+struct Project {
+    path: PathBuf,
+    _dir: TestDir,
+}
+
+impl Project {
+    fn new(language: &str) -> Self {
+        let dir = TestDir::new();
+        execute(dir.path(), &format!("stormglass new a --simulated {language}")).with_code(0);
+        Project { path: dir.path().join("a"), _dir: dir }
+    }
+
+    /// The Python register, with the option `trouble`.
+    fn troubled() -> Self {
+        let project = Project::new("python");
+        project.write("troubled.py", include_str!("clients/troubled.py"));
+        project.edit("target.toml", "register.py", "troubled.py");
+        project.edit("target.toml", "[options]", "[options]\ntrouble = \"none\"");
+        project
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        fs::write(self.path.join(file), text).unwrap();
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.path.join(file)).unwrap()
+    }
+
+    fn edit(&self, file: &str, old: &str, new: &str) {
+        edit(&self.path.join(file), old, new);
+    }
+
+    fn execute(&self, line: &str) -> Ended {
+        execute(&self.path, line)
+    }
+
+    fn explore(&self, flags: &str) -> Json {
+        self.execute(&format!("stormglass explore target.toml --jobs 1 --json {SHORT} {flags}")).json()
+    }
+
+    #[track_caller]
+    fn assert_valid(&self, flags: &str) {
+        let found = self.explore(flags);
+        assert!(found["failed"] == 0 && found["valid"] != 0, "{found:#}");
+    }
+
+    /// Asserts that the reason of a failure has all these parts.
+    #[track_caller]
+    fn assert_fails(&self, flags: &str, failure: &str, parts: &[&str]) {
+        let found = self.explore(flags);
+        let reason = found["failures"][failure]["reason"].as_str().unwrap_or_default();
+        assert!(parts.iter().all(|part| reason.contains(part)), "{flags}: {found:#}");
+    }
+
+    #[track_caller]
+    fn assert_invalid(&self, flags: &str) {
+        let found = self.explore(&format!("--seeds 20 --first {flags}"));
+        assert!(found["failures"].as_object().unwrap().values().any(|it| it["exit_code"] == 1), "{found:#}");
+    }
+}
+
+#[test]
+fn the_python_register_is_valid_and_repeats_but_not_with_a_minority() {
+    let project = Project::troubled();
+    project.assert_valid("--seeds 2 --twice -f partition,kill");
+    project.assert_invalid("--opt trouble=minority -f partition");
+    let log = project.read("runs/latest/nodes/n2/server.log");
+    assert!(log.contains("printed by n2") && !log.contains("printed by n1"), "{log}");
+}
+
+#[test]
+fn a_program_that_misbehaves_is_reported_with_its_seed_node_and_event() {
+    let project = Project::troubled();
+    for (trouble, failure, text) in [
+        ("exit", "harness-failure", "last words"),
+        ("print", "harness-failure", "printed `hello` into the protocol"),
+        ("clock", "not-repeatable", "real clock"),
+        ("hang", "harness-failure", "did not answer within 1s"),
+    ] {
+        if trouble == "hang" {
+            project.edit("target.toml", "cas = false", "cas = false\ntimeout = 1");
+        }
+        // On a busy machine, the short timeout can expire at an earlier event.
+        let parts = ["seed 1", "at n", "with the event `{", text];
+        project.assert_fails(&format!("--seeds 1 -f none --opt trouble={trouble}"), failure, &parts);
+    }
+}
+
+#[test]
+fn a_failure_that_a_new_process_does_not_repeat_is_reported() {
+    let flags = "--seeds 20 --first -f partition --opt trouble=state";
+    Project::troubled().assert_fails(flags, "not-repeatable", &["and a new process"]);
+}
+
+#[test]
+fn a_hunt_ends_at_a_program_that_exits_or_does_not_repeat() {
+    let project = Project::troubled();
+    for (trouble, text) in [("exit", "exit status: 7"), ("clock", "the program first answered")] {
+        let line = format!("stormglass hunt target.toml -n 3 -t 1s -r 40 --jobs 1 --opt trouble={trouble}");
+        let said = project.execute(&line).with_code(255).stderr;
+        assert!(said.contains(text) && said.contains("run again"), "{said}");
+    }
+}
+
+#[test]
+fn an_exception_has_its_line_and_no_fault_excuses_it() {
+    let flags = "--seeds 1 -f disk:write-error=1%@all --recovery-limit 1s --opt trouble=exception";
+    let project = Project::troubled();
+    project.assert_fails(flags, "server-crash", &["KeyError at troubled.py:"]);
+    assert!(project.read("runs/latest/results.json").contains("KeyError at troubled.py:"));
+}
+
+#[test]
+fn a_program_has_roles_members_connections_its_own_operations_and_fsync() {
+    let project = Project::new("python");
+    project.write("primary.py", include_str!("clients/primary.py"));
+    project.write("target.toml", PRIMARY);
+    project.assert_valid("--seeds 1 -w own -f none");
+    project.assert_valid("--seeds 1 -f membership@followers");
+    let faults = "-f disk:lose-unsynced@primaries,disk:slow-fsync@primaries";
+    project.assert_valid(&format!("--seeds 2 {faults}"));
+    project.assert_invalid(&format!("--opt hasty=true {faults}"));
+    let log = project.read("runs/latest/nodes/n2/server.log");
+    assert!(log.contains("connected to n3") && log.contains("disconnected from n1"), "{log}");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn every_language_passes_its_test_logs_what_it_prints_and_locates_a_crash() {
+    for (language, test, file, old, new) in [
+        (
+            "python",
+            "python3 -m unittest",
+            "register.py",
+            "# A counter would",
+            "print('hello'); assert not request #",
+        ),
+        (
+            "node",
+            "node --test",
+            "register.mjs",
+            "// A counter would",
+            "console.log('hello'); request.a.b; //",
+        ),
+        (
+            "go",
+            "go test",
+            "register.go",
+            "// A counter would",
+            "println(`hello`); r.io.Assert(false, `no`) //",
+        ),
+        (
+            "rust",
+            "cargo test",
+            "src/main.rs",
+            "// A counter would",
+            "println!(\"hello\"); assert!(io.now().is_zero()); //",
+        ),
+    ] {
+        if !have(test.split(' ').next().unwrap()) {
+            continue;
+        }
+        let project = Project::new(language);
+        project.execute(test).with_code(0);
+        project.assert_valid("--seeds 20 --twice -f all");
+        let line = project.read(file).lines().position(|line| line.contains(old)).unwrap() + 1;
+        project.edit(file, old, new);
+        project.assert_fails("--seeds 1 -f none", "server-crash", &[&format!("at {file}:{line}")]);
+        assert!(project.read("runs/latest/nodes/n1/server.log").contains("hello"), "{language}");
+    }
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn async_rust_follows_the_virtual_clock_and_a_panic_in_a_task_is_a_crash() {
+    let project = Project::new("rust");
+    project.write("src/main.rs", include_str!("clients/paused.rs"));
+    project.edit("Cargo.toml", "simulation\" }", "simulation\", features = [\"tokio\"] }\ntokio = \"1\"");
+    project.assert_valid("--seeds 20 --twice -f partition,kill,pause --opt timeout-ms=1000000");
+    project.assert_fails("--seeds 1 -f none", "server-crash", &["at src/main.rs:", "too old"]);
+}

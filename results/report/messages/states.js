@@ -1,0 +1,48 @@
+// Replays the journal to find the state of every server at a moment.
+
+/** @typedef {import("./types.js").States} States */
+
+/** @type {Record<string, string | null | undefined>} */
+const STATUS_AFTER = {crash: "down", pause: "paused", start: null, resume: null};
+
+/** Is fast if the moments ascend. */
+export class StateReplay {
+  /** @param {import("./data.js").MessageJournal} journal */
+  constructor(journal) {
+    this.journal = journal;
+    /** @type {States} */
+    this.states = journal.lanes.map(() => new Map());
+    this.chunk = -1;
+    this.next = 0;
+  }
+
+  /**
+   * Returns the states after everything that happened up to a time. Later calls do not change them.
+   * @param {number} time @returns {States}
+   */
+  at(time) {
+    const {chunks} = this.journal;
+    const n = chunks.reduce((last, chunk, index) => chunk && (last < 0 || chunk.entries[0].time <= time) ? index : last, -1), chunk = chunks[n];
+    if (!chunk) return this.states;
+    if (n !== this.chunk || chunk.entries[this.next - 1]?.time > time) Object.assign(this, {chunk: n, next: 0, states: chunk.states});
+    const before = this.states, states = [...before];
+    for (; chunk.entries[this.next]?.time <= time; this.next++) {
+      const {kind, node, changes} = chunk.entries[this.next], status = STATUS_AFTER[kind];
+      for (const [name, value] of status === undefined ? changes : [/** @type {const} */ (["", status])]) {
+        if (states[node] === before[node]) states[node] = new Map(before[node]);
+        if (value === null) states[node].delete(name); else states[node].set(name, value);
+      }
+    }
+    return this.states = states;
+  }
+}
+
+/** Such as "down" or "leader". @param {Map<string, string>} fields */
+export function serverStanding(fields) {
+  return fields.get("") ?? fields.get("role") ?? "";
+}
+
+/** @param {Map<string, string>} fields */
+export function serverLeads(fields) {
+  return /^(leader|primary|coordinator)/.test(serverStanding(fields));
+}

@@ -1,0 +1,127 @@
+//! Recognizes errors in the logs of servers, and finds the one that a run's logs repeat most often.
+
+pub(crate) mod stable;
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{Read, Seek, SeekFrom};
+use std::path::Path;
+
+use serde_json::Value as Json;
+
+use crate::explanation::words::{clean, number};
+use crate::nemesis::NemesisLog;
+use crate::nemesis::events::phase;
+use crate::service::is_contention;
+use crate::store::{file, read_file};
+
+/// Only the end of a longer log is read.
+const MAX_BYTES: u64 = 256 << 10;
+const MAX_NODES: usize = 40;
+const MIN_REPEATS: u64 = 5;
+const MAX_QUOTE_BYTES: usize = 240;
+/// Servers report these about every peer that a fault has stopped or cut off.
+const ABOUT_PEERS: [&str; 12] = [
+    "connect",
+    "timeout",
+    "timed out",
+    "deadline",
+    "unreachable",
+    "broken pipe",
+    "eof",
+    "dial",
+    "no route",
+    "leader",
+    "heartbeat",
+    "peer",
+];
+/// The built-in SQL clients create their tables when a statement first misses them, and compete in doing so.
+const ABOUT_TABLES: [&str; 2] = ["relation \"stormglass_", "duplicate key"];
+/// Structured logs have a field `error` at these levels too.
+const ROUTINE: [&str; 6] = ["level=info", "level=debug", "\"info\"", "\"debug\"", "[info]", "[debug]"];
+
+/// Returns whether a line of a log reports a problem.
+pub fn is_complaint(line: &str) -> bool {
+    let line = line.to_lowercase();
+    ["error", "fatal", "panic", "failed", "cannot", "corrupt", "exception"]
+        .iter()
+        .any(|word| line.contains(word))
+}
+
+/// Returns a sentence that quotes the error which a log in the run `dir` repeats most often from the load on.
+pub(crate) fn repeated(dir: &Path, plan: &Json, log: &NemesisLog) -> Option<String> {
+    let load = log.phases.iter().find(|it| it.name == phase::LOAD)?.time;
+    let samples = read_file(&dir.join(file::LOG_TIMES)).unwrap_or_default();
+    let samples =
+        samples.split(|byte| *byte == b'\n').filter_map(|it| serde_json::from_slice::<Json>(it).ok());
+    let before: Vec<Json> = samples.take_while(|it| it["time"].as_u64() <= Some(load)).collect();
+    let nodes = plan["nodes"].as_array()?.iter().filter_map(Json::as_str);
+    let found =
+        nodes.filter(|node| node.chars().all(char::is_alphanumeric)).take(MAX_NODES).filter_map(|node| {
+            let start_up = before.iter().rev().find_map(|it| it["bytes"][node].as_u64()).unwrap_or(0);
+            let (text, is_cut) = tail(&dir.join(file::NODES).join(node).join("server.log"), start_up)?;
+            let (count, line) = most_frequent(&text, !log.attempts.is_empty())?;
+            Some((count, node, is_cut, clean(line.trim(), MAX_QUOTE_BYTES)))
+        });
+    let (count, node, is_cut, line) = found.min_by_key(|(count, ..)| std::cmp::Reverse(*count))?;
+    let least = if is_cut { "at least " } else { "" };
+    Some(format!("The log of {node} repeats this error {least}{} times: \"{line}\".", number(count)))
+}
+
+/// Returns the text from the offset `from` on, and whether its beginning is missing.
+fn tail(path: &Path, from: u64) -> Option<(String, bool)> {
+    let length = fs::metadata(path).ok().filter(fs::Metadata::is_file)?.len();
+    let (start, mut bytes) = (from.max(length.saturating_sub(MAX_BYTES)), Vec::new());
+    let mut log = File::open(path).ok()?;
+    log.seek(SeekFrom::Start(start)).and_then(|_| log.take(MAX_BYTES).read_to_end(&mut bytes)).ok()?;
+    Some((String::from_utf8_lossy(&bytes).into_owned(), start > from))
+}
+
+fn most_frequent(text: &str, has_faults: bool) -> Option<(u64, &str)> {
+    let mut counts = BTreeMap::<String, (u64, &str)>::new();
+    for line in text.lines().filter(|line| is_complaint(line)) {
+        if line.contains(" INFO ") || line.contains(" DEBUG ") {
+            continue;
+        }
+        let lower = line.to_lowercase();
+        let has = |parts: &[&str]| parts.iter().any(|part| lower.contains(part));
+        if !(is_contention(&lower) || has(&ROUTINE) || has(&ABOUT_TABLES) || has_faults && has(&ABOUT_PEERS))
+        {
+            counts.entry(stable::stable(line)).or_insert((0, line)).0 += 1;
+        }
+    }
+    counts.into_values().max().filter(|(count, _)| *count >= MIN_REPEATS)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::history;
+
+    #[test]
+    fn quotes_an_error_that_neither_the_start_nor_faults_nor_contention_explain() {
+        let lines = |count: usize, text: &str| {
+            (0..count).map(|n| format!("10:0{n} {text}\n")).collect::<Vec<_>>().concat()
+        };
+        let start_up = lines(9, "error: no cluster yet");
+        let noise = lines(9, "ERROR: could not serialize access")
+            + &lines(9, "failed to dial n2")
+            + &lines(9, "INFO the vote failed");
+        let log = NemesisLog::of(&history(
+            r#"{"time":5,"process":"nemesis","type":"info","f":"phase","value":{"phase":"load"}}
+{"time":6,"process":"nemesis","type":"info","f":"kill","value":{"action":"install"}}"#,
+        ));
+        let quoted = r#"The log of n1 repeats this error 5 times: "10:00 cannot apply entry 7"."#;
+        for (count, expected) in [(4, None), (5, Some(quoted))] {
+            let dir = tempfile::tempdir().unwrap();
+            fs::create_dir_all(dir.path().join("nodes/n1")).unwrap();
+            let text = format!("{start_up}{noise}{}", lines(count, "cannot apply entry 7"));
+            fs::write(dir.path().join("nodes/n1/server.log"), text).unwrap();
+            let sample = json!({"time": 4, "bytes": {"n1": start_up.len()}});
+            fs::write(dir.path().join(file::LOG_TIMES), sample.to_string()).unwrap();
+            assert_eq!(repeated(dir.path(), &json!({"nodes": ["n1", "n2"]}), &log).as_deref(), expected);
+        }
+    }
+}

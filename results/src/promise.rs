@@ -1,0 +1,250 @@
+//! Says what a run checked, and under which conditions. Every output takes its words from here.
+//!
+//! It reads only the stored results, so it also works for earlier releases. What they did not record is left out.
+
+use checkers::Verdict;
+use checkers::registry::TRANSACTION_CONSISTENCY;
+
+use crate::explanation::words::{capitalized, clean, list};
+use crate::run_results::RunResults;
+
+/// The field of `plan.json` with the isolation level that the clients asked the database for.
+pub const CLIENT_ISOLATION: &str = "client_isolation";
+const DEFAULT_LEVEL: &str = "strict-serializable";
+const MAX_LISTED: usize = 8;
+
+/// These judge the test and not the system.
+const OF_THE_TEST: [&str; 7] = ["stats", "service", "run", "servers", "clients", "harness", "deletes"];
+/// The guarantee of each checker whose name does not say it. The rest is in [`guarantees`].
+const GUARANTEES: [(&str, &str); 32] = [
+    ("linearizable", "linearizability"),
+    ("sequential", "sequential consistency"),
+    ("sequential-per-key", "sequential consistency per key"),
+    ("causal-order", "causal order"),
+    ("set-full", "lost, duplicated and unexpected elements"),
+    ("set-full-per-element", "lost elements and stale reads"),
+    ("set-full-linearizable", "linearizability of the set"),
+    ("set", "lost and unexpected elements in the final reads"),
+    ("queue", "duplicated and unexpected elements"),
+    ("total-queue", "the delivery of queued elements"),
+    ("counter", "counter values within their bounds"),
+    ("final-counter", "final counter values within their bounds"),
+    ("counter-order", "one order of increments"),
+    ("unique-ids", "unique ids"),
+    ("echo", "unchanged echoes"),
+    ("bank", "consistent balances"),
+    ("growing-bank", "consistent balances"),
+    ("long-fork", "long forks"),
+    ("causal-reverse", "the real-time order of writes"),
+    ("comments", "the real-time order of writes"),
+    ("adya-g2", "conflicting inserts"),
+    ("monotonic", "increasing values"),
+    ("sequential-writes", "the order of each client's writes"),
+    ("kafka", "the order and delivery of log messages"),
+    ("lock-safety", "lock safety"),
+    ("lock-progress", "lock progress"),
+    ("lock-waits", "deadlocks"),
+    ("leader-election", "one leader per term"),
+    ("atomic-commit", "atomic commit"),
+    ("commit-termination", "the termination of commits"),
+    ("watch", "the order and delivery of watch events"),
+    ("replicas", "equal replicas"),
+];
+
+/// Returns sentences such as `Ran at repeatable read; checked for snapshot isolation.`
+pub(crate) fn sentence(results: &RunResults) -> Option<String> {
+    let (mut checked, mut undecided) = (Vec::new(), Vec::new());
+    let has_operations = results.stats.operations.all.count > 0;
+    for (name, result) in results.checkers.0.iter().filter(|_| has_operations) {
+        // Without a bound, which the results do not record, `staleness` only measures.
+        let is_measure = name.ends_with("staleness") && result.verdict != Verdict::Invalid;
+        if OF_THE_TEST.contains(&name.as_str()) || is_measure {
+            continue;
+        }
+        let names = if result.verdict == Verdict::Unknown { &mut undecided } else { &mut checked };
+        for guarantee in guarantees(results, name, result.algorithm == crate::headline::PROGRAM) {
+            if !names.contains(&guarantee) && names.len() < MAX_LISTED {
+                names.push(guarantee);
+            }
+        }
+    }
+    // The results that a suite reads from its runs have the checkers in another order.
+    checked.sort_unstable();
+    undecided.sort_unstable();
+    checked.retain(|name| !undecided.contains(name));
+    let level = results.plan_text(CLIENT_ISOLATION).or_else(|| option(results, "options", "isolation"));
+    let level =
+        level.filter(|_| has_operations && option(results, "workload_options", "isolation").is_some());
+    let clauses = [
+        is_simulated(&results.plan).then(|| "simulated run".to_owned()),
+        level.map(|level| format!("ran at {}", clean(level, 40).to_lowercase().replace(['-', '_'], " "))),
+        (!checked.is_empty()).then(|| format!("checked for {}", list(&checked))),
+        (!undecided.is_empty()).then(|| format!("no verdict on {}", list(&undecided))),
+    ];
+    let clauses: Vec<String> = clauses.into_iter().flatten().collect();
+    (!clauses.is_empty()).then(|| capitalized(&clauses.join("; ")) + ".")
+}
+
+/// Returns the [`sentence`], followed by the settings that differ from the server's defaults.
+pub fn line(results: &RunResults) -> Option<String> {
+    let settings: Vec<String> = changed_settings(results).map(|(setting, _)| clean(&setting, 100)).collect();
+    let settings =
+        (!settings.is_empty()).then(|| format!("Not the server's default: {}.", settings.join(", ")));
+    let parts: Vec<String> = sentence(results).into_iter().chain(settings).collect();
+    (!parts.is_empty()).then(|| parts.join(" "))
+}
+
+/// Returns each setting that the target changed as `name=value`, with the server's default.
+pub(crate) fn changed_settings(results: &RunResults) -> impl Iterator<Item = (String, &str)> {
+    results.plan["changed_settings"].as_array().into_iter().flatten().filter_map(|setting| {
+        let text = |field: &str| setting[field].as_str();
+        Some((format!("{}={}", text("name")?, text("value")?), text("default")?))
+    })
+}
+
+pub(crate) fn is_simulated(plan: &serde_json::Value) -> bool {
+    plan["backend"] == "simulated"
+}
+
+fn values<'a>(results: &'a RunResults, field: &str, name: &'a str) -> impl Iterator<Item = &'a str> {
+    let all = results.plan[field].as_array().into_iter().flatten();
+    all.filter_map(move |text| text.as_str()?.strip_prefix(name)?.strip_prefix('='))
+}
+
+fn option<'a>(results: &'a RunResults, field: &str, name: &'a str) -> Option<&'a str> {
+    values(results, field, name).last()
+}
+
+/// Returns whether the options of the workload configured the checkers. A workload file or a flag of `check` can
+/// replace them.
+fn follows_options(results: &RunResults) -> bool {
+    let plan = &results.plan;
+    plan["workload"].is_string()
+        && plan["workload_definition"].is_null()
+        && plan["check"].as_array().is_none_or(Vec::is_empty)
+}
+
+/// Returns the isolation levels that the checkers were given, as far as they are known.
+fn levels(results: &RunResults) -> Vec<&str> {
+    let mut given: Vec<&str> = values(results, "check", "--consistency").collect();
+    if follows_options(results) {
+        given.push(option(results, "workload_options", "isolation").unwrap_or(DEFAULT_LEVEL));
+    }
+    given.into_iter().flat_map(|text| text.split(['+', ','])).collect()
+}
+
+fn level_name(level: &str) -> String {
+    match level {
+        "causal" | "weak-causal" => format!("{} consistency", level.replace('-', " ")),
+        "pram" => "PRAM".to_owned(),
+        _ => clean(level, 60).replace('-', " ").replace("serializable", "serializability"),
+    }
+}
+
+fn guarantees(results: &RunResults, checker: &str, is_program: bool) -> Vec<String> {
+    let name = checker.strip_prefix("per-key-").unwrap_or(checker);
+    let levels: Vec<String> = levels(results).into_iter().map(level_name).collect();
+    let known = GUARANTEES.iter().find(|(known, _)| *known == name).map(|(_, text)| *text);
+    let delivery = option(results, "workload_options", "promise").filter(|_| follows_options(results));
+    let text = match (name, known, delivery) {
+        _ if is_program => format!("the rules of {}", clean(checker, 60)),
+        ("list-append" | "rw-register" | "closed-predicate", ..) if !levels.is_empty() => return levels,
+        ("list-append" | "rw-register" | "closed-predicate", ..) => "transaction anomalies".to_owned(),
+        // A weak level allows what these checkers otherwise report.
+        ("bank" | "monotonic" | "adya-g2", Some(text), _)
+            if !levels.is_empty() && levels != [level_name(DEFAULT_LEVEL)] =>
+        {
+            format!("{text}, as far as {} requires", list(&levels))
+        }
+        ("total-queue", _, Some(delivery)) => format!("{} delivery", clean(delivery, 40)),
+        (_, Some(text), _) => text.to_owned(),
+        ("convergence" | "durability" | "staleness", ..) => name.to_owned(),
+        _ if TRANSACTION_CONSISTENCY.iter().any(|level| level.name == name) => level_name(name),
+        _ => format!("the rules of {}", clean(checker, 60)),
+    };
+    vec![text]
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use checkers::CheckResult;
+    use checkers::registry::CHECKERS;
+    use serde_json::{Value as Json, json};
+
+    use super::*;
+    use crate::compose::RunError;
+    use crate::coverage::{Coverage, Requirements};
+    use crate::run_results::{CheckerResult, Recovery};
+    use crate::stats::Stats;
+    use crate::testing::{history, writes};
+
+    /// A checker whose name ends with `?` is undecided.
+    fn said(checkers: &str, plan: Json) -> String {
+        let history = history(&writes(1, 0, 0));
+        let result = |name: &str| {
+            let result =
+                if name.ends_with('?') { CheckResult::unknown("a", "") } else { CheckResult::valid("a") };
+            (name.trim_end_matches('?').to_owned(), CheckerResult::new(result, Duration::ZERO))
+        };
+        let (checkers, coverage) =
+            (checkers.split(' ').map(result).collect(), Coverage::of(&history, &Requirements::of_file()));
+        let results = RunResults::new(checkers, coverage, Recovery::default(), &RunError::None);
+        line(&RunResults { plan, stats: Stats::of(&history), ..results }).unwrap_or_default()
+    }
+
+    #[test]
+    fn claims_only_what_was_checked() {
+        let weak = ["isolation=snapshot-isolation"];
+        let setting = json!([{"name": "fsync", "value": "off", "default": "on"}]);
+        for (checkers, plan, expected) in [
+            (
+                "linearizable stats",
+                json!({"backend": "simulated"}),
+                "Simulated run; checked for linearizability.",
+            ),
+            (
+                "list-append",
+                json!({"workload": "append", "workload_options": weak, "client_isolation": "repeatable-read"}),
+                "Ran at repeatable read; checked for snapshot isolation.",
+            ),
+            (
+                "bank",
+                json!({"workload": "bank", "workload_options": weak, "options": ["isolation=READ_COMMITTED"]}),
+                "Ran at read committed; checked for consistent balances, as far as snapshot isolation requires.",
+            ),
+            ("list-append", json!({"workload": "append"}), "Checked for strict serializability."),
+            (
+                "list-append",
+                json!({"workload": "append", "workload_options": weak, "check": ["--consistency=read-committed"]}),
+                "Checked for read committed.",
+            ),
+            (
+                "list-append",
+                json!({"workload": "mine", "workload_definition": {}}),
+                "Checked for transaction anomalies.",
+            ),
+            (
+                "lock-safety lock-progress?",
+                Json::Null,
+                "Checked for lock safety; no verdict on lock progress.",
+            ),
+            ("staleness stats", Json::Null, ""),
+            (
+                "per-key-convergence",
+                json!({"changed_settings": setting, "client_isolation": "serializable"}),
+                "Checked for convergence. Not the server's default: fsync=off.",
+            ),
+        ] {
+            assert_eq!(said(checkers, plan), expected);
+        }
+    }
+
+    #[test]
+    fn every_checker_has_a_guarantee_in_words() {
+        for checker in CHECKERS {
+            assert!(!said(checker.name, Json::Null).contains("the rules of"), "{}", checker.name);
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! What the world does to the servers from outside: starts, faults and requests.
+
+use tokio::sync::oneshot;
+
+use super::{CLIENT_LATENCY, DOWN, Engine, Event, PARTITION, Server};
+use crate::core::Token;
+use crate::simulator::common::{Common, DynEngine, Payload};
+use crate::simulator::heap::Micros;
+use crate::simulator::{DiskFault, Exit, LinkFault, Loss, Notice, Party, Simulated};
+
+impl<C: Simulated> DynEngine for Engine<C> {
+    fn common(&mut self) -> &mut Common {
+        &mut self.common
+    }
+
+    fn advance(&mut self, to: Micros) {
+        while let Some((at, (server, process, event))) = self.heap.pop_due(to) {
+            self.common.now = at;
+            self.deliver(server, process, event);
+        }
+        self.common.now = self.common.now.max(to);
+    }
+
+    fn next_time(&self) -> Option<Micros> {
+        self.heap.next_time()
+    }
+
+    fn start(&mut self, server: usize, words: &[String]) {
+        let process = &mut self.common.hosts[server].process;
+        (process.number, process.exit) = (process.number + 1, None);
+        self.common.journal.begin_step();
+        self.common.journal.note(self.common.now, server, "start", "");
+        if self.common.keeps_logs {
+            self.common.hosts[server].write_log(self.common.now, " INFO started");
+        }
+        self.run(server, |engine| engine.boot(server, words));
+        self.announce_connections();
+    }
+
+    fn stop(&mut self, server: usize, loss: Loss) -> usize {
+        self.common.journal.begin_step();
+        self.end(server, Exit::Stopped, loss)
+    }
+
+    fn pause(&mut self, server: usize, is_paused: bool) {
+        self.common.hosts[server].process.is_paused = is_paused;
+        self.common.journal.begin_step();
+        self.common.journal.note(self.common.now, server, if is_paused { "pause" } else { "resume" }, "");
+        self.common.tracer.sample(&self.common.hosts, self.common.in_flight);
+        self.push(self.common.now, server, Event::Wake);
+    }
+
+    fn set_disk(&mut self, number: usize, fault: DiskFault) -> u64 {
+        let Server { live, disk, .. } = &mut self.servers[number];
+        disk.fault = fault;
+        let affected = std::mem::take(&mut disk.affected);
+        if live.as_mut().is_some_and(|live| std::mem::take(&mut live.has_hung)) {
+            self.push(self.common.now, number, Event::Fsynced);
+        }
+        affected
+    }
+
+    fn degrade(&mut self, fault: &dyn Fn(usize, usize) -> LinkFault) -> Vec<(usize, usize, u64)> {
+        let Common { now, links, .. } = &mut self.common;
+        let ended = links.degrade(fault);
+        // As on real nodes. Otherwise a long delay would outlast its healing, and the final reads would come too early.
+        self.heap.make_due(
+            *now,
+            |(to, _, event)| matches!(event, Event::Message { from, .. } if ended.contains(&(*from, *to))),
+        );
+        let is_released = |(to, _, event): &mut (usize, u32, Event<C>)| matches!(event, Event::Message { from, .. } if !links.link(*from, *to).fault.hold.is_total);
+        let mut released: Vec<_> = self.queued.extract_if(.., is_released).collect();
+        // The messages that were still on their way must not overtake the queue.
+        released.extend(std::iter::from_fn(|| self.heap.pop_due(*now)).map(|(_, event)| event));
+        released.into_iter().for_each(|event| self.heap.push(*now, event));
+        links.restored(&ended)
+    }
+
+    fn announce_connections(&mut self) {
+        let count = if C::TAKES_NOTICES { self.servers.len() } else { 0 };
+        for (server, peer) in (0..count * count).map(|pair| (pair / count, pair % count)) {
+            let id = self.servers[peer]
+                .live
+                .as_ref()
+                .map(|live| live.id)
+                .filter(|_| self.common.can_talk(server, peer));
+            let Some(live) = &mut self.servers[server].live else { continue };
+            let notice = match id {
+                Some(id) => live.connected.insert(peer, id).is_none().then_some(Notice::Connected(id)),
+                None => live.connected.remove(&peer).map(Notice::Disconnected),
+            };
+            notice.into_iter().for_each(|notice| self.push(self.common.now, server, Event::Notice(notice)));
+        }
+    }
+
+    fn ask(&mut self, number: usize, client: Party, request: Payload, reply: oneshot::Sender<Payload>) {
+        let Ok(request) = request.downcast::<C::Request>() else { return };
+        let Common { now, journal, links, open, .. } = &mut self.common;
+        let entry =
+            journal.send(*now, (client, Party::Server(number)), &[], &|| C::describe_request(&request));
+        if links.is_cut(client, Party::Server(number)) {
+            journal.settle(entry, Err(PARTITION));
+            return self.swallow(reply);
+        }
+        let Server { live: Some(live), client_stream, .. } = &mut self.servers[number] else {
+            return journal.settle(entry, Err(DOWN));
+        };
+        self.last_token += 1;
+        let token = Token(self.last_token);
+        live.open.insert(token, (client, reply, entry));
+        *open += 1;
+        let at = *now + client_stream.within(CLIENT_LATENCY);
+        self.push(at, number, Event::Request { token, request: *request, entry });
+    }
+}

@@ -1,0 +1,103 @@
+//! The syntax of what a program answers: a list of effects, each an object whose field `do` names its kind.
+
+use std::borrow::Cow;
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Kind {
+    Send,
+    Ok,
+    Fail,
+    Info,
+    Redirect,
+    Timer,
+    Cancel,
+    Put,
+    Delete,
+    Fsync,
+    Status,
+    State,
+    Agree,
+    Log,
+    Crash,
+}
+
+/// Has the fields of all kinds, because a tagged enum could not keep values as text.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Effect<'a> {
+    #[serde(rename = "do")]
+    pub(super) kind: Kind,
+    #[serde(default, borrow)]
+    pub(super) to: Cow<'a, str>,
+    #[serde(default, borrow)]
+    pub(super) name: Cow<'a, str>,
+    #[serde(default, borrow)]
+    pub(super) text: Cow<'a, str>,
+    /// A `null` is a value too.
+    #[serde(default, borrow, deserialize_with = "present")]
+    pub(super) value: Option<&'a RawValue>,
+    #[serde(default)]
+    pub(super) id: u64,
+    #[serde(default)]
+    pub(super) after: u64,
+    #[serde(default)]
+    pub(super) leader: bool,
+    #[serde(default)]
+    pub(super) term: u64,
+    #[serde(default)]
+    pub(super) applied: u64,
+}
+
+fn present<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Option<&'de RawValue>, D::Error> {
+    <&RawValue>::deserialize(input).map(Some)
+}
+
+impl Effect<'_> {
+    pub(super) fn value(&self) -> &str {
+        self.value.map_or("null", RawValue::get)
+    }
+}
+
+/// The error completes the sentence "the program …".
+pub(super) fn parse(line: &str) -> Result<Vec<Effect<'_>>, String> {
+    serde_json::from_str(line).map_err(|error| {
+        let start = line.trim_end();
+        match start.starts_with("[{") {
+            true => format!("answered `{start:.200}`, which is no list of effects ({error})"),
+            false => format!(
+                "printed `{start:.200}` into the protocol. The usual cause is a log on standard output; use standard error, as the helpers do"
+            ),
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::simulator::Stream;
+
+    const LINE: &str = r#"[{"do":"send","to":"n2","value":{"a": 100000000000000000001}},{"do":"ok","id":3,"value":null},{"do":"ok"}]"#;
+
+    #[test]
+    fn values_stay_text_and_null_differs_from_none() {
+        let values: Vec<_> = parse(LINE).unwrap().iter().map(|it| it.value.map(RawValue::get)).collect();
+        assert_eq!(values, [Some(r#"{"a": 100000000000000000001}"#), Some("null"), None]);
+        assert!(parse("hello\n").unwrap_err().contains("printed `hello`"));
+        assert!(parse(r#"[{"do":"timer","delay":1}]"#).unwrap_err().contains("unknown field `delay`"));
+    }
+
+    #[test]
+    fn a_mangled_answer_is_read_or_refused_briefly() {
+        let mut stream = Stream::new(1, "effects");
+        for _ in 0..5000 {
+            let mut bytes = LINE.as_bytes().to_vec();
+            let at = stream.within(0..bytes.len() as u64) as usize;
+            bytes.splice(at..=at, (0..stream.within(0..4)).map(|_| stream.bits() as u8));
+            assert!(parse(&String::from_utf8_lossy(&bytes)).err().is_none_or(|error| error.len() < 700));
+        }
+    }
+}

@@ -1,0 +1,454 @@
+//! One node of a stepped program: turns the simulator's inputs into events, and the program's effects into outputs.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt::Write as _;
+use std::panic::resume_unwind;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use serde_json::value::RawValue;
+use serde_json::{Value as Json, json};
+
+use super::effect::{self, Effect, Kind};
+use super::process::Session;
+use super::{Call, Reply};
+use crate::core::{Core, Envelope, Input, Now, Outputs, Token};
+use crate::identity::{Identity, Members, NodeId};
+use crate::internal::CollectTree;
+use crate::server::NodeArgs;
+use crate::simple::Status;
+use crate::simulator::{Abort, Digest, Fact, Notice, Observation, Simulated};
+use crate::this_thread::{is_logging, is_recording};
+
+/// Facts name their subject by a static string, so each new one is kept for ever.
+const MAX_SUBJECTS: usize = 1000;
+
+/// What all nodes of a run share.
+pub(super) struct Run {
+    pub(super) session: Arc<Session>,
+    pub(super) options: String,
+    pub(super) servers: usize,
+}
+
+/// The options of a node.
+#[derive(clap::Args)]
+pub struct Args {
+    #[command(flatten)]
+    place: NodeArgs,
+    #[arg(skip)]
+    pub(super) run: Option<Arc<Run>>,
+}
+
+/// A change to a disk, whose values are JSON text.
+#[derive(Clone, Debug)]
+pub enum Write {
+    Put(String, String),
+    Delete(String),
+    /// The program has asked for an fsync.
+    Fsync,
+    /// The simulator fsyncs the writes of a step, which survive together or not at all.
+    Commit,
+}
+
+/// The [`Core`] of every stepped program.
+pub struct Node {
+    run: Arc<Run>,
+    id: NodeId,
+    members: Members,
+    now: Now,
+    /// The events since the last flush, separated by commas.
+    events: String,
+    line: String,
+    answer: String,
+    timers: BTreeMap<String, Duration>,
+    batch: u64,
+    persisted: u64,
+    /// The responses, and the ids of the fsyncs, that wait until a batch is durable.
+    held: VecDeque<(u64, Token, Reply)>,
+    fsyncs: VecDeque<(u64, u64)>,
+    has_failed_fsync: bool,
+    membership_requests: BTreeSet<Token>,
+    outputs: Outputs<Node>,
+    status: Status,
+    state: Vec<(String, String)>,
+    facts: Vec<Fact>,
+    deeds: Vec<(Fact, String)>,
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.run.session.stop(self.id.as_str());
+    }
+}
+
+fn subject(name: &str) -> &'static str {
+    static KNOWN: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
+    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    known.get(name).copied().unwrap_or_else(|| {
+        if known.len() >= MAX_SUBJECTS {
+            resume_unwind(Box::new(Abort::Run(format!(
+                "the program has over {MAX_SUBJECTS} subjects in `agree`; put numbers into its `id`"
+            ))));
+        }
+        let name = name.to_owned().leak();
+        known.insert(name);
+        name
+    })
+}
+
+/// Describes an object by its field `type` or `f`, or by its only field, and then the others.
+fn words(text: &str) -> String {
+    let Ok(mut fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) else {
+        return serde_json::from_str(text).unwrap_or_else(|_| format!("message {text}"));
+    };
+    let named = ["type", "f"]
+        .iter()
+        .find_map(|name| Some((*name, serde_json::from_str::<String>(fields.get(*name)?.get()).ok()?)));
+    let kind = match (named, fields.first_key_value()) {
+        (Some((name, kind)), _) => fields.remove(name).map_or(String::new(), |_| kind),
+        (None, Some((variant, inner))) if fields.len() == 1 => return format!("{variant} {}", inner.get()),
+        _ => "message".to_owned(),
+    };
+    let fields: Vec<String> = fields.iter().map(|(name, value)| format!("{name}: {}", value.get())).collect();
+    format!("{kind} {}", fields.join(", "))
+}
+
+impl Node {
+    fn add(&mut self, event: std::fmt::Arguments<'_>) {
+        if !self.events.is_empty() {
+            self.events.push(',');
+        }
+        // Writing to a `String` cannot fail.
+        let _ = self.events.write_fmt(event);
+    }
+
+    /// Sends the events to the program, and applies its effects.
+    fn exchange(&mut self) {
+        let (mut answer, Now { monotonic, wall }) = (std::mem::take(&mut self.answer), self.now);
+        self.line.clear();
+        let (id, now, wall, events) =
+            (self.id, monotonic.as_micros() as u64, wall.as_micros() as u64, &self.events);
+        let _ = writeln!(self.line, r#"{{"node":"{id}","now":{now},"wall":{wall},"events":[{events}]}}"#);
+        self.events.clear();
+        self.deeds.retain(|(fact, _)| self.facts.contains(fact));
+        let session = Arc::clone(&self.run.session);
+        let exchanged = session.exchange(&self.line, &mut answer, is_logging()).and_then(|errors| {
+            errors.lines().for_each(|line| tracing::info!("{line}"));
+            let applied =
+                effect::parse(&answer).and_then(|all| all.iter().try_for_each(|effect| self.apply(effect)));
+            applied.map_err(|problem| session.reject(&self.line, &problem))
+        });
+        if let Err(defect) = exchanged {
+            resume_unwind(Box::new(Abort::Run(defect)));
+        }
+        self.answer = answer;
+    }
+
+    fn apply(&mut self, effect: &Effect<'_>) -> Result<(), String> {
+        let Effect { kind, to, name, text, id, after, .. } = effect;
+        let is_explicit = self.run.session.program.has_explicit_fsync;
+        let reason = |default: &str| if text.is_empty() { default.to_owned() } else { text.to_string() };
+        match kind {
+            Kind::Send => {
+                let is_node = |id: &NodeId| {
+                    id.name()
+                        .strip_prefix('n')
+                        .and_then(|it| it.parse().ok())
+                        .is_some_and(|it| (1..=self.run.servers).contains(&it))
+                };
+                let to = to.parse().ok().filter(is_node).ok_or_else(|| {
+                    format!("sent a message to `{to:.40}`; the nodes are n1 to n{}", self.run.servers)
+                })?;
+                let queue =
+                    if is_explicit { &mut self.outputs.send } else { &mut self.outputs.send_when_durable };
+                queue.push(Envelope { to, message: effect.value().to_owned() });
+            }
+            Kind::Ok if self.membership_requests.remove(&Token(*id)) => {
+                let ids: Vec<NodeId> = serde_json::from_str(effect.value())
+                    .map_err(|_| format!("answered a request about the members with `{:.200}`, and not with a list of node names", effect.value()))?;
+                self.respond(
+                    *id,
+                    Reply::Members(ids.into_iter().map(|id| (id, String::new())).collect_map()),
+                );
+            }
+            Kind::Ok => self.respond(*id, Reply::Ok(effect.value.map(|value| value.get().to_owned()))),
+            Kind::Fail => self.respond(*id, Reply::Fail(reason("the request failed"))),
+            Kind::Info => self.respond(*id, Reply::Info(reason("the outcome is unknown"))),
+            Kind::Redirect => {
+                self.respond(*id, Reply::Redirect(reason("this node does not serve the request")))
+            }
+            Kind::Timer => {
+                _ = self.timers.insert(
+                    name.to_string(),
+                    self.now.monotonic.saturating_add(Duration::from_micros(*after)),
+                )
+            }
+            Kind::Cancel => _ = self.timers.remove(&**name),
+            Kind::Put => self.outputs.writes.push(Write::Put(name.to_string(), effect.value().to_owned())),
+            Kind::Delete => self.outputs.writes.push(Write::Delete(name.to_string())),
+            Kind::Fsync => {
+                self.outputs.writes.push(Write::Fsync);
+                self.fsyncs.push_back((self.batch + 1, *id));
+            }
+            Kind::Status => self.status = Status::new(effect.leader, effect.term, effect.applied),
+            Kind::State => {
+                let fields: BTreeMap<String, &RawValue> = serde_json::from_str(effect.value())
+                    .map_err(|_| "reported a state that is not an object")?;
+                let plain = |value: &RawValue| {
+                    serde_json::from_str(value.get()).unwrap_or_else(|_| value.get().to_owned())
+                };
+                self.state = fields.into_iter().map(|(name, value)| (name, plain(value))).collect();
+            }
+            Kind::Agree => {
+                // Two nodes may write the fields of equal objects in different orders.
+                let value = match effect.value() {
+                    text if text.contains('{') => Digest::of(
+                        serde_json::from_str::<Json>(text)
+                            .map_or_else(|_| text.to_owned(), |it| it.to_string()),
+                    ),
+                    text => Digest::of(text),
+                };
+                let fact = Fact { subject: subject(name), key: *id, value };
+                self.facts.push(fact);
+                self.deeds.extend(is_recording().then(|| (fact, text.to_string())));
+            }
+            Kind::Log => text.lines().for_each(|line| tracing::info!("{line}")),
+            Kind::Crash => {
+                text.lines().skip(1).for_each(|line| tracing::error!("{line}"));
+                resume_unwind(Box::new(Abort::Server(format!(
+                    "{:.500}",
+                    text.lines().next().unwrap_or("crashed")
+                ))));
+            }
+        }
+        Ok(())
+    }
+
+    fn respond(&mut self, id: u64, reply: Reply) {
+        self.outputs.responses.push((Token(id), reply));
+    }
+}
+
+impl Core for Node {
+    type Request = Call;
+    type Response = Reply;
+    type Message = String;
+    type Write = Write;
+
+    fn step(&mut self, now: Now, input: Input<Self>) {
+        self.now = now;
+        match input {
+            Input::Tick => {}
+            Input::Message { from, message } => {
+                self.add(format_args!(r#"{{"event":"message","from":"{from}","value":{message}}}"#))
+            }
+            Input::Request { token, request: Call::Status } => {
+                self.held.push_front((0, token, Reply::Status(self.id, self.status)))
+            }
+            Input::Request { token: Token(id), request: Call::Operation(sender, operation) } => {
+                let (client, number) = (sender.client, sender.number);
+                self.add(format_args!(r#"{{"event":"request","id":{id},"client":{client},"number":{number},"value":{operation}}}"#));
+            }
+            Input::Request { token, request: Call::Membership(change) } => {
+                self.membership_requests.insert(token);
+                self.add(format_args!(
+                    r#"{{"event":"request","id":{0},"client":4294967295,"number":{0},"value":{change}}}"#,
+                    token.0
+                ));
+            }
+            Input::Persisted { batch } => {
+                let is_ok = !std::mem::take(&mut self.has_failed_fsync);
+                self.persisted = batch;
+                while let Some((_, id)) = self.fsyncs.pop_front_if(|(awaited, _)| *awaited <= batch) {
+                    self.add(format_args!(r#"{{"event":"fsynced","id":{id},"ok":{is_ok}}}"#));
+                }
+            }
+        }
+    }
+
+    fn flush(&mut self) -> Outputs<Self> {
+        if !self.events.is_empty() {
+            self.exchange();
+        }
+        // An earlier event can cancel a timer, so each gets a line of its own. A timer of no length waits for a tick.
+        let now = self.now.monotonic;
+        let mut due: Vec<_> =
+            self.timers.iter().filter(|(_, at)| **at <= now).map(|(name, at)| (*at, name.clone())).collect();
+        while let Some(first) = (0..due.len()).min_by_key(|it| due[*it].0) {
+            let (at, name) = due.remove(first);
+            if self.timers.get(&name) == Some(&at) {
+                self.timers.remove(&name);
+                self.add(format_args!(r#"{{"event":"timer","name":{}}}"#, Json::from(name)));
+                self.exchange();
+            }
+        }
+        let (mut outputs, is_explicit) =
+            (std::mem::take(&mut self.outputs), self.run.session.program.has_explicit_fsync);
+        if !outputs.writes.is_empty() {
+            self.batch += 1;
+            outputs.writes.extend((!is_explicit).then_some(Write::Commit));
+        }
+        let awaited = if is_explicit { 0 } else { self.batch };
+        self.held.extend(outputs.responses.drain(..).map(|(token, reply)| (awaited, token, reply)));
+        while let Some((_, token, reply)) = self.held.pop_front_if(|(batch, ..)| *batch <= self.persisted) {
+            outputs.responses.push((token, reply));
+        }
+        outputs
+    }
+
+    fn next_deadline(&self) -> Duration {
+        self.timers.values().min().copied().unwrap_or(Duration::MAX)
+    }
+
+    fn peers(&self) -> &Members {
+        &self.members
+    }
+
+    fn malformed(reason: String) -> Reply {
+        Reply::Fail(reason)
+    }
+}
+
+impl Simulated for Node {
+    type Args = Args;
+    type Disk = BTreeMap<String, String>;
+
+    const TAKES_NOTICES: bool = true;
+
+    fn node(args: &Args) -> &NodeArgs {
+        &args.place
+    }
+
+    fn recover(args: &Args, identity: &Identity, disk: &Self::Disk, seed: u64) -> Result<Self, String> {
+        let run = args.run.clone().ok_or("no program was chosen")?;
+        let program = &run.session.program;
+        let names: Vec<String> = (1..=run.servers).map(|number| format!("n{number}")).collect();
+        let members: Vec<&String> =
+            names.iter().filter(|name| identity.founders.keys().any(|id| id.as_str() == *name)).collect();
+        let role = |at: usize| program.roles.get(at).or(program.roles.last());
+        let roles: Json = names
+            .iter()
+            .enumerate()
+            .filter_map(|(at, name)| Some((name.as_str(), role(at)?.as_str())))
+            .collect();
+        let stored: Vec<String> = disk.iter().map(|(key, value)| format!("{}:{value}", json!(key))).collect();
+        // JavaScript's numbers have 53 bits.
+        let events = format!(
+            r#"{{"event":"start","members":{},"roles":{roles},"options":{},"seed":{},"record":{},"disk":{{{}}}}}"#,
+            json!(members),
+            run.options,
+            seed >> 11,
+            is_recording(),
+            stored.join(",")
+        );
+        let (
+            now,
+            line,
+            answer,
+            timers,
+            held,
+            fsyncs,
+            membership_requests,
+            outputs,
+            status,
+            state,
+            facts,
+            deeds,
+        ) = Default::default();
+        let (id, members) = (identity.id, identity.founders.clone());
+        Ok(Node {
+            run,
+            id,
+            members,
+            now,
+            events,
+            line,
+            answer,
+            timers,
+            batch: 0,
+            persisted: 0,
+            held,
+            fsyncs,
+            has_failed_fsync: false,
+            membership_requests,
+            outputs,
+            status,
+            state,
+            facts,
+            deeds,
+        })
+    }
+
+    fn notice(&mut self, now: Now, notice: Notice) {
+        self.now = now;
+        match notice {
+            Notice::Started => {}
+            Notice::FsyncFailed => self.has_failed_fsync = true,
+            Notice::Connected(peer) => self.add(format_args!(r#"{{"event":"connected","peer":"{peer}"}}"#)),
+            Notice::Disconnected(peer) => {
+                self.add(format_args!(r#"{{"event":"disconnected","peer":"{peer}"}}"#))
+            }
+        }
+    }
+
+    fn apply(disk: &mut Self::Disk, write: Write) {
+        match write {
+            Write::Put(key, value) => _ = disk.insert(key, value),
+            Write::Delete(key) => _ = disk.remove(&key),
+            Write::Fsync | Write::Commit => {}
+        }
+    }
+
+    fn syncs(_: &Args, writes: &[Write]) -> bool {
+        writes.iter().any(|write| matches!(write, Write::Fsync | Write::Commit))
+    }
+
+    fn is_atomic(writes: &[Write]) -> bool {
+        matches!(writes.last(), Some(Write::Commit))
+    }
+
+    fn ignores_failed_fsync(args: &Args) -> bool {
+        args.run.as_ref().is_some_and(|run| run.session.program.has_explicit_fsync)
+    }
+
+    fn observe(&self) -> Observation {
+        let Status { leads, term, applied, .. } = self.status;
+        Observation { role: leads.into(), term, last_term: term, last: applied, committed: applied }
+    }
+
+    fn take_facts(&mut self) -> Vec<Fact> {
+        std::mem::take(&mut self.facts)
+    }
+
+    fn describe_message(&self, message: &String) -> String {
+        words(message)
+    }
+
+    fn describe_request(call: &Call) -> String {
+        match call {
+            Call::Status => "status".to_owned(),
+            Call::Operation(_, request) | Call::Membership(request) => words(request),
+        }
+    }
+
+    fn describe_response(reply: &Reply) -> String {
+        match reply {
+            Reply::Ok(Some(value)) => format!("ok {value}"),
+            Reply::Fail(reason) => format!("failed ({reason})"),
+            Reply::Redirect(reason) => format!("refused ({reason})"),
+            Reply::Info(reason) => format!("unknown ({reason})"),
+            Reply::Ok(None) | Reply::Status(..) | Reply::Members(_) => "ok".to_owned(),
+        }
+    }
+
+    fn describe_fact(&self, fact: &Fact) -> String {
+        self.deeds.iter().find(|(known, _)| known == fact).map(|(_, deed)| deed.clone()).unwrap_or_default()
+    }
+
+    fn state(&self) -> Vec<(String, String)> {
+        let mut state = crate::simple::describe_status(self.status);
+        state.retain(|(name, _)| self.state.iter().all(|(own, _)| own != name));
+        state.extend(self.state.iter().cloned());
+        state
+    }
+}

@@ -1,0 +1,140 @@
+//! The client of a stepped program. [`StoreClient`] chooses the node and the outcome.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use async_trait::async_trait;
+use checkers::{Process, Value};
+use serde_json::json;
+use serving::NodeId;
+use serving::simple::RequestId;
+use serving::stepped::{Call, Node, Reply};
+use workloads::{Client, Op};
+
+use super::kv::connect;
+use super::members::{ChangesMembers, MembershipReply};
+use super::{ask_status, client_address, unexpected};
+use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::request_number;
+use crate::clients::store::{Connection, Protocol, Request, from_text};
+use crate::clients::store_client::{Route, StoreClient};
+use crate::types::{NodeAddress, NodeStatus, TargetOptions};
+
+pub(crate) async fn status(node: &NodeAddress) -> Result<NodeStatus, String> {
+    match ask_status::<Node>(node, Call::Status).await? {
+        Reply::Status(_, it) => {
+            Ok(NodeStatus { primary: it.leads, term: Some(it.term), leader: None, applied: Some(it.applied) })
+        }
+        other => Err(unexpected(&other)),
+    }
+}
+
+pub(crate) fn open(
+    route: Route,
+    cluster: &[NodeAddress],
+    home: usize,
+    process: Process,
+    options: &TargetOptions,
+) -> Box<dyn Client> {
+    let nodes = cluster.iter().map(|node| (node.name.clone(), client_address(node)));
+    let protocol = Sender { client: process.number().unwrap_or(0), last: Arc::default() };
+    Box::new(StoreClient::new(Arc::new(protocol), nodes, home, route, options.op_timeout))
+}
+
+#[derive(Clone)]
+struct Sender {
+    client: u32,
+    last: Arc<AtomicU64>,
+}
+
+#[async_trait]
+impl Protocol for Sender {
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
+        Ok(Box::new(Channel(self.clone(), connect::<Node>(address).await?)))
+    }
+
+    async fn status(&self, _address: &str) -> Result<NodeStatus, ClientError> {
+        Err(ClientError::unsent("the target asks for the status itself"))
+    }
+
+    fn supports_custom(&self, _op: &Op) -> bool {
+        true
+    }
+}
+
+struct Channel(Sender, serving::Connection<Node>);
+
+impl Channel {
+    /// Returns the result, if the program has given one.
+    async fn ask(&mut self, operation: String) -> Result<Option<Value>, ClientError> {
+        let number = request_number::chosen().unwrap_or_else(|| self.0.last.fetch_add(1, Relaxed) + 1);
+        let call = Call::Operation(RequestId { client: self.0.client, number }, operation);
+        match self.1.request(call).await.map_err(ClientError::unanswered)? {
+            Reply::Ok(result) => Ok(result.as_deref().map(from_text)),
+            Reply::Fail(reason) if reason == "mismatch" => Err(ClientError::cas_mismatch()),
+            Reply::Fail(reason) => Err(ClientError::refused(reason)),
+            Reply::Redirect(reason) => Err(ClientError { meaning: ErrorClass::NotHere, reason }),
+            Reply::Info(reason) => Err(ClientError::unanswered(reason)),
+            other => Err(ClientError::unanswered(unexpected(&other))),
+        }
+    }
+}
+
+#[async_trait]
+impl Connection for Channel {
+    async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
+        let operation = match request {
+            Request::Read { key } => json!({"f": "read", "key": key}),
+            Request::Write { key, value } => json!({"f": "write", "key": key, "value": value}),
+            Request::CompareAndSet { key, from, to } => {
+                json!({"f": "cas", "key": key, "from": from, "to": to})
+            }
+            Request::Increment { key, by } => json!({"f": "increment", "key": key, "value": by}),
+            Request::Add { element } => json!({"f": "add", "value": element}),
+            Request::Elements => json!({"f": "elements"}),
+            Request::Enqueue { element } => json!({"f": "enqueue", "value": element}),
+            Request::Dequeue => json!({"f": "dequeue"}),
+            Request::Transact { steps } => json!({"f": "txn", "value": steps}),
+            other => return Err(other.unsupported()),
+        };
+        Ok(self.ask(operation.to_string()).await?.unwrap_or_default())
+    }
+
+    async fn perform_custom(&mut self, op: &Op) -> Result<Value, ClientError> {
+        let result = self.ask(json!({"f": op.f.as_str(), "value": op.value}).to_string()).await?;
+        Ok(result.unwrap_or_else(|| op.value.clone()))
+    }
+
+    fn is_open(&self) -> bool {
+        self.1.is_open()
+    }
+}
+
+impl ChangesMembers for Node {
+    fn members() -> Call {
+        Call::Membership(json!({"f": "members"}).to_string())
+    }
+
+    fn add(id: NodeId, _address: String) -> Call {
+        Call::Membership(json!({"f": "add-member", "value": id}).to_string())
+    }
+
+    fn remove(id: NodeId) -> Call {
+        Call::Membership(json!({"f": "remove-member", "value": id}).to_string())
+    }
+
+    fn status() -> Call {
+        Call::Status
+    }
+
+    fn said(reply: Reply) -> MembershipReply {
+        match reply {
+            Reply::Status(id, _) => MembershipReply::Identity(id),
+            Reply::Members(members) => MembershipReply::Members(members),
+            Reply::Fail(reason) | Reply::Redirect(reason) | Reply::Info(reason) => {
+                MembershipReply::No(reason)
+            }
+            other => MembershipReply::No(unexpected(&other)),
+        }
+    }
+}

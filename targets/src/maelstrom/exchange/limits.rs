@@ -1,0 +1,151 @@
+//! Ends a run whose program floods the network, stops reading, or never ends a line.
+
+use super::{Exchange, Party, Record};
+use crate::maelstrom::line::{begins_with_object, quoted};
+
+const MAX_LINE_BYTES: usize = 16 << 20;
+/// The limit for the messages on their way, and for those that wait for one node.
+const MAX_QUEUED_BYTES: usize = 64 << 20;
+const MAX_STORED_BYTES: usize = 256 << 20;
+/// What a message on its way needs beside its body.
+const OVERHEAD_BYTES: usize = 400;
+/// A whole message that waits this long for its newline will not get one.
+const NEWLINE_US: u64 = 2_000_000;
+const UNREAD_US: u64 = 15_000_000;
+/// The timed checks run at this interval.
+const INTERVAL_US: u64 = 500_000;
+/// A storm has at least this many messages in all, and this many in the last interval. Heartbeats have fewer.
+const STORM_TOTAL: u64 = 100_000;
+const STORM_RECENT: u64 = 2_500;
+
+pub(super) fn size(body: &str) -> usize {
+    body.len() + OVERHEAD_BYTES
+}
+
+/// A reading that has not changed since a time.
+#[derive(Default)]
+struct Still(Option<(u64, u64)>);
+
+impl Still {
+    fn lasts(&mut self, reading: Option<u64>, now: u64, limit: u64) -> bool {
+        self.0 =
+            reading.map(|reading| self.0.filter(|(known, _)| *known == reading).unwrap_or((reading, now)));
+        self.0.is_some_and(|(_, since)| now - since >= limit)
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Watch {
+    partial: Still,
+    unread: Still,
+}
+
+#[derive(Default)]
+pub(super) struct Limits {
+    pub(super) requests: u64,
+    checked_at: u64,
+    sent_then: u64,
+    /// The sender and type of most messages, by the majority vote of Boyer and Moore, and its lead.
+    busiest: (usize, String, u64),
+}
+
+impl Limits {
+    pub(super) fn note(&mut self, record: &Record) {
+        let Party::Node(node) = record.from else { return };
+        let (known, message_type, lead) = &mut self.busiest;
+        if *lead == 0 {
+            *known = node;
+            message_type.clone_from(&record.message_type);
+        }
+        *lead = if *message_type == record.message_type { (*lead + 1).min(1000) } else { *lead - 1 };
+    }
+}
+
+impl Exchange {
+    /// Returns the node that has passed a limit, and how.
+    pub(in crate::maelstrom) fn excess(&mut self) -> Option<(usize, String)> {
+        let (now, sent) = (self.now(), self.of_servers.sent + self.of_clients.sent);
+        let is_due = now >= self.limits.checked_at + INTERVAL_US;
+        let storm = |limits: &Limits, extent: String| {
+            let (node, message_type, _) = &limits.busiest;
+            let text = format!(
+                "caused a message storm: {extent}, many of the type {}; forward a message only if it is new, do not answer a reply, and wait between retries",
+                quoted(message_type.as_bytes())
+            );
+            Some((*node, text))
+        };
+        let is_calm = is_due && !self.links.has_faults();
+        if self.travelling_bytes > MAX_QUEUED_BYTES {
+            return storm(&self.limits, format!("{} messages are on their way", self.travelling.len()));
+        }
+        if self.services.bytes > MAX_STORED_BYTES {
+            return storm(&self.limits, format!("the services hold over {} MiB", MAX_STORED_BYTES >> 20));
+        }
+        for (number, node) in self.nodes.iter_mut().enumerate() {
+            if node.waiting.len() + node.early.as_ref().map_or(0, |(early, _)| early.len()) > MAX_QUEUED_BYTES
+            {
+                let name = &self.settings.names[number];
+                return storm(
+                    &self.limits,
+                    format!("{} MiB wait for {name} to read them", MAX_QUEUED_BYTES >> 20),
+                );
+            }
+            let Some(pipes) = &node.pipes else { continue };
+            if pipes.partial.len() > MAX_LINE_BYTES {
+                let start = quoted(&pipes.partial);
+                return Some((
+                    number,
+                    format!(
+                        "wrote a line of over {} MiB: {start}; end each message with a newline",
+                        MAX_LINE_BYTES >> 20
+                    ),
+                ));
+            }
+            if !is_due {
+                continue;
+            }
+            let is_unended = !node.is_hindered && !pipes.partial.is_empty();
+            if node.watch.partial.lasts(
+                is_unended.then_some(0).filter(|_| begins_with_object(&pipes.partial)),
+                now,
+                NEWLINE_US,
+            ) {
+                return Some((
+                    number,
+                    format!(
+                        "wrote a message without a newline: {}; end each message with a newline, and flush it",
+                        quoted(&pipes.partial)
+                    ),
+                ));
+            }
+            // A program that retries in its only thread reads nothing while its peers are cut off.
+            if node.watch.unread.lasts(
+                pipes.behind_at().filter(|_| is_calm && !node.is_hindered),
+                now,
+                UNREAD_US,
+            ) {
+                let seconds = UNREAD_US / 1_000_000;
+                return Some((
+                    number,
+                    format!(
+                        "has not read its standard input for {seconds} s; look in its log for a failed thread, and keep reading while a request waits for other nodes"
+                    ),
+                ));
+            }
+        }
+        if !is_due {
+            return None;
+        }
+        self.limits.checked_at = now;
+        let (recent, requests) =
+            (sent - std::mem::replace(&mut self.limits.sent_then, sent), self.limits.requests);
+        let is_storm = self.settings.storm > 0
+            && recent >= STORM_RECENT
+            && sent > STORM_TOTAL + self.settings.storm * requests;
+        storm(
+            &self.limits,
+            format!("the nodes sent {sent} messages for {requests} requests (--opt storm=0 allows that)"),
+        )
+        .filter(|_| is_storm)
+    }
+}
