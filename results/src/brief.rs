@@ -6,13 +6,13 @@ use checkers::internal::cold;
 use serde_json::{Value as Json, json};
 
 use crate::compose::exit_code;
-use crate::explanation::words::{clean, counted};
 use crate::explanation::{Explanation, KeyOperation, Role};
 use crate::promise;
 use crate::run_results::{FORMAT, RunResults};
 use crate::suite::campaign::CampaignResults;
 use crate::suite_run::SuiteRun;
 use crate::text::{visible, visible_command, wrap};
+use crate::words::{clean, counted};
 
 /// Leaves room for the final line break.
 const MAX_BYTES: usize = 1998;

@@ -10,6 +10,8 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::nemesis::events::Payload;
 
+/// How the status of a crash begins if the harness has stopped a server for breaking the protocol.
+pub const MISTAKE: &str = "protocol error: it ";
 /// The name of the check of [service](crate::service) among the checkers of a run.
 pub const SERVICE: &str = "service";
 /// The detail of that check that counts the operations of the load that made progress.

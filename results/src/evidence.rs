@@ -7,6 +7,8 @@ pub(crate) mod wording;
 use checkers::evidence::QuotedOperation;
 use checkers::{Evidence, Value};
 
+/// The algorithm in the result of a checker program.
+pub const PROGRAM: &str = "program";
 /// The anomaly name for a linearizability violation that has no more specific name.
 pub const NOT_LINEARIZABLE: &str = "not-linearizable";
 

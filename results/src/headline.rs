@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::check_results::{CheckerResult, CheckerResults};
 use crate::evidence::roles::roles;
-pub use crate::evidence::{NOT_LINEARIZABLE, anomaly, quoted};
+pub use crate::evidence::{NOT_LINEARIZABLE, PROGRAM, anomaly, quoted};
 use crate::evidence::{end, key};
 use crate::nemesis::{NemesisLog, Outcome};
 
@@ -18,8 +18,6 @@ pub const SYMPTOMS: &str = "symptoms";
 /// The key in a check result's details that lists further names of the same violations. Expectations match
 /// them, and reports leave them out.
 pub(crate) const IMPLIED: &str = "implied";
-/// The algorithm in the result of a checker program.
-pub const PROGRAM: &str = "program";
 /// How the error of a run begins if its generator program failed.
 pub const GENERATOR_PROGRAM: &str = "the generator program";
 /// How the error of a run begins if its workload file could not send all operations.

@@ -1,5 +1,6 @@
 //! Items for the other crates of Stormglass. They can change in any release.
 
+pub use crate::check_results::MISTAKE;
 pub use crate::hunt::{Cell, Finding, HUNT, Hunt, Measured, NO_FAULTS, Point, Weight};
 pub use crate::log_errors::is_complaint;
 pub use crate::log_errors::stable::{source_position, stable};
@@ -14,8 +15,6 @@ pub mod maelstrom {
     pub use crate::maelstrom::{Figures, POLL_REQUEST, WORKLOAD_EVENT, history_edn};
 }
 
-/// How the status of a crash begins if the harness has stopped a server for breaking the protocol.
-pub const MISTAKE: &str = "protocol error: it ";
 /// The key in a check result's details that lists further names of the same violations.
 pub const IMPLIED: &str = crate::headline::IMPLIED;
 /// The key in an install event's evidence for the time that the injection took.

@@ -1,11 +1,11 @@
 //! Renders an explanation as the Markdown of an issue.
 
 use crate::context::Context;
-use crate::explanation::words::{duration, moment};
 use crate::explanation::{Explanation, KeyOperation, Role};
 use crate::run_results::RunResults;
 use crate::summary::markdown::{fenced, markdown};
 use crate::text::visible_command;
+use crate::words::{duration, moment};
 
 fn escaped(text: &str) -> String {
     markdown(text, 1000)

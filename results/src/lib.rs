@@ -106,6 +106,7 @@ pub mod suite;
 mod suite_run;
 pub mod summary;
 pub mod text;
+mod words;
 
 #[cfg(test)]
 mod testing;

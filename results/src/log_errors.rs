@@ -9,11 +9,11 @@ use std::path::Path;
 
 use serde_json::Value as Json;
 
-use crate::explanation::words::{clean, number};
 use crate::nemesis::NemesisLog;
 use crate::nemesis::events::phase;
 use crate::service::is_contention;
 use crate::store::{file, read_file};
+use crate::words::{clean, number};
 
 /// Only the end of a longer log is read.
 const MAX_BYTES: u64 = 256 << 10;

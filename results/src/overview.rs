@@ -18,7 +18,6 @@ use serde::Serialize;
 pub use crate::addresses::Addresses;
 use crate::compose::exit_code;
 use crate::explanation::Explanation;
-use crate::explanation::words::{clean, moment};
 use crate::lanes::Clients;
 use crate::log_errors;
 use crate::low_service::LowService;
@@ -28,6 +27,7 @@ use crate::nemesis::events::{FromValue, TeardownFailureEvent, WallClockEvent, Wa
 use crate::nemesis::{NemesisLog, Outcome};
 use crate::run_results::RunResults;
 use crate::store::timestamp;
+use crate::words::{clean, moment};
 use answers::Answers;
 pub(crate) use errors::ErrorCount;
 pub(crate) use outages::Outage;
@@ -113,7 +113,7 @@ impl Overview {
             ));
         }
         for label in overview.outages.iter_mut().flat_map(|outage| &mut outage.faults) {
-            *label = Clients::of(results, history).in_text(label);
+            *label = Clients::of(&results.plan, history).in_text(label);
         }
         let Some(journal) = Journal::read(dir) else {
             overview.explanation.avoid_empty_logs(dir);

@@ -5,8 +5,8 @@
 use checkers::Verdict;
 use checkers::registry::TRANSACTION_CONSISTENCY;
 
-use crate::explanation::words::{capitalized, clean, list};
 use crate::run_results::RunResults;
+use crate::words::{capitalized, clean, list};
 
 /// The field of `plan.json` with the isolation level that the clients asked the database for.
 pub const CLIENT_ISOLATION: &str = "client_isolation";

@@ -389,7 +389,7 @@ fn unusual_shapes_are_understood_or_refused() {
             "--checker bank",
             &format!("read null [50,0]; {transfer}; read null [47,0]; read null [47,0]"),
             1,
-            "sum to 47 instead of 50",
+            "add up to 47",
         ),
     ] {
         dir.file("h", &serial(operations));

@@ -60,6 +60,7 @@ fn the_consul_client_passes() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn the_mongodb_client_passes() {
     assert_client_passes("mongodb -n 1 -w register -w append -w bank", "mongodb-8");
 }

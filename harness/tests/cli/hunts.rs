@@ -166,6 +166,7 @@ fn a_broken_invariant_is_shrunk_and_confirmed() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_server_that_cannot_restart_is_repeated_from_its_folder_alone() {
     let dir = TestDir::new();
     let project = project(&dir, REFUSES_RESTART, "[hunt]\nsurvives = ['kill']");

@@ -18,6 +18,7 @@ fn postgres(majors: &[u32]) {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn oldest_and_newest_postgres_serve_120_clients() {
     postgres(&[13, 18]);
 }

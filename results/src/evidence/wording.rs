@@ -2,7 +2,7 @@
 
 use checkers::{Value, ValueRef};
 
-use crate::explanation::words::{name, value};
+use crate::words::{name, value};
 
 /// Returns a string without the colon of an EDN keyword.
 pub(crate) fn word(value: ValueRef<'_>) -> Option<&str> {

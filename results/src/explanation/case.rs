@@ -5,11 +5,11 @@ use checkers::Evidence;
 use super::faults::Faults;
 use super::record::Record;
 use super::titles::anomaly_title;
-use super::words::{clean, moment};
 use super::{Case, EvidenceRef, sentences};
 use crate::evidence::contrast::Contrast;
 use crate::evidence::roles::{Roles, Shape, affected_key, roles};
 use crate::headline::{NOT_LINEARIZABLE, anomaly, quoted};
+use crate::words::{clean, moment};
 
 /// A longer key is left out, because a shortened one would match nothing in the timeline.
 const MAX_KEY: usize = 1000;

@@ -3,10 +3,10 @@
 use checkers::internal::cold;
 
 use super::record::Record;
-use super::words::{counted, distinct, list, moment};
 use super::{RelatedFault, Relation};
 use crate::headline::FAULT_LOOKBACK;
 use crate::nemesis::{Attempt, Outcome};
+use crate::words::{counted, distinct, list, moment};
 
 const MAX_FAULTS: usize = 20;
 const MAX_IN_SENTENCE: usize = 2;

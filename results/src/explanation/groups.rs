@@ -11,12 +11,12 @@ use super::case::{kind_title, place};
 use super::faults::Faults;
 use super::record::Record;
 use super::titles::anomaly_title;
-use super::words::{capitalized, clean, counted, distinct, moment, number};
 use super::{FaultCount, Group};
 use crate::check_results::CheckerResult;
 use crate::evidence::key;
 use crate::evidence::roles::{Shape, roles};
 use crate::headline::{NOT_LINEARIZABLE, SYMPTOMS, anomaly, is_violation, ranked};
+use crate::words::{capitalized, clean, counted, distinct, moment, number};
 
 const MAX_CASES: usize = 20;
 const MAX_KINDS: usize = 40;

@@ -14,7 +14,6 @@ mod sentences;
 mod titles;
 mod types;
 mod violation;
-pub(crate) mod words;
 
 use checkers::{History, Verdict};
 

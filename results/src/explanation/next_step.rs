@@ -7,10 +7,10 @@ use checkers::Evidence;
 use checkers::registry::anomaly_name;
 
 use super::record::Record;
-use super::words::{capitalized, distinct, list, moment, sentence};
 use super::{Explanation, KeyOperation, Role};
 use crate::evidence::roles::{Roles, Shape};
 use crate::headline::anomaly;
+use crate::words::{capitalized, distinct, list, moment, sentence};
 
 const MAX_NODES: usize = 3;
 

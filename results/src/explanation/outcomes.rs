@@ -5,18 +5,18 @@ use checkers::{EventType, Verdict};
 
 use super::faults::{Faults, healed_at, injected};
 use super::record::Record;
-use super::words::{clean, duration, moment, sentence};
 use super::{Explanation, Outcome};
+use crate::check_results::MISTAKE;
 use crate::compose::exit_code;
 use crate::coverage::CoverageVerdict;
 use crate::headline::{GENERATOR_PROGRAM, PROGRAM, WORKLOAD_ENDED};
-use crate::internal::MISTAKE;
 use crate::low_service::LowService;
 use crate::nemesis::Crash;
 use crate::nemesis::events::{ProofEvent, phase};
 use crate::promise::is_simulated;
 use crate::run_results::RunResults;
 use crate::start_failure::StartFailure;
+use crate::words::{clean, duration, moment, sentence};
 
 const LOG_LINES: usize = 10;
 /// The fault that ended the service can be dated this long after the last success, in ns.

@@ -5,13 +5,13 @@ use std::cell::OnceCell;
 use checkers::evidence::QuotedOperation;
 use checkers::{EventType, History, OpStatus, Operation};
 
-use super::words::{clean, moment};
 use crate::addresses::Addresses;
 use crate::evidence::contrast::Contrast;
 use crate::headline::quoted;
 use crate::lanes::Clients;
 use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
+use crate::words::{clean, moment};
 
 /// Everything that a run recorded. The history is empty if it is not at hand.
 pub(super) struct Record<'a> {
@@ -43,7 +43,7 @@ impl<'a> Record<'a> {
     }
 
     pub(super) fn clients(&self) -> Clients {
-        *self.clients.get_or_init(|| Clients::of(self.results, self.history))
+        *self.clients.get_or_init(|| Clients::of(&self.results.plan, self.history))
     }
 
     pub(super) fn client(&self, operation: &QuotedOperation) -> u32 {

@@ -4,11 +4,11 @@ use checkers::Evidence;
 use checkers::evidence::{QuotedOperation, TransactionCycle};
 
 use super::record::Record;
-use super::words::{clean, counted, distinct, duration, name, sentence, value};
 use crate::evidence::contrast::Contrast;
 use crate::evidence::roles::{Roles, Shape, affected_key, found, written};
 use crate::evidence::wording::{fields, steps};
 use crate::headline::{anomaly, quoted};
+use crate::words::{clean, counted, distinct, duration, name, sentence, value};
 
 /// The longest cycle whose dependencies fit into a sentence.
 const MAX_STEPS: usize = 3;
@@ -25,7 +25,7 @@ pub(super) fn describe(
     };
     let Some(own) = own else { return reported(record, evidence, roles, contrast) };
     match checkers::internal::whereabouts(evidence.sentence()).map(|it| record.clients().in_text(it)) {
-        Some(replicas) => format!("{own} {}.", super::words::capitalized(&clean(&replicas, 300))),
+        Some(replicas) => format!("{own} {}.", crate::words::capitalized(&clean(&replicas, 300))),
         None => own,
     }
 }

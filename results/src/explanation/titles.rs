@@ -2,7 +2,7 @@
 
 use checkers::registry::anomaly_name;
 
-use super::words::{capitalized, clean};
+use crate::words::{capitalized, clean};
 
 const TITLES: &[(&str, &str)] = &[
     // Registers.

@@ -7,12 +7,12 @@ use checkers::{Evidence, Value};
 
 use super::case::{Placed, kind_title, place};
 use super::record::Record;
-use super::words::{clean, distinct, list, name, sentence, value};
 use super::{Explanation, KeyOperation, Outcome, Role, groups, leaders, next_step, sentences};
 use crate::check_results::CheckerResult;
 use crate::evidence::contrast::Contrast;
 use crate::evidence::roles::{Roles, Shape, affected_key};
 use crate::headline::{anomaly, quoted, strongest};
+use crate::words::{clean, distinct, list, name, sentence, value};
 
 const MAX_OPERATIONS: usize = 8;
 const MAX_NAMES: usize = 3;

@@ -2,7 +2,7 @@
 
 use super::cause::Cause;
 use super::{Entry, Journal, Kind};
-use crate::explanation::words::{clean, list};
+use crate::words::{clean, list};
 
 const MAX_CONTENT: usize = 100;
 

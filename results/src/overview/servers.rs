@@ -4,9 +4,9 @@ use checkers::internal::cold;
 use serde::Serialize;
 
 use super::WallClock;
-use crate::explanation::words::{clean, list};
 use crate::nemesis::NemesisLog;
 use crate::nemesis::events::{FromValue, RestartEvent, ServerEvent};
+use crate::words::{clean, list};
 
 const MAX_SERVERS: usize = 1000;
 /// The number of servers whose restarts get a sentence.

@@ -61,7 +61,7 @@ fn resolve_alias(mut object: Value, field: &str) -> Value {
 pub(super) fn value<'o>(input: &ReportInput<'_>, overview: impl FnOnce() -> &'o Overview) -> Value {
     let ReportInput { results, history, .. } = input;
     let evidence: Vec<&Evidence> = results.evidence().map(|(_, evidence)| evidence).collect();
-    let clients = Clients::of(results, history);
+    let clients = Clients::of(&results.plan, history);
     let encode = || table(history, clients, &evidence, TimeScale::of(history));
     // Encoding the operations takes about as long as everything else.
     std::thread::scope(|scope| {

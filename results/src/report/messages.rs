@@ -12,11 +12,11 @@ use flate2::write::DeflateEncoder;
 use serde_json::{Value as Json, json};
 
 use super::columns::Column;
-use crate::explanation::words::clean;
 use crate::hash::FastMap;
 use crate::messages::cause::Cause;
 use crate::messages::{CLIENT, Entry, Journal, Kind};
 use crate::text::natural_key;
+use crate::words::clean;
 
 const CHUNK_ENTRIES: usize = 4096;
 const MAX_BYTES: usize = 2_800_000;

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::SuiteRun;
 use crate::compose::exit_code;
-use crate::explanation::{Explanation, anomaly_title, words};
+use crate::explanation::{Explanation, anomaly_title};
+use crate::words;
 
 /// The fields have the names and meanings of those of [`Explanation`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

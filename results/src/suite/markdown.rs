@@ -31,14 +31,14 @@ impl SuiteResults {
 impl CampaignResults {
     /// Renders `summary.md`: the failures, the missing results, the cases and the trend, in less than 1 MiB.
     pub fn markdown(&self) -> String {
-        self.summary(&|path| format!("[`{}`]({})", code(path), address(path)))
+        self.summary(&|path| format!("[{}]({})", code(path), address(path)))
     }
 
     /// Renders the summary for the page of a CI job, from which a relative link reaches no file.
     pub fn job_summary(&self) -> String {
         let url = self.pipeline().and_then(|pipeline| pipeline.url);
         let place = url.map_or("the results".to_owned(), |url| format!("the [artifacts]({url}#artifacts)"));
-        self.summary(&|path| format!("`{}` in {place}", code(path)))
+        self.summary(&|path| format!("{} in {place}", code(path)))
     }
 
     fn summary(&self, link: &dyn Fn(&str) -> String) -> String {
@@ -46,8 +46,8 @@ impl CampaignResults {
         let (cases, runs) = (ranked_cases(&views), notable_runs(&views));
         let mut out = format!("# {}\n\n{}\n", cell(&self.suite.title), self.heading(&views).line());
         let mut facts: Vec<_> =
-            self.circumstances().iter().map(|(name, value)| format!("{name} `{}`", code(value))).collect();
-        facts.extend(self.pipeline().and_then(|job| Some(format!("[`{}`]({})", code(&job.name), job.url?))));
+            self.circumstances().iter().map(|(name, value)| format!("{name} {}", code(value))).collect();
+        facts.extend(self.pipeline().and_then(|job| Some(format!("[{}]({})", code(&job.name), job.url?))));
         if !facts.is_empty() {
             let _ = writeln!(out, "\n{}", facts.join(" · "));
         }
@@ -73,7 +73,7 @@ impl CampaignResults {
         out.push_str("\n## Cases\n");
         let notes =
             ranked.iter().flat_map(|view| view.notes().into_iter().map(|note| (&view.case.name, note)));
-        list(out, &mut notes.map(|(name, note)| format!("`{}`: {}", code(name), sentence(&note))));
+        list(out, &mut notes.map(|(name, note)| format!("{}: {}", code(name), sentence(&note))));
         let (head, rule) = if self.trend.is_empty() { ("", "") } else { (" earlier |", "---|") };
         let _ = writeln!(out, "\n| | case | as expected | median s to detection | found | control |{head}");
         let _ = writeln!(out, "|---|---|---|---|---|---|{rule}");
@@ -99,7 +99,7 @@ impl CampaignResults {
         let mut changes = self
             .changes(views)
             .into_iter()
-            .map(|(label, cases)| format!("{label}: {}", listed(&cases, |name| format!("`{}`", code(name)))));
+            .map(|(label, cases)| format!("{label}: {}", listed(&cases, |name| code(name))));
         list(out, &mut changes);
         out.push_str("\n| | earlier campaign | day | base seed | as expected |\n|---|---|---|---|---|\n");
         for earlier in self.trend.campaigns.iter().rev().take(MAX_EARLIER) {
@@ -145,17 +145,17 @@ fn row(view: &CaseView<'_>) -> String {
     let case = view.case;
     let name = code(&case.name);
     if let Some(reason) = view.skip_reason().filter(|_| view.runs.is_empty()) {
-        return format!("| – | `{name}` | skipped: {} | | | |", cell(reason));
+        return format!("| – | {name} | skipped: {} | | | |", cell(reason));
     }
     let seconds = case.median_seconds().map_or("–".to_owned(), |seconds| format!("{seconds:.1}"));
     let (sign, share, found, controls) = (view.sign(), view.share(), cell(&view.found()), view.controls());
-    format!("| {sign} | `{name}` | {share} | {seconds} | {found} | {controls} |")
+    format!("| {sign} | {name} | {share} | {seconds} | {found} | {controls} |")
 }
 
 fn run_note(view: &RunView<'_>, link: &dyn Fn(&str) -> String) -> String {
     let finding = view.finding();
     let mut note = format!("### {} {}\n\n", view.sign(), sentence(&finding.title));
-    let _ = writeln!(note, "`{}` · {}\n", code(&view.case.name), cell(&view.caption(&finding)));
+    let _ = writeln!(note, "{} · {}\n", code(&view.case.name), cell(&view.caption(&finding)));
     // Any other character could open a block at the start of a line.
     if !finding.sentence.starts_with(char::is_alphabetic) {
         note.push_str("Reason: ");
@@ -226,7 +226,10 @@ fn command(text: &str) -> String {
     format!("run again: {}", text.chars().map(escape).collect::<String>())
 }
 
-/// Like [`cell`], for text between backticks, where a backslash or an entity would show.
+/// Formats a name as code. One that could be a tag is escaped text, because an entity would show between backticks.
 fn code(text: &str) -> String {
-    visible(&shorten(text, MAX_CELL_CHARS)).replace('|', "\\|").replace('`', "'")
+    if text.contains('<') {
+        return crate::summary::markdown::markdown(text, MAX_CELL_CHARS);
+    }
+    format!("`{}`", visible(&shorten(text, MAX_CELL_CHARS)).replace('|', "\\|").replace('`', "'"))
 }

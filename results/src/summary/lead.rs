@@ -7,10 +7,10 @@ use checkers::Verdict;
 use super::FullSummary;
 use crate::compose::exit_code;
 use crate::context::Context;
-use crate::explanation::words::moment;
 use crate::explanation::{Explanation, Outcome};
 use crate::low_service::LowService;
 use crate::start_failure::StartFailure;
+use crate::words::moment;
 
 /// How a result is marked.
 pub(super) struct Mark {

@@ -40,7 +40,15 @@ fn run_with_timeouts(workload: &str, bug: &str, client: &str, timeouts: bool) ->
     let options = TargetOptions { nodes: 1, op_timeout: Duration::from_secs(60), ..TargetOptions::default() };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     // All simulated clients share one program, because its memory is the store.
-    let mut client = runtime.block_on(target.open(&nodes, 0, Process::client(0).unwrap(), &options)).unwrap();
+    let mut programs = targets::clients::external::Programs::default();
+    programs.set_workload(workload.as_ref());
+    let programs = std::sync::Arc::new(programs);
+    let mut open = target.open(&nodes, 0, Process::client(0).unwrap(), &options);
+    // Without knowing the workload, the client would take the `read` of a counter for that of a set.
+    if workload.name().ends_with("-counter") {
+        open = Box::pin(programs.scope(open));
+    }
+    let mut client = runtime.block_on(open).unwrap();
 
     let run =
         WorkloadOptions { concurrency: 4, nodes: 2, compare_and_set: target.compares_and_sets(&options) };

@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 
 use crate::engine::flags::duration;
 
-/// Write a target file, a client, a suite and a pipeline for your system
+/// Write a target file, a client, a suite and a pipeline for a system
 #[derive(Debug, Clone, Args)]
 #[non_exhaustive]
 #[command(after_help = "Examples:

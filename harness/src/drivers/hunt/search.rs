@@ -206,7 +206,8 @@ impl Search for Searcher<'_, '_> {
         self.hunter.points.note(&drawn.scenario, sample, &mut self.hunter.hunt);
         match ended {
             Some(ended) => self.result = self.enter(purpose, &drawn, &ended),
-            None => self.hunter.hunt.cut_off += 1,
+            // Simulated runs wait in a queue, so most of those that the end cancels have not begun.
+            None => self.hunter.hunt.cut_off += u64::from(!drawn.scenario.repeats_exactly()),
         }
         let hunt = &self.hunter.hunt;
         if purpose == Purpose::Failover && hunt.measured.is_some_and(|it| it.failover_seconds.is_some()) {

@@ -135,9 +135,12 @@ fn every_workload_judges_every_reference_store_as_the_table_says() {
     sections.retain(|section| section.heading.starts_with(&only));
     let cells = cells(&sections);
     let own = cells.iter().filter(|cell| !cell.shares_run());
-    let runs: Vec<_> = own.flat_map(|cell| (0..cell.setups().len()).map(move |at| (cell, at))).collect();
-    let verdicts: usize = cells.iter().map(|cell| cell.setups().len()).sum();
-    println!("{} cells, {} runs, {verdicts} verdicts", cells.len(), runs.len());
+    let mut runs: Vec<_> = own.flat_map(|cell| (0..cell.setups().len()).map(move |at| (cell, at))).collect();
+    // `ci/test` has time for every second setup of a cell.
+    if std::env::var_os("STORMGLASS_NIGHTLY").is_none() {
+        runs.retain(|(cell, at)| cell.setups().len() == 1 || (cell.turn() + at).is_multiple_of(2));
+    }
+    println!("{} cells, {} runs", cells.len(), runs.len());
     let (left, found) = (Mutex::new(runs.iter()), Mutex::new(Vec::new()));
     let next = || left.lock().unwrap().next();
     std::thread::scope(|scope| {
@@ -151,7 +154,7 @@ fn every_workload_judges_every_reference_store_as_the_table_says() {
     });
     let mut found = found.into_inner().unwrap();
     found.sort();
-    assert!(found.is_empty(), "{} of {verdicts} verdicts differ:\n{}", found.len(), found.join("\n"));
+    assert!(found.is_empty(), "{} verdicts differ:\n{}", found.len(), found.join("\n"));
 }
 
 #[test]

@@ -143,6 +143,7 @@ fn a_crashed_run_is_not_retried_after_a_violation() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_failed_shard_keeps_its_result_until_it_starts_over() {
     for (id, after_rerun) in WITH_AND_WITHOUT_ID.into_iter().zip([0, 1]) {
         let (project, args) = (Project::new(&["a", "b"]), format!("--shard 2/2 {id}"));

@@ -91,6 +91,7 @@ fn every_fault_affects_redis_over_a_unix_socket() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn every_fault_affects_etcd_over_tls() {
     let files = Certificates::new();
     let Some(etcd) = Etcd::cluster(SYSTEM, 1, Some(&files), &[]) else { return };

@@ -4,7 +4,7 @@ use checkers::{OpStatus, Operation, ValueRef};
 
 use super::{Case, Contrast, Row, Table, named};
 use crate::evidence::wording::field;
-use crate::explanation::words::{capitalized, natural_sort};
+use crate::words::{capitalized, natural_sort};
 
 /// The number of concurrent transfers that are drawn.
 const MAX_TRANSFERS: usize = 3;

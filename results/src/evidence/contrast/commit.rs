@@ -4,7 +4,7 @@ use checkers::{OpStatus, Operation, Value, ValueRef};
 
 use super::{Case, Contrast, Row, Table, named};
 use crate::evidence::wording::{field, word};
-use crate::explanation::words::{capitalized, clean, name, natural_sort};
+use crate::words::{capitalized, clean, name, natural_sort};
 
 const COMMITTED: &str = "committed";
 const ABORTED: &str = "aborted";

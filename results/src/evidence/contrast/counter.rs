@@ -3,7 +3,7 @@
 use checkers::{OpStatus, Operation};
 
 use super::{Case, Contrast, Row, Table, range};
-use crate::explanation::words::{capitalized, natural_sort};
+use crate::words::{capitalized, natural_sort};
 
 const MAX_NODES: usize = 7;
 

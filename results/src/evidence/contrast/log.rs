@@ -6,7 +6,7 @@ use checkers::{OpStatus, Operation, ValueRef};
 
 use super::{Case, Contrast, Row, Table, named, shown};
 use crate::evidence::wording::{field, word};
-use crate::explanation::words::list;
+use crate::words::list;
 
 /// A revision or an offset, with its value.
 type Entry<'h> = (i64, ValueRef<'h>);
@@ -67,8 +67,7 @@ pub(super) fn of_partition<'h>(case: &Case<'h>) -> Option<Contrast> {
         }
         access
     };
-    let caption =
-        format!("What was sent to key {}, and what was polled", crate::explanation::words::clean(key, 60));
+    let caption = format!("What was sent to key {}, and what was polled", crate::words::clean(key, 60));
     compare(case, &access, Words { place: "offset", column: "Offset", write: "send", read: "poll", caption })
 }
 

@@ -13,12 +13,12 @@ use checkers::evidence::Finding;
 use checkers::{Evidence, History, OpStatus, Operation, ValueRef};
 use serde::Serialize;
 
+use super::PROGRAM;
 use super::anomaly;
 use super::wording::fields;
 use crate::check_results::CheckerResult;
-use crate::explanation::words::{clean, moment, name};
-use crate::headline::PROGRAM;
 use crate::lanes::Clients;
+use crate::words::{clean, moment, name};
 
 /// Each contrast reads the whole history. The examples of one anomaly may read this many events together.
 const MAX_EVENTS: usize = 500_000;

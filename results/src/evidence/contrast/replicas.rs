@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 
 use super::{Case, Contrast, Row, Table, named, shown};
 use crate::evidence::wording::field;
-use crate::explanation::words::{capitalized, clean, counted, list, natural_sort};
+use crate::words::{capitalized, clean, counted, list, natural_sort};
 
 /// The number of last updates that are drawn, and of differing elements that are named.
 const FEW: usize = 2;

@@ -20,10 +20,10 @@ use super::ReportInput;
 use crate::addresses::Addresses;
 use crate::evidence::contrast::Contrast;
 use crate::evidence::roles::roles;
-use crate::explanation::words;
 use crate::headline::{PROGRAM, quoted};
 use crate::lanes::Clients;
 use crate::run_results::CheckerResult;
+use crate::words;
 
 const MAX_OPERATIONS: usize = 120;
 /// A failing window is often a single read. Earlier operations fill it up to this number.

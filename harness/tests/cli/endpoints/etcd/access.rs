@@ -60,6 +60,7 @@ fn assert_role_suffices(version: &str, interface: &str) {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn documented_role_suffices_for_every_workload() {
     assert_role_suffices(NEW, "grpc");
     assert_role_suffices(OLD, "json");
@@ -86,6 +87,7 @@ fn wrong_login_or_prefix_is_bad_input() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn common_name_of_a_certificate_is_the_user() {
     let files = Certificates::new();
     let (certificate, key) = files.client(Some("stormglass"));
@@ -103,6 +105,7 @@ fn common_name_of_a_certificate_is_the_user() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn expired_jwt_is_renewed() {
     let dir = TestDir::new();
     let tokens =

@@ -89,6 +89,9 @@ impl<C: Simulated> DynEngine for Engine<C> {
                 Some(id) => live.connected.insert(peer, id).is_none().then_some(Notice::Connected(id)),
                 None => live.connected.remove(&peer).map(Notice::Disconnected),
             };
+            // A server that heeds the notice sends nothing for the cut to drop, and is affected all the same.
+            let link = self.common.links.link(server, peer);
+            link.dropped += u64::from(link.is_cut && matches!(notice, Some(Notice::Disconnected(_))));
             notice.into_iter().for_each(|notice| self.push(self.common.now, server, Event::Notice(notice)));
         }
     }

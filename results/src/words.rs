@@ -81,7 +81,7 @@ pub(crate) fn capitalized(text: &str) -> String {
 }
 
 /// Turns untrusted text into a sentence.
-pub(super) fn sentence(text: &str) -> String {
+pub(crate) fn sentence(text: &str) -> String {
     let text = capitalized(&clean(text.trim(), MAX_SENTENCE));
     if text.is_empty() || text.ends_with(['.', '!', '?', '…']) { text } else { text + "." }
 }
@@ -92,7 +92,7 @@ pub(crate) fn natural_sort<T>(items: &mut [T], name: fn(&T) -> &String) {
 }
 
 /// Removes repetitions from a sequence, and keeps its order.
-pub(super) fn distinct<T: Clone + Eq + Hash>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+pub(crate) fn distinct<T: Clone + Eq + Hash>(items: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut seen = HashSet::new();
     items.into_iter().filter(|item| seen.insert(item.clone())).collect()
 }
