@@ -197,7 +197,7 @@ fn summary_fits_github_and_keeps_the_only_violation() {
     let summary =
         judged(plan, &"<".repeat(600), |key| vec![if key.case == 1499 { 1 } else { 255 }]).markdown();
     assert!(summary.len() < 1 << 20, "{}", summary.len());
-    assert_contains(&summary, &["| ✕ | `c1499", "reason 1", "of which 0 passed", "more, in results.json"]);
+    assert_contains(&summary, &["| ✕ | c1499", "reason 1", "of which 0 passed", "more, in results.json"]);
 }
 
 #[test]
