@@ -24,6 +24,7 @@ if mode == "reply": del reply["body"]["in_reply_to"]
 if mode == "field": del reply["body"]["echo"]
 if mode == "crash": raise ValueError("a mistake")
 while mode == "endless": sys.stdout.write("x" * 65536)
+while mode == "chatty": sys.stderr.write(("x" * 999 + "\n") * 1000)
 if mode == "flood": reply.update(dest=reply["src"], body={"type": "ping", "load": "x" * 60000})
 print(json.dumps(reply), flush=True)
 while mode in ("flood", "replies"): print(json.dumps(reply))
@@ -97,6 +98,7 @@ fn the_other_mistakes_and_the_floods_end_the_run() {
         ("endless", "n0 wrote a line of over 16 MiB", "xxx"),
         ("flood", "n0 caused a message storm", "`ping`"),
         ("replies", "n0 caused a message storm", "`echo_ok`"),
+        ("chatty", "n0 wrote", "MiB to its standard error"),
         ("deaf", "n0 has not read its standard input", "keep reading"),
     ]);
 }

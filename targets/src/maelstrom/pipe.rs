@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, PipeReader, PipeWriter, Read, Write};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
@@ -20,17 +21,19 @@ pub(super) struct Pipes {
     pub(super) output: Arc<PipeReader>,
     /// The start of a line whose end has not arrived.
     pub(super) partial: Vec<u8>,
+    /// The file that gets the standard error.
+    pub(super) log: PathBuf,
     written: u64,
 }
 
 impl Pipes {
     /// Also returns the standard input and output for the process.
-    pub(super) fn new() -> io::Result<(Self, [OwnedFd; 2])> {
+    pub(super) fn new(log: PathBuf) -> io::Result<(Self, [OwnedFd; 2])> {
         let ((stdin, input), (output, stdout)) = (io::pipe()?, io::pipe()?);
         set_nonblocking(&input)?;
         set_nonblocking(&output)?;
         let pipes =
-            Pipes { input: Arc::new(input), output: Arc::new(output), partial: Vec::new(), written: 0 };
+            Pipes { input: Arc::new(input), output: Arc::new(output), partial: Vec::new(), log, written: 0 };
         Ok((pipes, [stdin.into(), stdout.into()]))
     }
 

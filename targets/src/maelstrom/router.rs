@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -70,12 +71,12 @@ impl Router {
         result
     }
 
-    /// Returns the standard input and output for a new process of a node.
+    /// Returns the standard input and output for a new process of a node, whose standard error goes to `log`.
     ///
     /// # Errors
     /// Fails if the process has no files left.
-    pub fn attach(&self, node: usize) -> io::Result<[OwnedFd; 2]> {
-        let (pipes, ends) = Pipes::new()?;
+    pub fn attach(&self, node: usize, log: PathBuf) -> io::Result<[OwnedFd; 2]> {
+        let (pipes, ends) = Pipes::new(log)?;
         self.with(|exchange| exchange.attach(node, pipes));
         Ok(ends)
     }

@@ -1,4 +1,4 @@
-//! Ends a run whose program floods the network, stops reading, or never ends a line.
+//! Ends a run whose program floods the network or its log, stops reading, or never ends a line.
 
 use super::{Exchange, Party, Record};
 use crate::maelstrom::line::{begins_with_object, quoted};
@@ -7,6 +7,9 @@ const MAX_LINE_BYTES: usize = 16 << 20;
 /// The limit for the messages on their way, and for those that wait for one node.
 const MAX_QUEUED_BYTES: usize = 64 << 20;
 const MAX_STORED_BYTES: usize = 256 << 20;
+/// A node's log may have this size, and this much more for each request of the run.
+const MAX_LOG_BYTES: u64 = 256 << 20;
+const LOG_BYTES_PER_REQUEST: u64 = 100 << 10;
 /// What a message on its way needs beside its body.
 const OVERHEAD_BYTES: usize = 400;
 /// A whole message that waits this long for its newline will not get one.
@@ -103,6 +106,16 @@ impl Exchange {
             }
             if !is_due {
                 continue;
+            }
+            let logged = pipes.log.metadata().map_or(0, |file| file.len());
+            if self.settings.storm > 0
+                && logged > MAX_LOG_BYTES + LOG_BYTES_PER_REQUEST * self.limits.requests
+            {
+                let text = format!(
+                    "wrote {} MiB to its standard error; look in its log for a loop, or allow that with --opt storm=0",
+                    logged >> 20
+                );
+                return Some((number, text));
             }
             let is_unended = !node.is_hindered && !pipes.partial.is_empty();
             if node.watch.partial.lasts(

@@ -83,7 +83,9 @@ pub(super) fn create(
         });
         let (config, pipes) =
             (LocalNodeConfig { name: name.clone(), dir: dir.clone(), netns: None }, router.clone());
-        let mut node = LocalNode::new(config, on_exit).with_pipes(Box::new(move || pipes.attach(number)));
+        let log = dir.join(LOG);
+        let mut node =
+            LocalNode::new(config, on_exit).with_pipes(Box::new(move || pipes.attach(number, log.clone())));
         if local.disks {
             let seed = local.seed.wrapping_add(number as u64);
             node = node.with_disk(DiskOptions {
