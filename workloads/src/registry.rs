@@ -16,7 +16,7 @@ pub struct Entry {
     pub build: fn() -> Box<dyn Workload>,
 }
 
-/// Maelstrom's names for workloads, each with ours.
+/// Maelstrom's names for workloads, each with its name in Stormglass.
 const ALIASES: [(&str, &str); 3] =
     [("lin-kv", "register"), ("txn-list-append", "append"), ("txn-rw-register", "rw-register")];
 
@@ -41,7 +41,7 @@ pub fn all() -> &'static [Entry] {
 
 /// Returns the workload with this name, which may be Maelstrom's, such as `lin-kv` for `register`.
 pub fn by_name(name: &str) -> Option<&'static Entry> {
-    let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, ours)| ours);
+    let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, own)| own);
     ALL.iter().find(|entry| entry.name == name)
 }
 

@@ -37,9 +37,9 @@ pub(super) fn entries(results: &RunResults, figures: &Entries) -> Entries {
     let verdict = own.iter().map(|result| result.verdict).max().unwrap_or(Verdict::Unknown);
     let mut entries = vec![edn::validity(verdict)];
     entries.extend(figures.iter().cloned());
-    for (ours, theirs) in DETAILS {
-        let detail = own.iter().find_map(|result| result.details.get(ours));
-        entries.extend(detail.map(|detail| (theirs, json(detail))));
+    for (detail_name, edn_name) in DETAILS {
+        let detail = own.iter().find_map(|result| result.details.get(detail_name));
+        entries.extend(detail.map(|detail| (edn_name, json(detail))));
     }
     let evidence = || own.iter().flat_map(|result| &result.evidence);
     let mut anomalies: Vec<_> = evidence().map(|it| edn::keyword(crate::headline::anomaly(it))).collect();

@@ -34,7 +34,7 @@ pub(crate) enum MaelstromCommand {
     },
 }
 
-const OURS: &str = "Beyond Maelstrom";
+const EXTRAS_HEADING: &str = "Beyond Maelstrom";
 
 #[derive(Debug, Args)]
 #[command(args_override_self = true)]
@@ -111,19 +111,19 @@ pub(crate) struct TestArgs {
     no_ssh: bool,
 
     /// Further faults, such as `network:duplicate,clock` (see `stormglass list faults`)
-    #[arg(short, long, value_name = "LIST", help_heading = OURS)]
+    #[arg(short, long, value_name = "LIST", help_heading = EXTRAS_HEADING)]
     pub(crate) faults: Option<String>,
     /// Set an option, such as a stricter `promise` (repeatable; see `stormglass list workloads`)
-    #[arg(long, value_name = "NAME=VALUE", help_heading = OURS)]
+    #[arg(long, value_name = "NAME=VALUE", help_heading = EXTRAS_HEADING)]
     pub(crate) opt: Vec<String>,
     /// Seed for the workload, the faults and the latencies [default: random]
-    #[arg(long, value_name = "N", help_heading = OURS)]
+    #[arg(long, value_name = "N", help_heading = EXTRAS_HEADING)]
     pub(crate) seed: Option<u64>,
     /// Run to the end even after a violation is proven
-    #[arg(long, help_heading = OURS)]
+    #[arg(long, help_heading = EXTRAS_HEADING)]
     pub(crate) keep_going: bool,
     /// Write a JUnit report to FILE
-    #[arg(long, value_name = "FILE", help_heading = OURS)]
+    #[arg(long, value_name = "FILE", help_heading = EXTRAS_HEADING)]
     pub(crate) junit: Option<PathBuf>,
 }
 

@@ -73,12 +73,12 @@ pub(super) fn of(case: &Case<'_>) -> Option<Contrast> {
         }
     }
     natural_sort(&mut participants, |(who, _)| who);
-    let told = request.and_then(|it| match it.status() {
+    let reported = request.and_then(|it| match it.status() {
         OpStatus::Ok => Some(COMMITTED),
         OpStatus::Fail => Some(ABORTED),
         OpStatus::Info => None,
     });
-    let (wrong, why) = mistake(&case.finding.problem, told, &participants);
+    let (wrong, why) = mistake(&case.finding.problem, reported, &participants);
     let is_wrong = |what: &str| wrong.map_or(![COMMITTED, ABORTED].contains(&what), |wrong| what == wrong);
     let row = |(who, all): &Participant<'_>| {
         let (last, since) = all.last()?;
@@ -94,7 +94,7 @@ pub(super) fn of(case: &Case<'_>) -> Option<Contrast> {
         cells: vec![
             format!("Answer to {}", case.client(&it)),
             case.ended(&it),
-            told.unwrap_or("unknown").to_owned(),
+            reported.unwrap_or("unknown").to_owned(),
         ],
         ..Row::default()
     });
@@ -102,11 +102,11 @@ pub(super) fn of(case: &Case<'_>) -> Option<Contrast> {
     let shows_mistake = |it: &&Operation<'_>| {
         it.invocation.f == "outcome" && reports(case, &id, it).iter().any(|(_, what)| is_wrong(what))
     };
-    let answer = if told == Some(COMMITTED) { " → committed" } else { "" };
+    let answer = if reported == Some(COMMITTED) { " → committed" } else { "" };
     labels.extend(request.map(|it| (it.call, format!("commit {transaction}{answer}"))));
     let addition = request.map(|it| {
-        let answer =
-            told.map_or("got no definite answer".to_owned(), |told| format!("the answer was \"{told}\""));
+        let answer = reported
+            .map_or("got no definite answer".to_owned(), |reported| format!("the answer was \"{reported}\""));
         format!(
             "{} asked to commit it at {}, and {answer}.",
             capitalized(&case.client(&it)),
@@ -129,7 +129,7 @@ pub(super) fn of(case: &Case<'_>) -> Option<Contrast> {
 }
 
 /// Returns the outcome that is wrong, or `None` for any undecided one, and why it is wrong.
-fn mistake(problem: &str, told: Option<&str>, all: &[Participant<'_>]) -> (Option<&'static str>, String) {
+fn mistake(problem: &str, reported: Option<&str>, all: &[Participant<'_>]) -> (Option<&'static str>, String) {
     let with = |outcome: &str| -> Vec<&String> {
         all.iter()
             .filter(|(_, said)| said.iter().any(|(what, _)| what == outcome))
@@ -138,7 +138,7 @@ fn mistake(problem: &str, told: Option<&str>, all: &[Participant<'_>]) -> (Optio
     };
     let against =
         |outcome: &str| with(outcome).first().map_or(String::new(), |who| format!("but {who} {outcome}"));
-    match (problem, told) {
+    match (problem, reported) {
         ("stuck-transaction", _) => (None, "not decided".to_owned()),
         ("lost", _) => (Some(NO_RECORD), "but it was committed".to_owned()),
         ("unwritten-value", _) => (Some(COMMITTED), "but no client began it".to_owned()),

@@ -84,7 +84,7 @@ struct Live<C: Simulated> {
     busy_until: Micros,
     inbox: Vec<Event<C>>,
     has_hung: bool,
-    /// The peers that it was told are connected.
+    /// The peers that its connection events have reported as connected.
     connected: BTreeMap<usize, crate::NodeId>,
 }
 
