@@ -204,5 +204,5 @@ fn a_suite_says_what_it_checked_with_a_command_for_any_machine() {
         assert!(text.contains("Simulated run; checked for lock progress and lock safety"), "{text}");
         assert!(text.contains("stormglass run redis-lock") && !text.contains("/stormglass run"), "{text}");
     }
-    assert!(file("summary.md").contains("`a <b>`"));
+    assert!(file("summary.md").contains("| a &lt;b&gt; |"));
 }
