@@ -9,11 +9,13 @@
 //! | `node` | **start here**: events from the simulator, and effects for it |
 //! | `effect` | the syntax of the program's answer |
 //! | `process` | the child process, its reuse, and what to say if it misbehaves |
+//! | `shared_core` | keeps the simulation and the program on one core |
 //! | `transcript` | finds the event at which two runs of a seed part |
 
 mod effect;
 mod node;
 mod process;
+mod shared_core;
 mod transcript;
 
 use std::path::PathBuf;

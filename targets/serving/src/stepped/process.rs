@@ -17,6 +17,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
 use super::Program;
+use super::shared_core::SharedCore;
 use super::transcript::{self, occasion};
 use crate::this_thread::is_recording;
 
@@ -79,6 +80,8 @@ struct Process {
     output: BufReader<Limited<ChildStdout>>,
     errors: File,
     errors_read: u64,
+    /// The core to which it was last moved.
+    core: Option<usize>,
 }
 
 impl Drop for Process {
@@ -102,8 +105,14 @@ impl Process {
         let (mut child, limit) = (command.spawn()?, program.timeout);
         let (input, output) = child.stdin.take().zip(child.stdout.take()).ok_or(ErrorKind::BrokenPipe)?;
         let output = BufReader::with_capacity(1 << 16, Limited { pipe: output, limit });
-        let process =
-            Process { child, input: Limited { pipe: input, limit }, output, errors, errors_read: 0 };
+        let process = Process {
+            child,
+            input: Limited { pipe: input, limit },
+            output,
+            errors,
+            errors_read: 0,
+            core: None,
+        };
         fcntl(&process.input.pipe, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
         Ok(process)
     }
@@ -205,6 +214,7 @@ pub(super) struct Session {
 #[derive(Default)]
 struct State {
     process: Option<Process>,
+    core: Option<SharedCore>,
     /// The nodes that have stopped since the last line.
     stopped: Vec<String>,
 }
@@ -227,17 +237,26 @@ impl Session {
         answer: &mut String,
         is_logged: bool,
     ) -> Result<String, String> {
-        let State { process, stopped } = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let State { process, core, stopped } =
+            &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let mut text = String::new();
         let running = match process {
             Some(process) => process,
             None => {
+                // A new process would inherit the core, and may have to compile.
+                *core = None;
                 // A stored run shows that its failure does not depend on earlier seeds.
                 let idle = IDLE.take().filter(|(program, _)| *program == self.program && !is_recording());
                 let started = idle.map_or_else(|| Process::start(&self.program), |(_, process)| Ok(process));
                 let started = process.insert(started.map_err(|problem| {
                     format!("the program `{}` {problem}", self.program.command.join(" "))
                 })?);
+                *core = SharedCore::take();
+                if let Some(core) =
+                    core.as_ref().filter(|it| started.core.replace(it.number) != Some(it.number))
+                {
+                    core.admit(started.child.id());
+                }
                 let _ = started.errors.set_len(0);
                 started.errors_read = 0;
                 text += "{\"reset\":true}\n";
