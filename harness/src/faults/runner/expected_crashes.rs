@@ -122,7 +122,7 @@ impl ExpectedCrashes {
     /// Returns the reason why this exit is expected, if it is. Without an `end`, returns why the server
     /// may fail to start.
     pub fn reason(&self, node: &str, end: Option<&UnexpectedExit>) -> Option<String> {
-        // A simulated server never sees a disk error or a limit, so no fault can make it panic.
+        // A simulated server has another exit code for a disk error, and sees no limit, so no fault makes it panic.
         if end.is_some_and(is_panic) {
             return None;
         }

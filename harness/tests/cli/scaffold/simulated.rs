@@ -15,6 +15,7 @@ workloads = ["register", "own"]
 [options]
 factor = 1.5
 hasty = false
+careless = false
 [simulation]
 command = ["python3", "primary.py"]
 cas = false
@@ -152,6 +153,16 @@ fn a_program_has_roles_members_connections_its_own_operations_and_fsync() {
     project.assert_invalid(&format!("--opt hasty=true {faults}"));
     let log = project.read("runs/latest/nodes/n2/server.log");
     assert!(log.contains("connected to n3") && log.contains("disconnected from n1"), "{log}");
+}
+
+#[test]
+fn a_program_may_crash_at_a_failed_fsync_but_not_ignore_it() {
+    let project = Project::new("python");
+    project.write("primary.py", include_str!("clients/primary.py"));
+    project.write("target.toml", PRIMARY);
+    let faults = "-f disk:fsync-error@primaries,disk:lose-unsynced@primaries";
+    project.assert_valid(&format!("--seeds 3 {faults}"));
+    project.assert_invalid(&format!("--opt careless=true {faults}"));
 }
 
 #[test]

@@ -30,7 +30,7 @@ import { pathToFileURL } from "node:url";
  * @property {(name: string) => void} [timer] Handles a timer of `io.setTimer`.
  * @property {(peer: string) => void} [connected] The peer runs, and both directions are open.
  * @property {(peer: string) => void} [disconnected] The peer has stopped or is cut off.
- * @property {(id: number, ok: boolean) => void} [fsynced] After a failure, nothing becomes durable until a restart.
+ * @property {(id: number, ok: boolean) => void} [fsynced] After a failure, nothing becomes durable, so crash.
  * @property {() => {leader?: boolean, term?: number, applied?: number}} [status] Lets faults select the leader.
  * @property {() => object} [state] Describes the node in the message diagram.
  */

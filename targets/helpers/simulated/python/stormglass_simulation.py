@@ -147,7 +147,7 @@ class Server:
         """The peer has stopped or is cut off."""
 
     def fsynced(self, id: int, ok: bool) -> None:
-        """An `io.fsync` has ended. After a failure, nothing becomes durable until a restart."""
+        """An `io.fsync` has ended. After a failure, nothing becomes durable, so crash."""
 
     def status(self) -> Status | None:
         """Lets faults select the leader."""

@@ -12,6 +12,7 @@ use super::links::{LinkFault, Links, Party};
 use super::model::{Abort, Fact};
 use super::trace::Tracer;
 use crate::core::Now;
+use crate::server::EXIT_DISK_FAILED;
 use crate::this_thread::take_crash;
 
 pub(super) const EXIT_PANIC: i32 = 101;
@@ -96,6 +97,9 @@ impl Common {
             Some(Abort::Run(defect)) => {
                 self.tracer.trace.defect = Some(defect.clone());
                 return None;
+            }
+            Some(Abort::Storage(reason)) => {
+                return Some(Exit::Failed(EXIT_DISK_FAILED, format!("storage failure: {reason}")));
             }
             Some(Abort::Server(reason)) => reason.clone(),
             None => format!("panicked: {}", text.unwrap_or("no message")),

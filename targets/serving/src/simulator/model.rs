@@ -109,6 +109,8 @@ pub enum Notice {
 /// The payload with which a core unwinds to end something, with the reason.
 pub(crate) enum Abort {
     Server(String),
+    /// The server stops because its disk has failed, which a disk fault excuses.
+    Storage(String),
     /// Nothing that the simulation did from here on would mean anything.
     Run(String),
 }

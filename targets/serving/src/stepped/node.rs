@@ -67,6 +67,8 @@ pub struct Node {
     held: VecDeque<(u64, Token, Reply)>,
     fsyncs: VecDeque<(u64, u64)>,
     has_failed_fsync: bool,
+    /// Whether the program has learned of a failed fsync, to which a crash is the right answer.
+    may_crash: bool,
     membership_requests: BTreeSet<Token>,
     outputs: Outputs<Node>,
     status: Status,
@@ -215,10 +217,12 @@ impl Node {
             Kind::Log => text.lines().for_each(|line| tracing::info!("{line}")),
             Kind::Crash => {
                 text.lines().skip(1).for_each(|line| tracing::error!("{line}"));
-                resume_unwind(Box::new(Abort::Server(format!(
-                    "{:.500}",
-                    text.lines().next().unwrap_or("crashed")
-                ))));
+                let reason = format!("{:.500}", text.lines().next().unwrap_or("crashed"));
+                resume_unwind(Box::new(if self.may_crash {
+                    Abort::Storage(reason)
+                } else {
+                    Abort::Server(reason)
+                }));
             }
         }
         Ok(())
@@ -260,6 +264,7 @@ impl Core for Node {
                 let is_ok = !std::mem::take(&mut self.has_failed_fsync);
                 self.persisted = batch;
                 while let Some((_, id)) = self.fsyncs.pop_front_if(|(awaited, _)| *awaited <= batch) {
+                    self.may_crash |= !is_ok;
                     self.add(format_args!(r#"{{"event":"fsynced","id":{id},"ok":{is_ok}}}"#));
                 }
             }
@@ -370,6 +375,7 @@ impl Simulated for Node {
             held,
             fsyncs,
             has_failed_fsync: false,
+            may_crash: false,
             membership_requests,
             outputs,
             status,

@@ -27,13 +27,8 @@ class Primary(Server):
             self.io.ok(request.id, result)
 
     def fsynced(self, id, ok):
-        # After a failure, later fsyncs succeed without making anything durable.
-        self.is_broken = not ok or getattr(self, "is_broken", False)
-        request, result = self.waiting.pop(id)
-        if self.is_broken:
-            self.io.info(request, "an fsync failed")
-        else:
-            self.io.ok(request, result)
+        assert ok or self.io.options["careless"], "an fsync failed"
+        self.io.ok(*self.waiting.pop(id))
 
     def connected(self, peer):
         self.io.log(f"connected to {peer}")

@@ -26,7 +26,7 @@ import (
 //
 //	Connected(peer string)      // the peer runs, and both directions are open
 //	Disconnected(peer string)   // the peer has stopped or is cut off
-//	Fsynced(id uint64, ok bool) // after a failure, nothing becomes durable until a restart
+//	Fsynced(id uint64, ok bool) // after a failure, nothing becomes durable, so crash
 //	Status() Status             // lets faults select the leader
 //	State() map[string]any      // for the message diagram
 type Server[M any] interface {

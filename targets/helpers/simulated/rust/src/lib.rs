@@ -41,7 +41,7 @@ pub trait Server: Sized {
     fn connected(&mut self, io: &Io, peer: &str) {}
     /// The peer has stopped or is cut off.
     fn disconnected(&mut self, io: &Io, peer: &str) {}
-    /// An [`Io::fsync`] has ended. After a failure, nothing becomes durable until a restart.
+    /// An [`Io::fsync`] has ended. After a failure, nothing becomes durable, so crash.
     fn fsynced(&mut self, io: &Io, id: u64, ok: bool) {}
     /// Lets faults select the leader.
     fn status(&self) -> Status {
