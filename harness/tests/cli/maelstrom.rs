@@ -22,6 +22,7 @@ if mode == "log": print("got a request")
 if mode == "dest": reply["dest"] = "n9"
 if mode == "reply": del reply["body"]["in_reply_to"]
 if mode == "field": del reply["body"]["echo"]
+while mode == "silent": input()
 if mode == "crash": raise ValueError("a mistake")
 while mode == "endless": sys.stdout.write("x" * 65536)
 while mode == "chatty": sys.stderr.write(("x" * 999 + "\n") * 1000)
@@ -100,6 +101,7 @@ fn the_other_mistakes_and_the_floods_end_the_run() {
         ("replies", "n0 caused a message storm", "`echo_ok`"),
         ("chatty", "n0 wrote", "MiB to its standard error"),
         ("deaf", "n0 has not read its standard input", "keep reading"),
+        ("silent", "n0 did not answer `echo`", "`in_reply_to`"),
     ]);
 }
 

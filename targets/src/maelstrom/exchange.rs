@@ -234,6 +234,7 @@ impl Exchange {
             let (msg_id, request_type) =
                 (body["msg_id"].as_i64().unwrap_or(0), body["type"].as_str().unwrap_or_default().to_owned());
             let content = content(&serde_json::from_str(&body.to_string()).unwrap_or_default());
+            self.limits.note_call(node, &request_type);
             self.clients[client].1 = Some(Call { msg_id, request_type, content, reply });
             self.request(client, node, body);
         }
@@ -460,6 +461,7 @@ impl Exchange {
                     self.continue_setup(node, replied);
                 } else if let Some(call) = self.clients[client].1.take_if(|call| Some(call.msg_id) == replied)
                 {
+                    self.limits.has_reply = true;
                     // The client may have stopped waiting.
                     let _ = call.reply.send((node, body));
                 }

@@ -1,6 +1,6 @@
-//! Ends a run whose program floods the network or its log, stops reading, or never ends a line.
+//! Ends a run whose program floods the network or its log, stops reading, never ends a line, or never replies.
 
-use super::{Exchange, Party, Record};
+use super::{Exchange, Party, Record, Stage};
 use crate::maelstrom::line::{begins_with_object, quoted};
 
 const MAX_LINE_BYTES: usize = 16 << 20;
@@ -15,6 +15,11 @@ const OVERHEAD_BYTES: usize = 400;
 /// A whole message that waits this long for its newline will not get one.
 const NEWLINE_US: u64 = 2_000_000;
 const UNREAD_US: u64 = 15_000_000;
+/// Without faults, some client must get its first reply within this time and this many latencies. An election is faster.
+const SILENT_US: u64 = 12_000_000;
+const SILENT_LATENCIES: f64 = 20.0;
+/// A run at `--rate 0` sends fewer requests, and is meant to continue.
+const MIN_UNANSWERED: u64 = 3;
 /// The timed checks run at this interval.
 const INTERVAL_US: u64 = 500_000;
 /// A storm has at least this many messages in all, and this many in the last interval. Heartbeats have fewer.
@@ -46,6 +51,10 @@ pub(super) struct Watch {
 #[derive(Default)]
 pub(super) struct Limits {
     pub(super) requests: u64,
+    pub(super) has_reply: bool,
+    /// The node and the type of the clients' first request, and the number of their requests.
+    calls: Option<(usize, String, u64)>,
+    silent: Still,
     checked_at: u64,
     sent_then: u64,
     /// The sender and type of most messages, by the majority vote of Boyer and Moore, and its lead.
@@ -53,6 +62,10 @@ pub(super) struct Limits {
 }
 
 impl Limits {
+    pub(super) fn note_call(&mut self, node: usize, request_type: &str) {
+        self.calls.get_or_insert_with(|| (node, request_type.to_owned(), 0)).2 += 1;
+    }
+
     pub(super) fn note(&mut self, record: &Record) {
         let Party::Node(node) = record.from else { return };
         let (known, message_type, lead) = &mut self.busiest;
@@ -150,6 +163,9 @@ impl Exchange {
             return None;
         }
         self.limits.checked_at = now;
+        if let Some(silence) = self.silence(now, is_calm) {
+            return Some(silence);
+        }
         let (recent, requests) =
             (sent - std::mem::replace(&mut self.limits.sent_then, sent), self.limits.requests);
         let is_storm = self.settings.storm > 0
@@ -160,5 +176,19 @@ impl Exchange {
             format!("the nodes sent {sent} messages for {requests} requests (--opt storm=0 allows that)"),
         )
         .filter(|_| is_storm)
+    }
+
+    fn silence(&mut self, now: u64, is_calm: bool) -> Option<(usize, String)> {
+        let Limits { has_reply, calls, silent, .. } = &mut self.limits;
+        let (node, request, count) = calls.as_ref().filter(|_| !*has_reply)?;
+        let can_reply = is_calm && self.nodes.iter().all(|it| it.stage == Stage::Ready && !it.is_hindered);
+        let limit = SILENT_US + (SILENT_LATENCIES * self.settings.latency_us) as u64;
+        (silent.lasts(can_reply.then_some(0), now, limit) && *count >= MIN_UNANSWERED).then(|| {
+            let text = format!(
+                "did not answer `{request}`: none of {count} requests got a reply in {} s; send `{request}_ok` to the request's `src`, with its `msg_id` as `in_reply_to`, and flush the line",
+                limit / 1_000_000
+            );
+            (*node, text)
+        })
     }
 }
