@@ -5,9 +5,11 @@
 
 mod answers;
 mod errors;
+mod liars;
 mod outages;
 mod servers;
 
+use std::cell::LazyCell;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -54,6 +56,9 @@ pub struct Overview {
     pub(crate) faults: Vec<Fault>,
     #[serde(skip)]
     pub(crate) is_run: bool,
+    /// The Byzantine servers.
+    #[serde(skip)]
+    pub(crate) liars: Vec<String>,
     /// The recorded messages, with those that led to the violation.
     #[serde(skip)]
     pub(crate) messages: Option<Arc<(Journal, Option<Cause>)>>,
@@ -97,6 +102,7 @@ impl Overview {
             warnings,
             faults: installed.map(|it| Fault { class: it.class.clone(), kind: it.kind.clone() }).collect(),
             is_run: true,
+            liars: Vec::new(),
             messages: None,
         }
     }
@@ -112,8 +118,16 @@ impl Overview {
                 &NemesisLog::of(history),
             ));
         }
+        let clients = LazyCell::new(|| Clients::of(&results.plan, history));
         for label in overview.outages.iter_mut().flat_map(|outage| &mut outage.faults) {
-            *label = Clients::of(&results.plan, history).in_text(label);
+            *label = clients.in_text(label);
+        }
+        overview.liars = liars::find(dir, &results.plan);
+        if overview.explanation.anomaly.is_some() {
+            let note = |node: &String| {
+                format!("The server on {} is Byzantine: it lies on purpose.", clean(node, 30))
+            };
+            overview.explanation.notes.extend(overview.liars.iter().take(3).map(note));
         }
         let Some(journal) = Journal::read(dir) else {
             overview.explanation.avoid_empty_logs(dir);
@@ -121,10 +135,6 @@ impl Overview {
         };
         let clients = results.plan["concurrency"].as_u64().map_or(u32::MAX, |count| count as u32);
         let explanation = &mut overview.explanation;
-        if explanation.anomaly.is_some() {
-            let note = |node| format!("The server on {} is Byzantine: it lies on purpose.", clean(node, 30));
-            explanation.notes.extend(journal.liars().into_iter().take(3).map(note));
-        }
         let cause = Cause::of(&journal, explanation, clients);
         if let Some(cause) = &cause {
             explanation.cause = cause.story(&journal);

@@ -131,6 +131,16 @@ fn pbft_is_valid_with_a_lying_primary_or_backup() {
     assert_variants_are_valid("pbft", &["-w register", "-w counter --opt liar=n3"]);
 }
 
+#[test]
+fn the_report_of_real_nodes_knows_the_liar() {
+    let dir = TestDir::new();
+    let mut command = stormglass("run pbft --opt liar=n3 -f none -t 500ms --min-operations 30".split(' '));
+    command.current_dir(dir.path());
+    let _ = finish(command);
+    let report = std::fs::read_to_string(dir.latest().join("report.html")).unwrap();
+    assert!(report.contains(r#""liars":["n3"]"#));
+}
+
 /// Returns a field of an entry of `list`.
 fn field<'a>(entry: &'a Json, name: &str) -> &'a str {
     entry["more"].as_array().unwrap().iter().find_map(|field| field[name].as_str()).expect(name)

@@ -11,8 +11,6 @@ export interface Packed {
   lanes: string[];
   types: string[];
   reasons: string[];
-  /** The Byzantine servers. */
-  liars: string[];
   /** Positions of entries. See results/src/messages/cause.rs. */
   cause: {entries: number[]; focus: number; anchors: number[]; answer: number | null; conflict: number | null} | null;
 }

@@ -65,7 +65,7 @@ function leaderMarks(data, reign, shown) {
     && (term === null || other.term === null || other.term >= term));
   const overlap = [Math.max(from, Math.min(...rivals.map(it => it.from))), Math.min(to, Math.max(...rivals.map(it => it.to)))];
   const edges = rivals.length ? [from, ...overlap, to] : [from, to], suffix = term === null ? "" : ` (term ${term})`;
-  const lies = Boolean(data.messages?.liars?.includes(node));
+  const lies = Boolean(data.overview.liars?.includes(node));
   return edges.slice(1).flatMap((end, n) => {
     const start = edges[n], isDisputed = n === 1, words = `${node} ${isDisputed ? "believes it leads" : "leads"}${lies ? " and lies" : ""}`;
     return start < end || !rivals.length ? [{

@@ -176,17 +176,6 @@ impl Journal {
         Journal { entries }
     }
 
-    /// Returns the servers whose first role says that they are Byzantine.
-    pub(crate) fn liars(&self) -> Vec<&str> {
-        let first = self.entries.iter().take_while(|entry| entry.time == 0).take(MAX_LANES);
-        let lies = |it: &&Entry| {
-            it.state.get("role").and_then(Option::as_deref).is_some_and(|it| it.ends_with("(lies)"))
-        };
-        let mut liars: Vec<&str> = first.filter(lies).map(|entry| entry.node.as_str()).collect();
-        liars.dedup();
-        liars
-    }
-
     /// Returns the position of the first entry at or after `time`.
     pub(crate) fn position_at(&self, time: u64) -> usize {
         self.entries.partition_point(|entry| entry.time < time)

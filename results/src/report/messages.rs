@@ -108,7 +108,6 @@ pub(super) fn json(journal: &Journal, cause: Option<&Cause>) -> Json {
         "chunks": chunks.collect::<Json>(),
         "median_latency": median_latency(entries),
         "lanes": lanes.json(),
-        "liars": journal.liars().iter().map(|name| clean(name, MAX_NAME)).collect::<Json>(),
         "types": types.json(),
         "reasons": reasons.json(),
         "cause": cause.map(|it| json!({

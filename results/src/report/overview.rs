@@ -46,6 +46,7 @@ pub(super) fn json(results: &RunResults, overview: &Overview, nodes: &Nodes<'_>)
         "stopped_at_proof": results.stopped_at_proof(),
         "success_rate": results.success_rate(),
         "is_run": overview.is_run,
+        "liars": overview.liars,
         "unix_ms": clock.0,
         "warnings": overview.warnings,
         "servers": servers.collect::<Vec<_>>(),

@@ -37,7 +37,10 @@ impl Liar {
             replays: does("replay"),
             recorded: Vec::new(),
         };
-        (io.setting("liar") == format!("n{}", io.me() + 1)).then_some(liar)
+        // Results find the liar by this line.
+        (io.setting("liar") == format!("n{}", io.me() + 1))
+            .then_some(liar)
+            .inspect(|_| info!("this server lies on purpose"))
     }
 
     pub(super) fn overhear(&mut self, io: &mut Io<'_>, message: &Message) {
