@@ -5,7 +5,7 @@ pub use crate::hunt::{Cell, Finding, HUNT, Hunt, Measured, NO_FAULTS, Point, Wei
 pub use crate::log_errors::is_complaint;
 pub use crate::log_errors::stable::{source_position, stable};
 pub use crate::messages::{CLIENT, Entry, Kind, MESSAGES};
-pub use crate::promise::{CLIENT_ISOLATION, line as promise};
+pub use crate::promise::{CHECKED_LEVEL, CLIENT_ISOLATION, DEFAULT_LEVEL, line as promise};
 pub use crate::run_results::ENDED_AT_PROOF;
 pub use crate::service::locks::lease;
 pub use crate::suite_run::reported_anomalies;
@@ -33,4 +33,17 @@ pub fn escaped(text: &str) -> String {
 /// Returns a block of code in Markdown.
 pub fn fenced(language: &str, code: &str) -> String {
     crate::summary::markdown::fenced(language, code)
+}
+
+/// Replaces each `process 13` in a checker's sentence by `client 3`, as the report says it.
+pub fn with_clients(
+    text: &str,
+    results: &crate::run_results::RunResults,
+    history: &checkers::History,
+) -> String {
+    if text.contains("process ") {
+        crate::lanes::Clients::of(&results.plan, history).in_text(text)
+    } else {
+        text.to_owned()
+    }
 }

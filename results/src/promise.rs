@@ -10,7 +10,10 @@ use crate::words::{capitalized, clean, list};
 
 /// The field of `plan.json` with the isolation level that the clients asked the database for.
 pub const CLIENT_ISOLATION: &str = "client_isolation";
-const DEFAULT_LEVEL: &str = "strict-serializable";
+/// The field of a plan for the isolation level that the flags of `check` imply.
+pub const CHECKED_LEVEL: &str = "checked_level";
+/// The isolation level that is checked unless an option names another.
+pub const DEFAULT_LEVEL: &str = "strict-serializable";
 const MAX_LISTED: usize = 8;
 
 /// These judge the test and not the system.
@@ -129,6 +132,8 @@ fn levels(results: &RunResults) -> Vec<&str> {
     let mut given: Vec<&str> = values(results, "check", "--consistency").collect();
     if follows_options(results) {
         given.push(option(results, "workload_options", "isolation").unwrap_or(DEFAULT_LEVEL));
+    } else {
+        given.extend(results.plan_text(CHECKED_LEVEL));
     }
     given.into_iter().flat_map(|text| text.split(['+', ','])).collect()
 }

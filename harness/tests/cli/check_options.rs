@@ -438,3 +438,22 @@ fn a_workload_file_adds_a_keyed_read_under_read_your_writes() {
     run.current_dir(dir.path());
     finish(run).with_code(0);
 }
+
+#[test]
+fn a_check_of_a_file_names_the_isolation_level() {
+    let dir = TestDir::new();
+    dir.file(
+        "h.jsonl",
+        &serial(r#"txn [["append",1,1]] [["append",1,1]]; txn [["r",1,null]] [["r",1,[1]]]"#),
+    );
+    for (flags, level) in [
+        ("--checker list-append", "strict serializability"),
+        ("--workload append", "strict serializability"),
+        ("--workload append --opt promise=read-committed", "read committed"),
+        ("--checker list-append --consistency serializable", "serializability"),
+        ("--checker list-append --anomalies G0", "transaction anomalies"),
+    ] {
+        let results = check(&dir, &format!("h.jsonl --json {flags}")).json();
+        assert_eq!(results["promise"], format!("Checked for {level}."), "{flags}");
+    }
+}

@@ -183,6 +183,15 @@ fn explore_and_shrink_use_the_sentence_of_the_report() {
 }
 
 #[test]
+fn a_hunt_uses_the_sentence_of_the_report() {
+    let dir = TestDir::new();
+    let flags = "--backend simulated -t 2s -r 50 -f none -w lock --bug lock.majority-not-checked";
+    let hunt = execute(&dir, &format!("hunt redis-lock {flags} --seed 1 --first --no-shrink --json")).json();
+    let sentence = hunt["findings"][0]["sentence"].as_str().unwrap();
+    assert!(sentence.starts_with("Two clients held") && !sentence.contains("process"), "{sentence}");
+}
+
+#[test]
 fn explore_shows_a_seed_with_several_failures_once() {
     let flags = "-n 3 -t 2s -r 200 --opt keys=1 -f partition,kill --fault-interval 300ms --bug raft.reply-before-commit";
     let said =
@@ -198,9 +207,10 @@ fn a_suite_says_what_it_checked_with_a_command_for_any_machine() {
         "s.toml",
         &format!("title = 't'\n[[case]]\nname = 'a <b>'\nrun = '{run}'\nexpect = 'valid'\nseeds = [1]"),
     );
-    let terminal = execute(&dir, "suite s.toml").with_code(1).stdout;
+    let ended = execute(&dir, "suite s.toml").with_code(1);
+    assert!(ended.stderr.contains("two-holders: Two clients held the same lock"), "{}", ended.stderr);
     let file = |name: &str| fs::read_to_string(dir.path().join("runs/suite-s").join(name)).unwrap();
-    for text in [terminal, file("summary.md"), file("junit.xml"), file("index.html")] {
+    for text in [ended.stdout, file("summary.md"), file("junit.xml"), file("index.html")] {
         assert!(text.contains("Simulated run; checked for lock progress and lock safety"), "{text}");
         assert!(text.contains("stormglass run redis-lock") && !text.contains("/stormglass run"), "{text}");
     }

@@ -5,6 +5,7 @@ use checkers::internal::{Facts, Keys};
 use checkers::model::DecodeError;
 use checkers::registry::checker_by_name;
 use checkers::{Checker, History};
+use results::internal::DEFAULT_LEVEL;
 use serde_json::Value as Json;
 use workloads::Workload;
 use workloads::checks::{CheckerOptions, Selection, SelectionError, is_checker};
@@ -33,6 +34,8 @@ pub(super) struct Chosen {
     pub(super) left_out: Vec<String>,
     /// A warning for each flag that none of the checkers uses.
     pub(super) ignored: Vec<String>,
+    /// The isolation level that applies without `--consistency`, if it is known.
+    pub(super) level: Option<String>,
 }
 
 impl Chosen {
@@ -95,6 +98,7 @@ pub(super) fn choose(args: &CheckArgs, plan: &Json, is_exported: bool) -> Result
         translated: Vec::new(),
         selection: Selection::new(checker_options(args)),
         left_out: Vec::new(),
+        level: None,
     };
     let of_run = plan["workload"].as_str();
     let (name, checkers) = match (
@@ -144,7 +148,8 @@ pub(super) fn choose(args: &CheckArgs, plan: &Json, is_exported: bool) -> Result
     }
     let keyed = args.model.as_ref().is_some_and(|model| Facts::of_model(model).keys == Keys::Pairs);
     let is_workload = choice.taken.contains(&Group::Workload);
-    Ok(Chosen { name, checkers, keyed, is_workload, left_out: choice.left_out, ignored })
+    let level = choice.level.filter(|_| args.consistency.is_empty() && args.anomalies.is_empty());
+    Ok(Chosen { name, checkers, keyed, is_workload, left_out: choice.left_out, ignored, level })
 }
 
 /// Returns the checkers of a workload, and the checks that they leave out. Only a history that a run of
@@ -165,6 +170,7 @@ struct Choice<'a> {
     translated: Vec<&'static str>,
     selection: Selection,
     left_out: Vec<String>,
+    level: Option<String>,
 }
 
 impl Choice<'_> {
@@ -180,6 +186,9 @@ impl Choice<'_> {
     }
 
     fn of_checker(&mut self, name: &str) -> Result<Checkers, PlanError> {
+        if ["list-append", "rw-register"].contains(&name) {
+            self.level.get_or_insert_with(|| DEFAULT_LEVEL.to_owned());
+        }
         self.selection.of_checker(name).map_err(plan_error)
     }
 
@@ -209,6 +218,9 @@ impl Choice<'_> {
         }
         self.taken.push(Group::Workload);
         let isolation = self.configure(workload.as_mut(), plan)?;
+        if workload.settings().iter().any(|setting| setting.name == ISOLATION) {
+            self.level = Some(isolation.clone().unwrap_or_else(|| DEFAULT_LEVEL.to_owned()));
+        }
         let searched = has(&[Group::Anomalies, Group::Prove]);
         let checker = match name {
             "append" if searched => Some("list-append"),

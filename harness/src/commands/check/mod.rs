@@ -212,6 +212,9 @@ impl Subject {
         let outputs = Outputs { args, run: run.as_ref() };
         if !is_original_check && let plan @ (Json::Null | Json::Object(_)) = &mut checked.results.plan {
             plan[CHECK_FLAGS_FIELD] = json!(check_flags);
+            if let Some(level) = &self.chosen.level {
+                plan[results::internal::CHECKED_LEVEL] = json!(level);
+            }
         }
 
         crate::engine::flags::rerun::modernize(&mut checked.results);

@@ -11,7 +11,7 @@ use machines::interrupt::Interrupt;
 use nix::sys::signal::Signal;
 use results::compose::exit_code;
 use results::headline::anomaly;
-use results::internal::reported_anomalies;
+use results::internal::{reported_anomalies, with_clients};
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::RunResults;
 use results::store::RunDir;
@@ -70,10 +70,15 @@ impl Sample {
         let log = NemesisLog::of(history);
         let assertions = files.map(|(dir, _)| Assertions::read(dir)).unwrap_or_default();
         let SuiteRun { exit_code, reason, anomalies, ok_count, .. } = SuiteRun::from(results);
+        let reworded = |text: &str| with_clients(text, results, history);
+        let reason = if anomalies.is_empty() { reason } else { reworded(&reason) };
         let describe = |(at, name): (usize, String)| {
             // The run's reason is about the first anomaly.
             let own = results.evidence().find(|(_, evidence)| at > 0 && anomaly(evidence) == name);
-            (name, own.map_or(reason.clone(), |(checker, it)| format!("{checker}: {}", it.sentence())))
+            (
+                name,
+                own.map_or(reason.clone(), |(checker, it)| format!("{checker}: {}", reworded(it.sentence()))),
+            )
         };
         let reported = reported_anomalies(results).into_iter().enumerate().map(describe).collect();
         let servers = results.checkers.0.iter().find(|(name, _)| name == SERVERS);

@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 use super::Hunter;
 use super::issue::{self, Issue};
 use super::store::SCRATCH;
+use crate::drivers::failure_search::failure::in_report;
 use crate::drivers::failure_search::pool::{self, Order};
 use crate::drivers::failure_search::sample::{Sample, Sampler};
 use crate::drivers::failure_search::scenario::Scenario;
@@ -80,6 +81,11 @@ pub(super) fn create(
     let best = Best::new(kept.clone(), start.moment.clone());
     case::write(&out, &start.wanted, &best, Some(rate(hunter, finding)))?;
     let case_run = case::tell(&out, &start.wanted, &best, false)?;
+    if let Some(sentence) =
+        in_report(finding.fingerprint.split(':').next().unwrap_or_default(), &case_run.overview)
+    {
+        finding.sentence = String::from_utf8_lossy(&masked(hunter, sentence.into_bytes())).into_owned();
+    }
     if scenario.args.replayed.is_some() {
         finding.rerun = case_run.results.rerun().unwrap_or_default().to_owned();
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 use checkers::History;
 use results::explanation::Explanation;
 use results::headline::quoted;
-use results::internal::{Finding, escaped, fenced, reported_anomalies};
+use results::internal::{Finding, escaped, fenced, reported_anomalies, with_clients};
 use results::nemesis::events::{FromValue, ProofEvent, ServerEvent, phase};
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::RunResults;
@@ -52,7 +52,10 @@ pub(super) fn aftermath(results: &RunResults, history: &History) -> Option<Strin
             "For as long as the run waited. {when}, the system did not recover within --recovery-limit: {}.",
             results.recovery.reason.trim_end_matches('.')
         ),
-        (_, Some(evidence), _) => format!("Yes. {when}: {}.", evidence.sentence().trim_end_matches('.')),
+        (_, Some(evidence), _) => format!(
+            "Yes. {when}: {}.",
+            with_clients(evidence.sentence().trim_end_matches('.'), results, history)
+        ),
         (_, _, Some(name)) => format!("Yes. The run has the anomaly {name}, which healing does not undo."),
         _ if log.crashes.iter().any(|crash| crash.time >= healed && crash.excuse.is_none()) => {
             format!("Yes. {when}, a server crashed.")

@@ -224,6 +224,9 @@ impl Runner<'_> {
             if record.details.stopped {
                 record.run.exit_code = INTERRUPTED;
             }
+            if !record.run.anomalies.is_empty() {
+                record.run.reason = record.line();
+            }
             (self.watcher)(SuiteEvent::Ended(worker, case, job, &record.run));
         }
     }

@@ -134,7 +134,8 @@ impl RunRecord {
     }
 
     /// Returns the title and sentence of the explanation, or else the reason.
-    pub(in crate::suite) fn line(&self) -> String {
+    #[doc(hidden)]
+    pub fn line(&self) -> String {
         self.details.explanation.as_deref().map_or_else(|| self.run.reason.clone(), Finding::line)
     }
 

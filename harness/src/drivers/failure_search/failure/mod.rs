@@ -17,7 +17,7 @@ use checkers::History;
 use checkers::registry::anomaly_name;
 use results::compose::exit_code;
 use results::explanation::Outcome;
-use results::internal::{MISTAKE, reported_anomalies, stable};
+use results::internal::{MISTAKE, reported_anomalies, stable, with_clients};
 use results::nemesis::events::{FromValue, WarningEvent, phase};
 use results::nemesis::{Crash, NemesisLog};
 use results::overview::Overview;
@@ -138,7 +138,7 @@ impl Run<'_> {
         Some(Failure {
             name: name.unwrap_or(&headline.anomaly).clone(),
             detail: self.results.plan_text("workload").unwrap_or_default().to_owned(),
-            sentence: headline.sentence.clone(),
+            sentence: with_clients(&headline.sentence, self.results, self.history),
             excerpt: String::new(),
             moment: Moment::of_headline(self.history, self.log, headline),
         })

@@ -175,6 +175,7 @@ pub(crate) struct CaseRun {
     pub(crate) report: PathBuf,
     pub(crate) failure: Failure,
     pub(crate) results: RunResults,
+    pub(crate) overview: Overview,
     pub(crate) history: History,
 }
 
@@ -205,5 +206,5 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
     dir.write_plan(&results.plan)?;
     dir.write_file(file::RESULTS, &results_json(&results, &overview)?)?;
     write_pages(&dir, &results, || &overview, &history)?;
-    Ok(CaseRun { story, report: dir.join(file::REPORT), failure, results, history })
+    Ok(CaseRun { story, report: dir.join(file::REPORT), failure, results, overview, history })
 }
