@@ -88,6 +88,17 @@ test("two holders are shown with their holds, the overlap and the release by a t
   await assertLabelsFit(page);
 });
 
+test("a stale token is shown with the hold that had ended before its write", async t => {
+  const lock = (process, at, f, value, answer = value) => op(process, "n1", at, at + 0.01, f, ["a", value], ["a", answer]);
+  const page = await open(t, reportOf([
+    ...lock(1, 0.5, "acquire", null, {lease_ms: 900, token: 1}), ...lock(2, 2, "acquire", null, {lease_ms: 900, token: 2}),
+    ...lock(2, 2.1, "use", {token: 2}), ...lock(1, 2.5, "use", {token: 1}),
+  ], ["--checker", "per-key-lock-safety"]));
+  const text = await textVersion(page);
+  assert.match(text, /Client 1 holds the lock from 0.510 s until its lease ends at 1.400 s/);
+  assert.match(text, /Client 2 holds the lock from 2.010 s/);
+});
+
 test("thousands of lost elements are grouped by the read that first missed them", async t => {
   const range = (from, length) => Array.from({length}, (_, n) => from + n);
   const adds = (from, length) => range(from, length).flatMap(n => op(0, "n1", n / 1000 - 0.0005, n / 1000, "add", n));

@@ -11,6 +11,9 @@ use crate::evidence::wording::{field, word};
 /// A hold is followed for at most this many events.
 const MAX_EVENTS: usize = 500_000;
 
+/// The evidence of this anomaly has only the two writes. Their holds show how the first token became stale.
+pub(super) const STALE_TOKEN: &str = "stale-token-accepted";
+
 struct Hold {
     process: Process,
     call: usize,
@@ -40,6 +43,11 @@ pub(super) fn add(
         if !(holds.iter().any(continues) && (reentrant || grant.f == "renew")) {
             holds.extend(hold(object, grant.call, reentrant));
         }
+    }
+    for write in operations.iter().filter(|_| problem == STALE_TOKEN) {
+        let grant = latest_acquire(object, source.history.event(write.call).process, write.call);
+        let grant = grant.filter(|call| holds.iter().all(|it| it.call != *call));
+        holds.extend(grant.and_then(|call| hold(object, call, reentrant)));
     }
     let mut added = Vec::new();
     let granted = last.ret.unwrap_or(last.call);

@@ -124,7 +124,9 @@ impl Scenes<'_> {
             scene["values"] = values.or_else(|| states::recorded(source, evidence, last)).into();
         } else if result.algorithm == PROGRAM {
             // The pictures of locks and losses assume the rules of the built-in checkers.
-        } else if model.is_none() && operations.iter().any(|it| it.f == "acquire") {
+        } else if model.is_none()
+            && (problem == locks::STALE_TOKEN || operations.iter().any(|it| it.f == "acquire"))
+        {
             let added = locks::add(&mut scene, &object, problem, &operations, last);
             total += added.len();
             drawn.extend(added);
