@@ -1,7 +1,6 @@
 //! A hash map for lookups that happen once per operation or message.
 //!
-//! A release build links this crate to an unoptimised copy of the standard hasher (see the profile in `Cargo.toml`),
-//! which took a quarter of the time of writing a report. The keys come from the user's own run.
+//! The standard hasher resists chosen keys, which costs time. These keys come from the user's own run.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};

@@ -14,12 +14,31 @@ pub const MAX_NODE_NAME: usize = 31;
 /// An initial member uses its plain name, such as `n1`. A server that joins later adds a unique suffix,
 /// as in `n1#7f3a09c2`. A server that has lost its disk has forgotten its votes and acknowledgements, so
 /// it must not reuse its old ID.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct NodeId {
-    // Zero-padded, so that the derived order is the order of the names.
+    // Zero-padded, so that the order of the bytes is the order of the names.
     bytes: [u8; MAX_NODE_NAME],
     len: u8,
+}
+
+impl Ord for NodeId {
+    /// A server looks up a peer for every message, and two numbers compare faster than a call of `memcmp`.
+    #[inline]
+    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+        let halves = |id: &NodeId| {
+            let (first, last) = (id.bytes.first_chunk(), id.bytes.last_chunk());
+            (first.copied().map(u128::from_be_bytes), last.copied().map(u128::from_be_bytes))
+        };
+        halves(self).cmp(&halves(other))
+    }
+}
+
+impl PartialOrd for NodeId {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 /// Separates the name from the suffix.

@@ -121,15 +121,17 @@ impl Core for RaftServer {
             simulated::note_keys(&outputs, &mut self.recent);
         }
         self.has_applied = !outputs.applied.is_empty();
-        let Outputs { persist, send, send_when_durable, responses, events, .. } = outputs;
+        let Outputs { persist, send, send_when_durable, mut responses, events, .. } = outputs;
         events.iter().for_each(|event| log::event(self.id, event));
-        let responses = responses.into_iter().map(|(token, response)| (token, self.with_addresses(response)));
-        let responses: Vec<_> = responses.collect();
+        responses.iter_mut().for_each(|(_, response)| self.add_addresses(response));
+        if !self.responses.is_empty() {
+            responses.splice(..0, self.responses.drain(..));
+        }
         serving::Outputs {
             writes: persist,
             send,
             send_when_durable,
-            responses: self.responses.drain(..).chain(responses).collect(),
+            responses,
             peers_changed: events.iter().any(|event| matches!(event, Event::Members { .. })),
         }
     }
@@ -220,13 +222,12 @@ impl RaftServer {
         }
     }
 
-    fn with_addresses(&self, mut response: Response) -> Response {
+    fn add_addresses(&self, response: &mut Response) {
         let known = |id: &Option<NodeId>| id.and_then(|id| self.client_addresses.get(&id).cloned());
-        match &mut response {
+        match response {
             Response::Failed(Failure::NotLeader { hint, address }) => *address = known(hint),
             Response::Status(status) => status.leader_address = known(&status.leader),
             _ => {}
         }
-        response
     }
 }

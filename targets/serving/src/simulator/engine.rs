@@ -362,7 +362,9 @@ impl<C: Simulated> Engine<C> {
             }
             let fsync = disk.begin(&live.core, &live.failpoints)?;
             let causes = journal.causes();
-            live.held.extend(send_when_durable.into_iter().map(|it| (disk.last_batch, it, causes.clone())));
+            for envelope in send_when_durable {
+                live.held.push_back((disk.last_batch, envelope, causes.clone()));
+            }
             if !responses.is_empty() {
                 live.core.before_answers();
             }
@@ -377,13 +379,16 @@ impl<C: Simulated> Engine<C> {
             if let Some(time) = fsync {
                 self.push(now.saturating_add(time), number, Event::Fsynced);
             }
-            let mut send = send.into_iter().map(|envelope| (envelope, causes.clone()));
-            while let Some((envelope, causes)) = send.next().or_else(|| self.release(number)) {
+            let mut pass_on = |engine: &mut Self, envelope: Envelope<C::Message>, causes: &Causes| {
                 if envelope.to == id {
-                    own.push((envelope.message, causes));
+                    own.push((envelope.message, causes.clone()));
                 } else {
-                    self.send(number, id, envelope, &causes);
+                    engine.send(number, id, envelope, causes);
                 }
+            };
+            send.into_iter().for_each(|envelope| pass_on(self, envelope, &causes));
+            while let Some((envelope, causes)) = self.release(number) {
+                pass_on(self, envelope, &causes);
             }
             answers?;
             responses.into_iter().for_each(|(token, response)| self.respond(number, token, response));
