@@ -13,7 +13,7 @@ import {createRequire} from "node:module";
 import {join, resolve} from "node:path";
 import {pathToFileURL} from "node:url";
 
-const CLIENTS = 20, NODES = 5, STEP_NS = 600_000, REPEATS = 5, LOG_LINES = 5000;
+const CLIENTS = 20, NODES = 5, STEP_NS = 600_000, REPEATS = 5, LOG_LINES = 5000, WINDOW_START_MS = 2000;
 const [program, root = "target/report-bench"] = process.argv.slice(2);
 
 /**
@@ -126,9 +126,16 @@ function nextFrame(deltaY) {
   });
 }
 
+/** A new window first loads the browser's own pages, which would compete for the cores. @param {any} browser */
+async function idleWindow(browser) {
+  const page = await browser.newPage({viewport: {width: 1280, height: 800}});
+  await page.waitForTimeout(WINDOW_START_MS);
+  return page;
+}
+
 /** @param {any} browser @param {string} run */
 async function openReport(browser, run) {
-  const page = await browser.newPage({viewport: {width: 1280, height: 800}});
+  const page = await idleWindow(browser);
   await page.addInitScript(`window.firstFrame = new Promise(done => addEventListener("DOMContentLoaded", () => done((${nextFrame})(0))))`);
   await page.goto(pathToFileURL(join(run, "report.html")).href);
   const {painted} = await page.evaluate("firstFrame");
@@ -138,7 +145,7 @@ async function openReport(browser, run) {
 
 /** Returns when the diagram had been painted with its cause. @param {any} browser @param {string} run */
 async function openCause(browser, run) {
-  const page = await browser.newPage({viewport: {width: 1280, height: 800}});
+  const page = await idleWindow(browser);
   const ready = () => new Promise(done => new MutationObserver(done).observe(document, {subtree: true, attributeFilter: ["data-ready"]}));
   await page.addInitScript(`window.causeFrame = (${ready})().then(() => (${nextFrame})(0))`);
   await page.goto(pathToFileURL(join(run, "report.html")).href + "#messages");

@@ -127,6 +127,8 @@ export interface Run {
 export const OUTCOMES: Outcome[];
 export function loadRun(): Run;
 export function decodeColumn(text: string, length: number): Float64Array;
+export function bytesOfBase64(base64: string): Uint8Array<ArrayBuffer>;
+export function readNumbers(bytes: Uint8Array, length: number): Float64Array;
 export function accumulate(numbers: Float64Array): Float64Array;
 export function clientOf(data: {clients: number | null}, process: number): number;
 export function clockText(data: Run, seconds: number, precision?: number): string;

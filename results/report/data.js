@@ -6,17 +6,27 @@ export const OUTCOMES = ["ok", "fail", "info"];
 
 /** Numbers out of base64 of LEB128. */
 export function decodeColumn(text, length, Type = Float64Array) {
-  const bytes = atob(text);
-  const numbers = new Type(length);
-  let at = 0;
-  for (let n = 0; n < length; n++) {
-    let number = 0, scale = 1, byte;
-    do {
-      byte = bytes.charCodeAt(at++);
-      number += (byte & 127) * scale;
-      scale *= 128;
-    } while (byte & 128);
-    numbers[n] = number;
+  const numbers = readNumbers(bytesOfBase64(text), length);
+  return Type === Float64Array ? numbers : new Type(numbers);
+}
+
+export function bytesOfBase64(base64) {
+  if (Uint8Array.fromBase64) return Uint8Array.fromBase64(base64);
+  const text = atob(base64), bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  return bytes;
+}
+
+/** Reads LEB128. Its types never change, so the browser compiles it only once. */
+export function readNumbers(bytes, length) {
+  const numbers = new Float64Array(length);
+  for (let at = 0, n = 0, scale = 1; at < bytes.length && n < length; at++) {
+    numbers[n] += (bytes[at] & 127) * scale;
+    scale *= 128;
+    if (bytes[at] < 128) {
+      n++;
+      scale = 1;
+    }
   }
   return numbers;
 }
@@ -31,11 +41,13 @@ function decodeOperations(packed, clock) {
   const column = name => decodeColumn(packed.columns[name], packed.count);
   const small = name => decodeColumn(packed.columns[name], packed.count, Uint32Array);
   const scale = clock.tick_ns / 1e9;
-  const start = accumulate(column("start")).map(tick => tick * scale);
-  const duration = column("duration");
+  const start = accumulate(column("start")), duration = column("duration"), end = new Float64Array(packed.count);
   const last = clock.last * scale;
-  // An operation that nobody answered is drawn to the end.
-  const end = start.map((from, n) => duration[n] === 0 ? last : from + (duration[n] - 1) * scale);
+  for (let n = 0; n < end.length; n++) {
+    start[n] *= scale;
+    // An operation that nobody answered is drawn to the end.
+    end[n] = duration[n] === 0 ? last : start[n] + (duration[n] - 1) * scale;
+  }
   return {
     count: packed.count, total: packed.total, sampled: packed.sampled, rates: packed.rates, lanes: packed.lanes, keyed: packed.keyed,
     start, end,

@@ -8,6 +8,8 @@ import {plotWidth, withKnownWidths} from "./widths.js";
 
 /** A pointer that moves less than this many pixels clicks. */
 const DRAG_THRESHOLD = 5;
+/** From this many operations on, drawing all plots delays the page noticeably. */
+const MANY_OPERATIONS = 20_000;
 
 /**
  * The time axis runs from `AXIS_LEFT` to `right` pixels before the element's right edge.
@@ -94,6 +96,9 @@ export function drawWithView(element, view, draw) {
   }, {rootMargin: "40px"}).observe(element);
   new ResizeObserver(() => requestAnimationFrame(() => { if (element.clientWidth !== width) redraw(); })).observe(element);
   for (const query of ["(prefers-color-scheme: dark)", "print"]) matchMedia(query).addEventListener("change", redraw);
-  // The script that builds the page has attached the element by then.
-  queueMicrotask(redraw);
+  // The script that builds the page has attached the element by then. A slow plot below the window is left to the
+  // observer of its size, so that the verdict appears first. A link needs the final positions at once.
+  queueMicrotask(() => {
+    if (view.data.ops.count < MANY_OPERATIONS || location.hash || element.getBoundingClientRect().top < innerHeight) redraw();
+  });
 }

@@ -22,7 +22,9 @@ const SLICES = 2048;
 
 /** @param {Completions} done @param {Scale} scale @returns {() => Layer} */
 export function latencyPoints(done, scale) {
-  const byTime = pointsByTime(done, scale), stamp = stamper();
+  const stamp = stamper();
+  /** @type {ReturnType<typeof pointsByTime> | undefined} */
+  let byTime;
   done.prepare(Object.values(PERCENTILES));
   return () => ({
     scale,
@@ -30,7 +32,7 @@ export function latencyPoints(done, scale) {
     note: "at its completion" + (done.data.ops.sampled ? ", from a sample" : ""),
     describe: () => [],
     draw(plot) {
-      const byOutcome = visiblePoints(done, byTime, plot), {context, left, top} = plot;
+      const byOutcome = visiblePoints(done, byTime ??= pointsByTime(done, scale), plot), {context, left, top} = plot;
       if (byOutcome.reduce((sum, points) => sum + points.length, 0) > MAX_SMOOTH_POINTS) return stamp(plot, byOutcome);
       byOutcome.forEach((points, kind) => {
         context.fillStyle = color(OUTCOME_MARKS[kind].color);

@@ -59,11 +59,9 @@ export function timeChart({title, height = 130, compact = false, axis: currentAx
       context.restore();
       drawMoments(plot, axis);
     });
-    const caption = JSON.stringify([layer.note, layer.legend.map(mark => mark.name)]);
-    if (caption !== shown?.caption) {
-      legend.replaceChildren(...layer.legend.map(mark => markLabel(mark)));
-      note.textContent = layer.note ?? "";
-    }
+    const caption = JSON.stringify(layer.legend.map(mark => mark.name));
+    if (caption !== shown?.caption) legend.replaceChildren(...layer.legend.map(mark => markLabel(mark)));
+    if (layer.note !== shown?.layer.note) note.textContent = layer.note ?? "";
     shown = {axis, layer, caption};
   };
   canvas.addEventListener("pointermove", event => {

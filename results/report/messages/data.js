@@ -1,5 +1,7 @@
 // Decodes the journal that results/src/report/messages.rs encodes. A chunk is decoded when it is first needed.
 
+import {bytesOfBase64, readNumbers} from "../data.js";
+
 /** @typedef {import("./types.js").Chunk} Chunk */
 /** @typedef {import("./types.js").Entry} Entry */
 
@@ -11,20 +13,12 @@ const DELAY_FACTOR = 10, MIN_DELAY = 5000;
 
 /** @param {string} base64 of raw deflate */
 function inflate(base64) {
-  const text = atob(base64), bytes = new Uint8Array(text.length);
-  for (let n = 0; n < text.length; n++) bytes[n] = text.charCodeAt(n);
-  return new Response(new Response(bytes).body?.pipeThrough(new DecompressionStream("deflate-raw")));
+  return new Response(new Response(bytesOfBase64(base64)).body?.pipeThrough(new DecompressionStream("deflate-raw")));
 }
 
 /** Reads columns of LEB128 that follow each other. @param {Uint8Array} bytes @param {number} length */
 function readColumns(bytes, length) {
-  const numbers = new Float64Array(COLUMNS * length);
-  for (let n = 0, at = 0; n < numbers.length; n++) {
-    for (let scale = 1, byte = 128; byte & 128; scale *= 128) {
-      byte = bytes[at++];
-      numbers[n] += (byte & 127) * scale;
-    }
-  }
+  const numbers = readNumbers(bytes, COLUMNS * length);
   return Array.from({length: COLUMNS}, (_, n) => numbers.subarray(n * length, (n + 1) * length));
 }
 
