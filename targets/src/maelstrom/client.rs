@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout_at};
 use workloads::{Client, Op, Outcome};
 
-use super::line::quoted;
+use super::line::{exact_body, quoted};
 use super::router::Router;
 
 const NO_KEY: i64 = 20;
@@ -92,7 +92,7 @@ impl RoutedClient {
         let answer = timeout_at(self.deadline, self.router.call(self.number, self.home, &request)).await;
         let (node, text) =
             answer.map_err(|_| Error::open("timeout"))?.map_err(|_| Error::open("the run has ended"))?;
-        let reply = Reply { node, body: serde_json::from_str(&text).unwrap_or_default() };
+        let reply = Reply { node, body: exact_body(&text) };
         match reply.body["type"].as_str() {
             Some("error") => {
                 let code = self.field(&reply, "code", "an integer", Json::is_i64)?.as_i64();

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use serde_json::value::RawValue;
+use serde_json::{Value as Json, json};
+
+use crate::clients::store::from_text;
 
 /// How much of a line an error quotes, and how much of a body the journal keeps.
 const QUOTED_BYTES: usize = 200;
@@ -35,6 +38,12 @@ pub(super) fn quoted(text: &[u8]) -> String {
 /// Returns the field as a `T`, if it is one.
 pub(super) fn field<T: serde::de::DeserializeOwned>(fields: &Fields<'_>, name: &str) -> Option<T> {
     serde_json::from_str(fields.get(name)?.get()).ok()
+}
+
+/// Decodes a body. A field that a history cannot hold exactly, such as an id of 128 bits, becomes its JSON text.
+pub(super) fn exact_body(body: &str) -> Json {
+    let fields: Fields<'_> = serde_json::from_str(body).unwrap_or_default();
+    fields.into_iter().map(|(name, value)| (name, json!(from_text(value.get())))).collect()
 }
 
 /// Returns the fields that say something, as in `key: 1, value: 2`.
@@ -105,6 +114,14 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn ids_stay_distinct_whatever_their_form() {
+        let large = "340282366920938463463374607431768211455";
+        for id in [large, "[1,18446744073709551616]", r#""\ud83d1""#] {
+            assert_eq!(exact_body(&format!(r#"{{"id":{id},"code":20}}"#)), json!({"id": id, "code": 20}));
+        }
+    }
 
     #[test]
     fn each_mistake_has_its_remedy() {

@@ -21,7 +21,7 @@ pub(super) const OPTIONS: [TargetOption<'static>; 10] = [
     ),
     TargetOption::new(
         "storm",
-        "the messages per request from which a run ends as a storm (default: 2000; 0 never, and logs have no limit)",
+        "the messages per request from which a run ends as a storm (default: 2000; 0 never, and logs and silence have no limit)",
     ),
     TargetOption::new(
         "log",

@@ -95,8 +95,9 @@ fn test(test: &TestArgs) -> Exit {
         Exit::Valid if !is_stored => return Exit::HarnessFailure,
         Exit::Valid => (exit, "Everything looks good!"),
         Exit::Invalid => (exit, "Analysis invalid!"),
-        Exit::Unknown | Exit::NotRecovered => {
-            (Exit::Unknown, "No violation was found, but the run was inconclusive.")
+        Exit::Unknown => (exit, "No violation was found, but the run was inconclusive."),
+        Exit::NotRecovered => {
+            (Exit::Unknown, "No violation was found, but the run was inconclusive (Maelstrom's exit code 2).")
         }
         _ => return exit,
     };

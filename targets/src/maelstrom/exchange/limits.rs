@@ -180,12 +180,12 @@ impl Exchange {
 
     fn silence(&mut self, now: u64, is_calm: bool) -> Option<(usize, String)> {
         let Limits { has_reply, calls, silent, .. } = &mut self.limits;
-        let (node, request, count) = calls.as_ref().filter(|_| !*has_reply)?;
+        let (node, request, count) = calls.as_ref().filter(|_| !*has_reply && self.settings.storm > 0)?;
         let can_reply = is_calm && self.nodes.iter().all(|it| it.stage == Stage::Ready && !it.is_hindered);
         let limit = SILENT_US + (SILENT_LATENCIES * self.settings.latency_us) as u64;
         (silent.lasts(can_reply.then_some(0), now, limit) && *count >= MIN_UNANSWERED).then(|| {
             let text = format!(
-                "did not answer `{request}`: none of {count} requests got a reply in {} s; send `{request}_ok` to the request's `src`, with its `msg_id` as `in_reply_to`, and flush the line",
+                "did not answer `{request}`: none of {count} requests got a reply in {} s; send `{request}_ok` to the request's `src`, with its `msg_id` as `in_reply_to`, and flush the line, or allow the wait with --opt storm=0",
                 limit / 1_000_000
             );
             (*node, text)
