@@ -193,7 +193,7 @@ fn summary(found: &Exploration, is_brief: bool) -> String {
     if !found.left_out.is_empty() {
         lines.push(row(
             "left out",
-            &format!("{}; `stormglass hunt` tries these too", found.left_out.join(", ")),
+            &format!("{}; `stormglass hunt --unpromised` tries these too", found.left_out.join(", ")),
         ));
     }
     let recent = format!(
@@ -231,9 +231,11 @@ fn summary(found: &Exploration, is_brief: bool) -> String {
         let Some(run) = &failure.run else { continue };
         lines.push(format!("  report: {}/{REPORT}", visible(run)));
         if failure.exit_code == exit_code::INVALID || KINDS.contains(&name.as_str()) {
-            let command =
-                shell_words(&[crate::engine::flags::rerun::program(), "shrink".to_owned(), run.clone()]);
-            lines.push(output::wrapped_command("  shrink: ", 4, &visible(&command)));
+            let mut words = vec![crate::engine::flags::rerun::program(), "shrink".to_owned(), run.clone()];
+            if !failure.is_in_title && name != "invalid" {
+                words.extend(["--anomaly".to_owned(), name.clone()]);
+            }
+            lines.push(output::wrapped_command("  shrink: ", 4, &visible(&shell_words(&words))));
         }
     }
     lines.join("\n")
