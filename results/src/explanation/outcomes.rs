@@ -32,6 +32,11 @@ fn plain(outcome: Outcome, title: &str, text: &str, next_step: Option<&str>) -> 
     }
 }
 
+/// `serving::stepped` words these failures.
+fn is_of_stepped_program(results: &RunResults, cause: &str) -> bool {
+    is_simulated(&results.plan) && ["in seed ", "the program "].iter().any(|it| cause.starts_with(it))
+}
+
 pub(super) fn explain(record: &Record<'_>) -> Explanation {
     let results = record.results;
     if results.verdict == Verdict::Invalid {
@@ -43,6 +48,9 @@ pub(super) fn explain(record: &Record<'_>) -> Explanation {
         plain(Outcome::HarnessFailure, "The generator program failed", cause, Some(next))
     } else if let Some(cause) = results.harness_failure().filter(|it| it.starts_with(WORKLOAD_ENDED)) {
         plain(Outcome::HarnessFailure, "The workload failed", cause, Some("Correct the workload file"))
+    } else if let Some(cause) = results.harness_failure().filter(|it| is_of_stepped_program(results, it)) {
+        let next = "Correct the program, or its command in the target file";
+        plain(Outcome::HarnessFailure, "The simulated program failed", cause, Some(next))
     } else if let Some(cause) = results.harness_failure() {
         let next = "Read stormglass.log in the run directory, and check the machine with `stormglass doctor`";
         plain(Outcome::HarnessFailure, "The harness failed", cause, record.is_run().then_some(next))

@@ -93,7 +93,15 @@ impl Connection for Channel {
             Request::Add { element } => json!({"f": "add", "value": element}),
             Request::Elements => json!({"f": "elements"}),
             Request::Enqueue { element } => json!({"f": "enqueue", "value": element}),
-            Request::Dequeue => json!({"f": "dequeue"}),
+            Request::Dequeue => {
+                return match self.ask(json!({"f": "dequeue"}).to_string()).await {
+                    // As for a client program, this failure is an observation that the checker needs.
+                    Err(ClientError { meaning: ErrorClass::Refused, reason }) if reason == "empty" => {
+                        Ok(Value::Nil)
+                    }
+                    result => Ok(result?.unwrap_or_default()),
+                };
+            }
             Request::Transact { steps } => json!({"f": "txn", "value": steps}),
             other => return Err(other.unsupported()),
         };

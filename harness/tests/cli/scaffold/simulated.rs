@@ -11,7 +11,7 @@ use crate::program::{Ended, TestDir};
 const SHORT: &str = "-n 3 -t 1s -r 40 --fault-interval 200ms";
 
 const PRIMARY: &str = r#"
-workloads = ["register", "own"]
+workloads = ["register", "queue", "own"]
 [options]
 factor = 1.5
 hasty = false
@@ -79,8 +79,8 @@ impl Project {
     #[track_caller]
     fn assert_fails(&self, flags: &str, failure: &str, parts: &[&str]) {
         let found = self.explore(flags);
-        let reason = found["failures"][failure]["reason"].as_str().unwrap_or_default();
-        assert!(parts.iter().all(|part| reason.contains(part)), "{flags}: {found:#}");
+        let reason = found["failures"][failure]["reason"].as_str();
+        assert!(reason.is_some_and(|it| parts.iter().all(|part| it.contains(part))), "{flags}: {found:#}");
     }
 
     #[track_caller]
@@ -118,6 +118,13 @@ fn a_program_that_misbehaves_is_reported_with_its_seed_node_and_event() {
 }
 
 #[test]
+fn a_run_does_not_blame_the_harness_for_its_program() {
+    let line = format!("stormglass run target.toml {SHORT} -f none --opt trouble=print");
+    let said = Project::troubled().execute(&line).with_code(255).stdout;
+    assert!(said.contains("The simulated program failed") && !said.contains("doctor"), "{said}");
+}
+
+#[test]
 fn a_failure_that_a_new_process_does_not_repeat_is_reported() {
     let flags = "--seeds 20 --first -f partition --opt trouble=state";
     Project::troubled().assert_fails(flags, "not-repeatable", &["and a new process"]);
@@ -147,6 +154,7 @@ fn a_program_has_roles_members_connections_its_own_operations_and_fsync() {
     project.write("primary.py", include_str!("clients/primary.py"));
     project.write("target.toml", PRIMARY);
     project.assert_valid("--seeds 1 -w own -f none");
+    project.assert_fails("--seeds 1 -w queue -f none --opt settle=0", "lost", &[]);
     project.assert_valid("--seeds 1 -f membership@followers");
     let faults = "-f disk:lose-unsynced@primaries,disk:slow-fsync@primaries";
     project.assert_valid(&format!("--seeds 2 {faults}"));

@@ -167,6 +167,11 @@ export class Io {
   }
 }
 
+/** Lets a state have the values that JSON refuses or leaves empty. @param {string} _ @param {unknown} value */
+function readable(_, value) {
+  return typeof value === "bigint" ? String(value) : value instanceof Map || value instanceof Set ? [...value] : value;
+}
+
 /** @typedef {{io: Io, records: boolean, server: Server, status?: string, state?: string}} Node */
 
 /** @param {Server} server @param {any} event @returns {unknown} */
@@ -205,7 +210,7 @@ function step(node, line, Kind) {
     if (status !== node.status) effects += node.status = status;
   }
   if (node.records && node.server.state) {
-    const state = `,${JSON.stringify({ do: "state", value: node.server.state() })}`;
+    const state = `,${JSON.stringify({ do: "state", value: node.server.state() ?? {} }, readable)}`;
     if (state !== node.state) effects += node.state = state;
   }
 }

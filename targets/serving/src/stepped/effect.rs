@@ -3,7 +3,10 @@
 use std::borrow::Cow;
 
 use serde::Deserialize;
+use serde_json::Value as Json;
 use serde_json::value::RawValue;
+
+use crate::simulator::Digest;
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
@@ -46,9 +49,9 @@ pub(super) struct Effect<'a> {
     pub(super) after: u64,
     #[serde(default)]
     pub(super) leader: bool,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "at_least_zero")]
     pub(super) term: u64,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "at_least_zero")]
     pub(super) applied: u64,
 }
 
@@ -56,7 +59,38 @@ fn present<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Option<&'de Raw
     <&RawValue>::deserialize(input).map(Some)
 }
 
+/// Many programs number an empty log as -1.
+fn at_least_zero<'de, D: serde::Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
+    i128::deserialize(input).map(|number| u64::try_from(number.max(0)).unwrap_or(u64::MAX))
+}
+
+/// Writes each whole number as an integer.
+fn drop_zero_fractions(value: &mut Json) {
+    match value {
+        Json::Array(items) => items.iter_mut().for_each(drop_zero_fractions),
+        Json::Object(fields) => fields.values_mut().for_each(drop_zero_fractions),
+        Json::Number(number) if number.is_f64() => {
+            let whole = number.as_f64().filter(|it| it.fract() == 0.0 && it.abs() < 1e15);
+            *value = whole.map_or_else(|| value.take(), |it| Json::from(it as i64));
+        }
+        _ => {}
+    }
+}
+
 impl Effect<'_> {
+    /// Hashes the value. Two nodes may write equal values with other orders of fields, or as `1` and `1.0`.
+    pub(super) fn digest(&self) -> u64 {
+        let text = self.value();
+        let plain = text.contains(['{', '.', ' ']).then(|| serde_json::from_str(text).ok()).flatten();
+        plain.map_or_else(
+            || Digest::of(text),
+            |mut value: Json| {
+                drop_zero_fractions(&mut value);
+                Digest::of(value.to_string().as_str())
+            },
+        )
+    }
+
     pub(super) fn value(&self) -> &str {
         self.value.map_or("null", RawValue::get)
     }
@@ -88,6 +122,20 @@ mod tests {
         assert_eq!(values, [Some(r#"{"a": 100000000000000000001}"#), Some("null"), None]);
         assert!(parse("hello\n").unwrap_err().contains("printed `hello`"));
         assert!(parse(r#"[{"do":"timer","delay":1}]"#).unwrap_err().contains("unknown field `delay`"));
+    }
+
+    #[test]
+    fn equal_values_agree_in_any_spelling() {
+        let digest =
+            |value: &str| parse(&format!(r#"[{{"do":"agree","value":{value}}}]"#)).unwrap()[0].digest();
+        assert_eq!(digest(r#"{"a":1.0,"b":[2]}"#), digest(r#"{"b": [2.0], "a": 1}"#));
+        assert_eq!(digest("[1, 2.0]"), digest("[1,2]"));
+        assert_ne!(digest("1.5"), digest("1"));
+    }
+
+    #[test]
+    fn a_negative_index_counts_as_none() {
+        assert_eq!(parse(r#"[{"do":"status","term":7,"applied":-1}]"#).unwrap()[0].applied, 0);
     }
 
     #[test]

@@ -17,7 +17,7 @@ use crate::identity::{Identity, Members, NodeId};
 use crate::internal::CollectTree;
 use crate::server::NodeArgs;
 use crate::simple::Status;
-use crate::simulator::{Abort, Digest, Fact, Notice, Observation, Simulated};
+use crate::simulator::{Abort, Fact, Notice, Observation, Simulated};
 use crate::this_thread::{is_logging, is_recording};
 
 /// Facts name their subject by a static string, so each new one is kept for ever.
@@ -202,15 +202,7 @@ impl Node {
                 self.state = fields.into_iter().map(|(name, value)| (name, plain(value))).collect();
             }
             Kind::Agree => {
-                // Two nodes may write the fields of equal objects in different orders.
-                let value = match effect.value() {
-                    text if text.contains('{') => Digest::of(
-                        serde_json::from_str::<Json>(text)
-                            .map_or_else(|_| text.to_owned(), |it| it.to_string()),
-                    ),
-                    text => Digest::of(text),
-                };
-                let fact = Fact { subject: subject(name), key: *id, value };
+                let fact = Fact { subject: subject(name), key: *id, value: effect.digest() };
                 self.facts.push(fact);
                 self.deeds.extend(is_recording().then(|| (fact, text.to_string())));
             }

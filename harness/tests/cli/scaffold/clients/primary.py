@@ -18,6 +18,11 @@ class Primary(Server):
             value += [request.value] * (request.f == "add-member")
         elif request.f == "generate":
             return self.io.ok(request.id, request.id)
+        elif request.f == "dequeue":
+            # Every element is lost, which only this answer reveals.
+            return self.io.fail(request.id, "empty")
+        elif request.f == "enqueue":
+            return self.io.ok(request.id)
         if request.f != "read":
             self.data[key] = value
             self.io.put(key, value)

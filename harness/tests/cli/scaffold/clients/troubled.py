@@ -41,7 +41,7 @@ class Troubled(Register):
     def state(self):
         if self.trouble == "state":
             self.io.set_timer("idle", 0.01)
-        return {"operations": len(self.operations)}
+        return {"operations": len(self.operations), "deadline": float("inf"), "votes": {(1, "n1"): 2}}
 
     def timer(self, name):
         if name != "idle":

@@ -114,6 +114,19 @@ func encode(value any) []byte {
 	return text
 }
 
+// encodeState accepts any value. Only a stored run asks for the state, and must not fail where a search did not.
+func encodeState(state map[string]any) []byte {
+	fields := map[string]json.RawMessage{}
+	for name, value := range state {
+		text, err := json.Marshal(value)
+		if err != nil {
+			text = encode(fmt.Sprint(value))
+		}
+		fields[name] = text
+	}
+	return encode(fields)
+}
+
 // effect takes the names and values of the fields in turn.
 func (io *IO) effect(kind string, fields ...any) {
 	text := append(append(append(io.effects, `,{"do":"`...), kind...), '"')
@@ -283,7 +296,7 @@ func (n *node[M]) step(l *line, start func(*IO) Server[M]) {
 		}
 	}
 	if server, ok := n.server.(interface{ State() map[string]any }); ok && n.record {
-		if state := encode(server.State()); string(state) != n.state && state[0] == '{' {
+		if state := encodeState(server.State()); string(state) != n.state {
 			n.state = string(state)
 			io.effect("state", "value", json.RawMessage(state))
 		}
