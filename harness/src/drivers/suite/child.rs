@@ -15,6 +15,9 @@ use super::recover;
 use crate::engine::run::context::{FromSuite, SUITE_VARIABLE};
 use crate::engine::run::shared::journal::JOURNAL;
 
+/// Joins the reason of a violation to that of a failure after it.
+pub(super) const FAILED_LATER: &str = " The harness failed later: ";
+
 /// Executes a run under `root`. Returns its results or the reason why it has none, and its directory.
 pub(super) fn run(
     program: &Path,
@@ -43,7 +46,7 @@ pub(super) fn run(
     let Err(failure) = &results else { return (results, dir) };
     match dir.as_deref().map_or(Ok(None), |dir| recover::violation(dir, &[words])) {
         Ok(Some(found)) => {
-            let reason = format!("{} The harness failed later: {failure}", found.reason);
+            let reason = format!("{}{FAILED_LATER}{failure}", found.reason);
             (Ok(RunResults { reason, ..found }), dir)
         }
         Ok(None) => (results, dir),

@@ -225,7 +225,9 @@ impl Runner<'_> {
                 record.run.exit_code = INTERRUPTED;
             }
             if !record.run.anomalies.is_empty() {
-                record.run.reason = record.line();
+                let reason = &record.run.reason;
+                let later = reason.find(child::FAILED_LATER).map_or("", |at| &reason[at..]);
+                record.run.reason = record.line() + later;
             }
             (self.watcher)(SuiteEvent::Ended(worker, case, job, &record.run));
         }
