@@ -88,7 +88,7 @@ pub(crate) fn sentence(results: &RunResults) -> Option<String> {
     (!clauses.is_empty()).then(|| capitalized(&clauses.join("; ")) + ".")
 }
 
-/// Returns the [`sentence`], followed by the settings that differ from the server's defaults.
+/// Returns the sentence, followed by the settings that differ from the server's defaults.
 pub fn line(results: &RunResults) -> Option<String> {
     let settings: Vec<String> = changed_settings(results).map(|(setting, _)| clean(&setting, 100)).collect();
     let settings =
