@@ -123,6 +123,14 @@ pub(super) fn write<M>(operation: &Recorded<'_>) -> Result<Decoded<M>, DecodeErr
 where
     M: Model<Input = RegisterInput, Output = RegisterOutput>,
 {
+    let f = operation.f;
+    // Other objects also have a `set`, such as a latch, whose answer says who was first.
+    if f != "write" && operation.argument.is_nil() && operation.result.is_some_and(|it| !it.is_nil()) {
+        return Err(operation.bad_call(format!(
+            "this `{f}` has an answer but no value to write; record the value in the invocation, or choose \
+             another model"
+        )));
+    }
     repeats_argument(operation)?;
     let output = (operation.fate == OpStatus::Ok).then_some(RegisterOutput::Done);
     Ok(Decoded { key: None, input: RegisterInput::Write(operation.argument.to_value()), output })

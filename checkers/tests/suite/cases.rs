@@ -359,6 +359,14 @@ fn rejects_update_with_mismatched_result() {
 }
 
 #[test]
+fn rejects_the_set_of_a_latch_at_its_invocation() {
+    let register = Linearizability::new(CasRegister::default());
+    let error = register.objects(&history("0 :invoke :set nil\n0 :ok :set true")).map(|_| ()).unwrap_err();
+    assert!(error.to_string().starts_with("event 0: this `set` has an answer but no value"), "{error}");
+    assert!(register.objects(&history("0 :invoke :set nil\n0 :ok :set nil")).is_ok());
+}
+
+#[test]
 fn rejects_unsupported_operations() {
     let keyed = PerKey::new(CasRegister::default());
     let cases = [
