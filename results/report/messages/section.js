@@ -74,7 +74,7 @@ export class MessageDiagram {
   omission() {
     const {missing, messages} = this.journal.tally(0, this.journal.count);
     return missing > 0 && notice("neutral",
-      `${count(missing)} of ${plural(messages, "message")} are left out to keep this page small. The file messages.jsonl in the run's directory has them all.`);
+      `${count(missing)} of ${plural(messages, "message")} are left out to keep this page small. They are in the file messages.jsonl in the run's directory.`);
   }
 
   legend() {
