@@ -5,6 +5,7 @@
 use serde::Serialize;
 
 use crate::coverage::capitalized;
+use crate::log_errors::stack_trace::abridged;
 use crate::store::file::NODES;
 use crate::text::shorten;
 
@@ -63,6 +64,7 @@ impl StartFailure {
         };
         let at = address.as_ref().map(|address| format!(" ({address})")).unwrap_or_default();
         let lines: Vec<&str> = log.lines().skip(1).filter(|line| !line.trim().is_empty()).collect();
+        let lines = abridged(&lines);
         let lines = &lines[lines.len().saturating_sub(MAX_LINES)..];
         Some(StartFailure {
             address,

@@ -10,6 +10,7 @@ use crate::check_results::MISTAKE;
 use crate::compose::exit_code;
 use crate::coverage::CoverageVerdict;
 use crate::headline::{GENERATOR_PROGRAM, PROGRAM, WORKLOAD_ENDED};
+use crate::log_errors::stack_trace::abridged;
 use crate::low_service::LowService;
 use crate::nemesis::Crash;
 use crate::nemesis::events::{ProofEvent, phase};
@@ -138,8 +139,9 @@ impl Explanation {
 }
 
 fn tail(lines: &[impl AsRef<str>]) -> Vec<String> {
+    let lines = abridged(&lines.iter().map(AsRef::as_ref).collect::<Vec<_>>());
     let last = &lines[lines.len().saturating_sub(LOG_LINES)..];
-    last.iter().map(|line| clean(&line.as_ref().replace('\t', " "), 300)).collect()
+    last.iter().map(|line| clean(&line.replace('\t', " "), 300)).collect()
 }
 
 fn not_started(record: &Record<'_>, failure: &StartFailure) -> Explanation {

@@ -39,7 +39,7 @@ const RELAY_LIMIT: Duration = Duration::from_secs(1);
 /// How often `/proc` is polled during these waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// The maximum size of a quoted log tail.
-const TAIL_BYTES: u64 = 4096;
+const TAIL_BYTES: u64 = 16 << 10;
 const TAIL_LINES: usize = 12;
 /// The maximum size of one incremental log read.
 const READ_BYTES: u64 = 1 << 20;
@@ -542,5 +542,5 @@ pub fn log_tail(log: &Path) -> String {
     let tail = read().unwrap_or_default();
     let text = String::from_utf8_lossy(&tail);
     let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
+    results::internal::last_with_traces(&lines, TAIL_LINES).join("\n")
 }

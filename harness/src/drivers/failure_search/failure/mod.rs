@@ -171,7 +171,7 @@ impl Run<'_> {
                 ));
             }
             let rules = self.files.map(|(_, rules)| rules.clone()).unwrap_or_default();
-            // A long stack trace pushes its message out of the tail.
+            // A very long stack trace pushes its message out of the tail.
             let error = logs::find(log_tail, &rules).pop().or_else(|| self.errors_in_log(node).pop());
             let cause = error
                 .map(|error| (error.fingerprint, error.line))
