@@ -19,7 +19,7 @@ const MAX_LISTED: usize = 8;
 /// These judge the test and not the system.
 const OF_THE_TEST: [&str; 7] = ["stats", "service", "run", "servers", "clients", "harness", "deletes"];
 /// The guarantee of each checker whose name does not say it. The rest is in [`guarantees`].
-const GUARANTEES: [(&str, &str); 32] = [
+const GUARANTEES: [(&str, &str); 33] = [
     ("linearizable", "linearizability"),
     ("sequential", "sequential consistency"),
     ("sequential-per-key", "sequential consistency per key"),
@@ -44,6 +44,7 @@ const GUARANTEES: [(&str, &str); 32] = [
     ("monotonic", "increasing values"),
     ("sequential-writes", "the order of each client's writes"),
     ("kafka", "the order and delivery of log messages"),
+    ("committed-offsets", "lost offsets of consumers"),
     ("lock-safety", "lock safety"),
     ("lock-progress", "lock progress"),
     ("lock-waits", "deadlocks"),

@@ -2,9 +2,11 @@
 //!
 //! Based on Maelstrom's `kafka`. `send` appends a message to a log, and `poll` reads a log from an offset.
 //! The generator keeps the position of each consumer, so that a client needs no state.
+//! With `promise=offsets`, consumers also `write` their positions to registers and `read` them.
 
 mod checker;
 mod generator;
+mod offsets;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,12 +24,25 @@ pub(crate) struct Kafka {
     keys: i64,
     messages_per_key: i64,
     settle: Duration,
+    checks_offsets: bool,
     logs: SharedLogs,
 }
 
 impl Default for Kafka {
     fn default() -> Self {
-        Kafka { keys: 4, messages_per_key: 64, settle: Duration::from_secs(20), logs: SharedLogs::default() }
+        Kafka {
+            keys: 4,
+            messages_per_key: 64,
+            settle: Duration::from_secs(20),
+            checks_offsets: false,
+            logs: SharedLogs::default(),
+        }
+    }
+}
+
+impl Kafka {
+    fn offset_checker(&self) -> Option<Box<dyn Checker>> {
+        self.checks_offsets.then(|| Box::new(offsets::CommittedOffsets) as _)
     }
 }
 
@@ -41,11 +56,15 @@ impl Workload for Kafka {
     }
 
     fn requires(&self) -> &'static [Capability] {
-        &[Capability::Logs]
+        if self.checks_offsets { &[Capability::Logs, Capability::Registers] } else { &[Capability::Logs] }
     }
 
     fn settings(&self) -> &'static [Setting] {
         &[
+            Setting {
+                name: "promise",
+                summary: "guarantee to check: messages (default) or offsets (committed ones are not lost either)",
+            },
             Setting { name: "keys", summary: "number of logs in use at once (default: 4)" },
             Setting {
                 name: "messages-per-key",
@@ -60,6 +79,8 @@ impl Workload for Kafka {
 
     fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
         match name {
+            "promise" if ["messages", "offsets"].contains(&value) => self.checks_offsets = value == "offsets",
+            "promise" => return Err(format!("{name}={value}: expected messages or offsets")),
             "keys" => self.keys = number(name, value, 1..=1000)?,
             "messages-per-key" => self.messages_per_key = number(name, value, 2..=1000)?,
             "settle" => self.settle = Duration::from_secs(number(name, value, 0..=20)?.unsigned_abs()),
@@ -69,7 +90,7 @@ impl Workload for Kafka {
     }
 
     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {
-        Box::new(Load::new(Arc::clone(&self.logs), self.keys as usize, self.messages_per_key))
+        Box::new(Load::new(self))
     }
 
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
@@ -80,10 +101,14 @@ impl Workload for Kafka {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Adapted::boxed(checker::Logs), Box::new(StatsChecker)]
+        [Adapted::boxed(checker::Logs)]
+            .into_iter()
+            .chain(self.offset_checker())
+            .chain([Box::new(StatsChecker) as _])
+            .collect()
     }
 
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
-        vec![Adapted::with_state(checker::Logs)]
+        [Adapted::with_state(checker::Logs)].into_iter().chain(self.offset_checker()).collect()
     }
 }

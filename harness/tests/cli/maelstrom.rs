@@ -120,6 +120,7 @@ fn each_workload_accepts_shared_state_and_rejects_separate_state() {
         ("txn-list-append", "", true),
         ("txn-rw-register", "", true),
         ("kafka", "", true),
+        ("kafka", "--opt promise=offsets", true),
     ] {
         let flags = format!("-w {workload} --node-count 3 --rate 60 --time-limit 3 {flags}");
         test(&dir, &flags, &[NODE]).with_code(0);

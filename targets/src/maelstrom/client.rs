@@ -156,10 +156,14 @@ impl RoutedClient {
         let workload = self.router.workload();
         let (is_broadcast, is_counter) = (workload == "broadcast", workload.ends_with("counter"));
         let (key, any, list) = (wire_key(&value[0]), |_: &Json| true, |it: &Json| is_list(it, |_| true));
+        // The workload `kafka` keeps the committed offset of the log `k3` in the register `offset-k3`.
+        let log =
+            value[0].as_str().and_then(|name| name.strip_prefix("offset-k")).filter(|_| workload == "kafka");
         let change = match f {
             "add" if is_broadcast => ("broadcast", json!({"message": value})),
             "add" if is_counter => (f, json!({"delta": value})),
             "add" => (f, json!({"element": value})),
+            "write" if let Some(log) = log => ("commit_offsets", json!({"offsets": {log: value[1]}})),
             "write" => (f, json!({"key": key, "value": value[1]})),
             "cas" => (f, json!({"key": key, "from": value[1][0], "to": value[1][1]})),
             _ => {
@@ -170,6 +174,7 @@ impl RoutedClient {
                     "generate" => {
                         self.ask(f, json!({}), "id", "any value but null", |id| !id.is_null()).await?
                     }
+                    "read" if let Some(log) = log => json!([value[0], self.committed_offset(log).await?]),
                     "read" if is_counter => {
                         self.ask(f, json!({}), "value", "an integer", Json::is_i64).await?
                     }
@@ -188,7 +193,7 @@ impl RoutedClient {
                         let request = json!({"key": log_name(value), "msg": value["message"]});
                         self.ask(f, request, "offset", "an integer", Json::is_i64).await?
                     }
-                    "poll" => self.poll(log_name(value), value["from"].as_i64().unwrap_or(0)).await?,
+                    "poll" => self.poll(value).await?,
                     _ => {
                         return Err(Error {
                             code: Some(10),
@@ -227,19 +232,22 @@ impl RoutedClient {
         Ok(steps.iter().enumerate().map(|(at, step)| json!([step[0], step[1], result(at)])).collect())
     }
 
+    async fn committed_offset(&mut self, log: &str) -> Result<Json, Error> {
+        let is_offsets =
+            |it: &Json| it.is_null() || it.as_object().is_some_and(|all| all.values().all(Json::is_i64));
+        let shape = "an object with an integer for each key";
+        let offsets =
+            self.ask("list_committed_offsets", json!({"keys": [log]}), "offsets", shape, is_offsets).await?;
+        Ok(offsets[log].clone())
+    }
+
     /// Like Maelstrom's consumer, asks for the committed offset of a new log, and commits after each poll.
-    async fn poll(&mut self, key: String, from: i64) -> Result<Json, Error> {
-        if !self.assigned.contains(&key) {
-            let is_offsets =
-                |it: &Json| it.is_null() || it.as_object().is_some_and(|all| all.values().all(Json::is_i64));
-            self.ask(
-                "list_committed_offsets",
-                json!({"keys": [key]}),
-                "offsets",
-                "an object with an integer for each key",
-                is_offsets,
-            )
-            .await?;
+    /// `"commit": false` leaves both to the workload.
+    async fn poll(&mut self, request: &Json) -> Result<Json, Error> {
+        let (key, from) = (log_name(request), request["from"].as_i64().unwrap_or(0));
+        let commits = request["commit"] != false;
+        if commits && !self.assigned.contains(&key) {
+            self.committed_offset(&key).await?;
             self.assigned.insert(key.clone());
         }
         let is_messages = |it: &Json| {
@@ -251,8 +259,9 @@ impl RoutedClient {
         let shape = "an object with a list of [offset, message] for each key";
         let logs = self.ask("poll", json!({"offsets": {&key: from}}), "msgs", shape, is_messages).await?;
         let messages = or_empty(logs[&key].clone());
-        if let Some(last) =
-            messages.as_array().into_iter().flatten().filter_map(|entry| entry[0].as_i64()).max()
+        if commits
+            && let Some(last) =
+                messages.as_array().into_iter().flatten().filter_map(|entry| entry[0].as_i64()).max()
         {
             // The messages were delivered, whatever becomes of the commit.
             let _ = self.call("commit_offsets", json!({"offsets": {&key: last}})).await;

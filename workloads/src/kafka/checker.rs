@@ -11,6 +11,7 @@ use checkers::{
 };
 
 use super::generator::end_of;
+use super::offsets::is_about_offsets;
 use crate::action::map;
 use crate::adapted::{Adapter, Editor, reworded};
 
@@ -32,6 +33,11 @@ impl Adapter for Logs {
         let mut positions = Positions::default();
         Some(Box::new(move |position, event: &mut Event| {
             let call = history.partner(position).map_or(position, |partner| partner.min(position));
+            if is_about_offsets(history.event(call).value) {
+                // The inner checker ignores this function.
+                event.f = "debug-topic-partitions".into();
+                return;
+            }
             let request = history.event(call).value.to_value();
             let Some(key) = request.get("key").cloned() else { return };
             let (f, message) = (Value::from(event.f.as_str()), request["message"].clone());

@@ -7,6 +7,7 @@ use std::time::Duration;
 use checkers::{Event, EventType, Value};
 use rand::Rng;
 
+use super::{Kafka, offsets};
 use crate::action::map;
 use crate::client::Op;
 use crate::common::FINAL_READ_PAUSE;
@@ -22,6 +23,8 @@ pub(super) struct Logs {
     unpolled: BTreeSet<usize>,
     /// The offset from which each thread polls each key next.
     positions: HashMap<(Thread, usize), i64>,
+    /// Whether the workload commits offsets itself. A client then must not do so after a poll.
+    commits: bool,
 }
 
 /// The offsets after the last acknowledged message and after the last polled one.
@@ -39,6 +42,10 @@ fn name(key: usize) -> (&'static str, Value) {
     ("key", format!("k{key}").into())
 }
 
+fn offset_register(key: usize) -> String {
+    offsets::register_of(&format!("k{key}"))
+}
+
 /// Returns the offset after the messages in the answer to a poll.
 pub(super) fn end_of(answer: &Value) -> Option<i64> {
     let offsets = answer.as_list()?.iter().filter_map(|entry| entry.as_pair()?.0.as_int());
@@ -46,9 +53,13 @@ pub(super) fn end_of(answer: &Value) -> Option<i64> {
 }
 
 impl Logs {
-    fn poll(&self, thread: Thread, key: usize) -> Op {
-        let from = self.positions.get(&(thread, key)).copied().unwrap_or(0);
-        Op::new("poll", map([name(key), ("from", from.into())]))
+    fn poll(&self, key: usize, from: i64, pass: Option<&str>) -> Op {
+        let optional =
+            [pass.map(|pass| ("pass", pass.into())), self.commits.then(|| ("commit", false.into()))];
+        Op::new(
+            "poll",
+            map([name(key), ("from", from.into())].into_iter().chain(optional.into_iter().flatten())),
+        )
     }
 
     /// Notes an `ok`. A thread keeps its positions after an `info`, like a consumer that resumes from
@@ -78,27 +89,46 @@ pub(super) struct Load {
     last_message: i64,
     /// The key of each thread's last operation.
     asked: HashMap<Thread, usize>,
+    /// The commit that each thread owes for its last poll.
+    owed: HashMap<Thread, Op>,
 }
 
 impl Load {
-    pub(super) fn new(logs: SharedLogs, keys: usize, messages_per_key: i64) -> Self {
-        *lock(&logs) = Logs { ends: vec![Ends::default(); keys], ..Logs::default() };
+    pub(super) fn new(workload: &Kafka) -> Self {
+        let (logs, keys) = (Arc::clone(&workload.logs), workload.keys as usize);
+        *lock(&logs) =
+            Logs { ends: vec![Ends::default(); keys], commits: workload.checks_offsets, ..Logs::default() };
         let active = (0..keys).map(|key| (key, 0)).collect();
-        Load { logs, active, messages_per_key, last_message: 0, asked: HashMap::new() }
+        Load {
+            logs,
+            active,
+            messages_per_key: workload.messages_per_key,
+            last_message: 0,
+            asked: HashMap::new(),
+            owed: HashMap::new(),
+        }
     }
 }
 
 impl Generator for Load {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         let Some(&thread) = ctx.free.first() else { return Next::Pending(None) };
+        self.asked.remove(&thread);
+        if let Some(commit) = self.owed.remove(&thread) {
+            return Next::Invoke(thread, commit);
+        }
         let mut logs = lock(&self.logs);
         let at = ctx.rng.random_range(0..self.active.len());
         let (key, sends) = &mut self.active[at];
+        if logs.commits && ctx.rng.random_ratio(1, 4) {
+            return Next::Invoke(thread, Op::new("read", Value::pair(offset_register(*key), Value::Nil)));
+        }
         if ctx.rng.random_bool(0.5) {
             // Some polls finish retired keys, so that little is left for the final phase.
             let key = *logs.unpolled.first().filter(|_| ctx.rng.random_ratio(1, 3)).unwrap_or(key);
             self.asked.insert(thread, key);
-            return Next::Invoke(thread, logs.poll(thread, key));
+            let from = logs.positions.get(&(thread, key)).copied().unwrap_or(0);
+            return Next::Invoke(thread, logs.poll(key, from, None));
         }
         if *sends == self.messages_per_key {
             (*key, *sends) = (logs.ends.len(), 0);
@@ -114,7 +144,11 @@ impl Generator for Load {
         if event.event_type == EventType::Ok
             && let Some(key) = self.asked.remove(&thread)
         {
-            lock(&self.logs).note(thread, key, &event.value);
+            let mut logs = lock(&self.logs);
+            logs.note(thread, key, &event.value);
+            if let Some(end) = end_of(&event.value).filter(|_| logs.commits) {
+                self.owed.insert(thread, Op::new("write", Value::pair(offset_register(key), end - 1)));
+            }
         }
     }
 }
@@ -162,10 +196,7 @@ impl Generator for FinalPolls {
         self.asked_at = Some(ctx.time);
         // A replica may lag, so only after the deadline does an empty answer prove a loss.
         let pass = if Some(ctx.time) < self.deadline { "again" } else { "last" };
-        Next::Invoke(
-            thread,
-            Op::new("poll", map([name(key), ("from", self.from.into()), ("pass", pass.into())])),
-        )
+        Next::Invoke(thread, logs.poll(key, self.from, Some(pass)))
     }
 
     fn update(&mut self, _thread: Thread, event: &Event) {
