@@ -134,6 +134,23 @@ fn each_workload_accepts_shared_state_and_rejects_separate_state() {
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
+fn a_missing_key_after_a_commit_is_a_lost_offset() {
+    let Some(dir) = test_dir() else { return };
+    dir.file(
+        "forgets.py",
+        &fs::read_to_string(NODE)
+            .unwrap()
+            .replace("list_committed_offsets", "other")
+            .replace(r#""code": 10"#, r#""code": 20"#),
+    );
+    let flags = "-w kafka --node-count 1 --rate 100 --time-limit 2";
+    test(&dir, flags, &["forgets.py"]).with_code(0);
+    let ended = test(&dir, &format!("{flags} --opt promise=offsets"), &["forgets.py"]);
+    assert!(ended.with_code(1).stdout.contains("Stale read on key offset-k"));
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_kill_loses_only_the_state_that_is_not_in_a_file() {
     let Some(dir) = test_dir() else { return };
     let flags = "-w g-set --node-count 1 --rate 50 --time-limit 4 --nemesis kill --opt settle=0";

@@ -232,13 +232,17 @@ impl RoutedClient {
         Ok(steps.iter().enumerate().map(|(at, step)| json!([step[0], step[1], result(at)])).collect())
     }
 
+    /// Returns `null` if the program knows of no commit.
     async fn committed_offset(&mut self, log: &str) -> Result<Json, Error> {
-        let is_offsets =
-            |it: &Json| it.is_null() || it.as_object().is_some_and(|all| all.values().all(Json::is_i64));
+        let is_offsets = |it: &Json| {
+            it.is_null()
+                || it.as_object().is_some_and(|all| all.values().all(|at| at.is_i64() || at.is_null()))
+        };
         let shape = "an object with an integer for each key";
-        let offsets =
-            self.ask("list_committed_offsets", json!({"keys": [log]}), "offsets", shape, is_offsets).await?;
-        Ok(offsets[log].clone())
+        match self.ask("list_committed_offsets", json!({"keys": [log]}), "offsets", shape, is_offsets).await {
+            Err(Error { code: Some(NO_KEY), .. }) => Ok(Json::Null),
+            offsets => Ok(offsets?[log].clone()),
+        }
     }
 
     /// Like Maelstrom's consumer, asks for the committed offset of a new log, and commits after each poll.

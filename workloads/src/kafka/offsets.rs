@@ -103,8 +103,8 @@ fn judge(
 ) -> Option<Finding> {
     let found = read.offset.map_or("no offset".to_owned(), |offset| format!("offset {offset}"));
     let (problem, but) = match (own, higher) {
-        // Go gives 0 for a key that a map lacks.
-        (None, _) if read.offset.is_some_and(|offset| offset != 0) => {
+        // For no commit, Kafka answers -1, and a map in Go gives 0.
+        (None, _) if read.offset.is_some_and(|offset| offset > 0) => {
             ("unwritten-value", "no consumer had committed it".to_owned())
         }
         (_, Some(higher)) if own.is_none_or(|own| own.ret < higher.call) => (

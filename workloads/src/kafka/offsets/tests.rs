@@ -43,6 +43,8 @@ fn a_read_is_wrong_only_if_neither_the_last_nor_the_highest_commit_explains_it()
         (format!("{three}{five}{}", read("3")), "stale-read"),
         (format!("{five}{}", read("-")), "stale-read"),
         (format!("{five}{}", read("0")), "stale-read"),
+        (format!("{}{five}{}", read("-1"), read("5")), "valid"),
+        (format!("{five}{}", read("-1")), "stale-read"),
         (format!("{five}{}", read("6")), "unwritten-value"),
         (format!("{}{}", commit(0, "fail", 3), read("3")), "unwritten-value"),
         (format!("{}{five}", read("5")), "unwritten-value"),
