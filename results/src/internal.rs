@@ -4,11 +4,11 @@ pub use crate::check_results::MISTAKE;
 pub use crate::hunt::{Cell, Finding, HUNT, Hunt, Measured, NO_FAULTS, Point, Weight};
 pub use crate::log_errors::is_complaint;
 pub use crate::log_errors::stable::{source_position, stable};
-pub use crate::log_errors::stack_trace::last_with_traces;
 pub use crate::messages::{CLIENT, Entry, Kind, MESSAGES};
 pub use crate::promise::{CHECKED_LEVEL, CLIENT_ISOLATION, DEFAULT_LEVEL, line as promise};
 pub use crate::run_results::ENDED_AT_PROOF;
 pub use crate::service::locks::lease;
+pub use crate::stack_trace::last_with_traces;
 pub use crate::suite_run::reported_anomalies;
 
 /// A run's figures and history in Maelstrom's formats.

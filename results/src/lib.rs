@@ -15,7 +15,7 @@
 //! | [`nemesis`] | faults, phases and crashes, read from the history |
 //! | [`explanation`] | the result in plain words, for every output |
 //! | `promise` | what was checked, and under which conditions |
-//! | `log_errors` | the errors that a server's log repeats |
+//! | `log_errors`, `stack_trace` | the errors that a server's log repeats, and the traces at its end |
 //! | [`headline`] | the strongest violation, as its checker reported it |
 //! | [`impact`] | the effect of each fault on clients |
 //! | [`overview`] | servers, outages, errors and warnings |
@@ -99,6 +99,7 @@ pub mod report;
 pub mod run_results;
 pub mod service;
 pub mod site;
+mod stack_trace;
 pub mod start_failure;
 pub mod stats;
 pub mod store;

@@ -1,7 +1,6 @@
 //! Recognizes errors in the logs of servers, and finds the one that a run's logs repeat most often.
 
 pub(crate) mod stable;
-pub(crate) mod stack_trace;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -5,7 +5,7 @@
 use serde::Serialize;
 
 use crate::coverage::capitalized;
-use crate::log_errors::stack_trace::abridged;
+use crate::stack_trace::abridged;
 use crate::store::file::NODES;
 use crate::text::shorten;
 

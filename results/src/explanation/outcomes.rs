@@ -10,12 +10,12 @@ use crate::check_results::MISTAKE;
 use crate::compose::exit_code;
 use crate::coverage::CoverageVerdict;
 use crate::headline::{GENERATOR_PROGRAM, PROGRAM, WORKLOAD_ENDED};
-use crate::log_errors::stack_trace::abridged;
 use crate::low_service::LowService;
 use crate::nemesis::Crash;
 use crate::nemesis::events::{ProofEvent, phase};
 use crate::promise::is_simulated;
 use crate::run_results::RunResults;
+use crate::stack_trace::abridged;
 use crate::start_failure::StartFailure;
 use crate::words::{clean, duration, moment, sentence};
 

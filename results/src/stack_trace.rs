@@ -5,41 +5,54 @@
 /// The lines of a long trace that are quoted.
 const KEPT: usize = 3;
 
-/// Returns whether the line at a position is part of a stack trace.
-fn is_frame(lines: &[&str], at: usize) -> bool {
-    let (line, next) = (lines[at], lines.get(at + 1).copied().unwrap_or_default());
-    let is_go_file = |line: &str| line.starts_with('\t') && (line.contains(".go:") || line.contains(".s:"));
+/// Recognizes `\t/src/main.go:9 +0x1d`, but not a log line such as `\tmain.go:9: disk full`.
+fn is_go_place(line: &str) -> bool {
+    let place = line.strip_prefix('\t').and_then(|it| it.split_once(".go:").or_else(|| it.split_once(".s:")));
+    place.is_some_and(|(_, rest)| {
+        rest.split(" +0x").next().is_some_and(|number| number.parse::<u32>().is_ok())
+    })
+}
+
+/// Returns for each line whether it is part of a stack trace.
+fn frames(lines: &[&str]) -> Vec<bool> {
     let is_goroutine = |line: &str| line.starts_with("goroutine ") && line.ends_with("]:");
-    let text = line.trim_start();
-    let is_numbered = text.split_once(": ").is_some_and(|(number, _)| number.parse::<u16>().is_ok());
-    let is_place = is_numbered || ["at ", "from ", "... "].iter().any(|word| text.starts_with(word));
-    (is_place && text.len() < line.len())
-        || is_go_file(line)
-        || is_go_file(next)
-        || is_goroutine(line)
-        || (line.is_empty() && is_goroutine(next))
-        || line == "stack backtrace:"
-        || line.starts_with("note: Some details are omitted")
+    // Rust's frames, and the properties of an error in Node.js, are only recognizable by the line before them.
+    let mut is_in_block = false;
+    let is_frame = |(at, line): (usize, &&str)| {
+        let (text, next) = (line.trim_start(), lines.get(at + 1).copied().unwrap_or_default());
+        let is_indented = text.len() < line.len();
+        let is_place = is_indented && ["at ", "from ", "... "].iter().any(|word| text.starts_with(word));
+        is_in_block = line.eq_ignore_ascii_case("stack backtrace:")
+            || (is_place && line.ends_with(" {"))
+            || (is_in_block && (is_indented || *line == "}" || line.starts_with("note: ")));
+        is_in_block
+            || is_place
+            || is_go_place(line)
+            || is_go_place(next)
+            || is_goroutine(line)
+            || (line.is_empty() && is_goroutine(next))
+    };
+    lines.iter().enumerate().map(is_frame).collect()
 }
 
 /// Returns the last `count` lines, and all stack traces among them.
 pub fn last_with_traces<'a, 'l>(lines: &'a [&'l str], count: usize) -> &'a [&'l str] {
-    let before = (0..lines.len()).rev().filter(|at| !is_frame(lines, *at)).nth(count);
+    let frames = frames(lines);
+    let before = (0..lines.len()).rev().filter(|at| !frames[*at]).nth(count);
     &lines[before.map_or(0, |at| at + 1)..]
 }
 
 /// Shortens each long stack trace to its start. The last line of the log stays.
 pub(crate) fn abridged<'l>(lines: &[&'l str]) -> Vec<&'l str> {
-    let (mut kept, mut frames) = (Vec::new(), 0);
-    for (at, line) in lines.iter().enumerate() {
-        let is_frame = is_frame(lines, at);
+    let (mut kept, mut depth) = (Vec::new(), 0);
+    for (at, (line, is_frame)) in lines.iter().zip(frames(lines)).enumerate() {
         if is_frame && line.is_empty() {
             continue;
         }
-        frames = if is_frame { frames + 1 } else { 0 };
-        if frames <= KEPT || at + 1 == lines.len() {
+        depth = if is_frame { depth + 1 } else { 0 };
+        if depth <= KEPT || at + 1 == lines.len() {
             kept.push(*line);
-        } else if frames == KEPT + 1 {
+        } else if depth == KEPT + 1 {
             kept.push("    …");
         }
     }
@@ -63,6 +76,11 @@ mod tests {
                 "\ngoroutine 7 [running]:\nmain.f(0x1)\n\t/a/main.go:9 +0x1d",
                 "",
             ),
+            (
+                "Error: ENOENT",
+                "    at f (a.js:3:9)",
+                "    at g (a.js:1:1) {\n  errno: -2,\n  code: 1,\n  path: 2\n}\n\nNode.js",
+            ),
             ("TypeError: boom", "    at f (/a/node.js:3:9)", "\nNode.js v20.1.0"),
             ("Exception in thread \"main\" a.Error: boom", "\tat a.B.c(B.java:3)", "\t... 3 more"),
             ("a.rb:1:in `f': boom (RuntimeError)", "\tfrom a.rb:2:in `g'", ""),
@@ -83,5 +101,8 @@ mod tests {
         let lines = ["1: first", "", "at noon", "from n2: ping", "  detail", "last"];
         assert_eq!(abridged(last_with_traces(&lines, 5)), lines[1..]);
         assert_eq!(last_with_traces(&lines, 9), lines);
+        for repeated in ["    3: a cause", "\tserver.go:12: disk full"] {
+            assert_eq!(abridged(&[repeated; 9]), [repeated; 9]);
+        }
     }
 }
