@@ -81,7 +81,10 @@ fn the_correct_store_survives_all_those_points_and_the_evidence_shows_its_files(
     assert_eq!(Vec::from_iter(evidence.iter().map(|it| &it["trigger"])), faults.map(|(_, point)| point));
     assert_eq!(evidence[0]["call"], "after rename snapshot.new to snapshot on n1");
     let files = |step: usize| &evidence[step]["nodes"][0]["file_operations"];
-    assert_eq!(files(0)["not_durable"], json!(["the rename of snapshot.new to snapshot"]));
+    // The kill before the restart can fall between a write to the log and its fsync.
+    let at_risk = files(0)["not_durable"].as_array().unwrap().iter().map(|it| it.as_str().unwrap());
+    let at_risk = Vec::from_iter(at_risk.filter(|it| !it.ends_with("bytes of log")));
+    assert_eq!(at_risk, ["the rename of snapshot.new to snapshot"]);
     assert_eq!(files(1)["last"].as_array().unwrap().last().unwrap(), "write log");
     assert!(files(1)["not_durable"][0].as_str().unwrap().ends_with("bytes of log"), "{}", files(1));
     assert_eq!(dir.json("results.json")["recovery"]["recovered"], true);
