@@ -39,20 +39,34 @@ struct Access<'h> {
 fn access<'h>(operation: &Operation<'h>) -> Result<Option<Access<'h>>, DecodeError> {
     let (call, f, status) = (operation.call, operation.invocation.f.as_str(), operation.status());
     let completion = operation.completion.filter(|_| status != OpStatus::Info);
-    let (position, event) = match (f, completion) {
-        _ if !is_about_offsets(operation.invocation.value) => return Ok(None),
-        ("write", _) => (call, operation.invocation),
-        ("read", Some(completion)) if status == OpStatus::Ok => completion,
-        _ => return Ok(None),
+    let request = operation.invocation.value;
+    let Some((register, _)) = request.as_pair().filter(|_| is_about_offsets(request)) else {
+        return Ok(None);
     };
-    let is_offset = |offset: &ValueRef<'_>| offset.as_int().is_some() || (f == "read" && offset.is_nil());
-    let (register, offset) =
-        event.value.as_pair().filter(|(_, offset)| is_offset(offset)).ok_or_else(|| {
-            let problem = format!("`{f}` needs [register, offset], not {:.80}", event.value.to_string());
-            DecodeError { position, problem }
-        })?;
+    if !matches!(f, "write" | "read") {
+        let problem = format!("a committed offset has no `{f}`, only `write` and `read`");
+        return Err(DecodeError { position: call, problem });
+    }
+    let offset_in = |position, value: ValueRef<'_>| {
+        let is_offset = |offset: ValueRef<'_>| offset.as_int().is_some() || (f == "read" && offset.is_nil());
+        let pair = value.as_pair().filter(|(named, offset)| *named == register && is_offset(*offset));
+        pair.map(|(_, offset)| offset.as_int()).ok_or_else(|| DecodeError {
+            position,
+            problem: format!("`{f}` needs [{register}, offset], not {:.80}", value.to_string()),
+        })
+    };
+    let offset = match completion.filter(|_| status == OpStatus::Ok) {
+        Some((ret, answer)) if f == "read" => offset_in(ret, answer.value)?,
+        None if f == "read" => return Ok(None),
+        Some((ret, answer)) if answer.value != request => {
+            let problem =
+                format!("the answer to `write` must repeat {request}, not {:.80}", answer.value.to_string());
+            return Err(DecodeError { position: ret, problem });
+        }
+        _ => offset_in(call, request)?,
+    };
     let ret = completion.map_or(usize::MAX, |(ret, _)| ret);
-    Ok(Some(Access { register, offset: offset.as_int(), is_commit: f == "write", status, call, ret }))
+    Ok(Some(Access { register, offset, is_commit: f == "write", status, call, ret }))
 }
 
 fn accesses(history: &History) -> Result<Vec<Access<'_>>, DecodeError> {

@@ -55,6 +55,21 @@ fn a_read_is_wrong_only_if_neither_the_last_nor_the_highest_commit_explains_it()
 }
 
 #[test]
+fn an_answer_to_another_request_is_refused() {
+    let process = Process::client(0).unwrap();
+    for (f, answer, problem) in [
+        ("read", Value::pair("offset-k9", 1), "needs"),
+        ("read", Value::pair("offset-k0", "1"), "needs"),
+        ("write", Value::pair("offset-k0", 2), "must repeat"),
+        ("cas", Value::pair("offset-k0", 1), "has no `cas`"),
+    ] {
+        let call = Event::new(0, process, EventType::Invoke, f, Value::pair("offset-k0", 1));
+        let history = History::new([call, Event::new(1, process, EventType::Ok, f, answer)]).unwrap();
+        assert!(CommittedOffsets.understands(&history).unwrap_err().problem.contains(problem), "{f}");
+    }
+}
+
+#[test]
 fn random_histories_get_the_verdict_of_the_definition() {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let mut invalid = 0;
