@@ -14,7 +14,7 @@ use super::process::ProcessHandle;
 /// The length of one stop-and-run cycle. It is short enough that the server appears slow rather than
 /// unavailable.
 const PERIOD: Duration = Duration::from_millis(20);
-/// The number of samples taken to verify the throttling.
+/// The number of samples taken to measure the throttling.
 const SAMPLES: u32 = 40;
 /// The time between samples. It does not divide the period, so the samples cover all phases.
 const POLL_INTERVAL: Duration = Duration::from_millis(7);

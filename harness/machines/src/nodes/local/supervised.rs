@@ -119,7 +119,11 @@ impl Supervised {
         }
         let running = self.throttle.insert(Throttle::start(self.process.handle(), share)?).observe().await;
         if running >= 1.0 {
-            return Err("throttling had no effect: the server was running in every sample".into());
+            // Samples can miss short stops, so one stop lasts until it is seen. The throttle then ends it.
+            self.suspend_throttle(true);
+            let stopped = self.process.pause().await;
+            self.suspend_throttle(false);
+            stopped?;
         }
         Ok(Answer::Done(json!({"pid": self.process.pid(), "share": share, "seen_running": running})))
     }

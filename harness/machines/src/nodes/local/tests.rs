@@ -64,6 +64,24 @@ async fn signals_reach_children_in_other_sessions() {
 }
 
 #[tokio::test]
+async fn throttling_is_confirmed_although_its_stops_are_too_short_to_sample() {
+    let dir = tempfile::tempdir().unwrap();
+    let (cluster, _) = cluster(FakeTarget::default(), 1, dir.path());
+    cluster.deploy().await.unwrap();
+    for _ in 0..5 {
+        let slow = done(&cluster, "n1", Task::Throttle { share: 0.999 }).await.expect("a running server");
+        let pid = slow["pid"].as_i64().unwrap().try_into().unwrap();
+        let resumed = async {
+            while state(pid) == Some('T') {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        tokio::time::timeout(LIMIT, resumed).await.expect("a server that runs again");
+    }
+    cluster.teardown().await;
+}
+
+#[tokio::test]
 async fn kill_leaves_no_child_of_a_forking_server() {
     let dir = tempfile::tempdir().unwrap();
     // The fraction distinguishes these processes from any other `sleep`.
