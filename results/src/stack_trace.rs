@@ -42,12 +42,16 @@ pub fn last_with_traces<'a, 'l>(lines: &'a [&'l str], count: usize) -> &'a [&'l 
     &lines[before.map_or(0, |at| at + 1)..]
 }
 
-/// Shortens each long stack trace to its start. The last line of the log stays.
+/// Shortens each long stack trace to its start. The last line of the log stays. Of a chain of causes in Java, only
+/// the last keeps any frames.
 pub(crate) fn abridged<'l>(lines: &[&'l str]) -> Vec<&'l str> {
     let (mut kept, mut depth) = (Vec::new(), 0);
     for (at, (line, is_frame)) in lines.iter().zip(frames(lines)).enumerate() {
         if is_frame && line.is_empty() {
             continue;
+        }
+        if line.starts_with("Caused by: ") {
+            kept.truncate(kept.len() - std::mem::take(&mut depth).min(KEPT + 1));
         }
         depth = if is_frame { depth + 1 } else { 0 };
         if depth <= KEPT || at + 1 == lines.len() {
@@ -94,6 +98,21 @@ mod tests {
             );
             assert_eq!(quoted.last(), lines.last());
         }
+    }
+
+    #[test]
+    fn a_chain_of_causes_keeps_every_message() {
+        let frames = |count| "\tat a.B.c(B.java:3)\n".repeat(count);
+        let log = format!(
+            "serving\na.Error: boom\n{}Caused by: b\n{}Caused by: c\nCaused by: d\n{}",
+            frames(30),
+            frames(2),
+            frames(1)
+        );
+        assert_eq!(
+            abridged(&log.lines().collect::<Vec<_>>()).join("|"),
+            "serving|a.Error: boom|Caused by: b|Caused by: c|Caused by: d|\tat a.B.c(B.java:3)"
+        );
     }
 
     #[test]
