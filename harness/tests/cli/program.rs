@@ -15,8 +15,11 @@ use serde_json::Value as Json;
 
 /// A timeout that only a hung test reaches.
 pub const LIMIT: Duration = Duration::from_secs(60);
-/// The time within which a run's processes and mounts must disappear.
-pub const CLEANUP_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time within which a run's processes and mounts must disappear. It allows an orderly end on a busy machine, and
+/// is shorter than the sleeps and timeouts that the tests interrupt.
+pub const CLEANUP_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time within which the output of a process that has exited must end.
+const OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns a command for the binary with these arguments.
 pub fn stormglass<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
@@ -94,7 +97,7 @@ impl Captured {
     fn whole(&mut self) -> String {
         // A leaked process would hold the pipe open. Time out so that the test can report it.
         let at_end =
-            |reader: &JoinHandle<()>| wait_until(CLEANUP_TIMEOUT, || reader.is_finished().then_some(()));
+            |reader: &JoinHandle<()>| wait_until(OUTPUT_TIMEOUT, || reader.is_finished().then_some(()));
         if let Some(reader) = self.reader.take()
             && at_end(&reader).is_some()
         {
