@@ -6,9 +6,10 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use nix::errno::Errno;
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, getpid, getppid};
 use serde_json::Value as Json;
 
 use super::signals;
@@ -51,11 +52,14 @@ fn contents(mut file: File) -> io::Result<String> {
 
 fn wait(command: &mut Command, limit: Duration, stop: &dyn Fn() -> Option<Signal>) -> io::Result<ExitStatus> {
     // If the suite is killed, its runs get SIGTERM and clean up.
-    //
-    // SAFETY: the closure makes one system call between fork and exec, and does not allocate.
-    unsafe {
-        command.pre_exec(|| set_pdeathsig(Signal::SIGTERM).map_err(io::Error::from));
-    }
+    let suite = getpid();
+    let end_with_suite = move || {
+        set_pdeathsig(Signal::SIGTERM)?;
+        // No signal arrives if the suite died before `set_pdeathsig`.
+        if getppid() == suite { Ok(()) } else { Err(Errno::ESRCH.into()) }
+    };
+    // SAFETY: the closure makes two system calls between fork and exec, and does not allocate.
+    unsafe { command.pre_exec(end_with_suite) };
     let mut child = command.spawn()?;
     let (began, mut is_signalled) = (Instant::now(), false);
     while began.elapsed() < limit {
