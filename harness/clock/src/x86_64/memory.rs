@@ -66,7 +66,7 @@ pub fn read(pid: i32, address: u64, length: usize) -> Result<Vec<u8>, Errno> {
     }
 }
 
-/// Reads up to `length` bytes as 64-bit words, stopping at the first unmapped page.
+/// Reads up to `length` bytes as 64-bit words, stopping at the first unreadable page.
 pub fn read_words(pid: i32, address: u64, length: usize) -> Vec<u64> {
     let mut bytes = vec![0; length];
     // Use one iovec per page, because a partial read stops at an iovec boundary.
@@ -142,21 +142,23 @@ mod tests {
     }
 
     #[test]
-    fn read_words_stops_at_unmapped_page() {
-        use nix::sys::mman::{MapFlags, ProtFlags, mmap_anonymous, munmap};
+    fn read_words_stops_at_unreadable_page() {
+        use nix::sys::mman::{MapFlags, ProtFlags, mmap_anonymous, mprotect, munmap};
         let pid = i32::try_from(std::process::id()).expect("a pid");
         let size = |pages: usize| std::num::NonZeroUsize::new(pages * PAGE as usize).expect("a size");
         let protection = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
         // SAFETY: the mapping is private to this test, and nothing refers to its last page.
         let start = unsafe {
             let start = mmap_anonymous(None, size(3), protection, MapFlags::MAP_PRIVATE).expect("memory");
-            munmap(start.byte_add(2 * PAGE as usize), PAGE as usize).expect("munmap");
+            // The page stays mapped, because another thread could map a hole.
+            mprotect(start.byte_add(2 * PAGE as usize), PAGE as usize, ProtFlags::PROT_NONE)
+                .expect("mprotect");
             start.cast::<u64>().add(1).write(7);
             start
         };
         let words = read_words(pid, start.addr().get() as u64 + 8, 4 * PAGE as usize);
         assert_eq!((words.len(), words[0]), (2 * PAGE as usize / 8 - 1, 7));
         // SAFETY: as above.
-        unsafe { munmap(start, 2 * PAGE as usize) }.expect("munmap");
+        unsafe { munmap(start, 3 * PAGE as usize) }.expect("munmap");
     }
 }
