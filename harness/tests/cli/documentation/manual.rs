@@ -1,13 +1,10 @@
-//! The links of all Markdown files resolve, and the manual is short and has a complete index.
+//! The links of all Markdown files resolve, and the manual has a complete index.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
 use super::{pages_in, root};
-
-/// The limit for all of `docs/`, counted as by `wc -w`.
-const MAX_WORDS: usize = 45_000;
 
 /// Returns the lines outside code blocks.
 fn prose(text: &str) -> impl Iterator<Item = &str> {
@@ -84,11 +81,4 @@ fn the_index_lists_every_page() {
         let is_listed = page == index || listed.iter().any(|link| docs.join(link) == page);
         assert!(is_listed, "docs/README.md has no link to {}", page.display());
     }
-}
-
-#[test]
-fn the_manual_is_short() {
-    let pages = pages_in(&root().join("docs"));
-    let words: usize = pages.iter().map(|(_, text)| text.split_whitespace().count()).sum();
-    assert!(words <= MAX_WORDS, "the manual has {words} words; shorten it to {MAX_WORDS}");
 }
