@@ -4,7 +4,7 @@ pub use crate::check_results::MISTAKE;
 pub use crate::hunt::{Cell, Finding, HUNT, Hunt, Measured, NO_FAULTS, Point, Weight};
 pub use crate::log_errors::is_complaint;
 pub use crate::log_errors::stable::{source_position, stable};
-pub use crate::messages::{CLIENT, Entry, Kind, MESSAGES};
+pub use crate::messages::{CLIENT, Claim, Entry, Kind, MESSAGES};
 pub use crate::promise::{CHECKED_LEVEL, CLIENT_ISOLATION, DEFAULT_LEVEL, line as promise};
 pub use crate::run_results::ENDED_AT_PROOF;
 pub use crate::service::locks::lease;

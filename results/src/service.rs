@@ -3,7 +3,8 @@
 //!
 //! A system that rejects every request has a consistent history. But a correct system is also
 //! unavailable while a majority is down or an election is in progress. A fault therefore counts as a
-//! test if changes succeeded while it was active, or both before and after it.
+//! test if changes succeeded while it was active, or both before and after it. An election that is
+//! seen to have ended is no excuse.
 
 mod contention;
 pub(crate) mod locks;
@@ -26,7 +27,7 @@ use crate::run_results::RunResults;
 pub(crate) use contention::is_contention;
 pub use measure::{ProgressMeasure, ProgressRules};
 use successes::{Load, Success};
-use windows::Window;
+use windows::{Tolerable, Window};
 
 #[doc(hidden)]
 pub use crate::compat::service::*;
@@ -43,6 +44,9 @@ const SECOND: u64 = 1_000_000_000;
 const FAILOVER: u64 = 2 * SECOND;
 /// A change must succeed once a majority has been unaffected for this long, excluding failovers.
 const PROGRESS_DEADLINE: u64 = 3 * SECOND;
+/// A change must also succeed if new primaries were in office for this part of the time with an unaffected majority.
+/// A primary that is elected just before the healing may have no time to serve.
+const PART_AFTER_FAILOVER: u64 = 4;
 /// A fault hit a working system if a change succeeded at most this long before it.
 const RECENT_PROGRESS: u64 = 5 * SECOND;
 
@@ -125,7 +129,7 @@ impl Service {
             by_fault.entry(window.class().to_owned()).or_insert_with(|| under(Some(window.class())));
         }
         let shortfall =
-            too_few(&load, requirements).or_else(|| untested(&load, &windows, requirements, plan));
+            too_few(&load, requirements).or_else(|| untested(&load, &windows, log, requirements, plan));
         let shortfall = shortfall.map(|shortfall| match load.most_frequent_error(history) {
             Some(error) => format!("{shortfall} (most frequent error: {error})"),
             None => shortfall,
@@ -213,7 +217,13 @@ fn too_few(load: &Load, requirements: &Requirements) -> Option<String> {
 }
 
 /// Returns a reason if the faults did not test the system.
-fn untested(load: &Load, windows: &[Window<'_>], requirements: &Requirements, plan: &Json) -> Option<String> {
+fn untested(
+    load: &Load,
+    windows: &[Window<'_>],
+    log: &NemesisLog,
+    requirements: &Requirements,
+    plan: &Json,
+) -> Option<String> {
     let noun = load.noun();
     let faults: Vec<&Window<'_>> = windows.iter().filter(|window| window.is_installed).collect();
     let first_fault = faults.iter().map(|fault| fault.span.start).min()?;
@@ -239,11 +249,20 @@ fn untested(load: &Load, windows: &[Window<'_>], requirements: &Requirements, pl
             plan["nodes"].as_array().into_iter().flatten().filter_map(Json::as_str).collect();
         let failover = FAILOVER.max(plan["op_timeout_ms"].as_u64().unwrap_or(0).saturating_mul(1_000_000));
         let intervals = windows::with_untouched_majority(windows, &nodes);
-        if intervals.iter().map(|length| length.saturating_sub(failover)).sum::<u64>() >= PROGRESS_DEADLINE {
-            let seconds = intervals.iter().sum::<u64>() as f64 / 1e9;
+        let tolerable: u64 = intervals.iter().map(Tolerable::length).sum();
+        if intervals.iter().map(|it| it.length().saturating_sub(failover)).sum::<u64>() >= PROGRESS_DEADLINE {
+            let seconds = tolerable as f64 / 1e9;
             return Some(format!(
                 "no {noun} succeeded while faults were active, although they left a majority of the \
                  nodes untouched for {seconds:.1} s"
+            ));
+        }
+        let led: u64 = intervals.iter().map(|it| it.after_failover(&log.primaries)).sum();
+        if led > tolerable / PART_AFTER_FAILOVER {
+            return Some(format!(
+                "no {noun} succeeded while faults were active, although a majority had a new primary for {:.2} s; \
+                 if the clients were waiting at the old one, lower --op-timeout or raise --fault-interval",
+                led as f64 / 1e9
             ));
         }
     }

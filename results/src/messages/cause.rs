@@ -3,6 +3,8 @@
 //! Almost everything earlier happened before the violating answer, in Lamport's sense, and a server handles the
 //! messages of many clients in one step. So an entry must also be about the same key, element or transaction. Each
 //! search is one pass over a part of the journal, and their number is bounded.
+//!
+//! A broken invariant names the two steps that disagree, so its cause follows their recorded links.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -19,6 +21,10 @@ const MAX_OPERATIONS: usize = 4;
 const MAX_FOUND: usize = 200;
 /// How far before an operation or a decision its causes are searched, in ns.
 const LOOK_BACK: u64 = 1_000_000_000;
+/// How many links are followed back from each side of a broken invariant.
+const MAX_LINKS: usize = 6;
+/// A shorter value can occur in a message by chance.
+const DISTINCT_BYTES: usize = 8;
 /// A log line that begins with one of these words reports that a write was lost or applied twice.
 const DAMAGE: [&str; 2] = ["discarded", "repeated"];
 
@@ -77,7 +83,7 @@ impl Cause {
             search.missed = search.topic.values_in(if is_read { &seen } else { &first.request.text });
         }
         let earlier = search.between(0, explanation.time.unwrap_or(u64::MAX));
-        let conflict = search.conflict(earlier, explanation.node.as_deref());
+        let conflict = search.conflict(earlier, explanation);
         let damage = reveals.filter(|_| conflict.is_none()).and_then(|it| search.damage(contradicts, it));
         exchanges.retain(|it| it.role != Role::Context || conflict.or(damage).is_none());
         let crash = || {
@@ -171,8 +177,13 @@ impl<'a> Search<'a> {
     }
 
     /// Chooses the first conflict that concerns the violation, if possible on its server, or else the first of all.
-    fn conflict(&self, earlier: &'a [Entry], node: Option<&str>) -> Option<&'a Entry> {
+    fn conflict(&self, earlier: &'a [Entry], explanation: &Explanation) -> Option<&'a Entry> {
+        let node = explanation.node.as_deref();
         let conflicts = earlier.iter().filter(|it| it.event == Kind::Conflict);
+        let is_violation = |it: &&Entry| Some(it.time) == explanation.time && Some(it.node.as_str()) == node;
+        if let Some(conflict) = conflicts.clone().find(is_violation) {
+            return Some(conflict);
+        }
         conflicts.min_by_key(|it| {
             if self.topic.is_in(&it.text) { u8::from(Some(it.node.as_str()) != node) } else { 2 }
         })
@@ -222,10 +233,51 @@ impl<'a> Search<'a> {
                 self.add([*entry], TURN);
             }
         }
-        if subject.is_empty() {
-            self.add(self.causes(fact).chain(self.causes(conflict)).filter(|it| it.is_message()), STEP);
+        // Where the servers describe their decisions, those say more than distant links.
+        let distant = if found.is_empty() { TURN } else { STEP };
+        for side in [fact, conflict] {
+            self.add_links(side, EVIDENCE, distant);
+            self.add_origin(side, distant);
         }
         found.first().map_or(fact.time, |it| it.time.min(fact.time))
+    }
+
+    /// Adds the messages that a server was handling at `end`, and the chain that led to the last of them.
+    fn add_links(&mut self, end: &'a Entry, nearest: Rank, distant: Rank) {
+        let mut current = end;
+        let mut messages = 0;
+        for _ in 0..MAX_LINKS {
+            let inputs: Vec<&Entry> = self.causes(current).filter(|it| it.event != Kind::Fact).collect();
+            let from_server = inputs.iter().rfind(|it| it.is_message() && it.client().is_none());
+            let Some(&last) = from_server.or(inputs.last()) else { return };
+            let rank = match messages {
+                0 => nearest,
+                1 => distant,
+                _ => distant + 1,
+            };
+            // One step can take several inputs, and the journal does not say which of them mattered.
+            let beside = if messages == 0 { distant } else { DETAIL };
+            self.add(inputs.iter().copied().filter(|it| it.is_message()), beside);
+            if last.is_message() {
+                self.add([last], rank);
+                messages += 1;
+            }
+            current = last;
+        }
+    }
+
+    /// Adds the message that first took a claimed value to or from its server, and what caused that message.
+    /// A server can hold a value for a long time before it claims it, and no link spans that time.
+    fn add_origin(&mut self, side: &'a Entry, rank: Rank) {
+        let Some(claim) = side.claim.as_ref().filter(|it| it.value.len() >= DISTINCT_BYTES) else { return };
+        let carries = |it: &&Entry| {
+            let is_near = it.node == side.node || it.to == side.node && it.lost.is_empty();
+            it.is_message() && is_near && it.text.contains(&claim.value)
+        };
+        let mut carriers = self.between(0, side.time).iter().filter(carries).peekable();
+        let Some(&first) = carriers.peek() else { return };
+        self.add(carriers.take_while(|it| it.time == first.time), rank);
+        self.add(self.causes(first).filter(|it| it.is_message()).last(), rank);
     }
 
     /// Adds the writes that a harmful step names, with the requests that began them, and the message that caused it.

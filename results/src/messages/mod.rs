@@ -66,9 +66,22 @@ pub struct Entry {
     /// The fields of the state that changed. A field that is gone has no value.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub state: BTreeMap<String, Option<String>>,
+    /// What the server claimed in a fact or a conflict.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub claim: Option<Box<Claim>>,
     /// The ids of the entries that caused this one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<u64>,
+}
+
+/// One side of a broken invariant.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Claim {
+    /// What the servers must agree on, such as `entry 7`.
+    pub topic: String,
+    /// The value that this server had.
+    pub value: String,
 }
 
 /// The kind of an [`Entry`]. `results/report/messages/data.js` has the same order.

@@ -90,6 +90,27 @@ fn a_story_tells_the_conflict_that_concerns_the_violation() {
 }
 
 #[test]
+fn the_cause_of_a_conflict_follows_links_whatever_the_messages_are_called() {
+    for name in ["zork", "Heartbeat"] {
+        let mut entries = vec![
+            message(1, ("client 0", "n3"), "put 4", &[]),
+            dropped(message(2, ("n3", "n1"), "offer [1,[\"put\",4]]", &[1])),
+            message(3, ("n2", "n1"), &format!("{name} a"), &[]),
+            event(4, "n1", "fsync", "", &[3]),
+            message(5, ("n1", "n2"), "yes", &[4]),
+            event(6, "n2", "fact", "has 0 as entry 7", &[5]),
+            message(7, ("n2", "n1"), &format!("{name} unrelated"), &[]),
+            message(8, ("n2", "n3"), &format!("{name} b"), &[]),
+            event(9, "n3", "conflict", "n3 has another entry 7", &[8, 6]),
+        ];
+        entries[8]["claim"] = json!({"topic": "entry 7", "value": "[1,[\"put\",4]]"});
+        let story = story((entries, Explanation::default()));
+        let times: Vec<&str> = story.iter().map(|line| &line[4..5]).collect();
+        assert_eq!(times, ["1", "2", "3", "5", "6", "8", "9"], "{story:#?}");
+    }
+}
+
+#[test]
 fn a_story_leaves_out_the_dropped_messages_of_other_writes() {
     let (mut entries, explanation) = stale_read();
     entries[5] = dropped(message(6, ("n1", "n3"), "Repair r4 = 7", &[2]));

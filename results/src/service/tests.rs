@@ -54,6 +54,7 @@ fn faults_must_hit_a_working_system() {
     let (one, two) = (&["n1"][..], &["n1", "n2"][..]);
     let cut = |partition: Json| fault("partition", 1, 7, json!({"grudge": partition}));
     let pause = |from, to| fault("pause", from, to, json!({"nodes": ["n2"]}));
+    let leads = |second, node: &str| vec![nemesis(second, "primaries", &json!({node: 1}), "")];
     let mostly_rejected = format!("w{}", "-".repeat(200));
     let table = [
         ("wwww", vec![], None),
@@ -64,6 +65,10 @@ fn faults_must_hit_a_working_system() {
         ("wrrr--", vec![kill(1, 3, two)], Some("between the first fault and the end")),
         ("w------w", vec![kill(1, 7, two)], None),
         ("w---w", vec![kill(1, 4, one)], None),
+        ("w---w", vec![leads(0, "n1"), kill(1, 4, one), leads(2, "n3")], Some("a new primary for 2.00 s")),
+        ("w--ww", vec![leads(0, "n1"), kill(1, 4, one), leads(2, "n3")], None),
+        ("w----w", vec![leads(0, "n1"), kill(1, 5, one), leads(4, "n3")], None),
+        ("w---w", vec![leads(0, "n1"), kill(1, 4, two), leads(2, "n3")], None),
         ("ww", vec![kill(1, 1, one)], None),
         ("w-r-r--w", vec![kill(1, 7, one)], Some("untouched for 6.0 s")),
         ("w----ww----w", vec![kill(1, 5, one), kill(7, 11, one)], Some("untouched for 8.0 s")),

@@ -1,13 +1,13 @@
 //! Computes when each fault was active and which nodes it affected.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use checkers::History;
 use checkers::internal::cold;
 
 use crate::nemesis::events::{FaultEvent, FromValue};
-use crate::nemesis::{Attempt, NemesisLog, Outcome};
+use crate::nemesis::{Attempt, NemesisLog, Outcome, Primaries};
 
 /// An installed or indeterminate fault. Times are in ns.
 pub(super) struct Window<'a> {
@@ -92,16 +92,36 @@ pub(super) fn union<'w, 'a: 'w>(windows: impl Iterator<Item = &'w Window<'a>>) -
     spans
 }
 
-/// Returns the length in ns of each interval in which a fixed set of active faults affected only a
-/// minority.
-pub(super) fn with_untouched_majority(windows: &[Window<'_>], nodes: &[&str]) -> Vec<u64> {
+/// An interval in which a fixed set of active faults affected only a minority.
+pub(super) struct Tolerable<'n> {
+    span: Range<u64>,
+    touched: BTreeSet<&'n str>,
+}
+
+impl Tolerable<'_> {
+    pub(super) fn length(&self) -> u64 {
+        self.span.end - self.span.start
+    }
+
+    /// Returns how much of it was left when an unaffected node was seen to take over as primary.
+    pub(super) fn after_failover(&self, primaries: &[Primaries]) -> u64 {
+        let is_led =
+            |seen: &Primaries| seen.claims.iter().any(|(node, _)| !self.touched.contains(node.as_str()));
+        let seen = &primaries[..primaries.partition_point(|it| it.time < self.span.end)];
+        let takeover = seen.iter().rev().take_while(|it| is_led(it)).last();
+        takeover.filter(|it| it.time > self.span.start).map_or(0, |it| self.span.end - it.time)
+    }
+}
+
+/// Returns the intervals in which a majority could have served.
+pub(super) fn with_untouched_majority<'n>(windows: &[Window<'_>], nodes: &[&'n str]) -> Vec<Tolerable<'n>> {
     let touched: Vec<Vec<&str>> = windows.iter().map(|window| window.touched(nodes)).collect();
     let moments = cold::set(windows.iter().flat_map(|w| [w.span.start, w.span.end, w.healed]));
-    let is_tolerable = |time: &u64| {
-        let active = windows.iter().zip(&touched).filter(|(w, _)| (w.span.start..w.healed).contains(time));
-        let touched = cold::set(active.flat_map(|(_, nodes)| nodes));
-        2 * touched.len() < nodes.len() && windows.iter().any(|w| w.is_installed && w.span.contains(time))
+    let tolerable = |(from, to): (&u64, &u64)| {
+        let active = windows.iter().zip(&touched).filter(|(w, _)| (w.span.start..w.healed).contains(from));
+        let touched = cold::set(active.flat_map(|(_, nodes)| nodes).copied());
+        let is_faulty = windows.iter().any(|w| w.is_installed && w.span.contains(from));
+        (is_faulty && 2 * touched.len() < nodes.len()).then_some(Tolerable { span: *from..*to, touched })
     };
-    let intervals = moments.iter().zip(moments.iter().skip(1));
-    intervals.filter(|(from, _)| is_tolerable(from)).map(|(from, to)| to - from).collect()
+    moments.iter().zip(moments.iter().skip(1)).filter_map(tolerable).collect()
 }

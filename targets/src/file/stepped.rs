@@ -43,8 +43,19 @@ const FIELDS: &[&str] = &[
     "hunt",
     TABLE,
 ];
-const SETTINGS: &[&str] =
-    &["command", "leader", "membership", "roles", "network", "fsync", "cas", "deduplicates", "timeout"];
+const SETTINGS: &[&str] = &[
+    "command",
+    "leader",
+    "membership",
+    "roles",
+    "network",
+    "fsync",
+    "cas",
+    "deduplicates",
+    "timeout",
+    "output_kib",
+    "spread_clients",
+];
 /// What a network may do, each with the varieties of the fault `network` that do it.
 const NETWORK: [(&str, &[&str]); 3] = [
     ("loss", &["loss", "burst-loss", "corrupt", "rate", "mixed"]),
@@ -52,6 +63,7 @@ const NETWORK: [(&str, &[&str]); 3] = [
     ("duplicate", &["duplicate", "replay", "mixed"]),
 ];
 const DEFAULT_TIMEOUT_SECONDS: i64 = 10;
+const DEFAULT_OUTPUT_KIB: i64 = 256;
 
 pub(super) struct SteppedTarget {
     name: String,
@@ -65,6 +77,7 @@ pub(super) struct SteppedTarget {
     hunt: HuntSettings,
     program: Arc<Program>,
     has_leader: bool,
+    spreads_clients: bool,
     has_membership: bool,
     has_cas: bool,
     deduplicates: bool,
@@ -101,6 +114,7 @@ impl SteppedTarget {
         let fsync =
             table.field("fsync").map(|field| field.one_of(&[("automatic", false), ("explicit", true)]));
         let timeout = table.field("timeout").map(|field| field.number(1..=3600, "number of seconds"));
+        let output_kib = table.field("output_kib").map(|field| field.number(1..=65_536, "number of KiB"));
         let program = Program {
             command,
             dir: dir.to_owned(),
@@ -109,6 +123,7 @@ impl SteppedTarget {
             timeout: Duration::from_secs(
                 timeout.transpose()?.unwrap_or(DEFAULT_TIMEOUT_SECONDS).unsigned_abs(),
             ),
+            output_kib: output_kib.transpose()?.unwrap_or(DEFAULT_OUTPUT_KIB).unsigned_abs(),
         };
         let own_workloads = OwnWorkloads::read(source, top, dir, Vec::new())?;
         let mut workloads = own_workloads.offered(top)?;
@@ -131,6 +146,7 @@ impl SteppedTarget {
             options,
             program: Arc::new(program),
             has_leader: table.flag("leader")?,
+            spreads_clients: table.flag("spread_clients")?,
             has_membership: table.flag("membership")?,
             has_cas: table.field("cas").map_or(Ok(true), |field| field.flag())?,
             deduplicates: table.flag("deduplicates")?,
@@ -207,6 +223,7 @@ impl Adapter for SteppedTarget {
         // A client that remembers the leader still finds a deposed one, because each starts at its own node.
         Ok(stepped::open(
             if self.has_leader { Route::Primary } else { Route::Anywhere },
+            self.spreads_clients.then(stepped::Crowd::join),
             cluster,
             home,
             process,

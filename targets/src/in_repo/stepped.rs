@@ -1,5 +1,7 @@
 //! The client of a stepped program. [`StoreClient`] chooses the node and the outcome.
 
+mod crowd;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -19,6 +21,7 @@ use crate::clients::request_number;
 use crate::clients::store::{Connection, Protocol, Request, from_text};
 use crate::clients::store_client::{Route, StoreClient};
 use crate::types::{NodeAddress, NodeStatus, TargetOptions};
+pub(crate) use crowd::Crowd;
 
 pub(crate) async fn status(node: &NodeAddress) -> Result<NodeStatus, String> {
     match ask_status::<Node>(node, Call::Status).await? {
@@ -31,13 +34,15 @@ pub(crate) async fn status(node: &NodeAddress) -> Result<NodeStatus, String> {
 
 pub(crate) fn open(
     route: Route,
+    crowd: Option<Crowd>,
     cluster: &[NodeAddress],
     home: usize,
     process: Process,
     options: &TargetOptions,
 ) -> Box<dyn Client> {
     let nodes = cluster.iter().map(|node| (node.name.clone(), client_address(node)));
-    let protocol = Sender { client: process.number().unwrap_or(0), last: Arc::default() };
+    let protocol =
+        Sender { client: process.number().unwrap_or(0), last: Arc::default(), crowd: crowd.map(Arc::new) };
     Box::new(StoreClient::new(Arc::new(protocol), nodes, home, route, options.op_timeout))
 }
 
@@ -45,12 +50,13 @@ pub(crate) fn open(
 struct Sender {
     client: u32,
     last: Arc<AtomicU64>,
+    crowd: Option<Arc<Crowd>>,
 }
 
 #[async_trait]
 impl Protocol for Sender {
     async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
-        Ok(Box::new(Channel(self.clone(), connect::<Node>(address).await?)))
+        Ok(Box::new(Channel(self.clone(), connect::<Node>(address).await?, crowd::node_at(address))))
     }
 
     async fn status(&self, _address: &str) -> Result<NodeStatus, ClientError> {
@@ -62,11 +68,13 @@ impl Protocol for Sender {
     }
 }
 
-struct Channel(Sender, serving::Connection<Node>);
+/// A connection, with the number of its node.
+struct Channel(Sender, serving::Connection<Node>, u8);
 
 impl Channel {
     /// Returns the result, if the program has given one.
     async fn ask(&mut self, operation: String) -> Result<Option<Value>, ClientError> {
+        let _waiting = self.0.crowd.as_ref().map(|crowd| crowd.wait_at(self.2)).transpose()?;
         let number = request_number::chosen().unwrap_or_else(|| self.0.last.fetch_add(1, Relaxed) + 1);
         let call = Call::Operation(RequestId { client: self.0.client, number }, operation);
         match self.1.request(call).await.map_err(ClientError::unanswered)? {

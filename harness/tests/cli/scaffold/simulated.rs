@@ -118,6 +118,47 @@ fn a_program_that_misbehaves_is_reported_with_its_seed_node_and_event() {
 }
 
 #[test]
+fn a_flood_is_refused_at_its_limit() {
+    let project = Project::troubled();
+    for trouble in ["flood", "chatter"] {
+        let flags = format!("--seeds 1 -f none --opt trouble={trouble}");
+        project.assert_fails(&flags, "harness-failure", &["limit of 256 KiB for each step", "`output_kib`"]);
+    }
+}
+
+#[test]
+fn a_broken_invariant_has_both_values_and_the_messages_that_were_handled() {
+    let project = Project::troubled();
+    project.execute(&format!("stormglass run target.toml {SHORT} -f none --seed 1 --opt trouble=disagree"));
+    let journal = project.read("runs/latest/messages.jsonl");
+    let entries: Vec<Json> = journal.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let side =
+        |event: &str| entries.iter().find(|it| it["event"] == event && it["claim"]["topic"] == "colour 7");
+    let sentence = side("conflict").unwrap()["text"].as_str().unwrap();
+    assert!(
+        ["painted wall 7", r#"["red"]"#, r#"["blue"]"#].iter().all(|it| sentence.contains(it)),
+        "{sentence}"
+    );
+    assert_ne!(side("fact").unwrap()["claim"]["value"], side("conflict").unwrap()["claim"]["value"]);
+    let results: Json = serde_json::from_str(&project.read("runs/latest/results.json")).unwrap();
+    let cause = results["explanation"]["cause"].to_string();
+    assert!(cause.contains(": query ") && cause.contains("client "), "{cause}");
+}
+
+#[test]
+fn clients_that_all_wait_at_the_old_leader_test_nothing_unless_they_spread() {
+    let project = Project::new("python");
+    project.write("primary.py", include_str!("clients/stalling.py"));
+    project.write("target.toml", PRIMARY);
+    let line = "stormglass run target.toml -w own -n 3 -t 3s -r 100 -f partition:primaries --fault-interval 1s \
+                --op-timeout 9s --seed 1";
+    project.execute(line).with_code(2);
+    assert!(project.read("runs/latest/results.json").contains("although a majority had a new primary"));
+    project.edit("target.toml", "leader = true", "leader = true\nspread_clients = true");
+    project.execute(line).with_code(0);
+}
+
+#[test]
 fn a_run_does_not_blame_the_harness_for_its_program() {
     let line = format!("stormglass run target.toml {SHORT} -f none --opt trouble=print");
     let said = Project::troubled().execute(&line).with_code(255).stdout;

@@ -161,9 +161,10 @@ export class Io {
   /**
    * Claims that all nodes have this value for, say, the "entry" with the id 7.
    * @param {string} subject @param {number} id @param {unknown} value
+   * @param {string} [text] What the node did, such as "committed entry 7".
    */
-  agree(subject, id, value) {
-    effect({ do: "agree", name: subject, id, value });
+  agree(subject, id, value, text = "") {
+    effect({ do: "agree", name: subject, id, value, text: String(text) });
   }
 }
 

@@ -108,8 +108,17 @@ impl Simulated for RaftServer {
         if fact.subject == LEADER {
             return format!("won term {}", fact.key);
         }
-        let Some(entry) = self.raft.log().get(fact.key) else { return String::new() };
-        format!("applied entry {} ({}, term {})", fact.key, words::payload(&entry.payload), entry.term)
+        self.describe_value(fact)
+            .map(|value| format!("applied entry {} ({value})", fact.key))
+            .unwrap_or_default()
+    }
+
+    fn describe_value(&self, fact: &Fact) -> Option<String> {
+        if fact.subject == LEADER {
+            return Some(self.id.to_string());
+        }
+        let entry = self.raft.log().get(fact.key)?;
+        Some(format!("{}, term {}", words::payload(&entry.payload), entry.term))
     }
 
     fn state(&self) -> Vec<(String, String)> {

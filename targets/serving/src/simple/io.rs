@@ -13,7 +13,7 @@ use super::api::{Caller, Response};
 use crate::core::{Now, Token};
 use crate::internal::CollectTree;
 use crate::server::parse_duration;
-use crate::simulator::{Digest, Fact, Stream};
+use crate::simulator::{Digest, Fact, FactWords, Stream};
 use crate::store::{Stored, Write};
 use crate::this_thread::is_recording;
 use crate::wire;
@@ -35,7 +35,7 @@ pub(super) struct Surroundings {
     /// `None` unless a simulation collects them.
     pub(super) facts: Option<Vec<Fact>>,
     /// What the server said about the facts of its current step, if the simulation keeps a journal.
-    pub(super) deeds: Vec<(Fact, String)>,
+    pub(super) deeds: FactWords,
 }
 
 /// All that a server can learn and do. `M` is its message type.
@@ -143,10 +143,14 @@ impl<M: Serialize> Io<'_, M> {
     }
 
     /// States something on which all servers must agree for ever, as in `agree("instance", 7, value)`. A
-    /// simulation warns of a disagreement, also if no client sees it.
+    /// simulation fails at a disagreement, also if no client sees it.
     pub fn agree(&mut self, subject: &'static str, key: u64, value: impl Hash) {
         if let Some(facts) = &mut self.0.facts {
-            facts.push(Fact { subject, key, value: Digest::of(value) });
+            let fact = Fact { subject, key, value: Digest::of(&value) };
+            facts.push(fact);
+            if is_recording() {
+                self.0.deeds.insert(fact, super::spelling::spell(&value), String::new());
+            }
         }
     }
 
@@ -161,7 +165,8 @@ impl<M: Serialize> Io<'_, M> {
     ) {
         self.agree(subject, key, value);
         if let Some(fact) = self.0.facts.iter().flatten().next_back().filter(|_| is_recording()) {
-            self.0.deeds.push((*fact, deed.to_string()));
+            // The deed describes the value better than its hashed parts do.
+            self.0.deeds.insert(*fact, deed.to_string(), deed.to_string());
         }
     }
 }

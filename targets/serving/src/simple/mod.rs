@@ -15,6 +15,7 @@ mod about;
 mod api;
 mod io;
 mod node;
+mod spelling;
 pub(crate) mod words;
 
 use serde::Serialize;

@@ -18,7 +18,7 @@ use crate::core::{Core, Envelope, Input, Now, Outputs, Token};
 use crate::failpoints::{FailpointCommand, Failpoints};
 use crate::identity::{Identity, Members, NodeId};
 use crate::server::{self, NodeArgs, Ready, ServerError};
-use crate::simulator::{Fact, Observation, Simulated, Stream, World};
+use crate::simulator::{Fact, FactWords, Observation, Simulated, Stream, World};
 use crate::store::{Store, Stored, Syncing, Write};
 use crate::wire;
 
@@ -192,7 +192,7 @@ impl Node {
             messages: Vec::new(),
             responses: Vec::new(),
             facts,
-            deeds: Vec::new(),
+            deeds: FactWords::default(),
         };
         let server = start(&mut around);
         around.stored.clear();
@@ -308,8 +308,11 @@ impl Simulated for Node {
     }
 
     fn describe_fact(&self, fact: &Fact) -> String {
-        let said = self.around.deeds.iter().find(|(known, _)| known == fact);
-        said.map(|(_, deed)| deed.clone()).unwrap_or_default()
+        self.around.deeds.deed(fact)
+    }
+
+    fn describe_value(&self, fact: &Fact) -> Option<String> {
+        self.around.deeds.value(fact)
     }
 
     fn state(&self) -> Vec<(String, String)> {

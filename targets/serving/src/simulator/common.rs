@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
+use super::disagreement::Statement;
 use super::disk::{DiskFault, Loss};
 use super::heap::Micros;
 use super::host::{Exit, Host, take_log};
@@ -74,18 +75,12 @@ impl Common {
     }
 
     /// Compares a fact with those that were stated before.
-    pub(super) fn fact(&mut self, server: usize, fact: Fact, words: &dyn Fn() -> String) {
-        let is_first = self.tracer.trace.disagreement.is_none();
-        let is_conflict = self.tracer.fact(self.now, server, fact);
-        if !self.journal.is_on {
-            return;
-        }
-        if !is_conflict {
-            self.journal.fact(self.now, server, &fact, words);
-        } else if let Some(sentence) = self.journal.conflict(self.now, server, &fact, words)
-            && is_first
-        {
-            self.tracer.disagree(self.now, &sentence);
+    pub(super) fn fact(&mut self, fact: Fact, state: &dyn Fn() -> Statement) {
+        let disagreement = self.tracer.fact(fact, state);
+        match disagreement {
+            _ if !self.journal.is_on => {}
+            Some(disagreement) => self.journal.conflict(&disagreement),
+            None => self.journal.fact(&fact),
         }
     }
 

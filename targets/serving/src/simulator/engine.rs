@@ -10,6 +10,7 @@ use clap::{Args, FromArgMatches};
 use tokio::sync::oneshot;
 
 use super::common::{Common, DynEngine, EXIT_PANIC, Payload};
+use super::disagreement::Statement;
 use super::disk::{Disk, Loss, Stop};
 use super::heap::{Heap, Micros};
 use super::host::{Exit, capture_log};
@@ -416,8 +417,21 @@ impl<C: Simulated> Engine<C> {
     fn after_flush(&mut self, number: usize) {
         let Some(live) = &mut self.servers[number].live else { return };
         live.fresh = None;
+        let time = self.common.now;
+        let describes = C::ALWAYS_DESCRIBES_FACTS || self.common.journal.is_on;
         for fact in live.core.take_facts() {
-            self.common.fact(number, fact, &|| live.core.describe_fact(&fact));
+            let value =
+                || live.core.describe_value(&fact).unwrap_or_else(|| format!("hash {:x}", fact.value));
+            self.common.fact(fact, &|| Statement {
+                server: number,
+                time,
+                value: describes.then(value),
+                deed: describes.then(|| live.core.describe_fact(&fact)).filter(|deed| !deed.is_empty()),
+            });
+        }
+        if let Some(warning) = live.core.take_warning() {
+            let seconds = time as f64 / 1e6;
+            self.common.tracer.trace.warning.get_or_insert_with(|| format!("at {seconds:.3} s, {warning}"));
         }
         let Common { now, tracer, hosts, in_flight, .. } = &mut self.common;
         if tracer.observe(number, live.core.observe()) {

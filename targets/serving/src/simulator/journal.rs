@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use super::disagreement::{Disagreement, Statement};
 use super::heap::Micros;
 use super::links::Party;
 use super::model::Fact;
@@ -42,6 +43,8 @@ pub enum Happening {
     Message { to: Party, fate: Option<Result<u64, &'static str>>, is_copy: bool },
     /// The fields of a server's state that changed. A field that is gone has no value.
     State(Vec<(String, Option<String>)>),
+    /// One side of a broken invariant, with the value that the server had for the topic.
+    Stated { contradicts: bool, topic: String, value: String },
     /// Another event, by its name in `messages.jsonl`.
     Named(&'static str),
 }
@@ -63,8 +66,8 @@ pub(super) struct Journal {
     /// What the current step has taken as input.
     inputs: Causes,
     servers: BTreeMap<usize, Server>,
-    /// The first statement of each fact. It becomes an entry only if it is contradicted.
-    facts: BTreeMap<(&'static str, u64), Entry>,
+    /// The causes of the first statement of each fact, which becomes an entry only if it is contradicted.
+    facts: BTreeMap<(&'static str, u64), Causes>,
     /// The facts that were contradicted, each with the server that did so.
     conflicts: BTreeSet<(&'static str, u64, usize)>,
 }
@@ -190,79 +193,39 @@ impl Journal {
         self.add(Entry { time, place, event, text: String::new(), after: self.causes() });
     }
 
-    /// Remembers a fact if it is new. `words` say what the server did, as in `committed transaction 7`.
-    pub(super) fn fact(&mut self, time: Micros, server: usize, fact: &Fact, words: &dyn Fn() -> String) {
-        self.facts.entry((fact.subject, fact.key)).or_insert_with(|| Entry {
-            time,
-            place: Party::Server(server),
-            event: Happening::Named("fact"),
-            text: words(),
-            after: self.inputs.clone(),
-        });
+    /// Remembers what led to a fact, if it is new.
+    pub(super) fn fact(&mut self, fact: &Fact) {
+        self.facts.entry((fact.subject, fact.key)).or_insert_with(|| self.inputs.clone());
     }
 
-    /// Records that a server has contradicted a fact. Returns that as a sentence, if both have words for it.
-    pub(super) fn conflict(
-        &mut self,
-        time: Micros,
-        server: usize,
-        fact: &Fact,
-        words: &dyn Fn() -> String,
-    ) -> Option<String> {
-        if self.conflicts.len() >= MAX_CONFLICTS || !self.conflicts.insert((fact.subject, fact.key, server)) {
-            return None;
+    /// Records both sides of a disagreement.
+    pub(super) fn conflict(&mut self, disagreement: &Disagreement) {
+        let &Disagreement { subject, key, ref first, ref second } = disagreement;
+        let is_full = self.conflicts.len() >= MAX_CONFLICTS
+            && self.conflicts.iter().any(|(known, ..)| *known == subject);
+        if is_full || !self.conflicts.insert((subject, key, second.server)) {
+            return;
         }
-        let words = &words();
-        let mut first = self.facts.get(&(fact.subject, fact.key))?.clone();
-        let Party::Server(other) = first.place else { return None };
-        let (has_words, topic) =
-            (!words.is_empty() && !first.text.is_empty(), format!("{} {}", fact.subject, fact.key));
-        let sentence = if has_words {
-            contradiction(server, words, other, &first.text)
-        } else {
-            first.text = format!("stated {topic}");
-            format!("n{} contradicted what n{} had taken as {topic}", server + 1, other + 1)
+        let entry = |side: &Statement, text, after| Entry {
+            time: side.time,
+            place: Party::Server(side.server),
+            event: Happening::Stated {
+                contradicts: side == second,
+                topic: disagreement.topic(),
+                value: side.value.clone().unwrap_or_default(),
+            },
+            text,
+            after,
         };
-        let first = self.add(first);
-        self.follow(&[first]);
-        self.note(time, server, "conflict", &sentence);
-        self.inputs.retain(|id| *id != first);
-        has_words.then_some(sentence)
+        let first_causes = self.facts.get(&(subject, key)).cloned().unwrap_or_default();
+        let mut causes = self.causes();
+        causes.push(self.add(entry(first, disagreement.first_deed(), first_causes)));
+        if self.is_on {
+            self.add(entry(second, disagreement.sentence(), causes));
+        }
     }
 
     pub(super) fn take(&mut self) -> Vec<Entry> {
         std::mem::take(self).entries
-    }
-}
-
-/// Joins two statements. If they differ only in their verb, the second one ends in `it`.
-fn contradiction(server: usize, words: &str, other: usize, earlier: &str) -> String {
-    let earlier = match (words.split_once(' '), earlier.split_once(' ')) {
-        (Some((verb, object)), Some((other_verb, same))) if object == same && verb != other_verb => {
-            format!("{other_verb} it")
-        }
-        _ if words == earlier => "done the same".to_owned(),
-        _ => earlier.to_owned(),
-    };
-    let other = if other == server { "it".to_owned() } else { format!("n{}", other + 1) };
-    format!("n{} {words} after {other} had {earlier}", server + 1)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_contradiction_does_not_repeat_its_object() {
-        let said = |words, earlier| contradiction(0, words, 1, earlier);
-        assert_eq!(
-            said("aborted transaction 7", "committed transaction 7"),
-            "n1 aborted transaction 7 after n2 had committed it"
-        );
-        assert_eq!(said("won term 3", "won term 3"), "n1 won term 3 after n2 had done the same");
-        assert_eq!(
-            said("put 1 in slot 3", "put 2 in slot 3"),
-            "n1 put 1 in slot 3 after n2 had put 2 in slot 3"
-        );
     }
 }

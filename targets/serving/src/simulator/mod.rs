@@ -11,10 +11,11 @@
 //! | `engine`, `common` | the event loop, which does what `server::driver` does for a process |
 //! | `host`, `disk`, `links` | the faults and the state of one machine, its disk, and the network |
 //! | `heap`, `stream` | the events and the random numbers |
-//! | `trace` | the hash of a run, the states that it reached, and broken invariants |
+//! | `trace`, `disagreement` | the hash of a run, the states that it reached, and broken invariants |
 //! | `journal` | the messages, decisions and states of a stored run |
 
 mod common;
+mod disagreement;
 mod disk;
 mod engine;
 mod heap;
@@ -27,6 +28,8 @@ mod trace;
 mod world;
 
 pub use crate::this_thread::is_active;
+#[doc(hidden)]
+pub use disagreement::{Disagreement, Statement};
 pub use disk::{DiskFault, Loss};
 pub use host::{EPOCH, Exit, Process};
 #[doc(hidden)]
@@ -34,9 +37,9 @@ pub use journal::{Entry, Happening};
 #[doc(hidden)]
 pub use links::{Hold, Links};
 pub use links::{Jitter, LinkFault, Party};
-pub(crate) use model::Abort;
 #[doc(hidden)]
 pub use model::Notice;
+pub(crate) use model::{Abort, FactWords};
 pub use model::{Fact, Observation, Simulated, Stage};
 pub use stream::{Digest, Stream};
 pub use trace::Trace;

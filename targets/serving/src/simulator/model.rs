@@ -1,5 +1,7 @@
 //! What the simulator needs to know about a server, beyond its [`Core`].
 
+use std::collections::BTreeMap;
+
 use crate::core::{Core, Now};
 use crate::identity::{Identity, NodeId};
 use crate::server::NodeArgs;
@@ -14,6 +16,10 @@ pub trait Simulated: Core {
     /// Whether the core wants to [`notice`](Self::notice) connections.
     #[doc(hidden)]
     const TAKES_NOTICES: bool = false;
+
+    /// Whether its facts are described without a journal too, because that costs little.
+    #[doc(hidden)]
+    const ALWAYS_DESCRIBES_FACTS: bool = false;
 
     /// Returns the options that all servers share.
     fn node(args: &Self::Args) -> &NodeArgs;
@@ -86,6 +92,18 @@ pub trait Simulated: Core {
         String::new()
     }
 
+    /// Spells the value of a fact that it has just returned.
+    #[doc(hidden)]
+    fn describe_value(&self, _fact: &Fact) -> Option<String> {
+        None
+    }
+
+    /// Returns a mistake that the server has made since the last call, and that no client can see.
+    #[doc(hidden)]
+    fn take_warning(&mut self) -> Option<String> {
+        None
+    }
+
     /// Returns the state as at most a few dozen named values. The diagram marks changes of `role` and `term`.
     #[doc(hidden)]
     fn state(&self) -> Vec<(String, String)> {
@@ -154,4 +172,26 @@ pub struct Fact {
     pub key: u64,
     /// A hash of what the server believes.
     pub value: u64,
+}
+
+/// The value and the deed of each fact that a core has stated since the simulator last took its facts.
+#[derive(Default)]
+pub(crate) struct FactWords(BTreeMap<(&'static str, u64, u64), (String, String)>);
+
+impl FactWords {
+    pub(crate) fn insert(&mut self, fact: Fact, value: String, deed: String) {
+        self.0.insert((fact.subject, fact.key, fact.value), (value, deed));
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.0.clear();
+    }
+
+    pub(crate) fn value(&self, fact: &Fact) -> Option<String> {
+        self.0.get(&(fact.subject, fact.key, fact.value)).map(|(value, _)| value.clone())
+    }
+
+    pub(crate) fn deed(&self, fact: &Fact) -> String {
+        self.0.get(&(fact.subject, fact.key, fact.value)).map(|(_, deed)| deed.clone()).unwrap_or_default()
+    }
 }

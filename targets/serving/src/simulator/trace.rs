@@ -3,10 +3,14 @@
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 
+use super::disagreement::{Disagreement, Statement};
 use super::heap::Micros;
 use super::host::Host;
 use super::model::{Fact, Observation};
 use super::stream::Digest;
+
+/// The first value of every fact is kept until the run ends, so a longer one is cut.
+const MAX_VALUE_BYTES: usize = 1000;
 
 /// The record of a simulation.
 #[derive(Clone, Debug, Default)]
@@ -25,6 +29,12 @@ pub struct Trace {
     /// The subject of that fact.
     #[doc(hidden)]
     pub disputed: &'static str,
+    /// The first disagreement on each subject, in order of time.
+    #[doc(hidden)]
+    pub disagreements: Vec<Disagreement>,
+    /// The first mistake of a server that no client could see.
+    #[doc(hidden)]
+    pub warning: Option<String>,
     /// Why the simulation could not continue, such as a program that hangs.
     #[doc(hidden)]
     pub defect: Option<String>,
@@ -34,8 +44,8 @@ pub(super) struct Tracer {
     pub(super) trace: Trace,
     digest: Digest,
     seen: Vec<Observation>,
-    /// The value of each fact, and the first server that stated it.
-    facts: HashMap<(&'static str, u64), (u64, usize), BuildHasherDefault<Digest>>,
+    /// The hash of the value of each fact, and its first statement.
+    facts: HashMap<(&'static str, u64), (u64, Statement), BuildHasherDefault<Digest>>,
 }
 
 impl Tracer {
@@ -71,26 +81,43 @@ impl Tracer {
         self.trace.states.insert(Digest::of((servers, traffic, self.trace.disagreement.is_some())));
     }
 
-    /// Notes a fact. Returns whether it contradicts an earlier one.
-    pub(super) fn fact(&mut self, at: Micros, server: usize, Fact { subject, key, value }: Fact) -> bool {
-        let (known, first) = *self.facts.entry((subject, key)).or_insert((value, server));
-        if known != value && self.trace.disagreement.is_none() {
-            let (server, first) = (server + 1, first + 1);
-            self.trace.disputed = subject;
-            // A hash tells a reader nothing. The subject keeps its words, because findings are known by them.
-            let fact = subject
-                .strip_suffix(" with the hash")
-                .map_or_else(|| format!("{subject} {key}"), |it| it.replace("on the ", "on a "));
-            self.disagree(at, &format!("n{server} contradicted what n{first} had taken as {fact}"));
+    /// Notes a fact, and returns how it contradicts an earlier one. `state` is called only if it is needed.
+    pub(super) fn fact(&mut self, fact: Fact, state: &dyn Fn() -> Statement) -> Option<Disagreement> {
+        let Fact { subject, key, value } = fact;
+        let (known, first) = self.facts.entry((subject, key)).or_insert_with(|| (value, bounded(state())));
+        if *known == value {
+            return None;
         }
-        known != value
-    }
-
-    pub(super) fn disagree(&mut self, at: Micros, sentence: &str) {
-        self.trace.disagreement = Some(format!("at {:.3} s, {sentence}", at as f64 / 1e6));
+        let mut found = Disagreement { subject, key, first: first.clone(), second: bounded(state()) };
+        // The difference may be in a part that was cut or never described.
+        if let (Some(old), Some(new)) = (&mut found.first.value, &mut found.second.value)
+            && old == new
+        {
+            *old = format!("{old} (hash {known:x})");
+            *new = format!("{new} (hash {value:x})");
+        }
+        let trace = &mut self.trace;
+        if trace.disagreements.is_empty() {
+            trace.disputed = subject;
+            trace.disagreement =
+                Some(format!("at {:.3} s, {}", found.second.time as f64 / 1e6, found.sentence()));
+        }
+        if trace.disagreements.iter().all(|earlier| earlier.subject != subject) {
+            trace.disagreements.push(found.clone());
+        }
+        Some(found)
     }
 
     pub(super) fn finish(&mut self) -> Trace {
         Trace { hash: self.digest.finish(), ..std::mem::take(&mut self.trace) }
     }
+}
+
+fn bounded(mut statement: Statement) -> Statement {
+    for text in [&mut statement.value, &mut statement.deed].into_iter().flatten() {
+        if text.len() > MAX_VALUE_BYTES {
+            *text = format!("{}…", &text[..text.floor_char_boundary(MAX_VALUE_BYTES)]);
+        }
+    }
+    statement
 }

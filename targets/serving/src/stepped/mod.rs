@@ -44,6 +44,8 @@ pub struct Program {
     pub roles: Vec<String>,
     /// The real time that it may take to answer.
     pub timeout: Duration,
+    /// The KiB that it may write for each answer, on average.
+    pub output_kib: u64,
 }
 
 impl Program {

@@ -17,11 +17,13 @@ use crate::identity::{Identity, Members, NodeId};
 use crate::internal::CollectTree;
 use crate::server::NodeArgs;
 use crate::simple::Status;
-use crate::simulator::{Abort, Fact, Notice, Observation, Simulated};
+use crate::simulator::{Abort, Fact, FactWords, Notice, Observation, Simulated};
 use crate::this_thread::{is_logging, is_recording};
 
 /// Facts name their subject by a static string, so each new one is kept for ever.
 const MAX_SUBJECTS: usize = 1000;
+/// How many responses a node remembers, to notice one that it contradicts.
+const MAX_OUTCOMES: usize = 10_000;
 
 /// What all nodes of a run share.
 pub(super) struct Run {
@@ -74,7 +76,10 @@ pub struct Node {
     status: Status,
     state: Vec<(String, String)>,
     facts: Vec<Fact>,
-    deeds: Vec<(Fact, String)>,
+    deeds: FactWords,
+    /// Whether each of the latest requests took effect, by its first definite response.
+    outcomes: BTreeMap<u64, bool>,
+    warning: Option<String>,
 }
 
 impl Drop for Node {
@@ -132,7 +137,9 @@ impl Node {
             (self.id, monotonic.as_micros() as u64, wall.as_micros() as u64, &self.events);
         let _ = writeln!(self.line, r#"{{"node":"{id}","now":{now},"wall":{wall},"events":[{events}]}}"#);
         self.events.clear();
-        self.deeds.retain(|(fact, _)| self.facts.contains(fact));
+        if self.facts.is_empty() {
+            self.deeds.clear();
+        }
         let session = Arc::clone(&self.run.session);
         let exchanged = session.exchange(&self.line, &mut answer, is_logging()).and_then(|errors| {
             errors.lines().for_each(|line| tracing::info!("{line}"));
@@ -204,7 +211,7 @@ impl Node {
             Kind::Agree => {
                 let fact = Fact { subject: subject(name), key: *id, value: effect.digest() };
                 self.facts.push(fact);
-                self.deeds.extend(is_recording().then(|| (fact, text.to_string())));
+                self.deeds.insert(fact, effect.value().to_owned(), text.to_string());
             }
             Kind::Log => text.lines().for_each(|line| tracing::info!("{line}")),
             Kind::Crash => {
@@ -221,7 +228,28 @@ impl Node {
     }
 
     fn respond(&mut self, id: u64, reply: Reply) {
+        if !matches!(reply, Reply::Info(_)) {
+            self.note_outcome(id, &reply);
+        }
         self.outputs.responses.push((Token(id), reply));
+    }
+
+    /// The client gets only the first response, so no checker can see a second one.
+    fn note_outcome(&mut self, id: u64, reply: &Reply) {
+        let took_effect = !matches!(reply, Reply::Fail(_) | Reply::Redirect(_));
+        if *self.outcomes.entry(id).or_insert(took_effect) != took_effect {
+            let order = if took_effect { "a failure and then `ok`" } else { "`ok` and then a failure" };
+            let warning = format!(
+                "{} answered request {id} with {order}. The client got only the first answer; \
+                 answer each request once, and use `info` if the outcome is unknown",
+                self.id
+            );
+            tracing::warn!("{warning}");
+            self.warning = Some(warning);
+        }
+        if self.outcomes.len() > MAX_OUTCOMES {
+            self.outcomes.pop_first();
+        }
     }
 }
 
@@ -311,6 +339,7 @@ impl Simulated for Node {
     type Disk = BTreeMap<String, String>;
 
     const TAKES_NOTICES: bool = true;
+    const ALWAYS_DESCRIBES_FACTS: bool = true;
 
     fn node(args: &Args) -> &NodeArgs {
         &args.place
@@ -374,6 +403,8 @@ impl Simulated for Node {
             state,
             facts,
             deeds,
+            outcomes: BTreeMap::new(),
+            warning: None,
         })
     }
 
@@ -440,7 +471,15 @@ impl Simulated for Node {
     }
 
     fn describe_fact(&self, fact: &Fact) -> String {
-        self.deeds.iter().find(|(known, _)| known == fact).map(|(_, deed)| deed.clone()).unwrap_or_default()
+        self.deeds.deed(fact)
+    }
+
+    fn describe_value(&self, fact: &Fact) -> Option<String> {
+        self.deeds.value(fact)
+    }
+
+    fn take_warning(&mut self) -> Option<String> {
+        self.warning.take()
     }
 
     fn state(&self) -> Vec<(String, String)> {

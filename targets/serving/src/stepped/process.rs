@@ -26,6 +26,12 @@ const VERSION: u64 = 1;
 const START_LIMIT: Duration = Duration::from_secs(10 * 60);
 const MAX_LINE_BYTES: u64 = 64 << 20;
 const TAIL_BYTES: u64 = 1500;
+/// How far a program may exceed its average output, as for a few snapshots.
+const BURST_BYTES: u64 = 128 << 20;
+/// Measuring standard error costs a system call, so the output is judged once in this many answers.
+const OUTPUT_WINDOW: u64 = 16;
+/// Kills its process group when its input closes. The kernel's signal at our death reaches only our own child.
+const GUARD: &str = "read -r line; kill -s KILL 0";
 
 thread_local! {
     static IDLE: RefCell<Option<(Arc<Program>, Process)>> = const { RefCell::new(None) };
@@ -74,8 +80,20 @@ impl Write for Limited<ChildStdin> {
     }
 }
 
+/// How much a program has written in this seed.
+#[derive(Default)]
+struct Volume {
+    answers: u64,
+    errors_counted: u64,
+    /// The bytes beyond the allowed average. Quiet steps reduce them, but earn no credit.
+    excess: u64,
+}
+
 struct Process {
     child: Child,
+    /// `None` on a machine without a shell.
+    guard: Option<Child>,
+    volume: Volume,
     input: Limited<ChildStdin>,
     output: BufReader<Limited<ChildStdout>>,
     errors: File,
@@ -89,6 +107,7 @@ impl Drop for Process {
         // The group includes the program that `go run` or a script has started.
         let _ = killpg(Pid::from_raw(self.child.id().cast_signed()), Signal::SIGKILL);
         let _ = self.child.wait();
+        let _ = self.guard.as_mut().map(Child::wait);
     }
 }
 
@@ -105,8 +124,13 @@ impl Process {
         let (mut child, limit) = (command.spawn()?, program.timeout);
         let (input, output) = child.stdin.take().zip(child.stdout.take()).ok_or(ErrorKind::BrokenPipe)?;
         let output = BufReader::with_capacity(1 << 16, Limited { pipe: output, limit });
+        let mut guard = Command::new("/bin/sh");
+        guard.args(["-c", GUARD]).process_group(child.id().cast_signed());
+        guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         let process = Process {
             child,
+            guard: guard.spawn().ok(),
+            volume: Volume::default(),
             input: Limited { pipe: input, limit },
             output,
             errors,
@@ -165,6 +189,21 @@ impl Process {
             }
             result => Err(self.failure(result.err())),
         }
+    }
+
+    /// Counts an answer, and returns whether the program now exceeds its limit.
+    fn floods(&mut self, answer: &str, limit_kib: u64) -> bool {
+        let volume = &mut self.volume;
+        volume.answers += 1;
+        volume.excess += answer.len() as u64;
+        if !volume.answers.is_multiple_of(OUTPUT_WINDOW) {
+            return false;
+        }
+        let errors = self.errors.metadata().map_or(0, |file| file.len());
+        volume.excess += errors.saturating_sub(volume.errors_counted);
+        volume.errors_counted = errors;
+        volume.excess = volume.excess.saturating_sub(OUTPUT_WINDOW * (limit_kib << 10));
+        volume.excess > BURST_BYTES
     }
 
     fn failure(&mut self, error: Option<io::Error>) -> String {
@@ -259,6 +298,7 @@ impl Session {
                 }
                 let _ = started.errors.set_len(0);
                 started.errors_read = 0;
+                started.volume = Volume::default();
                 text += "{\"reset\":true}\n";
                 started
             }
@@ -272,6 +312,16 @@ impl Session {
                 false => "",
             };
             let problem = format!("{problem}{causes}{}", running.tail());
+            *process = None;
+            return Err(self.describe(line, &problem));
+        }
+        let limit = self.program.output_kib;
+        if running.floods(answer, limit) {
+            let problem = format!(
+                "has written {} MiB more than its limit of {limit} KiB for each step. Send, store and print less, \
+                 or raise `output_kib` in [simulation]",
+                BURST_BYTES >> 20
+            );
             *process = None;
             return Err(self.describe(line, &problem));
         }

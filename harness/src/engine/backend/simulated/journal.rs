@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
-use results::internal::{CLIENT, Entry, Kind};
+use results::internal::{CLIENT, Claim, Entry, Kind};
 use serving::simulator::{self, Happening, Party};
 
 /// A recording with more entries loses its idle repeats. Servers that disagree can retransmit without end.
@@ -39,6 +39,10 @@ pub(super) fn write(path: &Path, names: &[String], recorded: Vec<simulator::Entr
             Happening::State(changes) => {
                 entry.event = Kind::State;
                 entry.state.extend(changes);
+            }
+            Happening::Stated { contradicts, topic, value } => {
+                entry.event = if contradicts { Kind::Conflict } else { Kind::Fact };
+                entry.claim = Some(Box::new(Claim { topic, value }));
             }
             Happening::Named(kind) => entry.event = serde_json::from_value(kind.into())?,
         }

@@ -19,12 +19,26 @@ class Troubled(Register):
             self.majority = 1
 
     def request(self, request):
+        if self.trouble == "flood":
+            self.io.put("all", "x" * 10**7)
+        elif self.trouble == "chatter":
+            print("x" * 10**7)
+        elif self.trouble == "twice" and request.f == "read":
+            self.io.fail(request.id, "too early")
         if request.number == 3:
             self.misbehave()
         super().request(request)
 
+    def message(self, sender, message):
+        if self.trouble == "disagree" and sender != self.io.me:
+            self.io.agree("colour", 7, ["red"] if self.io.me == "n1" else ["blue"], "painted wall 7")
+            self.io.agree("owner", 1, self.io.me)
+        super().message(sender, message)
+
     def misbehave(self):
         if self.trouble == "hang":
+            with open("hung", "w") as file:
+                print(os.getpid(), file=file)
             time.sleep(600)
         elif self.trouble == "exit":
             print("last words")

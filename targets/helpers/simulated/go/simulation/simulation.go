@@ -212,6 +212,11 @@ func (io *IO) Agree(subject string, id uint64, value any) {
 	io.effect("agree", "name", subject, "id", id, "value", value)
 }
 
+// AgreeThat is like Agree. The text says what the node did, such as "committed entry 7".
+func (io *IO) AgreeThat(subject string, id uint64, value any, format string, args ...any) {
+	io.effect("agree", "name", subject, "id", id, "value", value, "text", fmt.Sprintf(format, args...))
+}
+
 // Assert crashes the node unless the condition holds.
 func (io *IO) Assert(condition bool, format string, args ...any) {
 	if !condition {

@@ -240,4 +240,11 @@ impl Io {
     pub fn agree(&self, subject: &str, id: u64, value: impl Serialize) {
         self.effect("agree").with("name", subject).with("id", id).with("value", value);
     }
+
+    /// Like [`agree`](Self::agree). `text` says what the node did, such as "committed entry 7".
+    #[track_caller]
+    pub fn agree_that(&self, subject: &str, id: u64, value: impl Serialize, text: impl Display) {
+        let text = text.to_string();
+        self.effect("agree").with("name", subject).with("id", id).with("value", value).with("text", text);
+    }
 }
