@@ -31,6 +31,7 @@ const CATEGORIES = {
   Harness: ["!", "unknown", "the harness failed"],
   Unknown: ["?", "unknown", "unknown"],
   Known: ["≈", "unknown", "known issue"],
+  FurtherFailure: ["!", "unknown", "passed with a server error"],
   ServedLittle: ["↓", "unknown", "served almost nothing"],
   Expected: ["✓", "valid", "as expected"],
 };
@@ -111,7 +112,7 @@ function showSome(parent, items, first) {
 
 /** @param {Suite} data */
 function suiteBanner(data) {
-  const isDoubtful = data.exit_code === 0 && data.counts.some(([category]) => category === "ServedLittle");
+  const isDoubtful = data.exit_code === 0 && data.counts.some(([category]) => ["FurtherFailure", "ServedLittle"].includes(category));
   const {pipeline} = data, job = pipeline?.url ? el("a", {href: pipeline.url}, pipeline.name) : pipeline?.name;
   return banner(isDoubtful ? "unknown" : STATUS_TONES[exitStatus(data.exit_code)] ?? "unknown",
     {context: [...data.facts.map(fact => fact.join(" ")), job, "exit code " + data.exit_code], title: `${data.title || "Suite"}: ${data.verdict}`},

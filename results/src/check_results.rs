@@ -16,6 +16,8 @@ pub const MISTAKE: &str = "protocol error: it ";
 pub const SERVICE: &str = "service";
 /// The detail of that check that counts the operations of the load that made progress.
 pub(crate) const PROGRESS: &str = "progress";
+/// The detail in which a check of the engine returns its failures.
+pub(crate) const FAILURES: &str = "run_failures";
 
 /// The stored form of a [`CheckResult`].
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]

@@ -1,7 +1,12 @@
 //! Items for the other crates of Stormglass. They can change in any release.
 
 pub use crate::check_results::MISTAKE;
-pub use crate::hunt::{Cell, Finding, HUNT, Hunt, Measured, NO_FAULTS, Point, Weight};
+pub use crate::failures::{
+    BrokenInvariantEvent, Failure, FailureKind, Gap, Judgement, SeveralPrimariesEvent,
+};
+pub use crate::hunt::{
+    Cell, ClassAttempts, CutOffRun, Finding, HUNT, Hunt, Measured, NO_FAULTS, Point, Weight,
+};
 pub use crate::log_errors::is_complaint;
 pub use crate::log_errors::stable::{source_position, stable};
 pub use crate::messages::{CLIENT, Claim, Entry, Kind, MESSAGES};

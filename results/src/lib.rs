@@ -9,6 +9,7 @@
 //! |---|---|
 //! | [`run_results`] | the schema of `results.json` |
 //! | [`compose`] | the overall verdict and exit code of a run |
+//! | `failures` | the list of a run's failures and harmless gaps, which every command reads |
 //! | [`coverage`] | whether the run exercised the system enough |
 //! | [`service`] | successful operations during the load and under each fault class |
 //! | [`stats`] | counts, latencies, errors, availability, as `checkers` computes them |
@@ -79,6 +80,7 @@ pub mod coverage;
 mod evidence;
 mod expectation;
 pub mod explanation;
+mod failures;
 mod hash;
 pub mod headline;
 mod hunt;

@@ -20,6 +20,7 @@ use serde::Serialize;
 pub use crate::addresses::Addresses;
 use crate::compose::exit_code;
 use crate::explanation::Explanation;
+use crate::failures::{self, BrokenInvariantEvent, FailureKind, Judgement};
 use crate::lanes::Clients;
 use crate::log_errors;
 use crate::low_service::LowService;
@@ -41,6 +42,8 @@ const MAX_WARNINGS: usize = 100;
 /// The fields that `results.json` has in addition to [`RunResults`].
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Overview {
+    #[serde(flatten)]
+    pub(crate) judgement: Judgement,
     pub(crate) explanation: Explanation,
     /// What was checked, and under which conditions.
     pub(crate) promise: Option<String>,
@@ -78,8 +81,9 @@ impl Overview {
         let warnings = warnings(results, &log, &addresses);
         let mut explanation = Explanation::with_log(results, history, &log);
         let promise = crate::promise::line(results);
+        let judgement = Judgement::of(results, history, &log);
         if log.phases.is_empty() {
-            return Overview { explanation, promise, warnings, ..Overview::default() };
+            return Overview { judgement, explanation, promise, warnings, ..Overview::default() };
         }
         let clock = WallClock::of(&log);
         let answers = Answers::of(history, &log);
@@ -92,6 +96,7 @@ impl Overview {
         let servers = servers::all(&log, clock);
         explanation.notes.extend(servers::changes(&servers, clock));
         Overview {
+            judgement,
             explanation,
             promise,
             clock,
@@ -138,15 +143,13 @@ impl Overview {
         let cause = Cause::of(&journal, explanation, clients);
         if let Some(cause) = &cause {
             explanation.cause = cause.story(&journal);
-            explanation.invariant = cause.conflict.filter(|_| explanation.anomaly.is_some()).map(|at| {
-                let entry = &journal.entries[at];
-                format!("At {}, {}.", moment(entry.time), clean(&entry.text, 400))
-            });
-            // The explanation says it now.
-            overview.warnings.retain(|it| {
-                cause.conflict.is_none_or(|at| !it.ends_with(&journal.entries[at].text))
-                    || explanation.anomaly.is_none()
-            });
+            // The results of version 0.3 and earlier have a broken invariant only as a warning.
+            let is_unlisted = explanation.anomaly.is_some() && !lists_invariant(results);
+            if let Some(entry) = cause.conflict.filter(|_| is_unlisted).map(|at| &journal.entries[at]) {
+                explanation.invariant =
+                    Some(format!("At {}, {}.", moment(entry.time), clean(&entry.text, 400)));
+                overview.warnings.retain(|warning| !warning.ends_with(&entry.text));
+            }
             if let Some(step) = explanation.next_step.as_mut().filter(|step| step.starts_with("Read the ")) {
                 let advice = step.split_once(", and ").map_or("", |(_, advice)| advice);
                 *step = format!("Follow the cause in the report's message diagram, and {advice}");
@@ -162,8 +165,8 @@ impl Overview {
     }
 
     #[doc(hidden)]
-    pub fn warnings(&self) -> &[String] {
-        &self.warnings
+    pub fn judgement(&self) -> &Judgement {
+        &self.judgement
     }
 
     /// Returns the complete contents of `results.json`.
@@ -204,11 +207,19 @@ pub fn clarify(results: &mut RunResults, history: &History, log: &NemesisLog) {
     }
 }
 
+fn lists_invariant(results: &RunResults) -> bool {
+    failures::attached(results).iter().any(|failure| failure.kind == FailureKind::BrokenInvariant)
+}
+
 fn warnings(results: &RunResults, log: &NemesisLog, addresses: &Addresses) -> Vec<String> {
     // Leftovers come first, because the user must act on them.
     let left = log.marks_of::<TeardownFailureEvent>();
     let left = left.flat_map(|mark| TeardownFailureEvent::read(&mark.value).what);
-    let recorded = log.marks_of::<WarningEvent>().map(|mark| WarningEvent::read(&mark.value).text);
+    let is_listed = lists_invariant(results);
+    let recorded = log
+        .marks_of::<WarningEvent>()
+        .filter(|mark| !is_listed || BrokenInvariantEvent::read(mark).is_none());
+    let recorded = recorded.map(|mark| WarningEvent::read(&mark.value).text);
     let of_checkers = results.checkers.0.iter().filter_map(|(_, result)| result.details.get("warning"));
     let of_checkers = of_checkers.filter_map(|text| text.as_str().map(str::to_owned));
     let mut warnings = Vec::new();

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use checkers::{CheckResult, Evidence, Verdict};
 
+use crate::check_results::FAILURES;
 pub use crate::check_results::{CheckerResult, CheckerResults, Counterexample, Recovery};
 use crate::compose::{Overall, RunError, compose, exit_code, has_worked};
 use crate::coverage::Coverage;
@@ -134,9 +135,12 @@ impl RunResults {
     pub(crate) fn shown_checkers(&self) -> impl Iterator<Item = &(String, CheckerResult)> {
         let is_stopped = self.stopped_at_proof();
         self.checkers.0.iter().filter(move |(name, result)| {
-            !(is_stopped
-                && result.verdict == Verdict::Unknown
-                && ["run", "service", "stats"].contains(&name.as_str()))
+            // A log with errors is not shown as valid, although it keeps the verdict.
+            let is_remark = result.verdict == Verdict::Valid && result.details.contains_key(FAILURES);
+            !(is_remark
+                || is_stopped
+                    && result.verdict == Verdict::Unknown
+                    && ["run", "service", "stats"].contains(&name.as_str()))
         })
     }
 

@@ -24,6 +24,8 @@ use crate::engine::lookup::is_file_name;
 
 /// Runs that prove nothing end the command once they are this many more than the clean ones.
 const MAX_INCONCLUSIVE: u32 = 10;
+/// The report of the run has the rest.
+const MAX_OTHER_FAILURES: usize = 3;
 
 type AnyError = Box<dyn std::error::Error>;
 /// The first word of the answer for a case, and its text.
@@ -118,13 +120,13 @@ fn confirm_case(
     pool::each(seeds.map(|seed| base.with_seed(seed)), jobs, Order::Fixed(jobs), work, |scenario, sample| {
         let Some(sample) = sample else { return ControlFlow::Break(()) };
         // A small case is often `unknown` for its coverage, but it must have been served, and under its faults.
-        let is_tested = sample.exit_code == exit_code::VALID
-            || sample.exit_code == exit_code::UNKNOWN
-                && sample.ok_count > 0
-                && sample.is_judged
-                && !sample.has_skipped_fault;
+        let is_tested =
+            sample.exit_code == exit_code::VALID || sample.ok_count > 0 && !sample.has_skipped_fault;
         let has_failed = !sample.failures.is_empty();
-        let is_clean = is_tested && !has_failed;
+        let is_clean = is_tested && sample.is_clean();
+        if !is_clean && !has_failed {
+            say("not counted", &format!("{name}, seed {}: {}", scenario.seed(), sample.reason));
+        }
         *(if is_clean { &mut clean } else { &mut inconclusive }) += 1;
         if !is_clean {
             last = Some((scenario, sample));
@@ -158,16 +160,20 @@ fn confirm_case(
         }
         Some((scenario, sample)) if !interrupt.is_raised() => {
             let same = wanted.iter().find_map(|name| sample.shown(name));
+            let main = same.or(sample.failures.first());
             let (exit, verdict) = match sample.exit_code {
-                _ if same.is_some() => (Exit::Invalid, "not fixed"),
+                _ if same.is_some_and(|it| it.kind.blames_system()) => (Exit::Invalid, "not fixed"),
                 exit_code::INVALID => (Exit::Invalid, "another violation"),
                 exit_code::NOT_RECOVERED => (Exit::NotRecovered, "not recovered"),
                 exit_code::UNKNOWN | exit_code::VALID => (Exit::Unknown, "unknown"),
+                _ if main.is_some_and(|it| it.kind.blames_system()) => (Exit::HarnessFailure, "not started"),
+                _ if sample.files.is_some() => (Exit::HarnessFailure, "harness failure"),
                 _ => return Err((Exit::HarnessFailure, sample.reason)),
             };
-            let other = same.or(sample.failures.first()).filter(|failure| !failure.is_anomaly());
-            let reason = other.map_or(&sample.reason, |failure| &failure.sentence);
+            let reason = main.filter(|it| !it.is_anomaly()).map_or(&sample.reason, |it| &it.sentence);
             say(verdict, &format!("{name}, seed {}, after {clean} clean runs: {reason}", scenario.seed()));
+            let others = sample.failures.iter().filter(|it| main.is_some_and(|main| main.kind != it.kind));
+            others.take(MAX_OTHER_FAILURES).for_each(|failure| say("also", &failure.sentence));
             let report = keep(&scenario, &sample, &args.out)
                 .map_err(|error| (Exit::HarnessFailure, error.to_string()))?;
             output::out(format_args!("report: {}", visible(&report)));

@@ -9,6 +9,7 @@ use machines::exit::Exit;
 use machines::interrupt::Interrupt;
 use machines::output::{self, display_path, print_error, print_json};
 use results::compose::exit_code;
+use results::internal::FailureKind;
 use results::store::file::REPORT;
 use results::text::visible;
 use serde_json::json;
@@ -17,9 +18,9 @@ use crate::commands::cli::{self, Command, ExploreArgs};
 use crate::commands::run;
 pub use crate::compat::cli::functions::explore;
 use crate::drivers::failure_search::explore::{self, Exploration, Failure, RECENT_SEEDS, Settings};
-use crate::drivers::failure_search::failure::{KINDS, in_report};
 use crate::drivers::failure_search::sample::store_simulated;
 use crate::drivers::failure_search::scenario::Scenario;
+use crate::drivers::failure_search::sighting::{in_report, is_failure_name};
 use crate::drivers::failure_search::{pool, repeat};
 use crate::engine::backend::simulated;
 use crate::engine::flags::RunArgs;
@@ -156,7 +157,8 @@ fn store(found: &mut Exploration) -> Result<Vec<Failure>, Box<dyn std::error::Er
             failure.run = Some(run.clone());
             if let Some(sentence) = in_report(name, overview) {
                 failure.reason = sentence;
-                failure.is_in_title = overview.explanation().line() == failure.reason;
+                failure.is_in_title =
+                    overview.judgement().failures.first().is_some_and(|first| first.name == *name);
             }
         }
     }
@@ -223,14 +225,18 @@ fn summary(found: &Exploration, is_brief: bool) -> String {
         for (name, other) in &of_run[1..] {
             let mut text = format!("{} ({} of {seeds} seeds)", visible(name), other.count);
             // Further anomalies are usually consequences of the first. The other kinds add a fact.
-            if other.exit_code != exit_code::INVALID && other.reason != failure.reason {
+            if (other.exit_code != exit_code::INVALID || FailureKind::of_name(name) != FailureKind::Anomaly)
+                && other.reason != failure.reason
+            {
                 text += &format!(": {}", visible(&other.reason));
             }
             lines.push(output::wrapped("  also: ", 4, &text));
         }
         let Some(run) = &failure.run else { continue };
         lines.push(format!("  report: {}/{REPORT}", visible(run)));
-        if failure.exit_code == exit_code::INVALID || KINDS.contains(&name.as_str()) {
+        if failure.exit_code == exit_code::INVALID
+            || is_failure_name(name) && FailureKind::of_name(name).can_shrink()
+        {
             let mut words = vec![crate::engine::flags::rerun::program(), "shrink".to_owned(), run.clone()];
             if !failure.is_in_title && name != "invalid" {
                 words.extend(["--anomaly".to_owned(), name.clone()]);

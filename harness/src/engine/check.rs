@@ -6,9 +6,11 @@ mod availability;
 mod clients;
 mod evictions;
 mod explanation;
+pub(crate) mod failures;
 pub(crate) mod final_reads;
 mod hints;
 mod input;
+mod phases;
 mod runner;
 mod unfinished;
 
@@ -21,33 +23,20 @@ use checkers::{CheckResult, Evidence, History, Verdict};
 use results::compose::RunError;
 use results::coverage::Coverage;
 use results::headline::Headline;
-use results::internal::ENDED_AT_PROOF;
+use results::internal::{Failure, FailureKind, Gap};
 use results::low_service::LowService;
-use results::nemesis::events::{
-    FromValue, ProofEvent, Replica, ReplicasEvent, SettleEvent, StrictString, phase,
-};
-use results::nemesis::{NemesisLog, Outcome};
+use results::nemesis::NemesisLog;
+use results::nemesis::events::{FromValue, Replica, ReplicasEvent, phase};
 use results::run_results::{CheckerResult, CheckerResults, Recovery, RunResults};
 use results::service::{SERVICE, Service};
 use results::stats::Stats;
-use serde_json::Value as Json;
 
-use final_reads::{failed_final_read, has_final_read};
+use failures::ServerOutput;
+use final_reads::has_final_read;
 pub use input::CheckInput;
 
-/// The name of the result that reports unexpected server crashes.
-pub(crate) const SERVERS: &str = "servers";
 /// The name of the result that compares the replicas' data.
 const REPLICAS: &str = "replicas";
-/// The name of the result that reports an incomplete run.
-const RUN: &str = "run";
-
-/// Returns whether the checkers of the workload found no violation and reached a verdict. The run may still be
-/// `unknown` for its coverage.
-pub(crate) fn is_judged(results: &RunResults) -> bool {
-    let is_coverage = |name: &str| [RUN, SERVICE, "stats"].contains(&name);
-    results.checkers.0.iter().all(|(name, result)| result.verdict == Verdict::Valid || is_coverage(name))
-}
 
 /// The output of a check.
 pub struct CheckOutput {
@@ -67,6 +56,8 @@ pub(crate) struct Options {
     pub(crate) initial: Initial,
     /// Whether the checkers use only the calling thread, because the check is one of many or runs beside a load.
     pub(crate) is_inline: bool,
+    /// The logs and assertions of the servers.
+    pub(crate) server_output: ServerOutput,
 }
 
 /// How much of a violation's explanation to compute.
@@ -112,7 +103,8 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
         unfinished::retract_unproven(&mut checker_results);
     }
     evictions::retract(&log, &mut checker_results);
-    check_run(&input, &log, &mut checker_results, &mut coverage);
+    check_run(&input, &log, &options.server_output, &mut checker_results, &mut coverage);
+    checker_results.0.extend(options.server_output.check(&log));
     let mut results = RunResults {
         headline: Headline::of(&checker_results, input.history, &log),
         stats: Stats::of(input.history),
@@ -123,8 +115,23 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
     if let Some(LowService { title, sentence, .. }) = LowService::of(&results) {
         results.reason = format!("{title}. {sentence}");
     }
+    name_reported_failure(&mut results);
     results::overview::clarify(&mut results, history, &log);
     CheckOutput { results, counterexample }
+}
+
+/// Puts what the servers reported into the reason, which is all that `--quiet` and the progress of a suite show.
+fn name_reported_failure(results: &mut RunResults) {
+    for (name, result) in &results.checkers.0 {
+        let Some(failure) = Failure::attached(result).into_iter().next() else { continue };
+        match &mut results.headline {
+            Some(headline) if headline.checker == *name => headline.time = failure.time,
+            _ if failure.kind.is_violation() || failure.kind == FailureKind::LogError => {
+                results.reason += &format!(" Also, {}.", failure.sentence.trim_end_matches('.'));
+            }
+            _ => {}
+        }
+    }
 }
 
 fn entry(name: &str, result: CheckResult) -> (String, CheckerResult) {
@@ -135,73 +142,27 @@ fn entry(name: &str, result: CheckResult) -> (String, CheckerResult) {
 fn check_run(
     input: &CheckInput<'_>,
     log: &NemesisLog,
+    server_output: &ServerOutput,
     checker_results: &mut CheckerResults,
     coverage: &mut Coverage,
 ) {
-    let mut found: Vec<_> = check_servers(log).map(|result| entry(SERVERS, result)).into_iter().collect();
+    let mut found = Vec::from_iter(server_output.check_crashes(log));
     if input.is_run {
-        let unknown = |reason| entry(RUN, CheckResult::unknown("phases", reason));
-        let unfinished = incomplete_reason(log, &input.plan);
-        let omitted =
-            unfinished.is_none().then(|| untested_reason(input.history, log, &input.plan)).flatten();
-        found.extend(unfinished.map(unknown));
+        let unfinished = phases::incomplete(log, &input.plan);
+        let is_undecided = checker_results.0.iter().any(|(_, result)| result.verdict == Verdict::Unknown);
+        let omitted = unfinished.is_none().then(|| phases::untested(input, log, is_undecided)).flatten();
+        found.extend(unfinished.map(|result| entry(phases::NAME, result)));
         if let Some(service) = Service::of(input.history, log, &input.demands, &input.plan) {
             service.refine(coverage);
-            found.push(entry(SERVICE, service.check_result()));
+            found.push(entry(SERVICE, Gap::FewOperations.attach(service.check_result())));
         }
-        found.extend(omitted.map(unknown));
+        found.extend(omitted.map(|result| entry(phases::NAME, result)));
     }
     // The first `unknown` becomes the reason for the verdict. These results go before the checkers'
     // because they are the underlying cause.
     let first_unknown = checker_results.0.iter().position(|(_, result)| result.verdict == Verdict::Unknown);
     let at = first_unknown.unwrap_or(checker_results.0.len());
     checker_results.0.splice(at..at, found);
-}
-
-/// Returns why the run is too incomplete to be `valid`, or `None` if it is complete.
-fn incomplete_reason(log: &NemesisLog, plan: &Json) -> Option<String> {
-    if plan.is_null() {
-        return Some("there is no plan.json, so the requested faults are unknown".to_owned());
-    }
-    if let Some(ProofEvent { anomaly, .. }) = log.first() {
-        return Some(format!("{ENDED_AT_PROOF}{anomaly} was proven; --keep-going runs to the end"));
-    }
-    if !log.phases.iter().any(|phase| phase.name == phase::DONE) {
-        let last = log.phases.last().map_or("before its first phase", |phase| phase.name.as_str());
-        return Some(format!("the run did not finish; it ended in the phase `{last}`"));
-    }
-    let Recovery { recovered, reason, .. } = recovery(log);
-    recovered.is_none().then(|| {
-        let unknown = "could not determine whether the system recovered";
-        if reason.is_empty() { unknown.to_owned() } else { format!("{unknown}: {reason}") }
-    })
-}
-
-/// Returns what a finished run failed to test, if anything.
-fn untested_reason(history: &History, log: &NemesisLog, plan: &Json) -> Option<String> {
-    let mut waits = log.marks_of::<SettleEvent>().filter_map(|mark| SettleEvent::from_value(&mark.value));
-    if let Some(StrictString(missing)) = waits.find_map(|settle| settle.missing) {
-        return Some(format!(
-            "the system did not settle, so the final reads may hide lost writes: {missing}"
-        ));
-    }
-    let took_effect = |wanted: &str| {
-        let installed = log.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Installed);
-        installed
-            .into_iter()
-            .any(|a| wanted == format!("{}:{}", a.class, a.kind.as_deref().unwrap_or_default()))
-    };
-    let kinds = plan["fault_kinds"].as_array().into_iter().flatten().filter_map(Json::as_str);
-    if let Some(kind) = kinds.into_iter().find(|kind| !took_effect(kind)) {
-        return Some(format!("the fault `{kind}` was requested but never took effect"));
-    }
-    if !has_final_read(history, log)? {
-        return Some("none of the final reads succeeded, so lost writes cannot be ruled out".to_owned());
-    }
-    // Built-in workloads read a sample, each key once. A file's final reads are repeated, and all are needed.
-    let read =
-        plan.get(crate::engine::plan_fields::DEFINITION).and_then(|_| failed_final_read(history, log))?;
-    Some(format!("the final {read} failed at every attempt, so lost writes cannot be ruled out"))
 }
 
 /// Checks that all replicas ended with the same data, if the system reports digests.
@@ -222,32 +183,13 @@ fn check_replicas(history: &History, log: &NemesisLog) -> Option<CheckResult> {
         _ => match replicas.iter().find(|(_, replica)| digest(replica).is_none()) {
             Some((node, replica)) => {
                 let why = replica.missing.as_deref().unwrap_or("it reported no digest");
-                CheckResult::unknown("digests", format!("cannot compare the data of {node}: {why}"))
+                let reason = format!("cannot compare the data of {node}: {why}");
+                phases::after_wait("a replica gave no digest", CheckResult::unknown("digests", reason))
             }
             None => CheckResult::valid("digests"),
         },
     };
     Some(result.with("replicas", &mark.value))
-}
-
-/// Returns `unknown` if a server crashed unexpectedly. A crash violates no consistency guarantee, but
-/// such a run is not `valid`. Crashes explained by an active fault, such as a full disk, are ignored.
-fn check_servers(log: &NemesisLog) -> Option<CheckResult> {
-    let crashes: Vec<_> = log.crashes.iter().filter(|crash| crash.excuse.is_none()).collect();
-    let first = crashes.first()?;
-    let others = match crashes.len() {
-        1 => String::new(),
-        n => format!(", followed by {} more", n - 1),
-    };
-    let reason = match first.status.strip_prefix(results::internal::MISTAKE) {
-        Some(mistake) => format!("{} {mistake}", first.node),
-        None => format!("the server on {} crashed unexpectedly ({}){others}", first.node, first.status),
-    };
-    let crashes: Vec<Json> = crashes
-        .iter()
-        .map(|crash| serde_json::json!({"node": crash.node, "status": crash.status, "log_tail": crash.log_tail}))
-        .collect();
-    Some(CheckResult::unknown("exit status", reason).with("crashes", crashes))
 }
 
 /// Reads the result of the recovery phase from the history.
@@ -365,8 +307,12 @@ mod tests {
         ] {
             let results = checked(&lines);
             assert_eq!(results.verdict, Verdict::Unknown, "{reason}");
-            let run =
-                results.checkers.0.iter().find(|(name, _)| name == RUN).map(|(_, result)| &result.reason);
+            let run = results
+                .checkers
+                .0
+                .iter()
+                .find(|(name, _)| name == phases::NAME)
+                .map(|(_, result)| &result.reason);
             assert!(run.is_some_and(|actual| actual.contains(reason)), "{run:?}\nshould say\n{reason}");
         }
     }

@@ -11,7 +11,8 @@
 //! | `workload_file` | workloads from files, and their generator and checker programs |
 //! | `backend` | selects and prepares a backend; the simulated one |
 //! | `run` | the phases of a run: deployment, load, recovery, final reads |
-//! | `check` | runs the checkers and computes the verdict |
+//! | `check` | runs the checkers, finds the other failures, and computes the verdict |
+//! | `log_rules` | which lines of a server's log are errors |
 //! | `memory` | memory limits, and the verdict when memory runs out |
 //! | `result_files` | writes `results.json`, the report and the summary |
 //! | `metrics` | metrics for Prometheus |
@@ -21,6 +22,7 @@ pub mod check;
 pub mod doctor;
 pub(crate) mod flags;
 pub(crate) mod inputs;
+pub(crate) mod log_rules;
 pub(crate) mod lookup;
 pub mod memory;
 pub(crate) mod metrics;

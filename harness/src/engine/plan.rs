@@ -32,6 +32,7 @@ use crate::engine::flags::defaults::{backend_kind, default_nodes};
 use crate::engine::flags::opt_file::OptFile;
 use crate::engine::flags::shell::{quote, shell_words};
 use crate::engine::flags::{Concurrency, RunArgs, rerun};
+use crate::engine::log_rules::LogRules;
 use crate::engine::secrets::mask_secret;
 use crate::engine::workload_file::Custom;
 use crate::faults::{FaultClass, Schedule};
@@ -109,6 +110,7 @@ pub(crate) struct Plan {
     pub(crate) resilience: crate::engine::flags::Resilience,
     /// The anomalies whose proof ends the run. An empty list means any, and `None` none.
     pub(crate) stop_at: Option<Vec<String>>,
+    pub(crate) log_rules: LogRules,
     /// The words of `--client`.
     pub(crate) client: Option<Vec<String>>,
     /// The arguments that can be paths of input files.
@@ -262,6 +264,7 @@ impl Plan {
         Ok(Plan {
             resilience,
             stop_at: may_stop.then(|| args.stop_at.clone()),
+            log_rules: LogRules { fail: args.fail_on_log_errors, ..LogRules::of_target(target.as_ref()) },
             uses_proxy: proxy::is_used(backend_kind, args.no_proxy, &fault_plan)?,
             backend,
             target,
@@ -397,6 +400,7 @@ impl Plan {
         if let Some(custom) = &self.custom {
             custom.record(&mut record);
         }
+        self.log_rules.record(&mut record);
         initial::record(&self.initial, record)
     }
 }

@@ -30,6 +30,7 @@ const STATUS = {
 function status(data) {
   /** @type {Explanation} */
   const {outcome} = data.explanation;
+  if (data.has_log_error) return ["unknown", "valid, with an error in a log"];
   if (data.low_service) return ["unknown", "served almost nothing"];
   return STATUS[data.verdict === "invalid" ? "violation" : outcome];
 }

@@ -12,7 +12,7 @@ use super::faults::Faults;
 use super::record::Record;
 use super::titles::anomaly_title;
 use super::{FaultCount, Group};
-use crate::check_results::CheckerResult;
+use crate::check_results::{CheckerResult, FAILURES};
 use crate::evidence::key;
 use crate::evidence::roles::{Shape, roles};
 use crate::headline::{NOT_LINEARIZABLE, SYMPTOMS, anomaly, is_violation, ranked};
@@ -30,7 +30,8 @@ fn detail<'a>(result: &'a CheckerResult, name: &str) -> &'a Json {
 pub(super) fn by_checker(record: &Record<'_>) -> Vec<Vec<Group>> {
     let invalid = record.results.checkers.0.iter().filter(|(_, result)| result.verdict == Verdict::Invalid);
     let mut all: Vec<Vec<Group>> = Vec::new();
-    for (checker, result) in invalid {
+    // What the servers reported has no operations to show.
+    for (checker, result) in invalid.filter(|(_, result)| !result.details.contains_key(FAILURES)) {
         let tallied =
             detail(result, TALLIES).as_object().into_iter().flatten().map(|(name, _)| name.as_str());
         let names = distinct(

@@ -10,6 +10,7 @@ mod leaders;
 mod next_step;
 mod outcomes;
 mod record;
+mod reported;
 mod sentences;
 mod titles;
 mod types;
@@ -18,6 +19,7 @@ mod violation;
 use checkers::{History, Verdict};
 
 pub use crate::brief::{BriefFormat, brief_of_suite};
+use crate::failures::Failure;
 use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
 use record::Record;
@@ -40,10 +42,14 @@ impl Explanation {
     pub(crate) fn with_log(results: &RunResults, history: &History, log: &NemesisLog) -> Self {
         let record = Record::new(results, history, log);
         let invalid = results.checkers.0.iter().find(|(_, result)| result.verdict == Verdict::Invalid);
-        let mut explanation = match invalid.filter(|_| results.verdict == Verdict::Invalid) {
-            Some((checker, result)) => violation::explain(&record, checker, result),
-            None => outcomes::explain(&record),
+        let invalid = invalid.filter(|_| results.verdict == Verdict::Invalid);
+        let by_servers = invalid.and_then(|(_, result)| Failure::attached(result).into_iter().next());
+        let mut explanation = match (&by_servers, invalid) {
+            (Some(failure), _) => reported::explain(&record, failure),
+            (None, Some((checker, result))) => violation::explain(&record, checker, result),
+            (None, None) => outcomes::explain(&record),
         };
+        reported::add_others(&record, by_servers.as_ref(), &mut explanation);
         explanation.notes.extend(outcomes::notes(&record, explanation.outcome));
         explanation
     }

@@ -3,7 +3,6 @@
 use quick_junit::{SerializeError, TestCase, TestCaseStatus, TestSuite};
 
 use super::Hunt;
-use crate::compose::exit_code;
 use crate::suite::junit::{add, described, report, run_again, sanitize, status_of};
 
 impl Hunt {
@@ -24,7 +23,7 @@ impl Hunt {
         );
         for finding in &self.findings {
             let status =
-                if finding.fails() { status_of(exit_code::INVALID) } else { TestCaseStatus::skipped() };
+                if finding.fails() { status_of(finding.exit_code()) } else { TestCaseStatus::skipped() };
             let facts = [
                 finding.remark(),
                 Some(self.frequency(finding)),

@@ -11,6 +11,13 @@ impl Hunt {
         self.tested = self.tested.saturating_add(other.tested);
         self.aborted = self.aborted.saturating_add(other.aborted);
         self.cut_off = self.cut_off.saturating_add(other.cut_off);
+        // Their folders stay in the shard's directory.
+        self.cut_off_runs
+            .extend(other.cut_off_runs.into_iter().map(|run| super::CutOffRun { folder: None, ..run }));
+        self.unavailable.extend(other.unavailable);
+        for (class, attempts) in other.attempts {
+            self.attempts.entry(class).or_default().add(&attempts);
+        }
         self.first_untested = self.first_untested.take().or(other.first_untested);
         self.measured = self.measured.or(other.measured);
         self.has_no_faults |= other.has_no_faults;
@@ -43,11 +50,14 @@ impl Hunt {
             let own = &mut self.findings[at];
             if own.weight == finding.weight {
                 own.count = own.count.saturating_add(finding.count);
+                own.awaits_repeat &= finding.awaits_repeat;
+                finding.awaits_repeat = own.awaits_repeat;
                 own.seconds = own.seconds.min(finding.seconds);
                 (finding.count, finding.seconds) = (own.count, own.seconds);
             }
-            let rank =
-                |it: &super::Finding| (it.weight, !it.fails(), it.folder.is_none(), it.shrunk.is_none());
+            let rank = |it: &super::Finding| {
+                (it.weight, !it.fails(), it.folder.is_none(), it.shrunk.is_none(), it.beside.is_some())
+            };
             if rank(&finding) < rank(own) {
                 *own = finding;
                 taken.push(at);

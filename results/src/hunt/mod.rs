@@ -11,6 +11,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::compose::exit_code;
+use crate::failures::FailureKind;
 use crate::store::read_file;
 use crate::suite::{KnownIssue, Shard};
 use crate::text::shorten;
@@ -21,6 +22,8 @@ pub const HUNT: &str = "hunt.json";
 pub const NO_FAULTS: &str = "none";
 /// Fewer runs or faults than this say nothing about a system.
 const MIN_TESTED: u64 = 5;
+/// In one run, a fault may be skipped by chance.
+const MIN_SKIPPED_RUNS: u64 = 2;
 const MAX_REASON_CHARS: usize = 120;
 
 /// The contents of `hunt.json`.
@@ -57,10 +60,14 @@ pub struct Hunt {
     pub aborted: u64,
     /// The runs that the end of the search has cut off. They are not among `runs`.
     pub cut_off: u64,
+    /// The first of them.
+    pub cut_off_runs: Vec<CutOffRun>,
     /// The reason of the first run that tested nothing.
     pub first_untested: Option<String>,
     /// How fast the system is.
     pub measured: Option<Measured>,
+    /// The operations per second of each workload, without faults and without a limit on the rate.
+    pub speeds: BTreeMap<String, f64>,
     /// The workloads to test.
     pub workloads: Vec<String>,
     /// Whether no faults were asked for.
@@ -69,6 +76,10 @@ pub struct Hunt {
     pub varieties: Vec<String>,
     /// The varieties that are not tested, by reason.
     pub left_out: BTreeMap<String, Vec<String>>,
+    /// The promised classes that this machine cannot inject, each with the cause and the remedy.
+    pub unavailable: BTreeMap<String, String>,
+    /// What became of the faults of each promised class that was tried.
+    pub attempts: BTreeMap<String, ClassAttempts>,
     /// What was tested, by workload and variety. The variety `any` has the totals of the workload.
     pub cells: BTreeMap<String, BTreeMap<String, Cell>>,
     /// Whether each assertion that the system should reach was reached, by message.
@@ -79,6 +90,34 @@ pub struct Hunt {
     pub findings: Vec<Finding>,
     /// Why the results are incomplete.
     pub problems: Vec<String>,
+}
+
+/// A run that the end of the search has cut off.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CutOffRun {
+    /// Its workload.
+    pub workload: String,
+    /// Its seed.
+    pub seed: u64,
+    /// Its command.
+    pub rerun: String,
+    /// How long no operation had succeeded, if it was in an outage.
+    pub outage_seconds: Option<f64>,
+    /// Its files in that case, relative to the hunt's directory.
+    pub folder: Option<String>,
+}
+
+/// The attempts to inject the faults of one class.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClassAttempts {
+    /// Whether any took effect.
+    pub took_effect: bool,
+    /// The runs in which one was tried.
+    pub runs: u64,
+    /// Why one had no effect.
+    pub reason: String,
 }
 
 /// What the first runs have measured.
@@ -132,7 +171,7 @@ pub enum Weight {
     Counts,
     /// The system does not promise to survive a fault of the run.
     Unpromised,
-    /// The system did not recover beside other runs, and no repetition of the run alone has shown that.
+    /// The failure rests on a wait, and no repetition of the run alone has shown it.
     OnlyUnderLoad,
 }
 
@@ -142,6 +181,16 @@ pub enum Weight {
 pub struct Finding {
     /// The anomaly or kind of failure, a colon, and what tells it from others of that name.
     pub fingerprint: String,
+    /// Other fingerprints by which a `[[known]]` table can name it.
+    pub aliases: Vec<String>,
+    /// The fingerprint of the known finding from which only its faults set it apart.
+    pub apart_from: Option<String>,
+    /// The fingerprint of a stronger anomaly in its run. Only that one is shrunk.
+    pub beside: Option<String>,
+    /// The varieties that took effect before it in the first run.
+    pub faults: Vec<String>,
+    /// Whether it rests on a wait, and the hunt ended before its run was repeated.
+    pub awaits_repeat: bool,
     /// Every anomaly name that fits the first run.
     pub anomalies: Vec<String>,
     /// What happened in the first run.
@@ -174,7 +223,51 @@ impl Cell {
     }
 }
 
+impl ClassAttempts {
+    /// Adds the attempts of other runs.
+    pub fn add(&mut self, other: &ClassAttempts) {
+        self.took_effect |= other.took_effect;
+        self.runs = self.runs.saturating_add(other.runs);
+        if self.reason.is_empty() {
+            self.reason.clone_from(&other.reason);
+        }
+    }
+}
+
+impl CutOffRun {
+    fn line(&self) -> String {
+        let outage = self.outage_seconds.map(|seconds| format!(" after {seconds:.0} s without a success"));
+        let files = self.folder.as_ref().map(|folder| format!(" (kept in {folder})"));
+        format!(
+            "{} with seed {}{}{}",
+            self.workload,
+            self.seed,
+            outage.unwrap_or_default(),
+            files.unwrap_or_default()
+        )
+    }
+}
+
 impl Finding {
+    /// Returns the fingerprint of its failure in the results of a run.
+    pub fn failure(&self) -> &str {
+        self.apart_from.as_ref().unwrap_or(&self.fingerprint)
+    }
+
+    /// Returns the kind of that failure.
+    pub fn kind(&self) -> FailureKind {
+        FailureKind::of_name(&self.fingerprint)
+    }
+
+    /// Returns the exit code of a hunt that has only this finding.
+    pub fn exit_code(&self) -> u8 {
+        match self.kind() {
+            _ if !self.fails() => exit_code::VALID,
+            kind if kind.blames_system() => exit_code::INVALID,
+            kind => kind.exit_code(),
+        }
+    }
+
     /// Returns whether the hunt fails because of it.
     pub fn fails(&self) -> bool {
         self.remark().is_none()
@@ -191,12 +284,19 @@ impl Finding {
             (Weight::Unpromised, _) => {
                 Some("under a fault that the system does not promise to survive".into())
             }
+            (Weight::OnlyUnderLoad, _) if self.awaits_repeat => {
+                Some("the hunt ended before this run was repeated alone".into())
+            }
             (Weight::OnlyUnderLoad, _) => Some(
                 "not confirmed by a run alone; the system may be starved, or slower than --recovery-limit"
                     .into(),
             ),
             (Weight::Counts, Some(known)) if !known.expired => {
-                Some(format!("known until {}: {}", known.until, known.link))
+                let mut remark = format!("known until {}: {}", known.until, known.link);
+                if self.apart_from.is_some() {
+                    remark += " (if that issue needs a fault, name it in the entry's `faults`)";
+                }
+                Some(remark)
             }
             (Weight::Counts, _) => None,
         }
@@ -239,8 +339,11 @@ impl Hunt {
 
     /// Sets the exit code.
     pub fn conclude(&mut self) {
+        let has = |code: u8| self.findings.iter().any(|finding| finding.exit_code() == code);
         self.exit_code = match self.doubt() {
-            _ if self.findings.iter().any(Finding::fails) => exit_code::INVALID,
+            _ if has(exit_code::INVALID) => exit_code::INVALID,
+            _ if has(exit_code::HARNESS_FAILURE) => exit_code::HARNESS_FAILURE,
+            _ if has(exit_code::UNKNOWN) => exit_code::UNKNOWN,
             None => exit_code::VALID,
             Some(_) if self.aborted > self.runs / 2 => exit_code::HARNESS_FAILURE,
             Some(_) => exit_code::UNKNOWN,
@@ -256,8 +359,25 @@ impl Hunt {
             format!("{}.", crate::coverage::capitalized(problem))
         } else if !self.finished {
             "The hunt has not finished; --resume continues it.".to_owned()
+        } else if let Some((class, cause)) = self.unavailable.first_key_value() {
+            format!("The target must survive `{class}` faults, but this machine cannot inject them: {cause}.")
         } else if self.findings.iter().any(Finding::fails) {
             return None;
+        } else if let Some(finding) = self
+            .findings
+            .iter()
+            .find(|it| it.awaits_repeat && it.known.as_ref().is_none_or(|known| known.expired))
+        {
+            format!(
+                "A run had the failure {}, and the hunt ended before it was repeated alone; raise --budget, or run `stormglass confirm` on its folder.",
+                finding.kind().name()
+            )
+        } else if let Some((class, attempts)) = self.never_injected() {
+            format!(
+                "No `{class}` fault took effect in {}: {}. Correct that, or leave the class out of `hunt.survives` and --faults.",
+                counted(attempts.runs, "run"),
+                attempts.reason
+            )
         } else if tested < runs.div_ceil(2) {
             format!("{} of {runs} runs do not count as tested.{}", runs - tested, because.unwrap_or_default())
         } else if tested < MIN_TESTED.max(self.cut_off) {
@@ -273,6 +393,11 @@ impl Hunt {
         })
     }
 
+    /// Returns a class that was tried repeatedly, and never took effect.
+    fn never_injected(&self) -> Option<(&String, &ClassAttempts)> {
+        self.attempts.iter().find(|(_, it)| it.runs >= MIN_SKIPPED_RUNS && !it.took_effect)
+    }
+
     /// Returns a few words such as `2 findings`.
     pub fn verdict(&self) -> String {
         let failing = self.findings.iter().filter(|finding| finding.fails()).count();
@@ -280,6 +405,8 @@ impl Hunt {
             exit_code::INVALID => counted(failing as u64, "finding"),
             exit_code::VALID if self.findings.is_empty() => "no findings".to_owned(),
             exit_code::VALID => "no new findings".to_owned(),
+            exit_code::UNKNOWN if failing > 0 => "a run has no verdict".to_owned(),
+            _ if failing > 0 => "the harness failed".to_owned(),
             exit_code::UNKNOWN => "too little was tested".to_owned(),
             _ => "most runs did not start or end".to_owned(),
         }
@@ -299,7 +426,9 @@ impl Hunt {
 
     /// Returns lists of what no run has tested, each with a label.
     pub fn gaps(&self) -> Vec<(String, Vec<String>)> {
-        let workloads = self.workloads.iter().filter(|name| !self.cells.contains_key(*name));
+        let is_cut_off = |name: &String| self.cut_off_runs.iter().any(|run| run.workload == *name);
+        let workloads =
+            self.workloads.iter().filter(|name| !self.cells.contains_key(*name) && !is_cut_off(name));
         let varieties = self.varieties.iter().filter(|name| self.total(name).runs == 0);
         let assertions = self.assertions.iter().filter(|(_, is_reached)| !**is_reached);
         let points = |is_tried: bool| {
@@ -307,6 +436,7 @@ impl Hunt {
             missed.map(|(name, _)| name.clone()).collect()
         };
         let mut gaps = vec![
+            ("runs cut off at the end".to_owned(), self.cut_off_runs.iter().map(CutOffRun::line).collect()),
             ("workloads never reached".to_owned(), workloads.cloned().collect()),
             ("faults never reached".to_owned(), varieties.cloned().collect()),
             ("assertions never reached".to_owned(), assertions.map(|(message, _)| message.clone()).collect()),

@@ -2,6 +2,8 @@
 
 const MAX_CHARS: usize = 160;
 const MAX_WORDS: usize = 200;
+/// A masked secret has at least this many stars.
+const MASK: &str = "******";
 const DATES: [&str; 19] = [
     "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Mon", "Tue", "Wed",
     "Thu", "Fri", "Sat", "Sun",
@@ -10,6 +12,7 @@ const SOURCES: [&str; 9] = [".rs:", ".go:", ".c:", ".cc:", ".cpp:", ".h:", ".jav
 
 /// Returns the message with `#` in place of each varying part. Positions in source files stay.
 pub fn stable(message: &str) -> String {
+    let message = without_masks(message);
     let mut words: Vec<String> = Vec::new();
     for word in message.split_whitespace().take(MAX_WORDS).filter(|word| !DATES.contains(word)) {
         let word =
@@ -20,6 +23,18 @@ pub fn stable(message: &str) -> String {
         }
     }
     words.join(" ").chars().take(MAX_CHARS).collect()
+}
+
+/// A secret varies like a number, and its mask has its length.
+fn without_masks(message: &str) -> String {
+    let mut rest = message;
+    let mut plain = String::new();
+    while let Some((before, after)) = rest.split_once(MASK) {
+        plain += before;
+        plain.push('0');
+        rest = after.trim_start_matches('*');
+    }
+    plain + rest
 }
 
 /// Returns `log.rs:12` for a word such as `src/log.rs:12:5:`.

@@ -177,6 +177,7 @@ fn assemble(
     data["context"] = trimmed(&json!(crate::context::Context::of_results(results)), PROSE);
     data["expected_failure"] = crate::context::is_expected_failure(results).into();
     data["start_failure"] = trimmed(&json!(crate::start_failure::StartFailure::of(results)), PROSE);
+    data["has_log_error"] = json!(crate::failures::passes_with_log_error(results));
     data["low_service"] = json!(crate::low_service::LowService::of(results));
     data["files"] = input.files.iter().map(|file| json!(file)).collect();
     let nodes = Nodes::of(&results.plan);

@@ -14,6 +14,7 @@ pub(super) enum Category {
     Harness,
     Unknown,
     Known,
+    FurtherFailure,
     ServedLittle,
     Expected,
 }
@@ -42,6 +43,7 @@ impl Category {
             Category::Harness => return counted(count, "harness failure"),
             Category::Unknown => "unknown",
             Category::Known => "found a known issue",
+            Category::FurtherFailure => "passed with a server error",
             Category::ServedLittle => "served almost nothing",
             Category::Expected => "as expected",
         };

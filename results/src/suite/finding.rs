@@ -22,8 +22,10 @@ pub(super) struct Finding {
 impl From<Explanation> for Finding {
     fn from(explanation: Explanation) -> Self {
         let log = explanation.log_name();
-        let Explanation { title, sentence, extent, fault_sentence, time, mut notes, log_tail, .. } =
-            explanation;
+        let Explanation {
+            title, sentence, extent, fault_sentence, time, mut notes, log_tail, invariant, ..
+        } = explanation;
+        notes.splice(..0, invariant);
         if log_tail.last().is_some_and(|last| !sentence.contains(last.trim())) {
             let last = log_tail[log_tail.len().saturating_sub(3)..].join(" | ");
             notes.push(format!("The {log} ends with \"{last}\"."));

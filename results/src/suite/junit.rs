@@ -16,10 +16,11 @@ use quick_junit::{
 };
 
 use super::campaign::CampaignResults;
-use super::category::counted;
+use super::category::{Category, counted};
 use super::view::{CaseView, RunView};
 use super::{RunOutcome, Skipped, SuiteResults, SuiteRun, control_outcome};
 use crate::compose::exit_code;
+use crate::failures::Failure;
 use crate::text::{shorten, visible, visible_command};
 
 const MAX_MESSAGE_CHARS: usize = 2000;
@@ -47,20 +48,26 @@ impl SuiteRun {
     /// # Errors
     /// Returns errors of the XML writer. The contents of a run cannot cause any.
     pub fn junit(&self, class: &str, name: &str) -> Result<String, SerializeError> {
-        self.junit_with(class, name, None)
+        self.junit_with(class, name, None, &[])
     }
 
-    /// Like [`SuiteRun::junit`], and also says what was checked.
+    /// Like [`SuiteRun::junit`], and also says what was checked, and lists the failures even if the run passes.
     #[doc(hidden)]
     pub fn junit_with(
         &self,
         class: &str,
         name: &str,
         promise: Option<&str>,
+        failures: &[Failure],
     ) -> Result<String, SerializeError> {
         let (outcome, lines) = (control_outcome(self), details(self, &self.rerun, promise));
         let status = described(status_of(self.exit_code), kind(self, outcome), &self.reason, &lines);
         let mut test = TestCase::new(sanitize(name), status);
+        if !failures.is_empty() {
+            let lines: Vec<String> =
+                failures.iter().take(MAX_DETAILS).map(|it| sanitize(&it.sentence)).collect();
+            test.set_system_err(lines.join("\n"));
+        }
         test.add_properties(promise.map(|text| Property::new("promise", sanitize(text))));
         let mut suite = TestSuite::new(sanitize(class));
         add(&mut suite, test, self.took);
@@ -250,6 +257,12 @@ impl<'a> Writer<'a> {
             None => view.name(),
         };
         let mut test = TestCase::new(name, status);
+        if matches!(view.category, Category::FurtherFailure | Category::Known) {
+            let finding = view.finding();
+            let lines: Vec<String> =
+                [finding.title.as_str()].into_iter().chain(finding.further()).map(sanitize).collect();
+            test.set_system_err(lines.join("\n"));
+        }
         test.add_property(Property::new("seed", run.seed.to_string()));
         test.add_property(Property::new("exit-code", run.exit_code.to_string()));
         test.add_properties(view.promise().map(|text| Property::new("promise", sanitize(text))));

@@ -122,6 +122,7 @@ fn status(view: &CaseView<'_>) -> &'static str {
         _ if view.is_skipped() => "skipped",
         exit_code::VALID if view.is_flaky() => "flaky",
         exit_code::VALID if has(Category::Known) => "known issue",
+        exit_code::VALID if has(Category::FurtherFailure) => "server error",
         exit_code::VALID if has(Category::ServedLittle) => "served little",
         exit_code::VALID => "passed",
         exit_code::UNKNOWN => "inconclusive",

@@ -137,7 +137,10 @@ impl<'a> CaseView<'a> {
             let fails = outcome.exit_code() != exit_code::VALID && !tolerated;
             let mut others = others.remove(&(control, run.seed, run.attempt)).unwrap_or_default();
             cold::sort_by_key(&mut others, |other| other.run.exit_code != exit_code::INVALID);
-            let category = Category::of(run, outcome);
+            let mut category = Category::of(run, outcome);
+            if details.is_some_and(|details| details.has_further_failure(run)) {
+                category = category.min(Category::FurtherFailure);
+            }
             RunView { case, details, category, run, control, outcome, fails, others, rank: 0 }
         });
         CaseView { case, verdict, runs: runs.collect(), rank: 0 }

@@ -8,6 +8,7 @@ use super::FullSummary;
 use crate::compose::exit_code;
 use crate::context::Context;
 use crate::explanation::{Explanation, Outcome};
+use crate::failures::passes_with_log_error;
 use crate::low_service::LowService;
 use crate::start_failure::StartFailure;
 use crate::words::moment;
@@ -40,7 +41,9 @@ impl FullSummary<'_> {
                 warning("not recovered")
             }
             Verdict::Unknown => Mark { word: "unknown", icon: '?', emoji: "❔", color: 33 },
-            Verdict::Valid if LowService::of(results).is_some() => warning("valid"),
+            Verdict::Valid if LowService::of(results).is_some() || passes_with_log_error(results) => {
+                warning("valid")
+            }
             Verdict::Valid => Mark { word: "valid", icon: '✓', emoji: "✅", color: 32 },
         }
     }
@@ -68,6 +71,7 @@ impl FullSummary<'_> {
     pub fn line(&self) -> String {
         let explanation = self.explanation();
         let mut parts = vec![explanation.line()];
+        parts.extend(explanation.invariant.clone());
         parts.extend(self.when(&explanation).map(|when| format!("When: {when}.")));
         parts.extend(explanation.fault_sentence.iter().chain(&explanation.notes).cloned());
         if let Some(last) = explanation.log_tail.last()

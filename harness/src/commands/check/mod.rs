@@ -23,6 +23,7 @@ use crate::commands::cli::CheckArgs;
 use crate::commands::run::print_results;
 pub use crate::compat::cli::functions::{check, check_with};
 use crate::drivers::suite::junit::JunitFile;
+use crate::engine::check::failures::ServerOutput;
 use crate::engine::check::{CheckInput, CheckOutput, Detail, Options, check_history_with};
 use crate::engine::memory;
 use crate::engine::plan::initial;
@@ -73,7 +74,7 @@ pub(crate) fn results_of(words: &[String]) -> Result<RunResults, AnyError> {
     let cli::Command::Check(args) = cli::parse(line)? else { unreachable!() };
     let mut subject = Subject::of(&args)?;
     let initial = subject.validated_initial(&args)?;
-    let options = Options { detail: Detail::Summary, initial, is_inline: true, shared: None };
+    let options = Options { detail: Detail::Summary, initial, is_inline: true, ..Options::default() };
     Ok(subject.judge(args.check_limit, options).results)
 }
 
@@ -164,7 +165,11 @@ impl Subject {
     }
 
     /// Runs the chosen checkers, which uses them up.
-    fn judge(&mut self, limit: Duration, options: Options) -> CheckOutput {
+    fn judge(&mut self, limit: Duration, mut options: Options) -> CheckOutput {
+        if let Some(run) = &self.run {
+            options.server_output = ServerOutput::read(run.path(), &self.plan);
+            self.stored.iter().for_each(|stored| options.server_output.remember(stored));
+        }
         // Older histories do not record that the harness failed.
         let failure = self.stored.as_ref().and_then(RunResults::harness_failure);
         let trouble = failure.map_or(RunError::None, |reason| RunError::Failed(reason.to_owned()));

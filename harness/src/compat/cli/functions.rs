@@ -34,7 +34,7 @@ pub(in crate::compat) fn run_args(args: &RunArgs, options: &RunOptions) -> flags
         }
         options {
             client, opt_file, fresh, connect_timeout, fault_file, no_proxy, initial, resilience, keep_going,
-            min_operations, stop_at, metrics_file, junit
+            min_operations, fail_on_log_errors, stop_at, metrics_file, junit
         },
         with { backend, replayed, when }
     )

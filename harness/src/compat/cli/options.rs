@@ -29,6 +29,7 @@ released_args! {
         pub initial: Vec<String> = list,
         pub keep_going: bool = one,
         pub(super) min_operations: Option<u64> = optional,
+        pub(super) fail_on_log_errors: bool = one,
         pub(super) stop_at: Vec<String> = list,
         pub(super) is_simulated: bool = is_simulated,
         pub metrics_file: Option<PathBuf> = optional,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use checkers::{EventType, History};
-use results::internal::{Cell, Hunt, NO_FAULTS};
+use results::internal::{Cell, ClassAttempts, Hunt, NO_FAULTS};
 use results::nemesis::events::phase;
 use results::nemesis::{Attempt, NemesisLog, Outcome};
 
@@ -13,6 +13,9 @@ use crate::faults::{FaultClass, PartitionKind};
 pub(crate) struct Activity {
     /// One run's part of each variety's cell in the table of a hunt, and of the total.
     pub(crate) cells: BTreeMap<String, Cell>,
+    pub(crate) attempts: BTreeMap<String, ClassAttempts>,
+    /// The time from the last success to the last event of a client.
+    pub(crate) final_outage_seconds: f64,
     /// The successes from the first fault to the end of the load.
     pub(crate) served_under_faults: u64,
     pub(crate) load_seconds: f64,
@@ -67,7 +70,13 @@ impl Activity {
         }
         let rank = latencies.len() * 99 / 100;
         let load_seconds = seconds(end.saturating_sub(load));
+        let last_request =
+            history.events().rfind(|event| !event.process.is_nemesis()).map_or(0, |it| it.time);
         Activity {
+            attempts: attempts(log),
+            final_outage_seconds: seconds(
+                last_request.saturating_sub(served.last().copied().unwrap_or(load)),
+            ),
             cells,
             served_under_faults: installed
                 .first()
@@ -82,6 +91,17 @@ impl Activity {
             failover_seconds: installed.first().and_then(|fault| failover(fault, log, &served)).map(seconds),
         }
     }
+}
+
+fn attempts(log: &NemesisLog) -> BTreeMap<String, ClassAttempts> {
+    let mut all = BTreeMap::new();
+    for attempt in &log.attempts {
+        let reason = attempt.reason.clone().unwrap_or_default();
+        let class =
+            all.entry(attempt.class.clone()).or_insert(ClassAttempts { took_effect: false, runs: 1, reason });
+        class.took_effect |= attempt.outcome == Outcome::Installed;
+    }
+    all
 }
 
 fn failover(fault: &Attempt, log: &NemesisLog, served: &[u64]) -> Option<u64> {

@@ -8,15 +8,15 @@ use std::time::{Duration, Instant};
 use checkers::registry::anomaly_matches;
 use machines::interrupt::Interrupt;
 use results::compose::exit_code;
-use results::internal::Hunt;
+use results::internal::{FailureKind, Hunt};
 use serde::Serialize;
 
-use super::failure::{BROKEN_INVARIANT, CRASH, NOT_RECOVERED};
 use super::guide::Guide;
 use super::pool::{self, Order, Search};
 use super::repeat;
 use super::sample::{Sample, simulate};
 use super::scenario::Scenario;
+use super::sighting::is_failure_name;
 
 /// One in this many seeds runs twice, and both runs must have the same trace.
 pub(crate) const REPEAT_ONE_IN: u64 = 100;
@@ -25,15 +25,12 @@ const GUIDED_WINDOW: usize = 8;
 /// The new states of this many runs show how fast the search still finds any.
 pub(crate) const RECENT_SEEDS: usize = 1000;
 
-/// The ways in which a seed fails without a failure of the system.
-const NOT_JUDGED: &str = "not-judged";
-const HARNESS_FAILURE: &str = "harness-failure";
+/// The one failure that takes two runs to show.
 const NOT_REPEATABLE: &str = "not-repeatable";
 
 /// Returns whether a run can fail under this name.
 pub(crate) fn is_failure(name: &str) -> bool {
-    [NOT_RECOVERED, NOT_JUDGED, CRASH, BROKEN_INVARIANT, HARNESS_FAILURE, NOT_REPEATABLE].contains(&name)
-        || checkers::registry::anomaly_summary(name).is_some()
+    name == NOT_REPEATABLE || is_failure_name(name)
 }
 
 pub(crate) struct Settings {
@@ -265,40 +262,31 @@ fn failures<'s>(
     difference: Option<String>,
     wanted: &[String],
 ) -> Vec<(&'s str, u8, String)> {
-    let is_asked_for = |name: &&str| {
-        wanted.iter().any(|it| anomaly_matches(it, name))
-            && !sample
-                .reported
-                .iter()
-                .any(|(reported, _)| wanted.iter().any(|it| anomaly_matches(it, reported)))
-    };
     if let Some(defect) = &sample.trace.defect {
-        return vec![(HARNESS_FAILURE, exit_code::HARNESS_FAILURE, defect.clone())];
+        return vec![(FailureKind::HarnessFailure.name(), exit_code::HARNESS_FAILURE, defect.clone())];
     }
-    let (mut all, code) = (Vec::new(), sample.exit_code);
-    match code {
-        exit_code::INVALID if sample.reported.is_empty() => {
-            all.push(("invalid", code, sample.reason.clone()))
+    let mut all: Vec<(&str, u8, String)> = Vec::new();
+    for failure in &sample.failures {
+        let mut names = vec![failure.name.as_str()];
+        // Earlier versions counted every exit under this name, which scripts may look for.
+        if failure.kind == FailureKind::NoRestart {
+            names.push(FailureKind::ServerCrash.name());
         }
-        exit_code::INVALID => {
-            all.extend(sample.reported.iter().map(|(name, reason)| (name.as_str(), code, reason.clone())));
-            let further = sample.anomalies.iter().map(String::as_str).find(is_asked_for);
-            all.extend(further.map(|name| (name, code, sample.reason.clone())));
-        }
-        exit_code::NOT_RECOVERED => all.push((NOT_RECOVERED, code, sample.reason.clone())),
-        _ if !sample.has_verdict() => {
-            all.push((HARNESS_FAILURE, exit_code::HARNESS_FAILURE, sample.reason.clone()))
-        }
-        _ if sample.crash.is_none() && !sample.is_judged => {
-            all.push((NOT_JUDGED, code, sample.reason.clone()))
-        }
-        _ => {}
+        names.retain(|name| all.iter().all(|(known, ..)| known != name));
+        all.extend(
+            names.into_iter().map(|name| (name, sample.exit_code_of(failure), failure.sentence.clone())),
+        );
     }
-    all.extend(sample.crash.clone().map(|reason| (CRASH, exit_code::UNKNOWN, reason)));
-    // A verdict follows from the history alone, so what only the servers know is never `invalid`.
-    all.extend(
-        sample.trace.disagreement.clone().map(|reason| (BROKEN_INVARIANT, exit_code::UNKNOWN, reason)),
-    );
+    let is_wanted = |name: &str| wanted.iter().any(|it| anomaly_matches(it, name));
+    if !all.iter().any(|(name, ..)| is_wanted(name)) {
+        let further = sample.anomalies.iter().find(|name| is_wanted(name));
+        all.extend(further.map(|name| (name.as_str(), exit_code::INVALID, sample.reason.clone())));
+    }
+    // The engine lists only the crash that caused an outage, but the exit code stands for the outage.
+    let outage = FailureKind::NotRecovered.name();
+    if sample.exit_code == exit_code::NOT_RECOVERED && all.iter().all(|(name, ..)| *name != outage) {
+        all.push((outage, sample.exit_code, sample.reason.clone()));
+    }
     all.extend(difference.map(|reason| (NOT_REPEATABLE, exit_code::HARNESS_FAILURE, reason)));
     all
 }

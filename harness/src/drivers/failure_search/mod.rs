@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `scenario` | **start here**: the arguments, schedule and seed of one run |
 //! | `sample` | performs a run, in memory or in a child process |
-//! | `failure` | the kinds of failure that a run can show, and their fingerprints |
+//! | `sighting`, `moment` | a failure from the engine's list, and when it showed |
 //! | `activity` | the faults and successes of a run |
 //! | `calls` | the file operations of a real run |
 //! | `pool` | performs runs side by side |
@@ -15,10 +15,11 @@
 pub(crate) mod activity;
 pub(crate) mod calls;
 pub(crate) mod explore;
-pub(crate) mod failure;
 mod guide;
+pub(crate) mod moment;
 pub(crate) mod pool;
 pub(crate) mod repeat;
 pub(crate) mod sample;
 pub(crate) mod scenario;
 pub(crate) mod shrink;
+pub(crate) mod sighting;

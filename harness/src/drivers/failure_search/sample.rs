@@ -1,5 +1,6 @@
 //! Performs one run of a search and keeps what the search needs.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,26 +11,27 @@ use checkers::registry::anomaly_matches;
 use machines::interrupt::Interrupt;
 use nix::sys::signal::Signal;
 use results::compose::exit_code;
-use results::headline::anomaly;
-use results::internal::{reported_anomalies, with_clients};
+use results::internal::{Failure, FailureKind, Gap, Judgement, stable, with_clients};
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::RunResults;
 use results::store::RunDir;
 use results::suite::SuiteRun;
 use serving::simulator::Trace;
-use targets::adapter::HuntSettings;
 use tempfile::TempDir;
 
 use super::activity::Activity;
 use super::calls::Calls;
-use super::failure::assertions::Assertions;
-use super::failure::{Failure, Run};
+use super::moment::Moment;
 use super::scenario::Scenario;
+use super::sighting::Sighting;
 use crate::drivers::suite::process::{THIS_PROGRAM, printed_json_until};
 use crate::drivers::suite::signals;
 use crate::engine::backend::BackendKind;
-use crate::engine::check::SERVERS;
+use crate::engine::check::failures::ServerOutput;
+use crate::engine::check::failures::assertions::Assertions;
 use crate::engine::flags::defaults::backend_kind;
+use crate::engine::log_rules::LogRules;
+use crate::engine::lookup::target_by_name;
 use crate::engine::metrics::Exporter;
 use crate::engine::perform::Performed;
 use crate::engine::perform::directory::{Role, Stored, perform_stored};
@@ -45,18 +47,15 @@ pub(crate) struct Sample {
     pub(crate) reason: String,
     /// Every name that fits a violation.
     pub(crate) anomalies: Vec<String>,
-    /// The names under which the violations are reported, each with a sentence about one of them.
-    pub(crate) reported: Vec<(String, String)>,
-    /// Describes the server crashes that no fault explains.
-    pub(crate) crash: Option<String>,
-    pub(crate) is_judged: bool,
     pub(crate) has_skipped_fault: bool,
     pub(crate) ok_count: usize,
     /// The duration of the run on its own clock.
     pub(crate) duration: Duration,
-    pub(crate) failures: Vec<Failure>,
+    pub(crate) failures: Vec<Sighting>,
+    pub(crate) gaps: BTreeSet<Gap>,
     pub(crate) activity: Activity,
-    pub(crate) assertions: Assertions,
+    /// For each assertion that a test should reach, whether this run did.
+    pub(crate) assertions: BTreeMap<String, bool>,
     pub(crate) calls: Calls,
     /// Empty for a real run.
     pub(crate) trace: Trace,
@@ -65,55 +64,78 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
-    /// `files` is the directory of the run, with the rules for its logs.
-    pub(crate) fn of(results: &RunResults, history: &History, files: Option<(&Path, &HuntSettings)>) -> Self {
+    /// Reads the run in `dir`, which an earlier version may have stored without its failures.
+    pub(crate) fn of_stored(
+        results: &RunResults,
+        history: &History,
+        dir: &Path,
+        scenario: &Scenario,
+    ) -> Self {
+        let mut results = results.clone();
+        if let Ok(target) = target_by_name(&scenario.args.target) {
+            LogRules::of_target(target.as_ref()).record(&mut results.plan);
+        }
+        ServerOutput::read(dir, &results.plan).complete(&mut results, &NemesisLog::of(history));
+        Sample::of(&results, history, Some(dir))
+    }
+
+    fn of(results: &RunResults, history: &History, dir: Option<&Path>) -> Self {
         let log = NemesisLog::of(history);
-        let assertions = files.map(|(dir, _)| Assertions::read(dir)).unwrap_or_default();
+        let Judgement { failures, gaps } = Judgement::of(results, history, &log);
         let SuiteRun { exit_code, reason, anomalies, ok_count, .. } = SuiteRun::from(results);
-        let reworded = |text: &str| with_clients(text, results, history);
-        let reason = if anomalies.is_empty() { reason } else { reworded(&reason) };
-        let describe = |(at, name): (usize, String)| {
-            // The run's reason is about the first anomaly.
-            let own = results.evidence().find(|(_, evidence)| at > 0 && anomaly(evidence) == name);
-            (
-                name,
-                own.map_or(reason.clone(), |(checker, it)| format!("{checker}: {}", reworded(it.sentence()))),
-            )
-        };
-        let reported = reported_anomalies(results).into_iter().enumerate().map(describe).collect();
-        let servers = results.checkers.0.iter().find(|(name, _)| name == SERVERS);
         Sample {
             exit_code,
-            reason,
+            reason: if anomalies.is_empty() { reason } else { with_clients(&reason, results, history) },
             anomalies,
-            reported,
-            crash: servers.map(|(name, result)| format!("{name}: {}.", result.reason)),
-            is_judged: crate::engine::check::is_judged(results),
+            gaps,
             has_skipped_fault: log.attempts.iter().any(|it| it.outcome == Outcome::Skipped),
             ok_count,
             duration: Duration::from_nanos(
                 history.get(history.len().saturating_sub(1)).map_or(0, |it| it.time),
             ),
-            failures: Run { results, history, log: &log, files }.failures(&assertions),
+            failures: Sighting::all(failures, results, history, &log),
             activity: Activity::of(history, &log),
-            assertions,
-            calls: files.map(|(dir, _)| Calls::of(dir, &log)).unwrap_or_default(),
+            assertions: dir.map(|dir| Assertions::read(dir).reached).unwrap_or_default(),
+            calls: dir.map(|dir| Calls::of(dir, &log)).unwrap_or_default(),
             ..Sample::default()
         }
     }
 
+    /// Describes a run that left no results.
     fn failed(exit_code: u8, reason: impl ToString) -> Self {
-        Sample { exit_code, reason: reason.to_string(), ..Sample::default() }
+        let reason = reason.to_string();
+        let mut failure = Failure::new(FailureKind::HarnessFailure, &stable(&reason), reason.clone());
+        failure.rests_on_wait = true;
+        let failures = vec![Sighting { failure, moment: Moment::default() }];
+        Sample { exit_code, reason, failures, ..Sample::default() }
     }
 
     /// Returns the failure that an anomaly, a kind of failure or a fingerprint names.
-    pub(crate) fn shown(&self, wanted: &str) -> Option<&Failure> {
-        let anomaly = wanted.split(':').next().unwrap_or(wanted);
-        self.failures.iter().find(|failure| {
-            failure.name == wanted
-                || failure.fingerprint() == wanted
-                || failure.is_anomaly() && self.anomalies.iter().any(|name| anomaly_matches(anomaly, name))
+    pub(crate) fn shown(&self, wanted: &str) -> Option<&Sighting> {
+        let is_named = |it: &&Sighting| {
+            it.name == wanted || it.fingerprint == wanted || it.aliases.iter().any(|alias| alias == wanted)
+        };
+        self.failures.iter().find(is_named).or_else(|| {
+            let name =
+                wanted.split(':').next().filter(|_| FailureKind::of_name(wanted) == FailureKind::Anomaly)?;
+            let mut anomalies = self.failures.iter().filter(|it| it.is_anomaly());
+            // The strongest anomaly stands for the names that only expectations match.
+            let strongest = anomalies
+                .clone()
+                .next()
+                .filter(|_| self.anomalies.iter().any(|it| anomaly_matches(name, it)));
+            anomalies.find(|it| anomaly_matches(name, &it.name)).or(strongest)
         })
+    }
+
+    /// Returns the exit code for one of the run's failures. A flag can make an error in a log a violation.
+    pub(crate) fn exit_code_of(&self, failure: &Failure) -> u8 {
+        if self.anomalies.contains(&failure.name) { exit_code::INVALID } else { failure.kind.exit_code() }
+    }
+
+    /// Returns whether the run has no failure, and its checkers have decided. Its coverage may be insufficient.
+    pub(crate) fn is_clean(&self) -> bool {
+        self.has_verdict() && self.failures.is_empty() && !self.gaps.contains(&Gap::Undecided)
     }
 
     /// Returns whether the run says anything about the system.
@@ -137,14 +159,25 @@ pub(crate) struct Sampler<'a> {
 impl Sampler<'_> {
     /// Performs a run on the scenario's backend. Returns `None` if it was cut short.
     pub(crate) fn take(&self, scenario: &Scenario) -> Option<Sample> {
-        let is_over = || self.interrupt.is_raised() || (self.is_cancelled)();
-        let sample = match scenario.repeats_exactly() {
-            true => simulate(scenario, self.interrupt),
-            false if is_over() => return None,
-            false => in_child(scenario, self, &is_over)
-                .unwrap_or_else(|error| Sample::failed(exit_code::HARNESS_FAILURE, error)),
-        };
-        (sample.has_verdict() || !is_over()).then_some(sample)
+        let sample = self.take_partial(scenario, &|| false)?;
+        (sample.has_verdict() || !self.is_over()).then_some(sample)
+    }
+
+    /// Like [`take`](Self::take), but also returns a run that was cut short. If that run `is_wanted`, it may heal its
+    /// faults and check its history.
+    pub(crate) fn take_partial(&self, scenario: &Scenario, is_wanted: &dyn Fn() -> bool) -> Option<Sample> {
+        match scenario.repeats_exactly() {
+            true => Some(simulate(scenario, self.interrupt)),
+            false if self.is_over() => None,
+            false => Some(
+                in_child(scenario, self, is_wanted)
+                    .unwrap_or_else(|error| Sample::failed(exit_code::HARNESS_FAILURE, error)),
+            ),
+        }
+    }
+
+    fn is_over(&self) -> bool {
+        self.interrupt.is_raised() || (self.is_cancelled)()
     }
 }
 
@@ -171,7 +204,7 @@ pub(crate) fn store_simulated(scenario: &Scenario) -> Result<Stored, Box<dyn std
 fn in_child(
     scenario: &Scenario,
     sampler: &Sampler<'_>,
-    is_over: &dyn Fn() -> bool,
+    is_wanted: &dyn Fn() -> bool,
 ) -> Result<Sample, Box<dyn std::error::Error>> {
     std::fs::create_dir_all(sampler.scratch)?;
     let root = tempfile::Builder::new().prefix("attempt-").tempdir_in(sampler.scratch)?;
@@ -182,15 +215,29 @@ fn in_child(
     command.args(["--seed", &scenario.seed().to_string(), "--json", "--quiet", "--out"]).arg(root.path());
     let args = &scenario.args;
     // The kernel removes a sandbox at once. Other nodes need the run to clean up.
-    let signal = if backend_kind(args) == BackendKind::Local { Signal::SIGKILL } else { signals::for_runs() };
+    let is_local = backend_kind(args) == BackendKind::Local;
+    let signal = || if is_local && !is_wanted() { Signal::SIGKILL } else { signals::for_runs() };
     let printed = printed_json_until(
         &mut command,
         args.time_limit * 2 + args.recovery_limit * 3 + args.check_limit + OVERHEAD,
-        &|| is_over().then_some(signal),
-    )?;
-    let path = root.path().join(root.path().join(results::store::file::LATEST).read_link()?);
-    let (history, _) = RunDir::open(&path)?.read_history()?.unwrap_or_default();
-    let sample =
-        Sample::of(&serde_json::from_value(printed)?, &history, Some((&path, &scenario.hunt_settings())));
+        &|| sampler.is_over().then(signal),
+    );
+    let path = root.path().join(results::store::file::LATEST).read_link().map(|run| root.path().join(run));
+    let printed = match printed {
+        Ok(printed) => printed,
+        Err(error) => {
+            let files = path.ok().map(|path| (path, root));
+            return Ok(Sample { files, ..Sample::failed(exit_code::HARNESS_FAILURE, error) });
+        }
+    };
+    let path = path?;
+    let dir = RunDir::open(&path)?;
+    let (history, _) = dir.read_history()?.unwrap_or_default();
+    // Only the file has the checkers in their order. It is missing if the disk is full.
+    let results = match dir.read_results()? {
+        Some(results) => results,
+        None => serde_json::from_value(printed)?,
+    };
+    let sample = Sample::of(&results, &history, Some(&path));
     Ok(Sample { files: Some((path, root)), ..sample })
 }

@@ -101,6 +101,8 @@ pub(super) struct Drawer<'a> {
     pub(super) base: &'a Scenario,
     pub(super) menu: &'a Menu,
     pub(super) measured: Measured,
+    /// The operations per second of the workloads that have been measured.
+    pub(super) speeds: std::collections::BTreeMap<String, f64>,
     /// The most load that a real run may have, in seconds.
     pub(super) longest: f64,
 }
@@ -371,8 +373,9 @@ impl Drawer<'_> {
         style: Style,
         random: &mut ChaCha8Rng,
     ) {
-        let Measured { overhead_seconds, operations_per_second: capacity, latency_seconds, .. } =
-            self.measured;
+        let Measured { overhead_seconds, operations_per_second, latency_seconds, .. } = self.measured;
+        let own_speed = scenario.args.workload.as_ref().and_then(|name| self.speeds.get(name));
+        let capacity = own_speed.copied().unwrap_or(operations_per_second);
         let (is_simulated, args) = (scenario.repeats_exactly(), &mut scenario.args);
         let (failover, is_classic) = (self.failover_seconds(), style == Style::Classic);
         // A fault lasts from 0.4 to 1.2 intervals, so it causes a failover from about two upwards.

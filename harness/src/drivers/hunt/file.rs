@@ -7,6 +7,8 @@ use results::suite::KnownIssue;
 use serde::Deserialize;
 use targets::user_file::{self, CONFIG_MIB};
 
+use super::known::Known;
+use super::menu::is_variety_or_class;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::drivers::flags::{BaseSeed, SuiteArgs};
 use crate::engine::lookup::is_file_name;
@@ -30,6 +32,8 @@ struct HuntFile {
 #[serde(deny_unknown_fields)]
 struct KnownTable {
     finding: String,
+    #[serde(default)]
+    faults: Vec<String>,
     link: String,
     /// A string or a date.
     until: toml::Value,
@@ -48,31 +52,24 @@ fn read(file: &Path) -> Result<HuntFile, String> {
     })
 }
 
-/// Reads the `[[known]]` tables. The `anomaly` of each is a pattern of fingerprints.
-pub(crate) fn read_known(file: &Path) -> Result<Vec<KnownIssue>, String> {
-    let issue = |KnownTable { finding, link, until }| {
+/// Reads the `[[known]]` tables.
+pub(crate) fn read_known(file: &Path) -> Result<Vec<Known>, String> {
+    let issue = |KnownTable { finding, faults, link, until }| {
+        if let Some(name) = faults.iter().find(|name| !is_variety_or_class(name)) {
+            return Err(format!(
+                "{}: faults: `{name}` is no class or variety; write one such as `kill` or `disk:torn`, or `none`",
+                file.display()
+            ));
+        }
         let until = until
             .as_str()
             .map_or_else(|| until.as_datetime().map(ToString::to_string).unwrap_or_default(), str::to_owned);
         let issue = KnownIssue { anomaly: finding, link, until, always: false, expired: false };
-        issue.at(SystemTime::now()).map_err(|error| format!("{}: until: {error}", file.display()))
+        let issue =
+            issue.at(SystemTime::now()).map_err(|error| format!("{}: until: {error}", file.display()))?;
+        Ok(Known { issue, faults })
     };
     read(file)?.known.into_iter().map(issue).collect()
-}
-
-/// Returns whether the pattern is the fingerprint or its name. A `*` stands for any text.
-pub(super) fn accepts(known: &KnownIssue, fingerprint: &str) -> bool {
-    let parts: Vec<String> =
-        known.anomaly.split('*').filter(|part| !part.is_empty()).map(glob::Pattern::escape).collect();
-    let star = |has: bool| if has { "*" } else { "" };
-    let pattern = [
-        star(known.anomaly.starts_with('*')),
-        &parts.join("*"),
-        star(known.anomaly.ends_with('*') && !parts.is_empty()),
-    ]
-    .concat();
-    fingerprint.split(':').next() == Some(&known.anomaly)
-        || glob::Pattern::new(&pattern).is_ok_and(|it| it.matches(fingerprint))
 }
 
 /// Returns whether a suite file has a `hunt` in place of cases.
@@ -112,29 +109,4 @@ pub(crate) fn of_suite(suite: &SuiteArgs) -> Result<(Vec<String>, HuntArgs), Str
         args.run.seed = Some(seed);
     }
     Ok((words, args))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pattern_is_a_name_or_a_fingerprint_with_stars() {
-        let fingerprint = "log-error: [ERROR] bad index #?";
-        for (pattern, is_accepted) in [
-            ("log-error", true),
-            (fingerprint, true),
-            ("log-error: [ERROR]*", true),
-            ("**bad**#?", true),
-            ("*", true),
-            ("log", false),
-            ("log-error: [ERROR]", false),
-            ("", false),
-        ] {
-            let (link, until) = Default::default();
-            let known =
-                KnownIssue { anomaly: pattern.to_owned(), link, until, always: false, expired: false };
-            assert_eq!(accepts(&known, fingerprint), is_accepted, "{pattern}");
-        }
-    }
 }

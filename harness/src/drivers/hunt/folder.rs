@@ -12,12 +12,12 @@ use sha2::{Digest, Sha256};
 use super::Hunter;
 use super::issue::{self, Issue};
 use super::store::SCRATCH;
-use crate::drivers::failure_search::failure::in_report;
 use crate::drivers::failure_search::pool::{self, Order};
 use crate::drivers::failure_search::sample::{Sample, Sampler};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::failure_search::shrink::start::Start;
 use crate::drivers::failure_search::shrink::{Best, Shrinker, case};
+use crate::drivers::failure_search::sighting::in_report;
 use crate::drivers::suite::rate::Rate;
 use crate::drivers::suite::shrunk::RUN;
 
@@ -72,18 +72,17 @@ pub(super) fn create(
     let _ = fs::remove_dir_all(&out);
     match &sample.files {
         Some((files, _)) => case::copy_without_data(files, &out.join(RUN))?,
-        None => case::keep_simulated(&out, scenario)?,
+        None if scenario.repeats_exactly() => case::keep_simulated(&out, scenario)?,
+        None => return Err("the run did not begin".into()),
     }
     finding.folder = Some(folder);
-    let start = Start::read(&out.join(RUN), Some(&finding.fingerprint), &hunter.base.args.opt)?;
+    let start = Start::read(&out.join(RUN), Some(finding.failure()), &hunter.base.args.opt)?;
     // Only its own flags repeat a simulation exactly. A real case runs with many seeds, which would draw other faults.
     let kept = start.scenarios.first().filter(|_| !scenario.repeats_exactly()).unwrap_or(scenario);
     let best = Best::new(kept.clone(), start.moment.clone());
     case::write(&out, &start.wanted, &best, Some(rate(hunter, finding)))?;
     let case_run = case::tell(&out, &start.wanted, &best, false)?;
-    if let Some(sentence) =
-        in_report(finding.fingerprint.split(':').next().unwrap_or_default(), &case_run.overview)
-    {
+    if let Some(sentence) = in_report(finding.failure(), &case_run.overview) {
         finding.sentence = String::from_utf8_lossy(&masked(hunter, sentence.into_bytes())).into_owned();
     }
     if scenario.args.replayed.is_some() {
@@ -99,7 +98,7 @@ pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> 
     let (began, out) = (Instant::now(), hunter.dir.join(name(&finding.fingerprint)));
     // After an interrupted attempt, the run may show the same anomaly or outage under another fingerprint.
     let read = |wanted| Start::read(&out.join(RUN), wanted, &hunter.base.args.opt);
-    let start = read(Some(&finding.fingerprint)).or_else(|_| read(finding.fingerprint.split(':').next()))?;
+    let start = read(Some(finding.failure())).or_else(|_| read(finding.fingerprint.split(':').next()))?;
     let scratch = hunter.dir.join(SCRATCH);
     let limit = time.mul_f64(1.0 - RESERVE);
     let shrinker = Shrinker {

@@ -9,6 +9,7 @@ use targets::internal::maelstrom;
 use crate::drivers::failure_search::activity::variety;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
+use crate::engine::doctor;
 use crate::engine::plan::Plan;
 use crate::faults::kinds::network::{HOLDS_LINKS, HOLDS_MESSAGES};
 use crate::faults::spec::NamedSpec;
@@ -71,6 +72,8 @@ pub(super) struct Menu {
     /// The rows of the table.
     pub(super) varieties: Vec<String>,
     pub(super) left_out: BTreeMap<String, Vec<String>>,
+    /// The promised classes that apply to the target and that this machine lacks, with the cause and the remedy.
+    pub(super) unavailable: BTreeMap<String, String>,
 }
 
 impl Menu {
@@ -94,7 +97,9 @@ impl Menu {
             settings,
             varieties: Vec::new(),
             left_out,
+            unavailable: BTreeMap::new(),
         };
+        menu.unavailable = lacking_classes(menu.plan());
         if !has_fixed_faults {
             menu.add_faults(args, &calm)?;
         }
@@ -170,7 +175,12 @@ impl Menu {
             let reason = match (is_available(&choice.entry), choice.is_promised) {
                 // No real node has these, so their absence says nothing about this machine.
                 (false, true) if HOLDS_MESSAGES.contains(&choice.kind()) => continue,
-                (false, true) => UNAVAILABLE,
+                (false, true) => {
+                    for plan in sizes.iter().filter_map(|nodes| plan(&choice.entry, *nodes).ok()) {
+                        self.unavailable.extend(lacking_classes(&plan));
+                    }
+                    UNAVAILABLE
+                }
                 (false, false) => continue,
                 (true, false) if !args.unpromised => UNPROMISED,
                 (true, _) => {
@@ -199,6 +209,35 @@ impl Menu {
         self.faults
             .iter()
             .any(|it| it.is_promised && (it.entry == entry || Some(it.entry.as_str()) == unaimed))
+    }
+}
+
+/// Returns the classes of a plan that another machine could inject, each with what this one lacks.
+fn lacking_classes(plan: &Plan) -> BTreeMap<String, String> {
+    if plan.impossible.is_empty() {
+        return BTreeMap::new();
+    }
+    let applies = |class: &&FaultClass| match class {
+        FaultClass::Disk => plan.target.uses_disk(),
+        // The router cuts the links of a Maelstrom program, without the kernel.
+        FaultClass::Partition | FaultClass::Network => plan.target.name() != maelstrom::NAME,
+        _ => true,
+    };
+    let lack =
+        |class: &FaultClass| Some((class.to_string(), doctor::lack_of_machine(*class, plan.backend.kind())?));
+    plan.fault_classes.iter().filter(applies).filter_map(lack).collect()
+}
+
+/// Returns whether a row of a hunt's table, or its class, can have this name.
+pub(super) fn is_variety_or_class(name: &str) -> bool {
+    let Some((class, kind)) = name.split_once(':') else {
+        return name == NO_FAULTS || FaultClass::named(name).is_some_and(|class| class.name() == name);
+    };
+    match FaultClass::named(class) {
+        Some(FaultClass::Command | FaultClass::Drill | FaultClass::Rolling) => true,
+        Some(FaultClass::Partition) => PartitionKind::ALL.iter().any(|it| it.name() == kind),
+        Some(class) => class.varieties().iter().any(|it| it.name == kind),
+        None => false,
     }
 }
 

@@ -9,6 +9,8 @@
 //! | `points` | the runs with faults at file operations |
 //! | `appeal` | which kinds of run to draw less often |
 //! | `search` | performs the runs and counts them |
+//! | `second_look` | repeats a run whose failure rests on a wait |
+//! | `findings`, `known` | joins failures by fingerprint; which of them the user has accepted |
 //! | `folder`, `issue` | the files of a finding, and its `ISSUE.md` |
 //! | `store`, `merge` | the directory and reports of a hunt; those of several shards |
 //! | `file` | a hunt in a suite file, and known findings |
@@ -20,13 +22,16 @@ mod disorder;
 mod display;
 mod draw;
 pub(crate) mod file;
+mod findings;
 mod folder;
 mod issue;
+mod known;
 mod measure;
 mod menu;
 pub(crate) mod merge;
 mod points;
 mod search;
+mod second_look;
 mod store;
 pub(crate) mod summary;
 
@@ -37,18 +42,19 @@ use machines::exit::{self, Exit};
 use machines::interrupt::Interrupt;
 use machines::output::{display_path, rough_time};
 use results::compose::exit_code;
-use results::internal::{Finding, Hunt};
+use results::internal::{FailureKind, Finding, Hunt};
 use results::suite::KnownIssue;
 
-use crate::drivers::failure_search::failure::KINDS;
 use crate::drivers::failure_search::pool;
 use crate::drivers::failure_search::sample::Sample;
 use crate::drivers::failure_search::scenario::Scenario;
+use crate::drivers::failure_search::sighting::{is_failure_name, kind_names};
 use crate::drivers::flags::hunt::{HuntArgs, NOT_FOR_HUNT};
 use crate::engine::backend::BackendKind;
 use crate::engine::flags::defaults::backend_kind;
 use display::Display;
 use draw::{Drawer, Drawn};
+use known::Known;
 use menu::Menu;
 use points::Points;
 
@@ -86,7 +92,7 @@ struct Hunter<'a> {
     args: &'a HuntArgs,
     base: &'a Scenario,
     menu: &'a Menu,
-    known: &'a [KnownIssue],
+    known: &'a [Known],
     interrupt: &'a Interrupt,
     times: Times,
     display: Display,
@@ -108,13 +114,10 @@ fn prepare(args: &HuntArgs) -> Result<(Scenario, Menu), String> {
             "--{flag} does not work in a hunt, which starts many clusters of its own; use it with `stormglass run`"
         ));
     }
-    let is_failure = |name: &&String| {
-        KINDS.contains(&name.as_str()) || checkers::registry::anomaly_summary(name).is_some()
-    };
-    if let Some(name) = args.first.iter().flatten().find(|name| !is_failure(name)) {
+    if let Some(name) = args.first.iter().flatten().find(|name| !is_failure_name(name)) {
         return Err(format!(
             "--first: unknown name `{name}`; use one of `stormglass list anomalies`, or {}",
-            KINDS.join(", ")
+            kind_names().join(", ")
         ));
     }
     let base = Scenario { args: args.run.clone() };
@@ -124,11 +127,7 @@ fn prepare(args: &HuntArgs) -> Result<(Scenario, Menu), String> {
 }
 
 /// Hunts until the budget is spent. Returns the results and their directory.
-pub(crate) fn hunt(
-    args: &HuntArgs,
-    known: &[KnownIssue],
-    interrupt: &Interrupt,
-) -> Result<(Hunt, PathBuf), Stop> {
+pub(crate) fn hunt(args: &HuntArgs, known: &[Known], interrupt: &Interrupt) -> Result<(Hunt, PathBuf), Stop> {
     let began = Instant::now();
     let (mut base, menu) = prepare(args).map_err(|error| (Exit::BadInput, error))?;
     let (dir, mut hunt, _lock) = store::open(args, &base, menu.plan().target.name())?;
@@ -143,6 +142,7 @@ pub(crate) fn hunt(
     }
     (hunt.left_out, hunt.finished) = (menu.left_out.clone(), false);
     hunt.problems.clear();
+    hunt.unavailable.clone_from(&menu.unavailable);
     hunt.has_no_faults = menu.has_no_faults();
     // A real run would end at a known anomaly, and never show a new one.
     base.args.keep_going |= !known.is_empty() && !base.repeats_exactly();
@@ -154,6 +154,9 @@ pub(crate) fn hunt(
         rough_time(times.budget.as_secs()),
         hunt.seed
     ));
+    for (class, cause) in &hunt.unavailable {
+        display.say(&format!("warning: without `{class}` faults, this hunt cannot pass: {cause}"));
+    }
     let (base, menu) = (&base, &menu);
     let mut hunter = Hunter {
         args,
@@ -187,7 +190,7 @@ pub(crate) fn hunt(
 impl<'a> Hunter<'a> {
     fn run(&mut self) -> Result<(), Stop> {
         for at in 0..self.hunt.findings.len() {
-            let known = self.entry_for(&self.hunt.findings[at].fingerprint).cloned();
+            let known = self.entry_for(&self.hunt.findings[at]);
             (self.hunt.findings[at].known, self.hunt.findings[at].not_shrunk) = (known, None);
         }
         self.has_first = self.args.first.as_ref().is_some_and(Vec::is_empty)
@@ -212,9 +215,9 @@ impl<'a> Hunter<'a> {
         }
     }
 
-    /// Returns the `[[known]]` table that names a fingerprint, preferably one that has not expired.
-    fn entry_for(&self, fingerprint: &str) -> Option<&KnownIssue> {
-        self.known.iter().filter(|known| file::accepts(known, fingerprint)).min_by_key(|known| known.expired)
+    /// Returns the `[[known]]` table that accepts a finding.
+    fn entry_for(&self, finding: &Finding) -> Option<KnownIssue> {
+        known::accepting(self.known, &finding.fingerprint, &finding.aliases, &finding.faults)
     }
 
     fn spent(&self) -> Duration {
@@ -226,8 +229,10 @@ impl<'a> Hunter<'a> {
     }
 
     fn to_shrink(&self) -> Vec<usize> {
-        let waits =
-            |finding: &Finding| finding.fails() && finding.folder.is_some() && finding.shrinking().is_none();
+        let waits = |finding: &Finding| {
+            let is_worth_it = finding.fails() && finding.kind().can_shrink() && finding.beside.is_none();
+            is_worth_it && finding.folder.is_some() && finding.shrinking().is_none()
+        };
         (0..self.hunt.findings.len())
             .filter(|at| !self.args.no_shrink && waits(&self.hunt.findings[*at]))
             .collect()
@@ -309,6 +314,7 @@ impl<'a> Hunter<'a> {
             base: self.base,
             menu: self.menu,
             measured: self.hunt.measured.unwrap_or_default(),
+            speeds: self.hunt.speeds.clone(),
             longest,
         }
     }
@@ -321,13 +327,11 @@ impl<'a> Hunter<'a> {
         let files = kept.map(|()| format!("\nits files are in {}", display_path(&place))).unwrap_or_default();
         let code = if sample.has_verdict() { exit_code::UNKNOWN } else { sample.exit_code };
         let command = drawn.scenario.command();
-        (
-            exit::with_code(code),
-            format!(
-                "the system does not work without faults: {}\nrun again: {command}{files}",
-                sample.reason
-            ),
-        )
+        let what = match sample.failures.first().map(|failure| failure.kind) {
+            Some(FailureKind::HarnessFailure) => "the first run could not be completed",
+            _ => "the system does not work without faults",
+        };
+        (exit::with_code(code), format!("{what}: {}\nrun again: {command}{files}", sample.reason))
     }
 
     /// Updates the display, and at times the files.

@@ -1,25 +1,26 @@
 //! Performs the runs of a hunt, and enters each in its results.
 
-use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::RecvTimeoutError;
-use std::sync::{Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use machines::exit::Exit;
 use machines::interrupt::Interrupt;
 use results::compose::exit_code;
-use results::internal::{Finding, Hunt, Measured, Weight};
+use results::internal::{CutOffRun, Gap, Hunt, Measured};
 
 use super::appeal::Appeal;
 use super::draw::{Classic, Drawn, classics, outlasts_failover};
-use super::{Hunter, Stop, folder};
+use super::findings::{self, MAX_FINDINGS};
+use super::second_look::{Repetition, SecondLook};
+use super::{Hunter, Stop};
 use crate::drivers::failure_search::explore::REPEAT_ONE_IN;
-use crate::drivers::failure_search::failure::{BROKEN_INVARIANT, Failure, NOT_RECOVERED};
 use crate::drivers::failure_search::pool::{self, Search};
 use crate::drivers::failure_search::repeat;
 use crate::drivers::failure_search::sample::{Sample, Sampler};
+use crate::drivers::failure_search::shrink::case::copy_without_data;
+use crate::drivers::failure_search::sighting::Sighting;
 use crate::engine::lookup::is_stepped;
 
 /// A simulated run depends on the results up to this many runs before it.
@@ -32,13 +33,10 @@ const FIRST_REUSE: u64 = 10;
 const MIN_OPERATIONS: usize = 20;
 /// A real run with less load is not worth its start, in seconds.
 const MIN_LOAD: f64 = 2.0;
-/// A machine that was less busy than this has starved no run.
-const STARVING_SHARE: f64 = 0.5;
-/// The recovery limit of a run that is repeated alone. Many systems reconnect or elect only after 30 s.
-const PATIENT_RECOVERY: Duration = Duration::from_secs(45);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Bounds the folders of a system whose messages never repeat.
-const MAX_FINDINGS: usize = 100;
+/// A run that is cut off is kept if it had no success for this many seconds.
+const MIN_OUTAGE: f64 = 5.0;
+const MAX_CUT_OFF_RUNS: usize = 100;
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Purpose {
@@ -47,17 +45,12 @@ pub(super) enum Purpose {
     Search,
 }
 
-/// What happened when a run that did not recover was repeated alone.
-enum Alone {
-    NotNeeded,
-    CutShort,
-    Repeated(Box<Sample>),
-}
-
 pub(super) struct Ended {
     sample: Sample,
     seconds: f64,
-    alone: Alone,
+    repetition: Repetition,
+    /// Whether the end of the search has interrupted it.
+    is_cut_off: bool,
 }
 
 struct Searcher<'h, 'a> {
@@ -117,40 +110,34 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
     let stop = Interrupt::default();
     let sampler =
         Sampler { stop_at: &stop_at, scratch: &scratch, interrupt: &stop, is_cancelled: &is_cancelled };
-    let (machine, confirmed) = (RwLock::new(()), Mutex::new(BTreeSet::new()));
-    let least_recovery =
-        if hunter.args.given.contains("recovery_limit") { Duration::ZERO } else { PATIENT_RECOVERY };
-    let least_timeout = hunter.base.args.op_timeout;
+    let second_look = SecondLook::new(hunter);
+    // What a run has seen by the end of the budget counts. After `--first` or Ctrl-C, the user is waiting.
+    let is_wanted = || end_ms.load(Relaxed) > 0 && !user.is_raised();
     // The hunt then ends at an earlier run, and must not wait for another hang.
     let has_defect = AtomicBool::new(false);
-    let work = |(_, drawn): &(Purpose, Drawn)| {
-        let shared = machine.read().ok().filter(|_| !is_cancelled() && !has_defect.load(Relaxed));
-        let (began, ticks) = (Instant::now(), (!drawn.scenario.repeats_exactly()).then(cpu_ticks).flatten());
-        let sample = shared.and_then(|_shared| sampler.take(&drawn.scenario))?;
+    let work = |(purpose, drawn): &(Purpose, Drawn)| {
+        let shared = second_look.share_machine();
+        if is_cancelled() || has_defect.load(Relaxed) {
+            return None;
+        }
+        let began = Instant::now();
+        let mut sample = sampler.take_partial(&drawn.scenario, &is_wanted)?;
+        drop(shared);
         has_defect.fetch_or(sample.trace.defect.is_some(), Relaxed);
         let seconds = began.elapsed().as_secs_f64();
-        let mut alone = Alone::NotNeeded;
-        // Runs that share few cores can starve each other.
-        if let Some(fingerprint) = sample.shown(NOT_RECOVERED).map(Failure::fingerprint)
-            && jobs > 1
-            && !drawn.scenario.repeats_exactly()
-            && busy_share_since(ticks).is_none_or(|busy| busy > STARVING_SHARE)
-        {
-            let known = || confirmed.lock().unwrap_or_else(PoisonError::into_inner);
-            let is_new = || !known().contains(&fingerprint);
-            if let Some(_alone) = is_new().then(|| machine.write()).filter(|_| is_new()) {
-                let mut patient = drawn.scenario.clone();
-                patient.args.recovery_limit = patient.args.recovery_limit.max(least_recovery);
-                // Many clients that give up early and reconnect can keep a server busy for ever.
-                patient.args.op_timeout = patient.args.op_timeout.max(least_timeout);
-                let again = sampler.take(&patient).filter(Sample::has_verdict);
-                known().extend(
-                    again.as_ref().and_then(|again| again.shown(NOT_RECOVERED)).map(|_| fingerprint.clone()),
-                );
-                alone = again.map_or(Alone::CutShort, |again| Alone::Repeated(Box::new(again)));
+        let is_cut_off = !sample.has_verdict() && is_cancelled();
+        if is_cut_off {
+            // A simulated finding is stored by a whole run, and Ctrl-C also reaches the servers.
+            if drawn.scenario.repeats_exactly() || !is_wanted() {
+                return None;
             }
+            sample.failures.retain(|failure| failure.kind.can_shrink());
         }
-        Some(Ended { sample, seconds, alone })
+        let repetition = match drawn.is_promised && !cannot_start(*purpose, &sample) {
+            true => second_look.take(&sampler, &drawn.scenario, &sample),
+            false => Repetition::NotNeeded,
+        };
+        Some(Ended { sample, seconds, repetition, is_cut_off })
     };
     let classics = classics(hunter.menu);
     let mut searcher = Searcher {
@@ -202,9 +189,16 @@ impl Search for Searcher<'_, '_> {
     }
 
     fn take(&mut self, (purpose, drawn): Self::Job, ended: Option<Ended>) -> ControlFlow<()> {
-        let sample = ended.as_ref().map(|ended| &ended.sample).filter(|_| drawn.is_promised);
+        let sample = ended
+            .as_ref()
+            .filter(|ended| !ended.is_cut_off)
+            .map(|ended| &ended.sample)
+            .filter(|_| drawn.is_promised);
         self.hunter.points.note(&drawn.scenario, sample, &mut self.hunter.hunt);
         match ended {
+            Some(ended) if ended.is_cut_off && ended.sample.failures.is_empty() => {
+                self.note_cut_off(&drawn, &ended.sample)
+            }
             Some(ended) => self.result = self.enter(purpose, &drawn, &ended),
             // Simulated runs wait in a queue, so most of those that the end cancels have not begun.
             None => self.hunter.hunt.cut_off += u64::from(!drawn.scenario.repeats_exactly()),
@@ -234,7 +228,7 @@ impl Searcher<'_, '_> {
     fn check_program(&self, drawn: &Drawn, sample: &Sample) -> Result<(), Stop> {
         let Hunter { hunt, menu, interrupt, .. } = &*self.hunter;
         let is_new =
-            |failure: &Failure| hunt.findings.iter().all(|known| known.fingerprint != failure.fingerprint());
+            |failure: &Sighting| hunt.findings.iter().all(|known| known.failure() != failure.fingerprint);
         let is_due = hunt.runs.is_multiple_of(REPEAT_ONE_IN)
             || hunt.runs == FIRST_REUSE
             || hunt.findings.len() < MAX_FINDINGS && sample.failures.iter().any(is_new);
@@ -250,36 +244,19 @@ impl Searcher<'_, '_> {
     fn enter(&mut self, purpose: Purpose, drawn: &Drawn, ended: &Ended) -> Result<(), Stop> {
         self.check_program(drawn, &ended.sample)?;
         let (sample, hunt) = (&ended.sample, &mut self.hunter.hunt);
-        if purpose == Purpose::Throughput
-            && (!sample.has_verdict() || sample.ok_count == 0 && sample.failures.is_empty())
-        {
+        if cannot_start(purpose, sample) {
             return Err(self.hunter.refuse_to_start(drawn, sample));
         }
         note_speed(hunt, purpose, drawn, ended);
         count(hunt, drawn, sample);
-        let (again, may_have_starved) = match &ended.alone {
-            Alone::NotNeeded => (None, false),
-            Alone::Repeated(again) if again.shown(NOT_RECOVERED).is_some() => (None, false),
-            Alone::Repeated(again) => (Some(&**again), true),
-            Alone::CutShort => {
-                let problem =
-                    "a run did not recover, and the hunt ended before it was repeated alone; raise --budget";
-                hunt.problems = vec![problem.to_owned()];
-                (None, true)
-            }
-        };
-        let mut is_repeat = false;
-        for sample in [sample].into_iter().chain(again) {
-            for failure in sample.failures.iter().chain(&self.hidden_anomaly(sample)) {
-                let weight = match drawn.is_promised {
-                    false => Weight::Unpromised,
-                    true if may_have_starved && failure.name == NOT_RECOVERED => Weight::OnlyUnderLoad,
-                    true => Weight::Counts,
-                };
-                // A broken invariant is only the first sign of what clients may see later.
-                is_repeat |=
-                    self.note_failure(drawn, sample, failure, weight)? && failure.name != BROKEN_INVARIANT;
-            }
+        let is_repeat = findings::enter(self.hunter, drawn, sample, &ended.repetition)?;
+        if let Repetition::Done(again) = &ended.repetition
+            && again.shows_more_than(sample)
+        {
+            let patient =
+                Drawn { scenario: again.scenario.clone(), classes: drawn.classes.clone(), ..*drawn };
+            count(&mut self.hunter.hunt, &patient, &again.sample);
+            findings::enter(self.hunter, &patient, &again.sample, &Repetition::NotNeeded)?;
         }
         // The events of a simulation stand for its time, which must not depend on the machine.
         let cost = if drawn.scenario.repeats_exactly() { sample.trace.events as f64 } else { ended.seconds };
@@ -287,72 +264,40 @@ impl Searcher<'_, '_> {
         self.hunter.show(purpose != Purpose::Search)
     }
 
-    /// Returns another anomaly of a run whose strongest one is known, so that accepting one does not accept all.
-    fn hidden_anomaly(&self, sample: &Sample) -> Option<Failure> {
-        let is_known =
-            |failure: &Failure| self.hunter.entry_for(&failure.fingerprint()).is_some_and(|it| !it.expired);
-        let strongest =
-            sample.failures.first().filter(|failure| failure.is_anomaly() && is_known(failure))?;
-        let mut others = sample.reported.iter().map(|(name, sentence)| strongest.renamed(name, sentence));
-        others.find(|other| !is_known(other))
-    }
-
-    /// Returns whether the hunt knew the failure.
-    fn note_failure(
-        &mut self,
-        drawn: &Drawn,
-        sample: &Sample,
-        failure: &Failure,
-        weight: Weight,
-    ) -> Result<bool, Stop> {
-        let (hunter, fingerprint) = (&mut *self.hunter, failure.fingerprint());
-        let known = hunter.entry_for(&fingerprint).cloned();
-        let is_named = |name: &String| {
-            sample
-                .shown(name)
-                .is_some_and(|it| it.name == failure.name || it.is_anomaly() && failure.is_anomaly())
-        };
-        let counts = weight == Weight::Counts && known.as_ref().is_none_or(|known| known.expired);
-        hunter.has_first |= counts
-            && hunter.args.first.as_ref().is_some_and(|names| names.is_empty() || names.iter().any(is_named));
-        let findings = &mut hunter.hunt.findings;
-        if let Some(at) = findings.iter().position(|finding| finding.fingerprint == fingerprint) {
-            if findings[at].weight <= weight {
-                findings[at].count += u64::from(findings[at].weight == weight);
-                return Ok(true);
-            }
-            // The same failure now counts against the system.
-            findings.remove(at);
-        } else if findings.iter().filter(|finding| !counts || finding.fails()).count() >= MAX_FINDINGS {
-            return Ok(true);
+    /// Names a run that did not end in time, and keeps it if the system was in an outage.
+    fn note_cut_off(&mut self, drawn: &Drawn, sample: &Sample) {
+        let Hunter { hunt, dir, .. } = &mut *self.hunter;
+        hunt.cut_off += 1;
+        if hunt.cut_off_runs.len() >= MAX_CUT_OFF_RUNS {
+            return;
         }
-        let mut finding = Finding {
-            fingerprint,
-            anomalies: if failure.is_anomaly() { sample.anomalies.clone() } else { Vec::new() },
-            sentence: String::from_utf8_lossy(&folder::masked(hunter, failure.sentence.clone().into_bytes()))
-                .into_owned(),
-            weight,
-            known,
-            count: 1,
-            seconds: hunter.spent().as_secs_f64(),
+        let seed = drawn.scenario.seed();
+        let outage_seconds = Some(sample.activity.final_outage_seconds).filter(|it| *it >= MIN_OUTAGE);
+        let folder = format!("cut-off/{seed}");
+        let files = sample.files.as_ref().filter(|_| outage_seconds.is_some());
+        let is_kept = files.is_some_and(|(files, _)| copy_without_data(files, &dir.join(&folder)).is_ok());
+        hunt.cut_off_runs.push(CutOffRun {
+            workload: drawn.workload().to_owned(),
+            seed,
             rerun: drawn.scenario.command(),
-            ..Finding::default()
-        };
-        // The finding counts even if its files cannot be written.
-        let kept = folder::create(hunter, &mut finding, &drawn.scenario, sample);
-        let remark = finding.remark().map(|remark| format!(" ({remark})")).unwrap_or_default();
-        hunter.display.say(&format!("{:6.1}s  found {}{remark}", finding.seconds, finding.fingerprint));
-        if let Err(error) = kept {
-            hunter.display.say(&format!("warning: cannot keep the files of this finding: {error}"));
-        }
-        hunter.hunt.findings.push(finding);
-        hunter.show(true).map(|()| false)
+            outage_seconds,
+            folder: is_kept.then_some(folder),
+        });
     }
+}
+
+/// Returns whether the first run shows that the target or the machine is not ready for a hunt.
+fn cannot_start(purpose: Purpose, sample: &Sample) -> bool {
+    let has_finding = sample.failures.iter().any(|failure| failure.kind.can_shrink());
+    purpose == Purpose::Throughput && !has_finding && (!sample.has_verdict() || sample.ok_count == 0)
 }
 
 fn note_speed(hunt: &mut Hunt, purpose: Purpose, drawn: &Drawn, Ended { sample, seconds, .. }: &Ended) {
     let activity = &sample.activity;
     let known = hunt.measured.unwrap_or_default();
+    if drawn.scenario.args.rate == 0.0 && activity.attempts.is_empty() && sample.is_clean() {
+        hunt.speeds.insert(drawn.workload().to_owned(), activity.operations_per_second);
+    }
     match purpose {
         Purpose::Throughput => {
             // The time of a simulation must not depend on the machine.
@@ -375,14 +320,18 @@ fn note_speed(hunt: &mut Hunt, purpose: Purpose, drawn: &Drawn, Ended { sample, 
 /// Enters a run in the table, unless it has tested nothing.
 fn count(hunt: &mut Hunt, drawn: &Drawn, sample: &Sample) {
     hunt.runs += 1;
-    for (message, is_reached) in &sample.assertions.reached {
+    for (message, is_reached) in &sample.assertions {
         *hunt.assertions.entry(message.clone()).or_default() |= is_reached;
     }
+    for (class, attempts) in sample.activity.attempts.iter().filter(|_| drawn.is_promised) {
+        hunt.attempts.entry(class.clone()).or_default().add(attempts);
+    }
     // A short run is often `unknown` because one of its faults had no effect. The table has those that did.
-    let is_tested = sample.has_verdict()
-        && (sample.exit_code == exit_code::VALID
-            || !sample.failures.is_empty()
-            || sample.is_judged && sample.ok_count >= MIN_OPERATIONS);
+    let was_served =
+        sample.ok_count >= MIN_OPERATIONS && !sample.gaps.contains(&Gap::OperationWithoutSuccess);
+    let is_tested = sample.exit_code == exit_code::VALID
+        || sample.failures.iter().any(|failure| failure.kind.can_shrink())
+        || sample.is_clean() && was_served;
     if !is_tested {
         hunt.aborted += u64::from(!sample.has_verdict());
         hunt.first_untested

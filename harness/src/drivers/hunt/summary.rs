@@ -4,7 +4,7 @@ use std::path::Path;
 
 use machines::exit::{self, Exit};
 use machines::output::{self, display_path, print_json};
-use results::internal::{Cell, Hunt};
+use results::internal::{Cell, Finding, Hunt};
 use results::text::{shorten, visible};
 use serde_json::json;
 
@@ -38,6 +38,12 @@ pub(crate) fn print(hunt: &Hunt, dir: &Path, form: Form) -> Exit {
     exit::with_code(hunt.exit_code)
 }
 
+/// Returns the stronger anomaly under which a finding is listed.
+fn main_of<'a>(hunt: &'a Hunt, finding: &Finding) -> Option<&'a Finding> {
+    let main = finding.beside.as_ref().filter(|_| finding.fails())?;
+    hunt.findings.iter().find(|it| it.fingerprint == *main && it.fails() && it.beside.is_none())
+}
+
 fn summary(hunt: &Hunt, dir: &Path) -> String {
     let text = |prefix: &str, indent, text: &str| output::wrapped(prefix, indent, &visible(text));
     let row = |label: &str, value: &str| text(&format!("  {label:<10} "), 13, value);
@@ -46,7 +52,11 @@ fn summary(hunt: &Hunt, dir: &Path) -> String {
     lines.push(text("  ", 2, &hunt.effort()));
     lines.extend(hunt.doubt().map(|doubt| text("  ", 2, &doubt)));
     for fails in [true, false] {
-        for finding in hunt.findings.iter().filter(|finding| finding.fails() == fails) {
+        for finding in hunt
+            .findings
+            .iter()
+            .filter(|finding| finding.fails() == fails && main_of(hunt, finding).is_none())
+        {
             lines.push(format!("\n{}", text(if fails { "✕ " } else { "≈ " }, 2, &finding.fingerprint)));
             lines.push(text(
                 "  ",
@@ -54,6 +64,9 @@ fn summary(hunt: &Hunt, dir: &Path) -> String {
                 &finding.remark().unwrap_or_else(|| shorten(&finding.sentence, MAX_SENTENCE_CHARS)),
             ));
             lines.push(row("seen in", &hunt.frequency(finding)));
+            for other in hunt.findings.iter().filter(|other| main_of(hunt, other) == Some(finding)) {
+                lines.push(row("also", &other.fingerprint));
+            }
             lines.extend(finding.shrinking().map(|shrunk| row("shrunk", shrunk)));
             lines.push(output::wrapped_command("  run again  ", 15, &visible(&finding.rerun)));
             lines.extend(

@@ -90,6 +90,7 @@ pub(super) struct Source<'a> {
     pub(super) text: &'a str,
     /// Whether the file has `[fault.NAME]` tables.
     pub(super) defines_faults: bool,
+    pub(super) fails_on_log_errors: bool,
 }
 
 impl Source<'_> {
@@ -128,8 +129,12 @@ impl Source<'_> {
         words
     }
 
-    /// Gives the suite's faults to a run that may use them. As a flag, they are part of "run again".
-    pub(super) fn with_faults(&self, mut words: Vec<String>) -> Vec<String> {
+    /// Gives the suite's settings to a run, and its faults if it may use them. As flags, they are part of "run again".
+    pub(super) fn with_settings(&self, mut words: Vec<String>) -> Vec<String> {
+        let flag = "--fail-on-log-errors".to_owned();
+        if self.fails_on_log_errors && !words.contains(&flag) {
+            words.push(flag);
+        }
         let may_use = |word: &String| word.contains("command:") || word.starts_with("--schedule");
         if self.defines_faults && words.iter().any(may_use) {
             words.push(format!("--fault-file={}", self.file.display()));

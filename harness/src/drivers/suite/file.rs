@@ -34,6 +34,8 @@ pub struct Suite {
 #[serde(deny_unknown_fields)]
 struct SuiteFile {
     title: String,
+    #[serde(default)]
+    fail_on_log_errors: bool,
     #[serde(default, rename = "case")]
     cases: Vec<CaseTable>,
     #[serde(default)]
@@ -135,11 +137,12 @@ impl Suite {
     }
 
     fn parse(file: &Path, text: &str, now: SystemTime) -> Result<(Self, BTreeSet<String>), SuiteError> {
-        let mut source = Source { file, text, defines_faults: false };
+        let mut source = Source { file, text, defines_faults: false, fails_on_log_errors: false };
         let table: SuiteFile = toml::from_str(text).map_err(|error| {
             let place = source.error(error.span().map_or(0, |span| span.start), "");
             SuiteError { reason: syntax_reason(text, place.line, error.message()).to_owned(), ..place }
         })?;
+        source.fails_on_log_errors = table.fail_on_log_errors;
         if table.fault.is_some() {
             source.defines_faults = true;
             targets::file::load_faults(file).map_err(|FileError { place, reason }| SuiteError {
@@ -260,7 +263,7 @@ fn parse_case(source: &Source<'_>, table: &CaseTable) -> Result<Case, SuiteError
 fn words(source: &Source<'_>, text: &Spanned<String>) -> Result<(Vec<String>, Estimate), SuiteError> {
     let at = text.span().start;
     let words = shlex::split(text.get_ref()).ok_or_else(|| source.error(at, "unclosed quote"))?;
-    let words = source.with_faults(source.with_paths(words));
+    let words = source.with_settings(source.with_paths(words));
     let estimate = validate_run(&words).map_err(|error| source.error(at, error))?;
     Ok((words, estimate))
 }
@@ -278,7 +281,7 @@ fn bug_cases(source: &Source<'_>, table: &BugsTable, size: &mut Size) -> Result<
         let before = cases.len();
         for (target, bug) in found {
             let flags = shlex::split(bug.run).ok_or_else(|| source.error(at, "unclosed quote"))?;
-            let control: Vec<String> = std::iter::once(target.clone()).chain(flags).collect();
+            let control = source.with_settings(std::iter::once(target.clone()).chain(flags).collect());
             let run = [&control[..], &["--bug".to_owned(), bug.name.to_owned()]].concat();
             let Estimate { missing, seconds, longest } =
                 validate_run(&run).map_err(|reason| source.error(at, reason))?;

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use machines::exit::{self, Exit};
 use machines::output::print_error;
-use results::internal::promise;
+use results::internal::{Failure, promise};
 use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::write_atomic;
@@ -38,14 +38,14 @@ impl JunitFile {
         junit.name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         junit.file = Some((path.to_owned(), open_directory(path).map_err(|error| unwritable(path, &error))?));
         let reason = "Stormglass ended without a result: it was killed or ran out of memory.";
-        junit.write(SuiteRun::failed(0, reason.to_owned()), None)?;
+        junit.write(SuiteRun::failed(0, reason.to_owned()), None, &[])?;
         Ok(junit)
     }
 
     /// Prints and records an error that prevented a verdict, and returns its exit code.
     pub(crate) fn error(&self, exit: Exit, error: &dyn Display) -> Exit {
         let exit_code = print_error(exit, error).code();
-        self.finish(SuiteRun { exit_code, reason: error.to_string(), ..SuiteRun::default() }, None)
+        self.finish(SuiteRun { exit_code, reason: error.to_string(), ..SuiteRun::default() }, None, &[])
     }
 
     /// Records a verdict and returns the exit code. Without `rerun`, the body has this process's command.
@@ -62,19 +62,19 @@ impl JunitFile {
             run.reason = Summary { results, report: None }.with(overview).line();
         }
         let run = SuiteRun { rerun: rerun.unwrap_or_default().to_owned(), folder, ..run };
-        self.finish(run, promise(results).as_deref())
+        self.finish(run, promise(results).as_deref(), &overview.judgement().failures)
     }
 
     /// If the file cannot be replaced, it keeps its first error, so the exit code must not be 0.
-    fn finish(&self, run: SuiteRun, promise: Option<&str>) -> Exit {
+    fn finish(&self, run: SuiteRun, promise: Option<&str>, failures: &[Failure]) -> Exit {
         let verdict = exit::with_code(run.exit_code);
-        match self.write(run, promise) {
+        match self.write(run, promise, failures) {
             Err(exit) if verdict == Exit::Valid => exit,
             _ => verdict,
         }
     }
 
-    fn write(&self, mut run: SuiteRun, promise: Option<&str>) -> Result<(), Exit> {
+    fn write(&self, mut run: SuiteRun, promise: Option<&str>, failures: &[Failure]) -> Result<(), Exit> {
         let Some((path, _)) = &self.file else { return Ok(()) };
         run.took = self.began.elapsed().as_secs_f64();
         if run.rerun.is_empty() {
@@ -82,7 +82,8 @@ impl JunitFile {
             run.rerun = shell_words(&without_secrets(&words));
         }
         self.replace(
-            &run.junit_with(self.class, &self.name, promise).map_err(|error| unwritable(path, &error))?,
+            &run.junit_with(self.class, &self.name, promise, failures)
+                .map_err(|error| unwritable(path, &error))?,
         )
     }
 

@@ -94,7 +94,7 @@ impl MatrixTable {
             if skipped {
                 continue;
             }
-            let words = source.with_faults(words);
+            let words = source.with_settings(words);
             let Estimate { missing, seconds, longest } = match validate_run(&words) {
                 Ok(estimate) => estimate,
                 Err(PlanError::Unknown { what: UNSUPPORTED_WORKLOAD, .. }) => {

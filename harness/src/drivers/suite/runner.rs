@@ -255,11 +255,12 @@ impl Runner<'_> {
                 RunFiles::new(dir, false, None).settle();
             }
         };
+        let is_notable = record.details.stopped || record.has_further_failure();
         let run = &mut record.run;
         run.harness_failures = failures;
         let keep = match self.keep {
             Keep::Always => true,
-            Keep::OnFailure => record.details.stopped || !run.meets(expected(case, job)),
+            Keep::OnFailure => is_notable || !run.meets(expected(case, job)),
             Keep::Never => false,
         };
         let files = dir.map(|dir| RunFiles::new(dir, keep, shared_runs));

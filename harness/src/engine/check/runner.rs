@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use checkers::initial::Initial;
 use checkers::{Budget, CheckResult, Checker, History, Verdict};
+use results::internal::Gap;
 use results::run_results::{CheckerResult, CheckerResults};
 
 use super::explanation::{explain, is_linearizability_violation, with_symptoms};
@@ -61,13 +62,24 @@ pub(super) fn run_checkers(
     let (mut checker_results, mut counterexample) = (CheckerResults::default(), None);
     for (name, began, in_time, updates) in started {
         let late = || {
-            (CheckerResult::new(CheckResult::unknown("none", work.timeout_reason()), began.elapsed()), None)
+            let result = Gap::Undecided.attach(CheckResult::unknown("none", work.timeout_reason()));
+            (CheckerResult::new(result, began.elapsed()), None)
         };
         let (result, part) = work.latest(&updates, with_grace).or(in_time).unwrap_or_else(late);
         checker_results.0.push((name, result));
         counterexample = counterexample.or(part);
     }
     (checker_results, counterexample)
+}
+
+/// Returns why an `unknown` says nothing against the system. That does not hold if the checker failed, if it is a
+/// user's program, or if it could not read an answer.
+fn harmless_gap(result: &CheckResult, checker: &dyn Checker, history: &History) -> Option<Gap> {
+    let has_judged = result.algorithm != "none" && result.algorithm != results::headline::PROGRAM;
+    if result.verdict != Verdict::Unknown || !has_judged || checker.understands(history).is_err() {
+        return None;
+    }
+    Some(if checker.name() == "stats" { Gap::OperationWithoutSuccess } else { Gap::Undecided })
 }
 
 /// The state shared by the checker threads.
@@ -125,6 +137,9 @@ impl Work {
         }
         let began = Instant::now();
         let mut result = prepared.check(&budget);
+        if let Some(gap) = harmless_gap(&result, checker, history) {
+            result = gap.attach(result);
+        }
         if self.is_unfinished && checker.needs_the_end() && result.verdict == Verdict::Invalid {
             let reason =
                 format!("the run did not finish, so this may have been temporary: {}", result.reason);

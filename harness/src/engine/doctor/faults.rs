@@ -146,10 +146,9 @@ pub(crate) fn unavailable_reason(
     if class == FaultClass::Network && kind.is_some_and(|kind| network::HOLDS_MESSAGES.contains(&kind)) {
         return Some(NO_MESSAGES.to_owned());
     }
-    let needs = match needs(backend, class) {
-        Ok(needs) => needs,
-        Err(reason) => return Some(reason.to_owned()),
-    };
+    if let Err(reason) = needs(backend, class) {
+        return Some(reason.to_owned());
+    }
     if backend == BackendKind::Endpoints {
         let possible = kinds_on_endpoints(class);
         let mut others = class.varieties().iter().filter(|variety| !possible.contains(&variety.name));
@@ -163,6 +162,12 @@ pub(crate) fn unavailable_reason(
     if backend != BackendKind::Local && kind.is_some_and(|kind| SWITCH_ONLY_FAULTS.contains(&(class, kind))) {
         return Some("it needs the local backend".to_owned());
     }
+    lack_of_machine(class, backend)
+}
+
+/// Returns what this machine lacks for a class that the backend has, with the remedy.
+pub(crate) fn lack_of_machine(class: FaultClass, backend: BackendKind) -> Option<String> {
+    let needs = needs(backend, class).ok()?;
     // SSH hosts probe themselves. A missing sandbox or Docker fails the run with a separate error.
     let needs = needs.iter().filter(|_| backend != BackendKind::Ssh);
     // Containers may have privileges that an ordinary user lacks.

@@ -185,6 +185,9 @@ pub(crate) struct RunArgs {
     /// Run to the end even after a violation is proven
     #[arg(long, help_heading = "Checking")]
     pub(crate) keep_going: bool,
+    /// Count a panic, a race report or a similar error in the log of a running server as a violation
+    #[arg(long, help_heading = "Checking")]
+    pub(crate) fail_on_log_errors: bool,
     /// End early only at this anomaly (repeatable)
     #[arg(long, value_name = "ANOMALY", hide = true)]
     pub(crate) stop_at: Vec<String>,

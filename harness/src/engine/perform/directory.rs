@@ -22,6 +22,7 @@ use super::storage::{AnyError, Storage};
 use crate::engine::backend::PreparedBackend;
 use crate::engine::backend::simulated::{self, Simulation};
 use crate::engine::check::Options;
+use crate::engine::check::failures::ServerOutput;
 use crate::engine::flags::rerun::program;
 use crate::engine::flags::shell::shell_words;
 use crate::engine::inputs;
@@ -101,7 +102,9 @@ pub(crate) fn perform_stored(
         Ok(()) => run.checked.results,
         Err(error) => handle_write_error(&dir, run.checked.results, &error)?,
     };
-    discard_data(plan, &dir, &results);
+    if results.exit_code == Exit::Valid.code() && overview.judgement().failures.is_empty() {
+        discard_data(plan, &dir);
+    }
     progress.stop();
     // A failed cleanup does not change the verdict, but the user must act on it.
     if let Err(left) = &run.cleanup {
@@ -216,8 +219,8 @@ impl Storage for Directory<'_> {
         Ok(history)
     }
 
-    fn check_options(&self) -> Options {
-        Options::default()
+    fn check_options(&mut self, record: &Json) -> Options {
+        Options { server_output: ServerOutput::read(self.dir.path(), record), ..Options::default() }
     }
 }
 
@@ -238,11 +241,8 @@ fn handle_write_error(dir: &RunDir, results: RunResults, error: &AnyError) -> Re
     Ok(RunResults { reason, checkers, coverage, recovery, ..results })
 }
 
-/// Removes the data directories after a valid run. After any other result they are kept as evidence.
-fn discard_data(plan: &Plan, dir: &RunDir, results: &RunResults) {
-    if results.exit_code != Exit::Valid.code() {
-        return;
-    }
+/// Removes the data directories. Only a run that has failed needs them as evidence.
+fn discard_data(plan: &Plan, dir: &RunDir) {
     for node in &plan.nodes {
         if let Ok(node) = dir.node_dir(node)
             && let Err(error) = std::fs::remove_dir_all(node.join("data"))

@@ -11,7 +11,9 @@ use serving::simulator::Trace;
 use super::steps::{Performed, perform};
 use super::storage::{AnyError, Storage};
 use crate::engine::backend::simulated::Simulation;
+use crate::engine::check::failures::ServerOutput;
 use crate::engine::check::{Detail, Options};
+use crate::engine::lookup::is_stepped;
 use crate::engine::plan::Plan;
 use crate::engine::run::{Progress, Verbosity};
 use crate::recorder::Recorder;
@@ -19,13 +21,15 @@ use crate::recorder::Recorder;
 /// Performs a run silently and checks it, both on this thread. Only simulated nodes do without files.
 pub(crate) fn perform_in_memory(plan: &Plan, interrupt: &Interrupt) -> Result<Performed, AnyError> {
     assert!(plan.backend.kind().has_virtual_time(), "real nodes need a directory and a process of their own");
-    let mut memory = Memory { progress: Progress::start(Verbosity::Quiet), interrupt };
+    let mut memory = Memory { progress: Progress::start(Verbosity::Quiet), interrupt, logs: Vec::new() };
     perform(plan, plan.backend.prepare(&plan.out)?, &mut memory)
 }
 
 struct Memory<'a> {
     progress: Progress,
     interrupt: &'a Interrupt,
+    /// The name and the log of each node.
+    logs: Vec<(String, String)>,
 }
 
 impl Storage for Memory<'_> {
@@ -49,7 +53,12 @@ impl Storage for Memory<'_> {
         plan.settings_record()
     }
 
-    fn begin(&self, _: &Plan, _: &Json, _: Option<&Simulation>) -> Result<(), AnyError> {
+    fn begin(&self, plan: &Plan, _: &Json, simulation: Option<&Simulation>) -> Result<(), AnyError> {
+        // Logs cost time, and a server in this process cannot panic without crashing.
+        let may_log_errors = is_stepped(plan.target.as_ref()) || !plan.log_rules.errors.is_empty();
+        if let Some(simulation) = simulation.filter(|_| may_log_errors) {
+            simulation.keep_logs();
+        }
         Ok(())
     }
 
@@ -58,8 +67,9 @@ impl Storage for Memory<'_> {
         _: &Plan,
         _: &mut Json,
         _: &Recorder,
-        _: Option<(&Simulation, &Trace)>,
+        simulated: Option<(&Simulation, &Trace)>,
     ) -> Result<(), AnyError> {
+        self.logs = simulated.map(|(simulation, _)| simulation.logs()).unwrap_or_default();
         Ok(())
     }
 
@@ -67,7 +77,8 @@ impl Storage for Memory<'_> {
         Ok(History::new(recorder.take_events())?)
     }
 
-    fn check_options(&self) -> Options {
-        Options { detail: Detail::Summary, is_inline: true, ..Options::default() }
+    fn check_options(&mut self, record: &Json) -> Options {
+        let server_output = ServerOutput::of_logs(std::mem::take(&mut self.logs), record);
+        Options { detail: Detail::Summary, is_inline: true, server_output, ..Options::default() }
     }
 }

@@ -14,7 +14,7 @@ use tokio::runtime::Runtime;
 
 use super::storage::{AnyError, Storage};
 use crate::engine::backend::PreparedBackend;
-use crate::engine::check::{CheckInput, CheckOutput, Options, check_history_with};
+use crate::engine::check::{CheckInput, CheckOutput, check_history_with};
 use crate::engine::plan::Plan;
 use crate::engine::run::execute::{ExecuteError, crash_recorder, execute};
 use crate::engine::secrets::SetupSecrets;
@@ -111,10 +111,12 @@ pub(super) fn perform(
     }
     storage.progress().phase("checking");
     let history = Arc::new(storage.history(&recorder)?);
-    let (shared, initial) = (Some(Arc::clone(&history)), plan.initial.clone());
+    let mut options = storage.check_options(&plan_json);
+    options.shared = Some(Arc::clone(&history));
+    options.initial = plan.initial.clone();
     let input =
         CheckInput::of_run(&history, plan.checkers(&plan_json), plan.check_limit, plan_json, run_error);
-    let checked = check_history_with(&Options { shared, initial, ..storage.check_options() }, input);
+    let checked = check_history_with(&options, input);
     Ok(Performed { history, checked, trace: trace.unwrap_or_default(), cleanup, _runtime: runtime })
 }
 

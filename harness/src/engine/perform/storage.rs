@@ -49,6 +49,6 @@ pub(super) trait Storage {
     /// Returns the history of the closed recorder.
     fn history(&self, recorder: &Recorder) -> Result<History, AnyError>;
 
-    /// Returns how much detail and how many threads the check gets.
-    fn check_options(&self) -> Options;
+    /// Returns the servers' output, and how much detail and how many threads the check gets.
+    fn check_options(&mut self, record: &Json) -> Options;
 }

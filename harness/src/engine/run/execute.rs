@@ -11,7 +11,7 @@ use machines::nodes::{Cluster, NodeLoss, OnCrash};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use results::nemesis::events::{
-    CrashEvent, NodeLostEvent, Payload, PhaseEvent, Replica, ReplicasEvent, SettleEvent, StrictString,
+    CrashEvent, NodeLostEvent, Payload, PhaseEvent, Replica, ReplicasEvent, StrictString,
     TeardownFailureEvent, phase,
 };
 use results::nemesis::{HarnessCpu, Traffic};
@@ -583,7 +583,7 @@ impl Phases<'_> {
             () = self.interrupt.raised() => return,
         };
         let seconds = self.recorder.now().saturating_sub(began) as f64 / 1e9;
-        record_event(self.recorder, &SettleEvent { seconds, missing: missing.map(StrictString) });
+        super::settle::record(self.recorder, seconds, missing);
     }
 
     fn phase(&self, name: &str) {

@@ -101,7 +101,7 @@ pub(crate) fn proven(prefix: History, workload: &dyn Workload, initial: &Initial
     checkers.retain(|checker| Facts::of(checker.as_ref()).undone_by != UndoneBy::Anything);
     let history = Arc::new(prefix);
     let (shared, initial) = (Some(Arc::clone(&history)), initial.clone());
-    let options = Options { shared, initial, detail: Detail::Summary, is_inline: true };
+    let options = Options { shared, initial, detail: Detail::Summary, is_inline: true, ..Options::default() };
     let input = CheckInput::of_history(&history, checkers, CHECK_LIMIT).recorded_by_run(true);
     let mut names = SuiteRun::from(&check_history_with(&options, input).results).anomalies;
     names.retain(|name| Standing::of(name).is_final);

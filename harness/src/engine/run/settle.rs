@@ -6,16 +6,41 @@ use std::time::Duration;
 
 use machines::nodes::Cluster;
 use machines::nodes::cluster::futures_all;
+use results::internal::SeveralPrimariesEvent;
+use results::nemesis::events::{SettleEvent, StrictString};
 use targets::NodeAddress;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::progress::Progress;
+use crate::faults::runner::record_event;
+use crate::recorder::Recorder;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The timeout for one round of status requests.
 const ROUND_LIMIT: Duration = Duration::from_secs(15);
 /// Shorter waits are not reported.
 const ANNOUNCE_AFTER: Duration = Duration::from_secs(1);
+
+/// A condition that the cluster does not meet.
+pub(super) struct Unsettled {
+    pub(super) reason: String,
+    /// The nodes that claim to be primary, if that is the reason.
+    pub(super) primaries: Vec<String>,
+}
+
+impl From<String> for Unsettled {
+    fn from(reason: String) -> Self {
+        Unsettled { reason, primaries: Vec::new() }
+    }
+}
+
+/// Records how the wait has ended.
+pub(super) fn record(recorder: &Recorder, seconds: f64, unsettled: Option<Unsettled>) {
+    if let Some(unsettled) = unsettled.as_ref().filter(|it| !it.primaries.is_empty()) {
+        record_event(recorder, &SeveralPrimariesEvent { nodes: unsettled.primaries.clone() });
+    }
+    record_event(recorder, &SettleEvent { seconds, missing: unsettled.map(|it| StrictString(it.reason)) });
+}
 
 /// The state to which a cluster must return after the faults.
 pub(super) struct Settled<'a> {
@@ -39,24 +64,28 @@ impl<'a> Settled<'a> {
         exempt: &[String],
         limit: Duration,
         progress: &Progress,
-    ) -> Result<(), String> {
+    ) -> Result<(), Unsettled> {
         let began = Instant::now();
         let mut announced = false;
         loop {
             let (running, down) = self.running(exempt).await;
             let round = timeout(ROUND_LIMIT, self.check(&running)).await;
-            let Err(missing) = round.unwrap_or_else(|_| Err("the servers do not answer".to_owned())) else {
+            let Err(mut missing) =
+                round.unwrap_or_else(|_| Err("the servers do not answer".to_owned().into()))
+            else {
                 // Nothing restarts a server in this phase, so waiting for it is pointless.
-                return down.map_or(Ok(()), |node| Err(format!("the server on {node} is not running")));
+                return down
+                    .map_or(Ok(()), |node| Err(format!("the server on {node} is not running").into()));
             };
             if began.elapsed() >= limit {
-                return Err(format!("{missing} after {:.1} s (--recovery-limit)", limit.as_secs_f64()));
+                missing.reason += &format!(" after {:.1} s (--recovery-limit)", limit.as_secs_f64());
+                return Err(missing);
             }
             if !announced && began.elapsed() >= ANNOUNCE_AFTER {
                 announced = true;
                 progress.println(&format!(
                     "waiting for the system to settle: {}",
-                    results::text::visible(&missing)
+                    results::text::visible(&missing.reason)
                 ));
             }
             sleep(POLL_INTERVAL).await;
@@ -76,26 +105,27 @@ impl<'a> Settled<'a> {
         (running, down)
     }
 
-    async fn check(&self, nodes: &[NodeAddress]) -> Result<(), String> {
+    async fn check(&self, nodes: &[NodeAddress]) -> Result<(), Unsettled> {
         let target = self.cluster.target();
         // Existing servers may stay down, and two addresses may lead to one server.
         if nodes.iter().any(|node| target.endpoint(node).is_some()) {
-            return target.settled(nodes, self.cluster.options()).await;
+            return Ok(target.settled(nodes, self.cluster.options()).await?);
         }
         let mut primaries = Vec::new();
         for (node, status) in
             nodes.iter().zip(futures_all(nodes.iter().map(|node| target.status(node))).await)
         {
             if status.map_err(|reason| format!("{} does not answer ({reason})", node.name))?.primary {
-                primaries.push(node.name.as_str());
+                primaries.push(node.name.to_string());
             }
         }
         match primaries.len() {
-            0 if target.elects_primary() => Err("no node is primary".to_owned()),
+            0 if target.elects_primary() => Err("no node is primary".to_owned().into()),
             2.. if self.has_one_primary => {
-                Err(format!("{} each claim to be primary", primaries.join(" and ")))
+                let reason = format!("{} each claim to be primary", primaries.join(" and "));
+                Err(Unsettled { reason, primaries })
             }
-            _ => target.settled(nodes, self.cluster.options()).await,
+            _ => Ok(target.settled(nodes, self.cluster.options()).await?),
         }
     }
 }

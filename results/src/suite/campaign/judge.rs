@@ -10,8 +10,9 @@ use checkers::internal::cold;
 use super::verdict::NO_RUN;
 use super::{Absence, Attempt, Campaign, CampaignResults, CaseVerdict, MissingRun, PlannedCase, RunRecord};
 use crate::compose::exit_code;
+use crate::failures::FailureKind;
 use crate::run_results::FORMAT;
-use crate::suite::{CaseResult, KnownIssue, Shard, Skipped, SuiteResults, worst};
+use crate::suite::{CaseResult, Expectation, KnownIssue, RunOutcome, Shard, Skipped, SuiteResults, worst};
 
 impl Campaign {
     /// Judges the runs of one shard, or with `None` those of the whole campaign.
@@ -98,6 +99,32 @@ fn absence(case: usize, attempts: &[&Attempt]) -> (Absence, Skipped) {
         None if attempts.is_empty() => (Absence::ShardMissing, Skipped::CutOff),
         None => (Absence::CutOff, Skipped::CutOff),
     }
+}
+
+/// Names the failures in the runs of a correct system that `at_least` or a known anomaly would otherwise pass.
+fn untolerated(result: &CaseResult, verdict: &CaseVerdict) -> Vec<String> {
+    let mut problems = Vec::new();
+    if result.expected != Expectation::Valid {
+        return problems;
+    }
+    for (run, details) in result.runs.iter().zip(&verdict.runs) {
+        let excuse = match result.outcome(run) {
+            RunOutcome::Known => "a known anomaly",
+            RunOutcome::Unknown if verdict.meets_minimum => "`at_least`",
+            _ => continue,
+        };
+        let counts = |kind: &&FailureKind| {
+            kind.blames_system() && !kind.is_violation() && **kind != FailureKind::LogError
+        };
+        if let Some(kind) = details.failures.iter().find(counts) {
+            problems.push(format!(
+                "{} has the failure {}, which {excuse} does not excuse",
+                run.name(),
+                kind.name()
+            ));
+        }
+    }
+    problems
 }
 
 /// The runs of a case that have been counted so far.
@@ -196,6 +223,8 @@ impl Tally {
                 .problems
                 .push(format!("the time budget excluded every run of shard {shard}; raise --budget"));
         }
+
+        verdict.problems.extend(untolerated(&result, &verdict));
 
         let vanished = verdict.absent_known.iter().any(|known| known.always);
         let incomplete = verdict.missing.len() > excluded || !verdict.problems.is_empty();

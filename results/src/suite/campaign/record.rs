@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use checkers::Verdict;
+use checkers::{History, Verdict};
 use serde::{Deserialize, Serialize};
 
 use super::RunKey;
 use crate::compose::exit_code;
 use crate::context::Pipeline;
 use crate::explanation::Explanation;
+use crate::failures::{FailureKind, Judgement};
+use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
 use crate::store::{file, read_file};
 use crate::suite::SuiteRun;
@@ -70,9 +72,24 @@ pub struct RunDetails {
     /// What was checked, and under which conditions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::suite) promise: Option<String>,
+    /// The kinds of the run's failures.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(in crate::suite) failures: Vec<FailureKind>,
     /// What went wrong. It is boxed because most runs have none, and a merge holds all runs in memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::suite) explanation: Option<Box<Finding>>,
+}
+
+impl RunDetails {
+    pub(in crate::suite) fn has_further_failure(&self, run: &SuiteRun) -> bool {
+        let is_further = |kind: &FailureKind| match kind {
+            FailureKind::Assertion | FailureKind::LogError => {
+                run.anomalies.first().is_none_or(|it| it != kind.name())
+            }
+            _ => kind.blames_system() && kind.exit_code() != run.exit_code,
+        };
+        self.failures.iter().any(is_further)
+    }
 }
 
 /// The result of a planned run in one attempt.
@@ -108,7 +125,13 @@ impl RunRecord {
         if results.verdict == Verdict::Invalid {
             record.run.exit_code = exit_code::INVALID;
         }
-        if record.run.exit_code != exit_code::VALID || record.run.served_little() {
+        let judgement = Judgement::of(results, &History::default(), &NemesisLog::default());
+        record.details.failures = judgement.failures.iter().map(|failure| failure.kind).collect();
+        record.details.failures.dedup();
+        if record.run.exit_code != exit_code::VALID
+            || record.run.served_little()
+            || record.has_further_failure()
+        {
             record.details.explanation = Some(Box::new(Explanation::of_results(results).into()));
         }
         record
@@ -137,6 +160,13 @@ impl RunRecord {
     #[doc(hidden)]
     pub fn line(&self) -> String {
         self.details.explanation.as_deref().map_or_else(|| self.run.reason.clone(), Finding::line)
+    }
+
+    /// Returns whether the system failed in a way that the exit code does not stand for, such as a logged panic in a
+    /// valid run, or a crash beside a violation.
+    #[doc(hidden)]
+    pub fn has_further_failure(&self) -> bool {
+        self.details.has_further_failure(&self.run)
     }
 
     /// Returns the planned run that this is a result of.

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use checkers::History;
+use results::internal::FailureKind;
 use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::{RunDir, file, write_atomic};
@@ -11,9 +12,9 @@ use serde_json::json;
 use targets::internal::holds_assertions;
 
 use super::{Best, story};
-use crate::drivers::failure_search::failure::{Failure, KINDS, NOT_RECOVERED, in_report};
 use crate::drivers::failure_search::sample::{Sample, store_simulated};
 use crate::drivers::failure_search::scenario::Scenario;
+use crate::drivers::failure_search::sighting::{Sighting, in_report};
 use crate::drivers::suite::rate::Rate;
 use crate::drivers::suite::shrunk::{HEADER, ORIGINAL_SCHEDULE, RUN, SCHEDULE};
 use crate::engine::flags::shell::shell_words;
@@ -106,15 +107,16 @@ fn table(
         json!(name),
         json!(shell_words(&scenario.public_words()))
     );
-    let kind = KINDS.into_iter().find(|kind| wanted.split(':').next() == Some(kind));
+    let kind = FailureKind::of_name(wanted);
     // A suite judges by the verdict, which only `confirm` looks beyond.
     let expect = match kind {
-        None => format!("invalid:{wanted}"),
-        Some(NOT_RECOVERED) => NOT_RECOVERED.to_owned(),
-        Some(_) => "valid".to_owned(),
+        FailureKind::Anomaly => format!("invalid:{wanted}"),
+        FailureKind::NotRecovered => kind.name().to_owned(),
+        _ if kind.is_violation() => format!("invalid:{}", kind.name()),
+        _ => "valid".to_owned(),
     };
     writeln!(text, "expect = {}", json!(expect))?;
-    if kind.is_some() {
+    if kind != FailureKind::Anomaly {
         writeln!(text, "failure = {}", json!(wanted))?;
     }
     let least = if expect == "valid" { "" } else { "\nat_least = 1" };
@@ -173,7 +175,7 @@ pub(crate) fn keep_simulated(out: &Path, scenario: &Scenario) -> Result<(), AnyE
 pub(crate) struct CaseRun {
     pub(crate) story: Vec<String>,
     pub(crate) report: PathBuf,
-    pub(crate) failure: Failure,
+    pub(crate) failure: Sighting,
     pub(crate) results: RunResults,
     pub(crate) overview: Overview,
     pub(crate) history: History,
@@ -192,10 +194,12 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
     let dir = RunDir::open(&out.join(RUN))?;
     let mut results = dir.read_results()?.ok_or("the smallest run has no results")?;
     let (history, _) = dir.read_history()?.unwrap_or_default();
-    let sample = Sample::of(&results, &history, Some((dir.path(), &best.scenario.hunt_settings())));
+    let sample = Sample::of_stored(&results, &history, dir.path(), &best.scenario);
     let mut failure = sample.shown(wanted).ok_or("the stored run does not show the failure")?.clone();
     let overview = Overview::of_stored(dir.path(), &results, &history);
-    failure.sentence = in_report(&failure.name, &overview).unwrap_or(failure.sentence);
+    if let Some(sentence) = in_report(&failure.fingerprint, &overview) {
+        failure.failure.sentence = sentence;
+    }
     let story = story::tell(&best.scenario, &results, &history, &failure);
     results.plan["rerun"] = json!(best.scenario.spelled_out(&out.join(SCHEDULE))?.command());
     if is_shrunk {

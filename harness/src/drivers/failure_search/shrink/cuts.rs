@@ -6,7 +6,7 @@ use std::time::Duration;
 use disk::internal::Operation;
 use serde_json::{Value as Json, json};
 
-use crate::drivers::failure_search::failure::Moment;
+use crate::drivers::failure_search::moment::Moment;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::engine::flags::Concurrency;
 use crate::faults::{Fault, FaultClass, Step, Trigger};

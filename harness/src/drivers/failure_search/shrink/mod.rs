@@ -24,8 +24,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use machines::interrupt::Interrupt;
+use results::internal::FailureKind;
 
-use super::failure::{KINDS, Moment, NOT_RECOVERED};
+use super::moment::Moment;
 use super::pool;
 use super::sample::{Sample, Sampler};
 use super::scenario::Scenario;
@@ -108,9 +109,14 @@ impl Shrinker<'_> {
             interrupt,
             is_cancelled: &is_cancelled,
         };
-        let kind =
-            self.start.wanted.split(':').next().filter(|name| KINDS.contains(name) && *name != NOT_RECOVERED);
-        let skips_recovery = kind.is_some() && !self.start.drawn.repeats_exactly();
+        let needs_recovery = matches!(
+            FailureKind::of_name(&self.start.wanted),
+            FailureKind::Anomaly
+                | FailureKind::NotRecovered
+                | FailureKind::SeveralPrimaries
+                | FailureKind::NotJudged
+        );
+        let skips_recovery = !needs_recovery && !self.start.drawn.repeats_exactly();
         let work = |(_, scenario): &(T, Scenario)| {
             let (began, mut scenario) = (Instant::now(), scenario.clone());
             if skips_recovery {

@@ -7,7 +7,7 @@ use checkers::registry::anomaly_matches;
 use results::store::RunDir;
 use results::store::file::SCHEDULE;
 
-use crate::drivers::failure_search::failure::Moment;
+use crate::drivers::failure_search::moment::Moment;
 use crate::drivers::failure_search::sample::Sample;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::engine::flags::Concurrency;
@@ -54,13 +54,14 @@ impl Start {
             *option = options.iter().rfind(is_same).unwrap_or(option).clone();
         }
         let (history, _) = dir.read_history()?.unwrap_or_default();
-        let sample = Sample::of(&results, &history, Some((dir.path(), &drawn.hunt_settings())));
-        let first = sample.failures.first().ok_or_else(nothing)?;
+        let sample = Sample::of_stored(&results, &history, dir.path(), &drawn);
+        let first =
+            sample.failures.iter().find(|it| asked.is_some() || it.kind.can_shrink()).ok_or_else(nothing)?;
         let failure = asked.map_or(Some(first), |name| sample.shown(name)).ok_or_else(|| {
             let others = sample
                 .failures
                 .iter()
-                .filter(|failure| !failure.is_anomaly())
+                .filter(|failure| !sample.anomalies.contains(&failure.name))
                 .map(|failure| failure.name.clone());
             let names = Vec::from_iter(sample.anomalies.iter().cloned().chain(others));
             format!("the run has no anomaly `{}`; it has {}", asked.unwrap_or_default(), names.join(", "))

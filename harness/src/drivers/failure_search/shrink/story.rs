@@ -5,8 +5,8 @@ use results::nemesis::events::phase;
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::RunResults;
 
-use crate::drivers::failure_search::failure::Failure;
 use crate::drivers::failure_search::scenario::Scenario;
+use crate::drivers::failure_search::sighting::Sighting;
 use crate::faults::Trigger;
 use crate::faults::runner::CALL;
 
@@ -22,7 +22,7 @@ pub(super) fn tell(
     scenario: &Scenario,
     results: &RunResults,
     history: &History,
-    failure: &Failure,
+    failure: &Sighting,
 ) -> Vec<String> {
     let (log, mut events) = (NemesisLog::of(history), Vec::new());
     let nodes = count(results.plan["nodes"].as_array().map_or(0, Vec::len), "node");

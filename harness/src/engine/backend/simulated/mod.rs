@@ -14,7 +14,8 @@ use machines::backend::{Environment, Teardown};
 use machines::nodes::OnCrash;
 use machines::nodes::cluster::NodeHandle;
 use machines::nodes::local::{DATA, LOG};
-use results::nemesis::events::{Payload, WarningEvent};
+use results::internal::BrokenInvariantEvent;
+use results::nemesis::events::WarningEvent;
 use results::store::RunDir;
 use results::store::file::LOG_TIMES;
 use serde_json::{Value as Json, json};
@@ -23,15 +24,12 @@ use targets::{NodeAddress, Target, TargetOptions};
 
 use super::kind::BackendKind;
 use super::message_links::MessageLinks;
-use crate::faults::runner::record;
+use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 use node::SimulatedNode;
 
 /// The field of `plan.json` that has [`summary`].
 pub(crate) const FIELD: &str = "simulation";
-
-/// How the warning about a fact on which the servers disagree begins.
-pub(crate) const BROKEN: &str = "the servers broke an invariant";
 
 /// What to simulate.
 #[derive(Clone)]
@@ -91,6 +89,17 @@ impl Simulation {
         self.world.keep_journal();
     }
 
+    /// Records only the servers' logs.
+    pub(crate) fn keep_logs(&self) {
+        self.world.keep_logs();
+    }
+
+    /// Returns the name and the log of each node.
+    pub(crate) fn logs(&self) -> Vec<(String, String)> {
+        let log = |server: usize| self.world.read_log(server, |log, _| log.to_owned());
+        self.names.iter().enumerate().map(|(server, name)| (name.clone(), log(server))).collect()
+    }
+
     /// Stores the messages and states.
     pub(crate) fn write_journal(&self, dir: &RunDir) -> Result<(), String> {
         let path = dir.join(results::internal::MESSAGES);
@@ -102,9 +111,23 @@ impl Simulation {
     pub(crate) fn finish(&self, recorder: &Recorder) -> Trace {
         let mut trace = self.world.finish();
         trace.hash = Digest::of((trace.hash, recorder.digest()));
-        if let Some(disagreement) = &trace.disagreement {
-            let warning = json!({"text": format!("{BROKEN}: {disagreement}"), "invariant": trace.disputed});
-            record(recorder, WarningEvent::NAME, warning, None, None);
+        if let Some(text) = &trace.warning {
+            let mut warning = WarningEvent::default();
+            warning.text.clone_from(text);
+            record_event(recorder, &warning);
+        }
+        for disagreement in &trace.disagreements {
+            let both = [&disagreement.first, &disagreement.second];
+            let micros = disagreement.second.time;
+            let event = BrokenInvariantEvent {
+                text: format!("at {:.3} s, {}", micros as f64 / 1e6, disagreement.sentence()),
+                invariant: disagreement.subject.to_owned(),
+                fact: Some(disagreement.topic()),
+                nodes: both.iter().map(|it| self.names[it.server].clone()).collect(),
+                values: both.iter().filter_map(|it| it.value.clone()).collect(),
+                time: Some(micros * 1000),
+            };
+            record_event(recorder, &event);
         }
         trace
     }

@@ -1,10 +1,14 @@
 //! When a failure showed, and what had happened by then.
 
+use std::collections::BTreeSet;
+
 use checkers::History;
 use disk::internal::FilePoint;
 use results::headline::Headline;
 use results::nemesis::events::phase;
 use results::nemesis::{Attempt, NemesisLog, Outcome};
+
+use super::activity::variety;
 
 /// Times are in milliseconds since the start of the load.
 #[derive(Clone, Debug, Default)]
@@ -18,6 +22,8 @@ pub(crate) struct Moment {
     pub(crate) operations: usize,
     /// When each step that took effect began, by its id.
     pub(crate) began_ms: Vec<(u64, u64)>,
+    /// The varieties that may have taken effect by then.
+    pub(crate) faults: Vec<String>,
     pub(crate) elections_ms: Vec<u64>,
     pub(crate) restarts_ms: Vec<u64>,
     /// The last file operation of each server that a step killed, with the id of that step.
@@ -55,7 +61,10 @@ impl Moment {
             let point = |node: &serde_json::Value| node["file_operations"]["point"].as_str()?.parse().ok();
             Some(Vec::from_iter(nodes.iter().filter_map(point).map(|point| (id, point))))
         };
+        let earlier = installed.clone().filter(|it| it.time <= last);
+        let faults: BTreeSet<String> = earlier.map(|it| variety(&it.class, it.kind.as_deref())).collect();
         Moment {
+            faults: faults.into_iter().collect(),
             crashed_at: installed.clone().filter_map(crashed_at).flatten().collect(),
             time: None,
             at_ms: ms(last),

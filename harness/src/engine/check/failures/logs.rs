@@ -1,16 +1,19 @@
 //! Finds panics, failed assertions, uncaught exceptions and sanitizer reports in a server's log.
 
-use std::fs::File;
 use std::io::Read;
-use std::path::Path;
 
+use memchr::{memmem, memrchr};
 use results::internal::{is_complaint, source_position, stable};
 use results::text::shorten;
-use targets::adapter::HuntSettings;
 
-/// Only the start of a longer log is read.
-const MAX_BYTES: u64 = 64 << 20;
-const MAX_ERRORS: usize = 20;
+use crate::engine::log_rules::LogRules;
+
+/// A log of any length is read in blocks of this size.
+const BLOCK_BYTES: usize = 1 << 20;
+/// A report that begins in a block may reach this far beyond it.
+const REPORT_BYTES: usize = 64 << 10;
+/// The distinct errors of one log. One more says that the list is incomplete.
+const MAX_ERRORS: usize = 500;
 /// The lines of a report, with its stack trace.
 const REPORT_LINES: usize = 60;
 const MAX_LINE_CHARS: usize = 400;
@@ -77,56 +80,120 @@ const MISTAKES: [&str; 9] = [
 /// Frames that are not in the server's own code.
 const RUNTIMES: [&str; 5] = ["/runtime/", "/rustc/", "sanitizer", "java.base/", "/asan/"];
 
+#[derive(Clone)]
 pub(super) struct LogError {
     pub(super) fingerprint: String,
+    /// The fingerprint in version 0.3.
+    pub(super) alias: String,
     pub(super) line: String,
     pub(super) excerpt: String,
     /// Whether a server that goes on running may have caught it on purpose.
     pub(super) may_be_handled: bool,
 }
 
-pub(super) fn read(node: &Path, rules: &HuntSettings) -> Vec<LogError> {
-    let (path, mut bytes) = (node.join("server.log"), Vec::new());
-    if path.is_file() {
-        // A node that never started has no log.
-        let _ = File::open(path).and_then(|file| file.take(MAX_BYTES).read_to_end(&mut bytes));
+impl LogError {
+    fn of_line(line: &str) -> Self {
+        let fingerprint = stable(line);
+        let alias = fingerprint.clone();
+        LogError { fingerprint, alias, line: line.to_owned(), excerpt: String::new(), may_be_handled: false }
     }
-    find(&String::from_utf8_lossy(&bytes), rules)
 }
 
 /// Returns the distinct errors in order.
-pub(super) fn find(log: &str, rules: &HuntSettings) -> Vec<LogError> {
-    let has = |line: &str, texts: &[String]| texts.iter().any(|text| line.contains(text));
-    let (mut lines, mut errors) = (log.lines(), Vec::<LogError>::new());
-    let (mut since_heading, mut is_uncaught) = (usize::MAX, false);
-    while let Some(first) = lines.next().filter(|_| errors.len() < MAX_ERRORS) {
-        let is_heading =
-            UNCAUGHT.iter().any(|text| first.contains(text)) || is_uncaught && first.contains(CHAINED);
-        since_heading = if is_heading { 0 } else { since_heading.saturating_add(1) };
-        let is_wanted = has(first, &rules.log_errors);
-        let is_known = AT_START.iter().any(|text| bare(first).starts_with(text))
-            || ANYWHERE.iter().any(|text| first.contains(text)) && !first.contains("SUMMARY: ");
-        if !is_wanted && !is_known {
-            continue;
+pub(super) fn find(mut log: impl Read, rules: &LogRules) -> Vec<LogError> {
+    let mut scanner = Scanner { rules, errors: Vec::new(), since_heading: usize::MAX, is_uncaught: false };
+    let mut buffer = Vec::new();
+    loop {
+        let wanted = BLOCK_BYTES + REPORT_BYTES - buffer.len();
+        let has_more =
+            log.by_ref().take(wanted as u64).read_to_end(&mut buffer).is_ok_and(|got| got == wanted);
+        let end = match has_more {
+            true => memrchr(b'\n', &buffer[..BLOCK_BYTES]).map_or(BLOCK_BYTES, |at| at + 1),
+            false => buffer.len(),
+        };
+        scanner.scan(&buffer, end);
+        if !has_more || scanner.errors.len() > MAX_ERRORS {
+            return scanner.errors;
         }
-        let mut error = describe(first, &Vec::from_iter(lines.clone().take(REPORT_LINES)), is_known);
-        is_uncaught = since_heading <= HEADING_LINES;
-        error.may_be_handled = first.contains(PYTHON)
-            && !is_uncaught
-            && !is_wanted
-            && !has(&error.line, &rules.log_errors)
-            && !MISTAKES.iter().any(|name| error.line.starts_with(name));
-        let is_harmless = !is_wanted && CAUSED_BY_FAULTS.iter().any(|text| error.line.contains(text));
-        let is_ignored = has(first, &rules.log_ignore) || has(&error.line, &rules.log_ignore);
-        if !is_harmless && !is_ignored {
-            // Only the last can explain a crash, and the others must not use up the limit.
-            errors.retain(|known| !known.may_be_handled);
-            if errors.iter().all(|known| known.fingerprint != error.fingerprint) {
-                errors.push(error);
+        buffer.drain(..end);
+    }
+}
+
+struct Scanner<'a> {
+    rules: &'a LogRules,
+    errors: Vec<LogError>,
+    /// The lines since a text of [`UNCAUGHT`].
+    since_heading: usize,
+    /// Whether the last report had such a heading.
+    is_uncaught: bool,
+}
+
+fn has_any(line: &str, texts: &[String]) -> bool {
+    texts.iter().any(|text| line.contains(text))
+}
+
+impl Scanner<'_> {
+    /// Finds the reports that begin before `end`.
+    fn scan(&mut self, buffer: &[u8], end: usize) {
+        // Every run reads its logs, and most have no report.
+        let mut markers =
+            AT_START.into_iter().chain(ANYWHERE).chain(self.rules.errors.iter().map(String::as_str));
+        if !markers.any(|marker| memmem::find(buffer, marker.as_bytes()).is_some()) {
+            self.since_heading = usize::MAX;
+            return;
+        }
+        let text = String::from_utf8_lossy(buffer);
+        let lines: Vec<&str> = text.lines().collect();
+        let count = String::from_utf8_lossy(&buffer[..end]).lines().count();
+        for (at, first) in lines.iter().enumerate().take(count) {
+            let rest = &lines[at + 1..lines.len().min(at + 1 + REPORT_LINES)];
+            if let Some(error) = self.report_at(first, rest) {
+                self.add(error);
             }
         }
     }
-    errors
+
+    fn report_at(&mut self, first: &str, rest: &[&str]) -> Option<LogError> {
+        let LogRules { errors: wanted, ignore, .. } = self.rules;
+        let is_heading =
+            UNCAUGHT.iter().any(|text| first.contains(text)) || self.is_uncaught && first.contains(CHAINED);
+        self.since_heading = if is_heading { 0 } else { self.since_heading.saturating_add(1) };
+        let is_wanted = has_any(first, wanted);
+        let is_known = AT_START.iter().any(|text| bare(first).starts_with(text))
+            || ANYWHERE.iter().any(|text| first.contains(text)) && !first.contains("SUMMARY: ");
+        if !is_wanted && !is_known {
+            return None;
+        }
+        let mut error = describe(first, rest, is_known);
+        self.is_uncaught = self.since_heading <= HEADING_LINES;
+        error.may_be_handled = first.contains(PYTHON)
+            && !self.is_uncaught
+            && !is_wanted
+            && !has_any(&error.line, wanted)
+            && !MISTAKES.iter().any(|name| error.line.starts_with(name));
+        let is_harmless = !is_wanted && CAUSED_BY_FAULTS.iter().any(|text| error.line.contains(text));
+        let is_ignored = has_any(first, ignore) || has_any(&error.line, ignore);
+        (!is_harmless && !is_ignored).then_some(error)
+    }
+
+    fn add(&mut self, error: LogError) {
+        // Only the last can explain a crash, and the others must not use up the limit.
+        self.errors.pop_if(|last| last.may_be_handled);
+        if self.errors.iter().any(|known| known.fingerprint == error.fingerprint) {
+            return;
+        }
+        match self.errors.len() {
+            ..MAX_ERRORS => self.errors.push(error),
+            MAX_ERRORS => self.errors.push(LogError::of_line("too many distinct errors to list them all")),
+            _ => {}
+        }
+    }
+}
+
+/// Returns `store.py:12` for a frame such as `File "/srv/store.py", line 12, in add`.
+fn python_position(frame: &str) -> Option<String> {
+    let (path, rest) = bare(frame).trim_start().strip_prefix("File \"")?.split_once("\", line ")?;
+    Some(format!("{}:{}", path.rsplit('/').next()?, rest.split(',').next()?))
 }
 
 /// Removes the `[NAME] ` with which the lines of a node's further processes begin.
@@ -168,28 +235,48 @@ fn describe(first: &str, rest: &[&str], has_trace: bool) -> LogError {
         let own = frames.flat_map(|line| line.split_whitespace()).find_map(source_position);
         fingerprint += &own.map(|position| format!(" at {position}")).unwrap_or_default();
     }
+    let alias = fingerprint.clone();
+    if first.contains(PYTHON)
+        && let Some(position) = rest[..length].iter().rev().find_map(|frame| python_position(frame))
+    {
+        fingerprint += &format!(" at {position}");
+    }
     let excerpt =
         [first].iter().chain(&rest[..length]).map(|line| shorten(line, MAX_LINE_CHARS) + "\n").collect();
-    LogError { fingerprint, line, excerpt, may_be_handled: false }
+    LogError { fingerprint, alias, line, excerpt, may_be_handled: false }
 }
 
 /// Returns the line that most likely says why a server has exited.
-pub(super) fn last_complaint(tail: &str) -> Option<&str> {
+pub(super) fn last_complaint(tail: &str) -> Option<LogError> {
     // An earlier complaint is more likely about a peer that a fault has stopped.
     tail.lines()
         .rev()
         .filter(|line| !line.trim().is_empty())
         .take(5)
         .find(|line| is_complaint(line))
-        .map(str::trim)
+        .map(|line| LogError::of_line(line.trim()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn fingerprints(log: &str, rules: &HuntSettings) -> Vec<String> {
-        find(log, rules).into_iter().map(|error| error.fingerprint).collect()
+    fn fingerprints(log: &str, rules: &LogRules) -> Vec<String> {
+        find(log.as_bytes(), rules).into_iter().map(|error| error.fingerprint).collect()
+    }
+
+    #[test]
+    fn a_report_is_found_whole_wherever_a_block_ends() {
+        let report =
+            format!("Exception in thread w:\n{PYTHON}\n  File \"/a/b.py\", line 7, in f\nstore.Gap: 1\n");
+        let noise = |bytes: usize| "x".repeat(bytes) + "\n";
+        for inside in [10, 30, 70, 95] {
+            let log = noise(BLOCK_BYTES - inside) + &report + &noise(2 * REPORT_BYTES);
+            let found = find(log.as_bytes(), &LogRules::default());
+            assert_eq!((&*found[0].fingerprint, found[0].may_be_handled), ("store.Gap: # at b.py:7", false));
+        }
+        let late = std::io::repeat(b'x').take(65 << 20).chain(&b"\npanic: late\n"[..]);
+        assert_eq!(find(late, &LogRules::default())[0].line, "panic: late");
     }
 
     #[test]
@@ -214,10 +301,10 @@ mod tests {
             ),
             (
                 "Traceback (most recent call last):\n  File \"a.py\", line 1\nIndexError: list 3\n",
-                "IndexError: list #",
+                "IndexError: list # at a.py:1",
             ),
         ] {
-            assert_eq!(fingerprints(&log.repeat(2), &HuntSettings::default()), [expected]);
+            assert_eq!(fingerprints(&log.repeat(2), &LogRules::default()), [expected]);
         }
     }
 
@@ -233,7 +320,7 @@ mod tests {
             (&format!("12:00 ERROR: request failed\n{chain}"), "store.Gap: 7", true),
         ] {
             let log = format!("{heading}\n{PYTHON}\n  File \"a.py\", line 1\n{exception}\n");
-            assert_eq!(find(&log, &HuntSettings::default())[0].may_be_handled, may_be_handled, "{log}");
+            assert_eq!(find(log.as_bytes(), &LogRules::default())[0].may_be_handled, may_be_handled, "{log}");
         }
     }
 
@@ -243,9 +330,9 @@ mod tests {
                    Traceback (most recent call last):\n  File \"a.py\", line 1\nBrokenPipeError: [Errno 32]\n\
                    [b] Traceback (most recent call last):\n[b]   File \"a.py\"\n[b] -----\n[b] socket.timeout\n\
                    panic: on purpose\n";
-        let mut rules = HuntSettings::default();
+        let mut rules = LogRules::default();
         assert_eq!(fingerprints(log, &rules), ["panic: on purpose"]);
-        (rules.log_errors, rules.log_ignore) = (vec!["checksum".to_owned()], vec!["on purpose".to_owned()]);
+        (rules.errors, rules.ignore) = (vec!["checksum".to_owned()], vec!["on purpose".to_owned()]);
         assert_eq!(fingerprints(log, &rules), ["WARN checksum mismatch in #"]);
     }
 }

@@ -1,0 +1,132 @@
+//! Enters the failures of a run among the findings of a hunt.
+
+use results::internal::{FailureKind, Finding, Weight};
+
+use super::draw::Drawn;
+use super::second_look::Repetition;
+use super::{Hunter, Stop, folder, known};
+use crate::drivers::failure_search::sample::Sample;
+use crate::drivers::failure_search::sighting::Sighting;
+
+/// Bounds the folders of a system whose messages never repeat. Each class of [`rank`] has this many, so that known
+/// findings leave room for new ones.
+pub(super) const MAX_FINDINGS: usize = 100;
+
+/// Enters every failure of a run. Returns whether the hunt had its most telling one already.
+pub(super) fn enter(
+    hunter: &mut Hunter<'_>,
+    drawn: &Drawn,
+    sample: &Sample,
+    repetition: &Repetition,
+) -> Result<bool, Stop> {
+    let mut is_repeat = false;
+    let mut has_anomaly = false;
+    // One defect usually causes several anomalies, so only the first new one of a run is shrunk.
+    let mut main_anomaly: Option<String> = None;
+    for sighting in &sample.failures {
+        let mut finding = describe(hunter, drawn, sample, sighting, repetition);
+        if sighting.is_anomaly() && finding.fails() {
+            finding.beside.clone_from(&main_anomaly);
+            main_anomaly.get_or_insert_with(|| finding.fingerprint.clone());
+        }
+        if finding.fails() && is_awaited(hunter, sample, sighting) {
+            finding.beside.take_if(|_| !hunter.has_first);
+            hunter.has_first = true;
+        }
+        // A broken invariant is only the first sign of what clients may see later.
+        let is_telling =
+            sighting.kind != FailureKind::BrokenInvariant && !(has_anomaly && sighting.is_anomaly());
+        has_anomaly |= sighting.is_anomaly();
+        if is_new(&mut hunter.hunt.findings, &mut finding) {
+            add(hunter, drawn, sample, finding)?;
+        } else {
+            is_repeat |= is_telling;
+        }
+    }
+    Ok(is_repeat)
+}
+
+/// Returns whether `--first` waits for this failure.
+fn is_awaited(hunter: &Hunter<'_>, sample: &Sample, sighting: &Sighting) -> bool {
+    match hunter.args.first.as_deref() {
+        None => false,
+        Some([]) => sighting.kind.blames_system(),
+        Some(names) => names.iter().filter_map(|name| sample.shown(name)).any(|it| it.name == sighting.name),
+    }
+}
+
+/// Returns the finding that a failure would be if it were the first of its fingerprint.
+fn describe(
+    hunter: &Hunter<'_>,
+    drawn: &Drawn,
+    sample: &Sample,
+    sighting: &Sighting,
+    repetition: &Repetition,
+) -> Finding {
+    let weight = match drawn.is_promised {
+        false => Weight::Unpromised,
+        true if repetition.confirms(sighting) => Weight::Counts,
+        true => Weight::OnlyUnderLoad,
+    };
+    let mut finding = Finding {
+        fingerprint: sighting.fingerprint.clone(),
+        aliases: sighting.aliases.clone(),
+        faults: sighting.moment.faults.clone(),
+        anomalies: if sighting.is_anomaly() { sample.anomalies.clone() } else { Vec::new() },
+        sentence: sighting.sentence.clone(),
+        weight,
+        awaits_repeat: weight == Weight::OnlyUnderLoad && matches!(repetition, Repetition::NotTried),
+        count: 1,
+        seconds: hunter.spent().as_secs_f64(),
+        ..Finding::default()
+    };
+    if let Some(words) =
+        known::distinction(hunter.known, sighting, &finding.faults, !hunter.hunt.has_no_faults)
+    {
+        finding.fingerprint += &format!(" ({words})");
+        finding.aliases.push(sighting.fingerprint.clone());
+        finding.apart_from = Some(sighting.fingerprint.clone());
+    }
+    finding.known = hunter.entry_for(&finding);
+    finding
+}
+
+/// Of two runs with one fingerprint, the finding keeps that with the lower rank.
+fn rank(finding: &Finding) -> (Weight, bool, bool) {
+    (finding.weight, !finding.fails(), finding.beside.is_some())
+}
+
+/// Counts a finding that the hunt has, or makes room for a new or better one and returns `true`.
+fn is_new(findings: &mut Vec<Finding>, finding: &mut Finding) -> bool {
+    let Some(at) = findings.iter().position(|it| it.fingerprint == finding.fingerprint) else {
+        let is_alike = |it: &&Finding| rank(it) == rank(finding) && it.exit_code() == finding.exit_code();
+        return findings.iter().filter(is_alike).count() < MAX_FINDINGS;
+    };
+    let earlier = &mut findings[at];
+    if earlier.weight == finding.weight {
+        earlier.count += 1;
+        earlier.awaits_repeat &= finding.awaits_repeat;
+        finding.count = earlier.count;
+        finding.seconds = earlier.seconds;
+    }
+    let is_better = rank(finding) < rank(earlier);
+    if is_better {
+        findings.remove(at);
+    }
+    is_better
+}
+
+fn add(hunter: &mut Hunter<'_>, drawn: &Drawn, sample: &Sample, mut finding: Finding) -> Result<(), Stop> {
+    finding.rerun = drawn.scenario.command();
+    // The finding counts even if its files cannot be written.
+    let kept = folder::create(hunter, &mut finding, &drawn.scenario, sample);
+    if finding.count == 1 {
+        let remark = finding.remark().map(|remark| format!(" ({remark})")).unwrap_or_default();
+        hunter.display.say(&format!("{:6.1}s  found {}{remark}", finding.seconds, finding.fingerprint));
+    }
+    if let Err(error) = kept {
+        hunter.display.say(&format!("warning: cannot keep the files of this finding: {error}"));
+    }
+    hunter.hunt.findings.push(finding);
+    hunter.show(true)
+}

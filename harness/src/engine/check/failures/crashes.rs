@@ -1,0 +1,150 @@
+//! Lists the servers that exited without a fault that explains it, each with the cause that its log gives.
+
+use std::collections::BTreeSet;
+
+use checkers::CheckResult;
+use results::internal::{Failure, FailureKind, MISTAKE, stable};
+use results::nemesis::events::phase;
+use results::nemesis::{Crash, NemesisLog};
+use serde_json::{Value as Json, json};
+
+use super::ServerOutput;
+use super::logs::{self, LogError};
+
+/// Returns `unknown` if a server crashed unexpectedly. A crash violates no consistency guarantee, but
+/// such a run is not `valid`. Crashes explained by an active fault, such as a full disk, are ignored.
+pub(super) fn check(log: &NemesisLog, output: &ServerOutput) -> Option<CheckResult> {
+    let crashes: Vec<_> = log.crashes.iter().filter(|crash| crash.excuse.is_none()).collect();
+    let first = crashes.first()?;
+    let others = match crashes.len() {
+        1 => String::new(),
+        n => format!(", followed by {} more", n - 1),
+    };
+    let reason = match first.status.strip_prefix(MISTAKE) {
+        Some(mistake) => format!("{} {mistake}", first.node),
+        None => format!("the server on {} crashed unexpectedly ({}){others}", first.node, first.status),
+    };
+    let nodes: BTreeSet<&str> = crashes.iter().map(|crash| crash.node.as_str()).collect();
+    let failures: Vec<Failure> = nodes.into_iter().flat_map(|node| of_node(log, node, output)).collect();
+    let crashes: Vec<Json> = crashes
+        .iter()
+        .map(|crash| json!({"node": crash.node, "status": crash.status, "log_tail": crash.log_tail}))
+        .collect();
+    Some(Failure::attach(&failures, CheckResult::unknown("exit status", reason).with("crashes", crashes)))
+}
+
+/// Returns the fingerprints of the errors in a node's log that belong to its crashes.
+pub(super) fn logged_causes(log: &NemesisLog, node: &str, output: &ServerOutput) -> BTreeSet<String> {
+    let mut causes = BTreeSet::new();
+    for (crash, cause) in with_causes(log, node, output) {
+        causes.extend(cause.map(|error| error.fingerprint));
+        // Several threads may panic when a fault allows the server to crash.
+        if crash.excuse.is_some() {
+            let errors = logs::find(crash.log_tail.as_bytes(), &output.rules);
+            causes.extend(errors.into_iter().map(|error| error.fingerprint));
+        }
+    }
+    causes
+}
+
+/// Returns all crashes of a node, each with the last error that it logged since the one before.
+fn with_causes<'a>(
+    log: &'a NemesisLog,
+    node: &str,
+    output: &ServerOutput,
+) -> Vec<(&'a Crash, Option<LogError>)> {
+    let mut all: Vec<(&Crash, Option<LogError>)> = Vec::new();
+    for crash in log.crashes.iter().filter(|crash| crash.node == node) {
+        let tail =
+            all.last().map_or(&*crash.log_tail, |(before, _)| added(&before.log_tail, &crash.log_tail));
+        let in_tail = logs::find(tail.as_bytes(), &output.rules).pop();
+        // A very long stack trace pushes its message out of the tail.
+        let is_cut = tail.len() == crash.log_tail.len();
+        let in_log = || output.errors.get(node)?.last().filter(|_| is_cut).cloned();
+        all.push((crash, in_tail.or_else(in_log).or_else(|| logs::last_complaint(tail))));
+    }
+    all
+}
+
+/// Returns the lines of `tail` that follow those of an earlier tail of the same log.
+fn added<'a>(earlier: &str, tail: &'a str) -> &'a str {
+    let line_ends = tail.trim_end().rmatch_indices('\n').map(|(at, _)| at);
+    let mut shared = line_ends.filter(|end| earlier.trim_end().ends_with(&tail[..*end]));
+    shared.next().map_or(tail, |end| &tail[end + 1..])
+}
+
+/// Returns one failure for each cause.
+fn of_node(log: &NemesisLog, node: &str, output: &ServerOutput) -> Vec<Failure> {
+    let mut crashes = with_causes(log, node, output);
+    crashes.retain(|(crash, _)| crash.excuse.is_none());
+    let Some((last, last_cause)) = crashes.last() else { return Vec::new() };
+    let start_of = |name: &str| log.phases.iter().find(|it| it.name == name).map(|it| it.time);
+    // The run starts every server again when it heals the faults.
+    let stays_down = crashes.len() > 1 && start_of(phase::HEAL).is_some_and(|heal| last.time >= heal);
+    let lasting = describe(FailureKind::NoRestart, last, last_cause.as_ref()).fingerprint;
+
+    let mut failures: Vec<Failure> = Vec::new();
+    for (crash, cause) in &crashes {
+        let as_lasting = describe(FailureKind::NoRestart, crash, cause.as_ref());
+        let kind = match start_of(phase::LOAD) {
+            None => FailureKind::FailedStart,
+            Some(_) if stays_down && as_lasting.fingerprint == lasting => FailureKind::NoRestart,
+            Some(_) => FailureKind::ServerCrash,
+        };
+        let mut failure = describe(kind, crash, cause.as_ref());
+        // Version 0.3 named a server that stayed down after its first crash.
+        if stays_down && failures.is_empty() && failure.fingerprint != as_lasting.fingerprint {
+            failure.aliases.push(as_lasting.fingerprint);
+            failure.aliases.extend(as_lasting.aliases);
+        }
+        if failures.iter().all(|known| known.fingerprint != failure.fingerprint) {
+            failures.push(failure);
+        }
+    }
+    failures
+}
+
+fn describe(kind: FailureKind, crash: &Crash, cause: Option<&LogError>) -> Failure {
+    let Crash { node, status, log_tail, time, .. } = crash;
+    let failure = match status.strip_prefix(MISTAKE) {
+        Some(mistake) => {
+            let what = stable(mistake.split([':', ';', '(']).next().unwrap_or_default().trim_end());
+            let kind = if kind == FailureKind::NoRestart { FailureKind::ServerCrash } else { kind };
+            Failure::new(kind, &what, format!("the program on {node} {mistake}"))
+        }
+        None => Failure { excerpt: log_tail.clone(), ..describe_exit(kind, crash, cause) },
+    };
+    Failure { nodes: vec![node.clone()], time: Some(*time), ..failure }
+}
+
+fn describe_exit(kind: FailureKind, Crash { node, status, .. }: &Crash, cause: Option<&LogError>) -> Failure {
+    let (how, reason) = status.split_once(", ").unwrap_or((status, ""));
+    let detail = |cause: &str| match kind {
+        _ if cause.is_empty() => how.to_owned(),
+        FailureKind::ServerCrash => format!("{how}, {cause}"),
+        _ => cause.to_owned(),
+    };
+    let what = match kind {
+        FailureKind::FailedStart => "did not start",
+        FailureKind::NoRestart => "cannot start again",
+        _ => "crashed",
+    };
+    let sentence = format!("the server on {node} {what} ({status}).");
+    let Some(cause) = cause else { return Failure::new(kind, &detail(&stable(reason)), sentence) };
+    let sentence = format!("{sentence} Its log says: {}", cause.line);
+    let mut failure = Failure::new(kind, &detail(&cause.fingerprint), sentence);
+    failure.add_alias(kind.name(), &detail(&cause.alias));
+    failure
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_crash_is_not_explained_by_the_lines_of_an_earlier_one() {
+        assert_eq!(added("a\npanic: one\n", "a\npanic: one\nerror: two\n"), "error: two\n");
+        assert_eq!(added("a\nb\npanic: one", "b\npanic: one\nc\npanic: one"), "c\npanic: one");
+        assert_eq!(added("a\nb", "c\nd"), "c\nd");
+    }
+}

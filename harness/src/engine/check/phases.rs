@@ -1,0 +1,117 @@
+//! Checks that a run went through all its phases, and that each tested what it should.
+
+use std::collections::BTreeMap;
+
+use checkers::{CheckResult, History, OpStatus};
+use results::internal::{ENDED_AT_PROOF, Failure, FailureKind, Gap, SeveralPrimariesEvent, stable};
+use results::nemesis::events::{FromValue, ProofEvent, SettleEvent, StrictString, phase};
+use results::nemesis::{NemesisLog, Outcome};
+use results::run_results::Recovery;
+use serde_json::Value as Json;
+
+use super::final_reads::{failed_final_read, has_final_read};
+use super::{CheckInput, recovery};
+use crate::engine::plan_fields::DEFINITION;
+
+/// The name of this check in the results.
+pub(super) const NAME: &str = "run";
+
+fn unknown(reason: impl Into<String>) -> CheckResult {
+    CheckResult::unknown("phases", reason.into())
+}
+
+/// Marks an `unknown` that more patience might have avoided. `detail` becomes part of the fingerprint.
+pub(super) fn after_wait(detail: &str, result: CheckResult) -> CheckResult {
+    let mut failure = Failure::new(FailureKind::NotJudged, detail, result.reason.clone());
+    failure.rests_on_wait = true;
+    Failure::attach(&[failure], result)
+}
+
+fn unknown_after_wait(detail: &str, reason: String) -> CheckResult {
+    after_wait(detail, unknown(reason))
+}
+
+/// Returns why the run is too incomplete to be `valid`, or `None` if it is complete.
+pub(super) fn incomplete(log: &NemesisLog, plan: &Json) -> Option<CheckResult> {
+    if plan.is_null() {
+        return Some(unknown("there is no plan.json, so the requested faults are unknown"));
+    }
+    if let Some(ProofEvent { anomaly, .. }) = log.first() {
+        return Some(unknown(format!("{ENDED_AT_PROOF}{anomaly} was proven; --keep-going runs to the end")));
+    }
+    if !log.phases.iter().any(|phase| phase.name == phase::DONE) {
+        let last = log.phases.last().map_or("before its first phase", |phase| phase.name.as_str());
+        return Some(unknown(format!("the run did not finish; it ended in the phase `{last}`")));
+    }
+    let Recovery { recovered, reason, .. } = recovery(log);
+    recovered.is_none().then(|| {
+        let what = "could not determine whether the system recovered";
+        unknown_after_wait(
+            what,
+            if reason.is_empty() { what.to_owned() } else { format!("{what}: {reason}") },
+        )
+    })
+}
+
+/// Returns what a finished run failed to test. The harmless reason comes last, so that it hides no other.
+pub(super) fn untested(input: &CheckInput<'_>, log: &NemesisLog, is_undecided: bool) -> Option<CheckResult> {
+    unsettled(log)
+        .or_else(|| unread(input.history, log, &input.plan))
+        .or_else(|| is_undecided.then(|| unread_node(input.history, log))?)
+        .or_else(|| fault_without_effect(log, &input.plan))
+}
+
+fn unsettled(log: &NemesisLog) -> Option<CheckResult> {
+    let mut waits = log.marks_of::<SettleEvent>().filter_map(|mark| SettleEvent::from_value(&mark.value));
+    let StrictString(missing) = waits.find_map(|settle| settle.missing)?;
+    let reason = format!("the system did not settle, so the final reads may hide lost writes: {missing}");
+    let Some(SeveralPrimariesEvent { nodes }) = log.first() else {
+        return Some(unknown_after_wait(&format!("not settled, {}", stable(&missing)), reason));
+    };
+    let sentence = format!("all faults were healed, but {missing}");
+    let failure = Failure { nodes, ..Failure::new(FailureKind::SeveralPrimaries, "after healing", sentence) };
+    Some(Failure::attach(&[failure], unknown(reason)))
+}
+
+fn unread(history: &History, log: &NemesisLog, plan: &Json) -> Option<CheckResult> {
+    let what = if has_final_read(history, log)? {
+        // Built-in workloads read a sample, each key once. A file's final reads are repeated, and all are needed.
+        plan.get(DEFINITION)?;
+        format!("the final {} failed at every attempt", failed_final_read(history, log)?)
+    } else {
+        "none of the final reads succeeded".to_owned()
+    };
+    Some(failed_reads(&what))
+}
+
+fn failed_reads(what: &str) -> CheckResult {
+    unknown_after_wait("final reads failed", format!("{what}, so lost writes cannot be ruled out"))
+}
+
+/// Names a node that answered none of its final reads. If a checker cannot decide then, that is no harmless gap.
+fn unread_node(history: &History, log: &NemesisLog) -> Option<CheckResult> {
+    let start = log.phases.iter().find(|phase| phase.name == phase::FINAL_READS)?.position;
+    let mut answered = BTreeMap::<&str, bool>::new();
+    for operation in history.operations().filter(|operation| operation.call > start) {
+        if let Some(node) = operation.invocation.node {
+            // An empty queue answers with `fail` too, so only reads count.
+            let is_read = operation.invocation.f.as_str().ends_with("read");
+            *answered.entry(node.as_str()).or_default() |= !is_read || operation.status() == OpStatus::Ok;
+        }
+    }
+    let (node, _) = answered.into_iter().find(|(_, has_answered)| !has_answered)?;
+    Some(failed_reads(&format!("every final read on {node} failed")))
+}
+
+fn fault_without_effect(log: &NemesisLog, plan: &Json) -> Option<CheckResult> {
+    let took_effect = |wanted: &str| {
+        let mut installed = log.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Installed);
+        installed.any(|it| wanted == format!("{}:{}", it.class, it.kind.as_deref().unwrap_or_default()))
+    };
+    let mut kinds = plan["fault_kinds"].as_array()?.iter().filter_map(Json::as_str);
+    let kind = kinds.find(|kind| !took_effect(kind))?;
+    Some(
+        Gap::FaultWithoutEffect
+            .attach(unknown(format!("the fault `{kind}` was requested but never took effect"))),
+    )
+}

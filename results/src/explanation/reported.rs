@@ -1,0 +1,92 @@
+//! Explains what the servers themselves reported: broken invariants, failed assertions and errors in logs.
+
+use super::faults::Faults;
+use super::record::Record;
+use super::{Explanation, Outcome};
+use crate::failures::{self, Failure, FailureKind};
+use crate::words::{clean, counted, list, sentence};
+
+/// `results.json` has all failures.
+const MAX_NOTES: usize = 3;
+const MAX_SUBJECT_BYTES: usize = 100;
+
+/// Explains a run whose history has no anomaly, by the failure that makes it invalid.
+pub(super) fn explain(record: &Record<'_>, failure: &Failure) -> Explanation {
+    let faults = failure.time.map(|time| Faults::around(record, time, time, time)).unwrap_or_default();
+    let cause = faults.phrase(record).map(|phrase| format!(", {phrase}")).unwrap_or_default();
+    Explanation {
+        outcome: Outcome::Violation,
+        title: title(failure) + &cause,
+        sentence: sentence(&failure.sentence),
+        fault_sentence: failure.time.and_then(|time| faults.sentence(record, Some(time))),
+        next_step: Some(next_step(failure)),
+        anomaly: Some(clean(&failure.name, 60)),
+        node: failure.nodes.last().map(|node| record.shown(node)),
+        time: failure.time,
+        faults: faults.listed(record),
+        ..Explanation::default()
+    }
+}
+
+/// Adds the failures that the explanation does not have yet. `shown` is the one that it describes.
+pub(super) fn add_others(record: &Record<'_>, shown: Option<&Failure>, explanation: &mut Explanation) {
+    let mut others = failures::attached(record.results);
+    others.retain(|failure| Some(failure) != shown && needs_note(failure, explanation));
+    checkers::internal::cold::sort_by_key(&mut others, |failure| failure.kind);
+    let Some(first) = others.first() else { return };
+    if explanation.outcome == Outcome::Valid {
+        explanation.title += &format!(", but {} logged an error", nodes(first));
+        explanation.next_step = Some(next_step(first) + " With --fail-on-log-errors, such a run fails.");
+    } else if shown.is_none() && first.kind.is_violation() {
+        // The servers' own check is closer to the cause than what the clients saw.
+        explanation.title = format!("{}. {}", title(first), explanation.title);
+        explanation.next_step = Some(next_step(first));
+        if first.kind == FailureKind::BrokenInvariant {
+            explanation.invariant = Some(sentence(&others.remove(0).sentence));
+        }
+    }
+    // Each kind gets its first note, however many the others have.
+    let is_listed = |at: &usize| *at < MAX_NOTES || others[*at].kind != others[at - 1].kind;
+    let mut notes: Vec<String> =
+        (0..others.len()).filter(is_listed).map(|at| sentence(&others[at].sentence)).collect();
+    if let omitted @ 1.. = others.len() - notes.len() {
+        notes.push(format!("The file results.json lists {}.", counted(omitted as u64, "more failure")));
+    }
+    explanation.notes.splice(..0, notes);
+}
+
+/// The other kinds have explanations and notes of their own.
+fn needs_note(failure: &Failure, explanation: &Explanation) -> bool {
+    match failure.kind {
+        FailureKind::BrokenInvariant | FailureKind::Assertion | FailureKind::LogError => true,
+        FailureKind::SeveralPrimaries | FailureKind::CorruptAnswer => {
+            explanation.outcome == Outcome::Violation
+        }
+        _ => false,
+    }
+}
+
+fn nodes(failure: &Failure) -> String {
+    if failure.nodes.is_empty() { "the servers".to_owned() } else { clean(&list(&failure.nodes), 100) }
+}
+
+fn title(failure: &Failure) -> String {
+    let subject = clean(failure.subject.as_deref().unwrap_or("a fact"), MAX_SUBJECT_BYTES);
+    let nodes = nodes(failure);
+    match failure.kind {
+        FailureKind::BrokenInvariant => format!("Broken invariant: {nodes} disagree on {subject}"),
+        FailureKind::Assertion => format!("Failed assertion \"{subject}\" on {nodes}"),
+        _ => format!("Error in the log of {nodes}"),
+    }
+}
+
+fn next_step(failure: &Failure) -> String {
+    let subject = clean(failure.subject.as_deref().unwrap_or("that fact"), MAX_SUBJECT_BYTES);
+    let advice = match failure.kind {
+        FailureKind::BrokenInvariant => format!("how each node came to its value of {subject}"),
+        FailureKind::Assertion => "how the program reached the state that the assertion forbids".to_owned(),
+        _ => "what caused the error".to_owned(),
+    };
+    let logs = if failure.nodes.len() == 1 { "log" } else { "logs" };
+    format!("Read the {logs} of {}, and check {advice}.", nodes(failure))
+}

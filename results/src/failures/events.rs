@@ -1,0 +1,68 @@
+//! The events in which a run records a failure that its operations do not show.
+
+use checkers::Value;
+use serde::{Deserialize, Serialize};
+
+use crate::nemesis::Mark;
+use crate::nemesis::events::{FromValue, Payload, WarningEvent};
+
+/// Simulated servers disagreed on a fact. Version 0.3 recorded only `text` and `invariant`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct BrokenInvariantEvent {
+    /// What happened.
+    pub text: String,
+    /// The subject of the fact, such as `entry`.
+    pub invariant: String,
+    /// The fact, such as `entry 7`.
+    pub fact: Option<String>,
+    /// The node that stated it first, and the one that contradicted it.
+    #[serde(default)]
+    pub nodes: Vec<String>,
+    /// Their values.
+    #[serde(default)]
+    pub values: Vec<String>,
+    /// The time of the contradiction, in ns since the start of the run.
+    pub time: Option<u64>,
+}
+
+impl Payload for BrokenInvariantEvent {
+    // Stored histories have it under this name.
+    const NAME: &'static str = WarningEvent::NAME;
+}
+
+impl BrokenInvariantEvent {
+    /// Returns `None` for any other event.
+    pub fn read(mark: &Mark) -> Option<Self> {
+        if mark.f != Self::NAME {
+            return None;
+        }
+        let mut value = serde_json::to_value(&mark.value).ok()?;
+        if let Some(subject) = subject_in_old_text(value["text"].as_str()?).map(str::to_owned) {
+            value.as_object_mut()?.entry("invariant").or_insert(subject.into());
+        }
+        serde_json::from_value(value).ok()
+    }
+}
+
+/// Version 0.2 recorded only a text, which ends with "had taken as SUBJECT KEY".
+fn subject_in_old_text(text: &str) -> Option<&str> {
+    let (_, fact) = text.strip_prefix("the servers broke an invariant")?.split_once(" had taken as ")?;
+    Some(fact.rsplit_once(' ').map_or(fact, |(subject, _)| subject))
+}
+
+/// Several nodes claimed to be primary when the wait for the cluster to settle ended.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct SeveralPrimariesEvent {
+    /// Those nodes.
+    pub nodes: Vec<String>,
+}
+
+impl Payload for SeveralPrimariesEvent {
+    const NAME: &'static str = "several-primaries";
+}
+
+impl FromValue for SeveralPrimariesEvent {
+    fn from_value(value: &Value) -> Option<Self> {
+        Some(SeveralPrimariesEvent { nodes: FromValue::read(&value["nodes"]) })
+    }
+}
