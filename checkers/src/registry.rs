@@ -2,6 +2,7 @@
 
 use crate::checker::Checker;
 use crate::linearizability::Linearizability;
+use crate::model::FailedCas;
 use crate::models::{CasRegister, PerKey};
 use crate::sequential::{Scope, Sequential};
 use crate::transactions::history::Holds;
@@ -72,9 +73,16 @@ pub fn linearizable_by_name(model: &str) -> Option<Box<dyn Checker>> {
     // time.
     Some(match model {
         "cas-register" => Box::new(Linearizability::new(PerKey::unkeyed(CasRegister::default()))),
-        "per-key-cas-register" => Box::new(Linearizability::new(PerKey::new(CasRegister::default()))),
+        "per-key-cas-register" => per_key_cas_register(FailedCas::SaysNothing),
         _ => Box::new(Linearizability::new(model_by_name(model)?)),
     })
+}
+
+/// Lets the other crates of Stormglass choose `failed_cas` without compiling the search again.
+#[doc(hidden)]
+#[inline(never)]
+pub fn per_key_cas_register(failed_cas: FailedCas) -> Box<dyn Checker> {
+    Box::new(Linearizability::new(PerKey::new(CasRegister { failed_cas })))
 }
 
 /// Returns a checker for the named isolation level, or `None` if it is not in [`Level::all`].

@@ -19,7 +19,7 @@ const MAX_LISTED: usize = 8;
 /// These judge the test and not the system.
 const OF_THE_TEST: [&str; 7] = ["stats", "service", "run", "servers", "clients", "harness", "deletes"];
 /// The guarantee of each checker whose name does not say it. The rest is in [`guarantees`].
-const GUARANTEES: [(&str, &str); 33] = [
+const GUARANTEES: [(&str, &str); 34] = [
     ("linearizable", "linearizability"),
     ("sequential", "sequential consistency"),
     ("sequential-per-key", "sequential consistency per key"),
@@ -34,6 +34,7 @@ const GUARANTEES: [(&str, &str); 33] = [
     ("final-counter", "final counter values within their bounds"),
     ("counter-order", "one order of increments"),
     ("unique-ids", "unique ids"),
+    ("mismatches", "true answers of failed compare-and-sets"),
     ("echo", "unchanged echoes"),
     ("bank", "consistent balances"),
     ("growing-bank", "consistent balances"),

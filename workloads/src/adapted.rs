@@ -13,6 +13,10 @@ pub(crate) type Editor<'a> = Box<dyn FnMut(usize, &mut Event) + 'a>;
 pub(crate) trait Adapter: Send + Sync {
     fn inner(&self) -> &dyn Checker;
 
+    fn name(&self) -> &str {
+        self.inner().name()
+    }
+
     /// Returns how to change the events, or `None` to check the history as it is.
     fn editor<'a>(&'a self, _history: &'a History) -> Option<Editor<'a>> {
         None
@@ -83,7 +87,7 @@ impl Adapted {
 
 impl Checker for Adapted {
     fn name(&self) -> &str {
-        self.adapter.inner().name()
+        self.adapter.name()
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {

@@ -8,6 +8,9 @@ use checkers::{Name, Value};
 pub const CRASH: &str = "crash";
 /// The prefix of the error in an [`Outcome::mistake`].
 pub const MISTAKE: &str = "client mistake: ";
+/// The error of a `cas` that found another value.
+#[doc(hidden)]
+pub const CAS_MISMATCH: &str = "the register does not hold the expected value";
 
 /// An operation that a generator emits and a client performs.
 #[derive(Clone, Debug, PartialEq)]

@@ -14,7 +14,7 @@ use std::time::Duration;
 use checkers::{Checker, StatsChecker};
 
 use crate::adapted::Adapted;
-use crate::common::{FINAL_READ_TRIES, no_option, number};
+use crate::common::{FINAL_READ_TRIES, no_option, number, switch};
 use crate::generator::{Generator, GeneratorExt, each_thread};
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 use generator::{FinalPolls, Load, SharedLogs};
@@ -25,6 +25,7 @@ pub(crate) struct Kafka {
     messages_per_key: i64,
     settle: Duration,
     checks_offsets: bool,
+    shares_messages: bool,
     logs: SharedLogs,
 }
 
@@ -35,6 +36,7 @@ impl Default for Kafka {
             messages_per_key: 64,
             settle: Duration::from_secs(20),
             checks_offsets: false,
+            shares_messages: false,
             logs: SharedLogs::default(),
         }
     }
@@ -71,6 +73,10 @@ impl Workload for Kafka {
                 summary: "sends after which a log is retired, at most 1000 (default: 64)",
             },
             Setting {
+                name: "edge-cases",
+                summary: "whether different logs get equal messages: true or false (default)",
+            },
+            Setting {
                 name: "settle",
                 summary: "seconds that the final polls wait for missing messages, at most 20 (default: 20)",
             },
@@ -81,6 +87,7 @@ impl Workload for Kafka {
         match name {
             "promise" if ["messages", "offsets"].contains(&value) => self.checks_offsets = value == "offsets",
             "promise" => return Err(format!("{name}={value}: expected messages or offsets")),
+            "edge-cases" => self.shares_messages = switch(name, value)?,
             "keys" => self.keys = number(name, value, 1..=1000)?,
             "messages-per-key" => self.messages_per_key = number(name, value, 2..=1000)?,
             "settle" => self.settle = Duration::from_secs(number(name, value, 0..=20)?.unsigned_abs()),

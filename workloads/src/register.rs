@@ -7,6 +7,9 @@
 //! Each value is written to a key at most once. Every read therefore identifies the write that it saw,
 //! and checking takes time proportional to the history.
 
+mod edge_cases;
+mod mismatches;
+
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -22,6 +25,7 @@ use crate::client::Op;
 use crate::common::{number, switch};
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, each_thread, from_fn_while};
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
+use edge_cases::EdgeCases;
 
 /// The parameters of the `register` workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,6 +85,8 @@ pub struct Register {
     /// Whether only the session of each client is checked.
     is_weak: bool,
     max_staleness: Option<Duration>,
+    has_edge_cases: bool,
+    checks_mismatches: bool,
 }
 
 impl Register {
@@ -118,12 +124,22 @@ impl Workload for Register {
                 name: "max-staleness",
                 summary: "with promise=read-your-writes, also check that no read is staler than this, such as 500ms",
             },
+            Setting {
+                name: "edge-cases",
+                summary: "whether some keys get 0, repeated values and a cas before any write: true or false (default)",
+            },
+            Setting {
+                name: "mismatches",
+                summary: "whether a cas that reports another value is checked like a read: true or false (default)",
+            },
         ]
     }
 
     fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
         match name {
             "cas" => self.options.cas = if switch(name, value)? { RegisterOptions::default().cas } else { 0 },
+            "edge-cases" => self.has_edge_cases = switch(name, value)?,
+            "mismatches" => self.checks_mismatches = switch(name, value)?,
             "keys" => self.options.active_keys = Some(number(name, value, 1..=10_000)? as usize),
             "promise" if ["linearizable", "read-your-writes"].contains(&value) => {
                 self.is_weak = value != "linearizable"
@@ -142,6 +158,13 @@ impl Workload for Register {
         Ok(())
     }
 
+    fn validate(&self, _concurrency: u32, _has_programs: bool) -> Result<(), String> {
+        if self.checks_mismatches && self.is_weak {
+            return Err("mismatches=true: this check needs promise=linearizable".to_owned());
+        }
+        Ok(())
+    }
+
     fn generator(&self, options: &WorkloadOptions) -> Box<dyn Generator> {
         let active = self.options.active_keys.unwrap_or((options.concurrency / 5).max(2) as usize).max(1);
         *lock(&self.last_keys) = LastKeys::default();
@@ -150,7 +173,11 @@ impl Workload for Register {
         if !options.compare_and_set || (self.is_weak && self.max_staleness.is_some()) {
             proportions.cas = 0;
         }
-        Box::new(RegisterGenerator::new(proportions, active, Arc::clone(&self.last_keys)))
+        // The scripts need `cas`, and the checkers of the weaker promise need unique values.
+        let has_edge_cases = self.has_edge_cases && proportions.cas > 0 && !self.is_weak;
+        let mut generator = RegisterGenerator::new(proportions, active, Arc::clone(&self.last_keys));
+        generator.edge_cases = has_edge_cases.then(EdgeCases::default);
+        Box::new(generator)
     }
 
     /// One client per node reads each recent key once.
@@ -184,7 +211,12 @@ impl Workload for Register {
             .collect();
         }
         let linearizable = registry::linearizable_by_name("per-key-cas-register");
-        linearizable.into_iter().chain([Box::new(StatsChecker) as Box<dyn Checker>]).collect()
+        let mismatches = self.checks_mismatches.then(mismatches::checker);
+        linearizable
+            .into_iter()
+            .chain(mismatches)
+            .chain([Box::new(StatsChecker) as Box<dyn Checker>])
+            .collect()
     }
 }
 
@@ -208,6 +240,10 @@ fn lock(keys: &Mutex<LastKeys>) -> std::sync::MutexGuard<'_, LastKeys> {
     keys.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+fn key_name(number: u64) -> Value {
+    Value::from(format!("r{number}"))
+}
+
 /// The state of an active key.
 #[derive(Debug)]
 struct Key {
@@ -225,7 +261,7 @@ struct Key {
 
 impl Key {
     fn new(number: u64, operations: u32) -> Self {
-        let name = Value::from(format!("r{number}"));
+        let name = key_name(number);
         let read = Value::pair(name.clone(), Value::Nil);
         Key { number, name, read, operations_left: operations, last_written: 0, seen: 0, seen_before: 0 }
     }
@@ -252,6 +288,7 @@ struct RegisterGenerator {
     active: usize,
     keys: Vec<Key>,
     next_number: u64,
+    edge_cases: Option<EdgeCases>,
     last_keys: Arc<Mutex<LastKeys>>,
 }
 
@@ -268,6 +305,7 @@ impl RegisterGenerator {
             active,
             keys: Vec::with_capacity(active),
             next_number: 0,
+            edge_cases: None,
             last_keys,
         }
     }
@@ -302,6 +340,13 @@ impl RegisterGenerator {
 
     fn op(&mut self, rng: &mut ChaCha8Rng) -> Op {
         self.fill(rng);
+        let unused_key = || {
+            self.next_number += 1;
+            key_name(self.next_number - 1)
+        };
+        if let Some(step) = self.edge_cases.as_mut().and_then(|cases| cases.next(unused_key)) {
+            return step;
+        }
         let index = rng.random_range(0..self.keys.len());
         if self.keys[index].operations_left == 0 {
             self.retire(index, rng);
@@ -334,6 +379,9 @@ impl Generator for RegisterGenerator {
     }
 
     fn update(&mut self, _thread: Thread, event: &Event) {
+        if let Some(cases) = &mut self.edge_cases {
+            cases.update(event);
+        }
         if event.event_type != EventType::Ok {
             return;
         }

@@ -79,19 +79,35 @@ pub(crate) struct RwRegister {
     writes_per_key: i64,
     isolation: Isolation,
     keys: Keys,
+    follows_maelstrom: bool,
 }
 
 impl Default for RwRegister {
     fn default() -> Self {
         let (isolation, keys) = Default::default();
-        RwRegister { active_keys: 4, max_steps: 4, writes_per_key: 16, isolation, keys }
+        RwRegister {
+            active_keys: 4,
+            max_steps: 4,
+            writes_per_key: 16,
+            isolation,
+            keys,
+            follows_maelstrom: false,
+        }
     }
 }
 
-fn decided(inference: transactions::RwRegister) -> Box<dyn Checker> {
-    let levels = inference.promise.models.iter().filter_map(|model| Level::by_name(model.name()));
-    let levels = levels.map(|level| transactions::Isolation::new(level, Holds::Registers)).collect();
-    Box::new(Decided { inference: Box::new(inference), levels })
+impl RwRegister {
+    fn decided(&self, mut inference: transactions::RwRegister) -> Box<dyn Checker> {
+        // Maelstrom orders a write after the read before it at every level.
+        inference.wfr_keys |= self.follows_maelstrom;
+        // The decision procedure rejects `internal` at every level, and Elle's table does not.
+        if self.follows_maelstrom && !self.isolation.forbids("internal") {
+            return Box::new(inference);
+        }
+        let levels = inference.promise.models.iter().filter_map(|model| Level::by_name(model.name()));
+        let levels = levels.map(|level| transactions::Isolation::new(level, Holds::Registers)).collect();
+        Box::new(Decided { inference: Box::new(inference), levels })
+    }
 }
 
 impl Workload for RwRegister {
@@ -113,6 +129,11 @@ impl Workload for RwRegister {
             Setting { name: "max-steps", summary: "most steps in a transaction (default: 4)" },
             Setting { name: "writes-per-key", summary: "writes after which a key is retired (default: 16)" },
             isolation::SETTING,
+            Setting {
+                name: "weak-levels",
+                summary: "meaning of the levels below read-atomic: standard (default), or maelstrom, in which a \
+                 transaction may miss its own write",
+            },
         ]
     }
 
@@ -122,6 +143,10 @@ impl Workload for RwRegister {
             "max-steps" => self.max_steps = number(name, value, 1..=100)?,
             "writes-per-key" => self.writes_per_key = number(name, value, 1..=10_000)?,
             "isolation" => self.isolation = Isolation::parse(value)?,
+            "weak-levels" if ["standard", "maelstrom"].contains(&value) => {
+                self.follows_maelstrom = value == "maelstrom";
+            }
+            "weak-levels" => return Err(format!("{name}={value}: expected standard or maelstrom")),
             _ => return Err(no_option(self, name)),
         }
         Ok(())
@@ -155,7 +180,7 @@ impl Workload for RwRegister {
     /// Reads reveal little about the order of writes, so this adds each order that the level implies.
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         let mut checkers = self.isolation.checkers(Holds::Registers, |promise| {
-            Adapted::with_state(ImpliedOrders(decided(transactions::RwRegister {
+            Adapted::with_state(ImpliedOrders(self.decided(transactions::RwRegister {
                 promise,
                 wfr_keys: self.isolation.forbids("G1c"),
                 sequential_keys: self.isolation.forbids("G-single-item-process"),
@@ -168,7 +193,7 @@ impl Workload for RwRegister {
     }
 
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
-        let inference = |promise| decided(transactions::RwRegister { promise, ..Default::default() });
+        let inference = |promise| self.decided(transactions::RwRegister { promise, ..Default::default() });
         self.isolation.checkers(Holds::Registers, inference)
     }
 }

@@ -49,6 +49,7 @@ const TABLE: &[Row] = &[
     anomaly("lost-update", FINAL, "an update was lost"),
     anomaly("aborted-read", FINAL, "a read returned the value of a failed write"),
     anomaly("non-monotonic-read", FINAL, "a value reappeared after it was overwritten"),
+    anomaly("false-mismatch", FINAL, "a cas reported another value while the register held the expected one"),
     anomaly("not-linearizable", FINAL, "no order of the operations explains the results"),
     // Sets, queues, logs and streams.
     anomaly("lost", MISSING, "acknowledged data was lost"),

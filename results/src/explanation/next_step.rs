@@ -62,6 +62,7 @@ const ADVICE: &[(&str, &str)] = &[
         "whether concurrent updates overwrite each other, or a node answers before it has them all",
     ),
     ("impossible-sum", "whether an update is applied twice, in part or not at all"),
+    ("false-mismatch", "that a cas compares with the current value, and reports a conflict as another error"),
     ("wrong-echo", "that the server copies the value of each request into its answer"),
     ("low-availability", "which errors the operations had, and under which faults"),
     ("value-order timestamp-order", "how timestamps are assigned when the clocks of the nodes differ"),

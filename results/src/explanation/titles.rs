@@ -44,6 +44,7 @@ const TITLES: &[(&str, &str)] = &[
     ("above-upper-bound", "Counter was too high"),
     ("below-lower-bound", "Counter was too low"),
     ("impossible-sum", "Counter does not match its updates"),
+    ("false-mismatch", "Compare-and-set reported a false mismatch"),
     ("wrong-echo", "Echo differed from the request"),
     ("wrong-value", "Read missed the latest write"),
     ("wrong-initial-value", "Wrong initial value"),

@@ -46,7 +46,7 @@ impl ClientError {
 
     /// Creates the error of a compare-and-set that did not find the expected value.
     pub fn cas_mismatch() -> Self {
-        Self::refused("the register does not hold the expected value")
+        Self::refused(workloads::client::CAS_MISMATCH)
     }
 
     /// Classifies a Redis error reply, including its leading error code.

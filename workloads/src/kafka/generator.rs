@@ -87,6 +87,7 @@ pub(super) struct Load {
     active: Vec<(usize, i64)>,
     messages_per_key: i64,
     last_message: i64,
+    shares_messages: bool,
     /// The key of each thread's last operation.
     asked: HashMap<Thread, usize>,
     /// The commit that each thread owes for its last poll.
@@ -104,6 +105,7 @@ impl Load {
             active,
             messages_per_key: workload.messages_per_key,
             last_message: 0,
+            shares_messages: workload.shares_messages,
             asked: HashMap::new(),
             owed: HashMap::new(),
         }
@@ -135,7 +137,8 @@ impl Generator for Load {
             logs.ends.push(Ends::default());
         }
         *sends += 1;
-        self.last_message += 1;
+        // Each log starts at another message, so that an answer from the wrong log still shows.
+        self.last_message = if self.shares_messages { *key as i64 + *sends } else { self.last_message + 1 };
         self.asked.insert(thread, *key);
         Next::Invoke(thread, Op::new("send", map([name(*key), ("message", self.last_message.into())])))
     }
