@@ -19,7 +19,7 @@ use machines::backend::{Environment, endpoints};
 use machines::interrupt::Interrupt;
 use machines::nodes::kept::Keeping;
 use machines::nodes::{OnCrash, host_names};
-use machines::sandbox::{self, Sandbox, SandboxError};
+use machines::sandbox::{self, Sandbox};
 use serde_json::{Value as Json, json};
 use tokio::runtime::{Builder, Runtime};
 
@@ -130,10 +130,8 @@ impl Backend {
             }
             Backend::Routed(options) => {
                 let _ = std::fs::create_dir_all(out);
-                let sandbox = match sandbox::enter(&sandbox::Options { keep_visible: vec![out.to_owned()] }) {
-                    Err(SandboxError::Unshare { .. }) => None,
-                    entered => Some(entered?),
-                };
+                let enter = || sandbox::enter(&sandbox::Options { keep_visible: vec![out.to_owned()] });
+                let sandbox = sandbox::support::is_possible()?.then(enter).transpose()?;
                 PreparedBackend::Routed(sandbox, options.clone())
             }
             Backend::Docker(options) => {
