@@ -5,9 +5,11 @@
 //! | `figures` | messages per operation, and `results.edn` |
 //! | `workload` | the entry `:workload` of that file |
 //! | `elements` | when each element of a set became stable |
+//! | `differences` | the warnings about what Maelstrom would judge differently |
 //! | `history` | `history.edn` |
 //! | `edn` | writes EDN with keywords |
 
+pub(crate) mod differences;
 mod edn;
 mod elements;
 mod figures;

@@ -78,7 +78,8 @@ impl Overview {
     pub fn of(results: &RunResults, history: &History) -> Self {
         let log = NemesisLog::of(history);
         let addresses = Addresses::of(&log);
-        let warnings = warnings(results, &log, &addresses);
+        let mut warnings = warnings(results, &log, &addresses);
+        warnings.extend(crate::maelstrom::differences::warnings(results, history, &log));
         let mut explanation = Explanation::with_log(results, history, &log);
         let promise = crate::promise::line(results);
         let judgement = Judgement::of(results, history, &log);

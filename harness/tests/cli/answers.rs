@@ -4,10 +4,12 @@ use std::fs;
 
 use crate::program::{Ended, TestDir, finish, skip_missing};
 
-/// A store in the memory of its only client. The argument selects a flaw.
+/// A store in the memory of its only client. The argument selects a flaw. It starts with the banner of
+/// the Antithesis SDK, which is not an answer.
 const CLIENT: &str = r#"
 import json, sys
 mode, items, held, empty = sys.argv[1], [], [], 0
+print('Assertion output will be sent to: "assertions.jsonl"\n')
 for line in sys.stdin:
     request = json.loads(line)
     f, value = request["f"], request["value"]

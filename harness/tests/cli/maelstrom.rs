@@ -1,5 +1,7 @@
 //! Programs for Maelstrom: verdicts, files, faults and mistakes.
 
+mod agreement;
+
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;

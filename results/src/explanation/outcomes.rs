@@ -147,7 +147,9 @@ fn tail(lines: &[impl AsRef<str>]) -> Vec<String> {
 fn not_started(record: &Record<'_>, failure: &StartFailure) -> Explanation {
     let next = match (&failure.node, &failure.log) {
         (_, Some(log)) if record.results.plan["target"] == "maelstrom" => {
-            format!("Read {log}, and make the program answer `init` with `init_ok`")
+            let has_topology = record.results.plan["workload"] == "broadcast";
+            let topology = if has_topology { ", and then `topology` with `topology_ok`" } else { "" };
+            format!("Read {log}, and make the program answer `init` with `init_ok`{topology}")
         }
         (_, Some(log)) if !failure.log_tail.is_empty() => {
             format!("Read {log}, and correct the server's command or configuration")

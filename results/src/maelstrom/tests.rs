@@ -93,3 +93,22 @@ fn operations_have_maelstroms_shapes() {
         assert!(text.contains(part), "{part} in {text}");
     }
 }
+
+#[test]
+fn a_rate_or_latency_that_was_not_kept_gets_a_warning() {
+    let warnings = |rate: u32, late: u32| {
+        let lines = format!(
+            r#"1 - phase {{"phase":"load"}}
+            2 n0 generate null 1
+            1001 - phase {{"phase":"heal"}}
+            1002 - phase {{"phase":"done"}}
+            1003 - traffic {{"servers":{{"sent":500}},"late":{{"count":{late},"total_us":9000000}}}}"#
+        );
+        let (mut results, history) = run("unique-ids", &lines);
+        results.plan = json!({"target": "maelstrom", "rate": rate, "time_limit_ms": 1000});
+        super::differences::warnings(&results, &history, &crate::nemesis::NemesisLog::of(&history)).join("\n")
+    };
+    assert_eq!(warnings(3, 0) + &warnings(0, 49), "");
+    assert!(warnings(100, 0).contains("1 of about 100 operations ran"));
+    assert!(warnings(1, 100).contains("100 of 500 messages were late, by 90 ms"));
+}

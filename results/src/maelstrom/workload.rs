@@ -30,12 +30,24 @@ pub(super) fn final_reads(history: &History) -> Entries {
     vec![("final-reads", format!("({})", last.into_values().collect::<Vec<_>>().join(" ")))]
 }
 
+fn own(results: &RunResults) -> impl Iterator<Item = &CheckerResult> {
+    results
+        .checkers
+        .0
+        .iter()
+        .filter(|(name, _)| !OF_THE_RUN.contains(&name.as_str()))
+        .map(|(_, result)| result)
+}
+
+/// Returns the verdict on the answers alone.
+pub(super) fn verdict(results: &RunResults) -> Verdict {
+    own(results).map(|result| result.verdict).max().unwrap_or(Verdict::Unknown)
+}
+
 /// Returns the verdict of the workload's checkers, then `figures`, then what the checkers found.
 pub(super) fn entries(results: &RunResults, figures: &Entries) -> Entries {
-    let own = results.checkers.0.iter().filter(|(name, _)| !OF_THE_RUN.contains(&name.as_str()));
-    let own: Vec<&CheckerResult> = own.map(|(_, result)| result).collect();
-    let verdict = own.iter().map(|result| result.verdict).max().unwrap_or(Verdict::Unknown);
-    let mut entries = vec![edn::validity(verdict)];
+    let own: Vec<&CheckerResult> = own(results).collect();
+    let mut entries = vec![edn::validity(verdict(results))];
     entries.extend(figures.iter().cloned());
     for (detail_name, edn_name) in DETAILS {
         let detail = own.iter().find_map(|result| result.details.get(detail_name));

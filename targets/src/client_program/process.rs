@@ -23,7 +23,7 @@ use super::greeting::{Greeting, Secrets};
 use super::handle::{Cause, ProgramHandle};
 use super::{Program, Programs};
 use crate::subprocess::Subprocess;
-use crate::types::assertions::assertion_variables;
+use crate::types::assertions::{Banner, assertion_variables};
 
 const MAX_LINE_BYTES: u64 = 16 << 20;
 const QUEUED_ANSWERS: usize = 32;
@@ -252,9 +252,11 @@ async fn read_stdout(
     secrets: Secrets,
 ) {
     let (mut stdout, mut line, mut id) = (BufReader::new(stdout), Vec::new(), 0);
+    let mut banner = Banner::default();
     loop {
         line.clear();
         let answer = match read_line(&mut stdout, &mut line).await {
+            Ok(true) if banner.includes(&line) => continue,
             Ok(true) => parse_answer(&line, (!any_order.load(Ordering::SeqCst)).then_some(id), &secrets),
             // A lock that is bound to a connection ends with its program.
             Ok(false) => return handle.exited(),

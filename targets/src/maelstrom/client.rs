@@ -1,6 +1,7 @@
 //! Sends the operations of a workload as Maelstrom's requests, and turns the replies into outcomes.
 
-use std::collections::BTreeSet;
+mod consumer;
+
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -53,8 +54,7 @@ pub(super) struct RoutedClient {
     limit: Duration,
     deadline: Instant,
     last_id: i64,
-    /// The logs whose committed offsets this consumer has asked for.
-    assigned: BTreeSet<String>,
+    consumer: consumer::Consumer,
 }
 
 /// Workloads name their keys `r3` or `a3`, and Maelstrom's programs expect `3`.
@@ -82,7 +82,7 @@ impl RoutedClient {
             limit,
             deadline: Instant::now(),
             last_id: 0,
-            assigned: BTreeSet::new(),
+            consumer: consumer::Consumer::default(),
         }
     }
 
@@ -95,7 +95,8 @@ impl RoutedClient {
         let reply = Reply { node, body: exact_body(&text) };
         match reply.body["type"].as_str() {
             Some("error") => {
-                let code = self.field(&reply, "code", "an integer", Json::is_i64)?.as_i64();
+                // As in Maelstrom, an error without a code leaves the outcome open.
+                let code = reply.body["code"].as_i64();
                 let name = DEFINITE
                     .iter()
                     .find(|(known, _)| Some(*known) == code)
@@ -174,7 +175,9 @@ impl RoutedClient {
                     "generate" => {
                         self.ask(f, json!({}), "id", "any value but null", |id| !id.is_null()).await?
                     }
-                    "read" if let Some(log) = log => json!([value[0], self.committed_offset(log).await?]),
+                    "read" if let Some(log) = log => {
+                        json!([value[0], self.committed_offsets(&[log]).await?[log]])
+                    }
                     "read" if is_counter => {
                         self.ask(f, json!({}), "value", "an integer", Json::is_i64).await?
                     }
@@ -230,47 +233,6 @@ impl RoutedClient {
         // Go reads 0 from a missing key, and Maelstrom accepts that. Written values start at 1.
         let result = |at: usize| Some(&got[at][2]).filter(|value| **value != 0 || sent[at][0] != "r");
         Ok(steps.iter().enumerate().map(|(at, step)| json!([step[0], step[1], result(at)])).collect())
-    }
-
-    /// Returns `null` if the program knows of no commit.
-    async fn committed_offset(&mut self, log: &str) -> Result<Json, Error> {
-        let is_offsets = |it: &Json| {
-            it.is_null()
-                || it.as_object().is_some_and(|all| all.values().all(|at| at.is_i64() || at.is_null()))
-        };
-        let shape = "an object with an integer for each key";
-        match self.ask("list_committed_offsets", json!({"keys": [log]}), "offsets", shape, is_offsets).await {
-            Err(Error { code: Some(NO_KEY), .. }) => Ok(Json::Null),
-            offsets => Ok(offsets?[log].clone()),
-        }
-    }
-
-    /// Like Maelstrom's consumer, asks for the committed offset of a new log, and commits after each poll.
-    /// `"commit": false` leaves both to the workload.
-    async fn poll(&mut self, request: &Json) -> Result<Json, Error> {
-        let (key, from) = (log_name(request), request["from"].as_i64().unwrap_or(0));
-        let commits = request["commit"] != false;
-        if commits && !self.assigned.contains(&key) {
-            self.committed_offset(&key).await?;
-            self.assigned.insert(key.clone());
-        }
-        let is_messages = |it: &Json| {
-            let is_log = |log: &Json| {
-                is_list(log, |entry| entry[0].is_i64() && entry.as_array().is_some_and(|it| it.len() == 2))
-            };
-            it.is_null() || it.as_object().is_some_and(|logs| logs.values().all(is_log))
-        };
-        let shape = "an object with a list of [offset, message] for each key";
-        let logs = self.ask("poll", json!({"offsets": {&key: from}}), "msgs", shape, is_messages).await?;
-        let messages = or_empty(logs[&key].clone());
-        if commits
-            && let Some(last) =
-                messages.as_array().into_iter().flatten().filter_map(|entry| entry[0].as_i64()).max()
-        {
-            // The messages were delivered, whatever becomes of the commit.
-            let _ = self.call("commit_offsets", json!({"offsets": {&key: last}})).await;
-        }
-        Ok(messages)
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod leader;
 mod limits;
+mod replies;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
@@ -13,10 +14,12 @@ use serde_json::{Value as Json, json};
 use serving::simulator::{self, LinkFault, Links, Stream};
 use tokio::sync::oneshot;
 
+use super::deviation::Deviation;
 use super::line::{Fields, Line, client_number, content, field, quoted};
 use super::pipe::Pipes;
 use super::services::{self, Services};
 use super::settings::{Distribution, Settings};
+use crate::types::assertions::Banner;
 
 /// A message that a node writes within this time after it got one counts as caused by that one.
 const REACTION_US: u64 = 5_000;
@@ -27,6 +30,9 @@ const REMEMBERED: usize = 64;
 const INIT_US: u64 = 9_000_000;
 /// The client that sends `init` and `topology`.
 const SETUP: usize = 0;
+/// A message is late if it takes this much longer than planned, and also this share of the mean latency.
+const LATE_US: u64 = 10_000;
+const LATE_SHARE: f64 = 0.2;
 const PARTITION: &str = "partition";
 
 /// One end of a message.
@@ -94,6 +100,7 @@ pub(super) struct Node {
     /// The last messages that it got: when, their number, their `src` and their `msg_id`.
     received: VecDeque<(u64, u64, String, Option<i64>)>,
     watch: limits::Watch,
+    banner: Banner,
 }
 
 impl Node {
@@ -119,7 +126,7 @@ struct Counts {
 
 pub(super) struct Exchange {
     settings: Settings,
-    has_topology: bool,
+    workload: String,
     began: Instant,
     pub(super) nodes: Vec<Node>,
     pub(super) links: Links,
@@ -137,17 +144,33 @@ pub(super) struct Exchange {
     of_clients: Counts,
     of_servers: Counts,
     bytes: u64,
+    /// The number of messages that the router passed on late, and the sum of their extra delays.
+    late: u64,
+    late_us: u64,
+    deviations: Vec<(usize, Deviation)>,
+    /// Whether `list_committed_offsets` has ever succeeded, once it has had a reply.
+    has_listed_offsets: Option<bool>,
     limits: limits::Limits,
     /// The first mistake of a program, and its node.
     pub(super) mistake: Option<(usize, String)>,
 }
 
 impl Exchange {
-    pub(super) fn new(settings: Settings, has_topology: bool, began: Instant, journal: Journal) -> Self {
+    pub(super) fn new(settings: Settings, workload: &str, began: Instant, journal: Journal) -> Self {
         let node = |_| {
-            let (pipes, waiting, is_hindered, received, watch) = Default::default();
+            let (pipes, waiting, is_hindered, received, watch, banner) = Default::default();
             let early = Some((Vec::new(), u64::MAX));
-            Node { pipes, waiting, early, stage: Stage::New, was_ready: false, is_hindered, received, watch }
+            Node {
+                pipes,
+                waiting,
+                early,
+                stage: Stage::New,
+                was_ready: false,
+                is_hindered,
+                received,
+                watch,
+                banner,
+            }
         };
         Exchange {
             nodes: settings.names.iter().map(node).collect(),
@@ -156,7 +179,7 @@ impl Exchange {
             latencies: Stream::new(settings.seed, "latency"),
             services: Services::new(settings.seed),
             settings,
-            has_topology,
+            workload: workload.to_owned(),
             began,
             clients: vec![(None, None)],
             travelling: BTreeMap::new(),
@@ -167,6 +190,10 @@ impl Exchange {
             of_clients: Counts::default(),
             of_servers: Counts::default(),
             bytes: 0,
+            late: 0,
+            late_us: 0,
+            deviations: Vec::new(),
+            has_listed_offsets: None,
             limits: limits::Limits::default(),
             mistake: None,
         }
@@ -250,6 +277,9 @@ impl Exchange {
 
     /// Notes the first mistake of a program, and ends the waits of all clients.
     pub(super) fn fail(&mut self, node: usize, mistake: String) {
+        if self.nodes[node].was_ready {
+            self.note(node, Deviation::Halted);
+        }
         self.mistake.get_or_insert((node, mistake));
         self.clients.iter_mut().for_each(|(_, call)| *call = None);
     }
@@ -268,7 +298,17 @@ impl Exchange {
 
     /// Takes a line that a node has written. The error says what the node did wrong.
     pub(super) fn take(&mut self, node: usize, bytes: &[u8]) -> Result<(), String> {
-        let Line { src, dest, body, fields } = Line::parse(bytes)?;
+        if self.nodes[node].banner.includes(bytes) {
+            return Ok(());
+        }
+        if bytes.is_empty() {
+            self.note(node, Deviation::BlankLine);
+            return Ok(());
+        }
+        let Line { src, dest, body, fields, extra } = Line::parse(bytes)?;
+        if let Some(name) = extra {
+            self.note(node, Deviation::OuterField(name));
+        }
         self.nodes[node].end_init();
         let unknown = |field: &str, name: &str| {
             let (nodes, services) = (self.names().join(", "), services::NAMES.join(", "));
@@ -279,7 +319,7 @@ impl Exchange {
             )
         };
         let to = self.party(&dest).ok_or_else(|| unknown("dest", &dest))?;
-        self.party(&src).ok_or_else(|| unknown("src", &src))?;
+        let named = self.party(&src).ok_or_else(|| unknown("src", &src))?;
         let (now, in_reply_to) = (self.now(), field::<i64>(&fields, "in_reply_to"));
         let received = &self.nodes[node].received;
         let request = in_reply_to
@@ -287,34 +327,15 @@ impl Exchange {
         let last = received.back().filter(|(at, ..)| now < at + REACTION_US);
         let mut after: Vec<u64> = request.into_iter().chain(last).map(|(_, id, ..)| *id).collect();
         after.dedup();
-        if let Party::Client(client, _) = to {
-            self.check_reply(node, client, &fields)
-                .map_err(|problem| problem.replace("LINE", &quoted(bytes)))?;
+        if let Some(mistake) = self.check_reply(node, (named, to), &fields, bytes) {
+            return Err(mistake);
+        }
+        if matches!((named, to), (Party::Client(..), Party::Node(_)))
+            && (self.settings.latency_us > 0.0 || self.is_cut(Party::Node(node), to))
+        {
+            self.note(node, Deviation::ForwardsAsClient);
         }
         self.send(Party::Node(node), to, src, body, &fields, after);
-        Ok(())
-    }
-
-    /// Finds a reply that its client would never recognize. Other messages to clients are ignored, as in Maelstrom.
-    fn check_reply(&self, node: usize, client: usize, fields: &Fields<'_>) -> Result<(), String> {
-        let expected = match (self.nodes[node].stage, &self.clients[client].1) {
-            (Stage::Awaits(request), _) if client == SETUP => request,
-            (_, Some(call)) => &call.request_type,
-            _ => return Ok(()),
-        };
-        let kind = field::<String>(fields, "type").unwrap_or_default();
-        let is_reply = kind.strip_suffix("_ok") == Some(expected) || kind == "error";
-        let id = field::<i64>(fields, "in_reply_to");
-        if is_reply && id.is_none() {
-            return Err(format!(
-                "answered `{expected}` without a number in `in_reply_to`: LINE; copy the request's `msg_id` into that field of the body"
-            ));
-        }
-        if client == SETUP && id == Some(setup_id(expected)) && (!is_reply || kind == "error") {
-            return Err(format!(
-                "gave a wrong answer to `{expected}`: LINE; reply with the type `{expected}_ok`"
-            ));
-        }
         Ok(())
     }
 
@@ -394,7 +415,11 @@ impl Exchange {
         let is_late = |node: &&mut Node| node.early.as_ref().is_some_and(|(_, until)| *until <= now);
         self.nodes.iter_mut().filter(is_late).for_each(Node::end_init);
         while let Some(first) = self.travelling.first_entry().filter(|first| first.key().0 <= now) {
-            let message = first.remove();
+            let ((due, _), message) = first.remove_entry();
+            if now - due > LATE_US.max((LATE_SHARE * self.settings.latency_us) as u64) {
+                self.late += 1;
+                self.late_us += now - due;
+            }
             self.travelling_bytes -= limits::size(&message.body);
             let (Party::Node(from), Party::Node(to)) = (message.record.from, message.record.to) else {
                 self.deliver(message, now);
@@ -446,8 +471,11 @@ impl Exchange {
             }
             (_, Party::Service(name)) => {
                 let service = services::NAMES.iter().position(|known| *known == name).unwrap_or_default();
-                let reply =
-                    self.services.answer(service, &src, &serde_json::from_str(&body).unwrap_or_default());
+                let request = serde_json::from_str(&body).unwrap_or_default();
+                if let (Party::Node(node), Some(deviation)) = (from, services::deviation(name, &request)) {
+                    self.note(node, deviation);
+                }
+                let Some(reply) = self.services.answer(service, &src, &request) else { return };
                 // A service does not answer itself.
                 if let Some(caller) = self.party(&src).filter(|it| !matches!(it, Party::Service(_))) {
                     let fields = serde_json::from_str(&reply).unwrap_or_default();
@@ -472,7 +500,7 @@ impl Exchange {
     fn continue_setup(&mut self, node: usize, replied: Option<i64>) {
         match self.nodes[node].stage {
             Stage::Awaits(request) if replied != Some(setup_id(request)) => {}
-            Stage::Awaits("init") if self.has_topology => {
+            Stage::Awaits("init") if self.workload == "broadcast" => {
                 self.nodes[node].stage = Stage::Awaits("topology");
                 let topology = self.settings.topology.json(self.names());
                 self.request(SETUP, node, &json!({"type": "topology", "msg_id": 2, "topology": topology}));
@@ -497,7 +525,14 @@ impl Exchange {
     /// Returns the value of the event `traffic`.
     pub(super) fn traffic(&self) -> Json {
         let counts = |Counts { sent, received }| json!({"sent": sent, "received": received});
-        json!({"frames": self.of_servers.sent, "bytes": self.bytes, "clients": counts(self.of_clients), "servers": counts(self.of_servers)})
+        json!({
+            "frames": self.of_servers.sent,
+            "bytes": self.bytes,
+            "clients": counts(self.of_clients),
+            "servers": counts(self.of_servers),
+            "late": {"count": self.late, "total_us": self.late_us},
+            "warnings": self.warnings(),
+        })
     }
 }
 

@@ -21,6 +21,8 @@ pub(super) struct Line<'a> {
     pub(super) dest: String,
     pub(super) body: &'a str,
     pub(super) fields: Fields<'a>,
+    /// A field beside the body that the protocol does not have.
+    pub(super) extra: Option<String>,
 }
 
 /// Returns the number in a name such as `c7`.
@@ -105,7 +107,12 @@ impl<'a> Line<'a> {
                 "put `type` and the other fields into an object `body`",
             )
         })?;
-        Ok(Line { src, dest, body, fields })
+        let is_extra = |name: &&String| match name.as_str() {
+            "src" | "dest" | "body" => false,
+            "id" => field::<i128>(&outer, name).is_none(),
+            _ => true,
+        };
+        Ok(Line { src, dest, body, fields, extra: outer.keys().find(is_extra).cloned() })
     }
 }
 

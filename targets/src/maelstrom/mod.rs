@@ -9,8 +9,10 @@
 //! | `services` | `lin-kv`, `seq-kv`, `lww-kv` and `lin-tso` |
 //! | `topology` | the neighbors that `broadcast` suggests |
 //! | `client` | operations as requests, and replies as outcomes |
+//! | `deviation` | what a program does that Maelstrom would treat differently |
 
 mod client;
+mod deviation;
 mod exchange;
 mod line;
 mod pipe;
@@ -28,7 +30,9 @@ use async_trait::async_trait;
 use checkers::Process;
 use workloads::Client;
 
-use crate::adapter::{About, Adapter, Capabilities, HuntSettings, Hunting, Lifecycle};
+use crate::adapter::{
+    About, Adapter, Basis, Capabilities, Guarantees, HuntSettings, Hunting, Lifecycle, WorkloadDefault,
+};
 use crate::types::{NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, TargetOption, TargetOptions};
 pub use exchange::{Journal, Party, Record};
 pub use router::Router;
@@ -123,10 +127,22 @@ impl Adapter for Maelstrom {
 
     fn capabilities(&self) -> Capabilities<'_> {
         Capabilities {
+            guarantees: Some(self),
             hunting: Some(self),
             lifecycle: Some(self),
             routed: Some(self),
             ..Capabilities::default()
+        }
+    }
+}
+
+impl Guarantees for Maelstrom {
+    /// Makes the workloads send what Maelstrom's send, and allow what those allow.
+    fn workload_defaults(&self, workload: &str, _: &TargetOptions) -> Vec<WorkloadDefault> {
+        match workload {
+            "register" | "kafka" => vec![WorkloadDefault::new("edge-cases", "true", Basis::OwnClients)],
+            "rw-register" => vec![WorkloadDefault::new("weak-levels", "maelstrom", Basis::OwnClients)],
+            _ => Vec::new(),
         }
     }
 }

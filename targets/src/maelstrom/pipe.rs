@@ -23,6 +23,8 @@ pub(super) struct Pipes {
     pub(super) partial: Vec<u8>,
     /// The file that gets the standard error.
     pub(super) log: PathBuf,
+    /// The size of the finished lines. It tells one unfinished line from the next.
+    pub(super) finished_bytes: u64,
     written: u64,
 }
 
@@ -32,12 +34,18 @@ impl Pipes {
         let ((stdin, input), (output, stdout)) = (io::pipe()?, io::pipe()?);
         set_nonblocking(&input)?;
         set_nonblocking(&output)?;
-        let pipes =
-            Pipes { input: Arc::new(input), output: Arc::new(output), partial: Vec::new(), log, written: 0 };
+        let pipes = Pipes {
+            input: Arc::new(input),
+            output: Arc::new(output),
+            partial: Vec::new(),
+            log,
+            finished_bytes: 0,
+            written: 0,
+        };
         Ok((pipes, [stdin.into(), stdout.into()]))
     }
 
-    /// Returns the whole lines that have arrived, or `None` once the process has closed its output.
+    /// Returns the whole lines that have arrived with their newlines, or `None` once the process has closed its output.
     pub(super) fn read(&mut self, buffer: &mut [u8]) -> Option<Vec<u8>> {
         let new = match (&*self.output).read(buffer) {
             Ok(0) => return None,
@@ -51,7 +59,8 @@ impl Pipes {
             return Some(Vec::new());
         };
         let mut lines = std::mem::replace(&mut self.partial, new[end + 1..].to_vec());
-        lines.extend_from_slice(&new[..end]);
+        lines.extend_from_slice(&new[..=end]);
+        self.finished_bytes += lines.len() as u64;
         Some(lines)
     }
 

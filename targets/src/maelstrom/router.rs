@@ -46,7 +46,7 @@ impl Router {
     ) -> io::Result<Self> {
         let (woken, waker) = io::pipe()?;
         set_nonblocking(&waker)?;
-        let exchange = Mutex::new(Exchange::new(settings, workload == "broadcast", began, journal));
+        let exchange = Mutex::new(Exchange::new(settings, workload, began, journal));
         let shared = Arc::new(Shared { exchange, waker, workload: workload.to_owned() });
         let weak = Arc::downgrade(&shared);
         std::thread::Builder::new().name("router".to_owned()).spawn(move || {
@@ -186,7 +186,7 @@ fn turn(
             exchange.detach(*number);
             continue;
         };
-        let mut lines = lines.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
+        let mut lines = lines.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_end);
         if let Err(mistake) = lines.try_for_each(|line| exchange.take(*number, line)) {
             exchange.fail(*number, mistake);
         }

@@ -5,6 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use serde_json::{Value as Json, json};
 use serving::simulator::Stream;
 
+use super::deviation::Deviation;
 use super::line::{Fields, field};
 
 pub(super) const NAMES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
@@ -24,42 +25,50 @@ enum Request<'a> {
 /// An error code with its text.
 type Refusal = (u8, String);
 
+/// Returns what is worth a warning about a request to the named service.
+pub(super) fn deviation(service: &str, fields: &Fields<'_>) -> Option<Deviation> {
+    let kind: String = field(fields, "type").unwrap_or_default();
+    match (service, Request::of(&kind, fields)) {
+        ("lin-tso", _) if kind == "ts" => None,
+        ("lin-tso", _) | (_, None) => Some(Deviation::UnknownRequest(kind)),
+        ("lww-kv", Some(Request::Cas { may_create: true, .. })) => Some(Deviation::CreatesInLww),
+        ("lww-kv", Some(Request::Read)) => Some(Deviation::ReadsLww),
+        _ => None,
+    }
+}
+
+/// A missing field is null, as in Maelstrom. Many encoders leave out empty fields.
+fn or_null<'a>(fields: &Fields<'a>, name: &str) -> &'a str {
+    fields.get(name).copied().map_or("null", |value| value.get())
+}
+
+fn is_same(one: &str, other: &str) -> bool {
+    one == other || spelling(one) == spelling(other)
+}
+
 impl<'a> Request<'a> {
-    /// Returns the key in one spelling, and the request.
-    fn of(kind: &str, fields: &Fields<'a>) -> Result<(String, Self), Refusal> {
-        let get = |name: &str| {
-            fields
-                .get(name)
-                .copied()
-                .map(|it| it.get())
-                .ok_or((12, format!("`{kind}` needs the field `{name}`")))
-        };
-        let request = match kind {
-            "read" => Request::Read,
-            "write" => Request::Write(get("value")?),
-            "cas" => Request::Cas {
-                from: get("from")?,
-                to: get("to")?,
-                may_create: field(fields, "create_if_not_exists") == Some(true),
-            },
-            _ => return Err((10, format!("this service has no `{kind}`; it has read, write and cas"))),
-        };
-        Ok((spelling(get("key")?), request))
+    fn of(kind: &str, fields: &Fields<'a>) -> Option<Self> {
+        match kind {
+            "read" => Some(Request::Read),
+            "write" => Some(Request::Write(or_null(fields, "value"))),
+            "cas" => Some(Request::Cas {
+                from: or_null(fields, "from"),
+                to: or_null(fields, "to"),
+                may_create: !["null", "false"].contains(&or_null(fields, "create_if_not_exists")),
+            }),
+            _ => None,
+        }
     }
 
-    /// Returns the value to store, if any.
+    /// Returns the value to store, if any. Some programs compare the texts of the errors with those of Maelstrom.
     fn change(&self, current: Option<&str>) -> Result<Option<&'a str>, Refusal> {
         match (self, current) {
             (Request::Write(to), _) | (Request::Cas { to, may_create: true, .. }, None) => Ok(Some(to)),
-            (_, None) => Err((20, "the key does not exist".to_owned())),
+            (_, None) => Err((20, "key does not exist".to_owned())),
             (Request::Read, _) => Ok(None),
-            (Request::Cas { from, to, .. }, Some(current))
-                if *from == current || spelling(from) == spelling(current) =>
-            {
-                Ok(Some(to))
-            }
+            (Request::Cas { from, to, .. }, Some(current)) if is_same(from, current) => Ok(Some(to)),
             (Request::Cas { from, .. }, Some(current)) => {
-                Err((22, format!("the value is {current:.200}, not {from:.200}")))
+                Err((22, format!("current value {current:.200} is not {from:.200}")))
             }
         }
     }
@@ -116,29 +125,31 @@ impl Services {
         Services { stream, linearizable, sequential, replicas, timestamp: 0, bytes: 0 }
     }
 
-    /// Returns the body of the reply. `service` is an index into [`NAMES`].
-    pub(super) fn answer(&mut self, service: usize, caller: &str, fields: &Fields<'_>) -> String {
+    /// Returns the body of the reply, or `None` for an unknown type. `service` is an index into [`NAMES`].
+    pub(super) fn answer(&mut self, service: usize, caller: &str, fields: &Fields<'_>) -> Option<String> {
         let kind: String = field(fields, "type").unwrap_or_default();
         let served = match NAMES[service] {
             "lin-tso" if kind == "ts" => {
                 self.timestamp += 1;
                 Ok(format!(r#","ts":{}"#, self.timestamp - 1))
             }
-            "lin-tso" => Err((10, format!("lin-tso has no `{kind}`; it has ts"))),
-            name => Request::of(&kind, fields).and_then(|(key, request)| {
+            "lin-tso" => return None,
+            name => {
+                let request = Request::of(&kind, fields)?;
+                let key = spelling(or_null(fields, "key"));
                 let read = match name {
                     "lin-kv" => self.linearizable(key, &request),
                     "seq-kv" => self.sequential(caller, key, &request),
                     _ => self.eventual(key, &request),
                 };
-                Ok(read?.map(|value| format!(r#","value":{value}"#)).unwrap_or_default())
-            }),
+                read.map(|found| found.map(|value| format!(r#","value":{value}"#)).unwrap_or_default())
+            }
         };
-        let id = fields.get("msg_id").map(|id| format!(r#","in_reply_to":{}"#, id.get())).unwrap_or_default();
-        match served {
+        let id = format!(r#","in_reply_to":{}"#, or_null(fields, "msg_id"));
+        Some(match served {
             Ok(rest) => format!(r#"{{"type":"{kind}_ok"{rest}{id}}}"#),
             Err((code, text)) => format!(r#"{{"type":"error","code":{code},"text":{}{id}}}"#, json!(text)),
-        }
+        })
     }
 
     /// Like the other stores, returns what a read has found.
@@ -162,8 +173,10 @@ impl Services {
         *seen = self.stream.within(oldest as u64..*version as u64 + 1) as usize;
         let undone = undo.iter().skip(undo.len() - (*version - *seen)).find(|(changed, _)| *changed == key);
         let old = undone.map_or(values.get(&key), |(_, old)| old.as_ref());
-        if request.change(old.map(String::as_str))?.is_none() {
-            return Ok(old.cloned());
+        let Some(wanted) = request.change(old.map(String::as_str))? else { return Ok(old.cloned()) };
+        // As in Maelstrom, a write that changes nothing in the old state does not make its caller catch up.
+        if old.is_some_and(|old| is_same(old, wanted)) {
+            return Ok(None);
         }
         // Only the newest state can change.
         *seen = *version;
@@ -205,7 +218,8 @@ mod tests {
     use super::*;
 
     fn ask(services: &mut Services, service: usize, caller: &str, body: &str) -> Json {
-        serde_json::from_str(&services.answer(service, caller, &serde_json::from_str(body).unwrap())).unwrap()
+        serde_json::from_str(&services.answer(service, caller, &serde_json::from_str(body).unwrap()).unwrap())
+            .unwrap()
     }
 
     #[test]
@@ -223,7 +237,36 @@ mod tests {
             "cas_ok"
         );
         assert_eq!(ask(r#"{"type":"cas","key":"k","from":100000000000000000002,"to":4}"#)["code"], 22);
-        assert_eq!(ask(r#"{"type":"write","key":"k"}"#)["code"], 12);
+    }
+
+    #[test]
+    fn a_missing_field_is_null_and_an_unknown_type_gets_no_answer() {
+        let mut services = Services::new(1);
+        for (body, reply) in [
+            (r#"{"type":"cas","key":1,"to":2,"create_if_not_exists":1}"#, "cas_ok"),
+            (r#"{"type":"cas","key":1,"to":3}"#, "error"),
+            (r#"{"type":"write"}"#, "write_ok"),
+            (r#"{"type":"cas","key":null,"from":null}"#, "cas_ok"),
+        ] {
+            assert_eq!(ask(&mut services, 0, "n0", body)["type"], reply, "{body}");
+        }
+        assert_eq!(services.answer(0, "n0", &serde_json::from_str(r#"{"type":"error"}"#).unwrap()), None);
+    }
+
+    #[test]
+    fn only_a_write_that_changes_seq_kv_makes_the_next_read_current() {
+        for changes in [false, true] {
+            let mut services = Services::new(1);
+            let mut stale = 0;
+            for round in 0..100 {
+                ask(&mut services, 1, "n0", &format!(r#"{{"type":"write","key":0,"value":{round}}}"#));
+                let mark = if changes { round } else { 0 };
+                ask(&mut services, 1, "n1", &format!(r#"{{"type":"write","key":1,"value":{mark}}}"#));
+                stale +=
+                    usize::from(ask(&mut services, 1, "n1", r#"{"type":"read","key":0}"#)["value"] != round);
+            }
+            assert_eq!(stale == 0, changes);
+        }
     }
 
     #[test]

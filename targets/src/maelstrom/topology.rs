@@ -37,11 +37,14 @@ impl Topology {
 
     /// Returns an object with the neighbors of each node.
     pub(super) fn json(self, names: &[String]) -> Json {
-        let neighbors = |node| -> Json {
-            (0..names.len())
-                .filter(|other| self.joins(names.len(), node, *other))
-                .map(|at| names[at].as_str())
-                .collect()
+        let neighbors = |node: usize| -> Json {
+            let mut others: Vec<_> =
+                (0..names.len()).filter(|other| self.joins(names.len(), node, *other)).collect();
+            if self == Topology::Grid {
+                // Some programs use only the first neighbors, so this is Maelstrom's order: down, up, right, left.
+                others.sort_by_key(|other| (other.abs_diff(node) == 1, *other < node));
+            }
+            others.into_iter().map(|at| names[at].as_str()).collect()
         };
         names.iter().enumerate().map(|(node, name)| (name.as_str(), neighbors(node))).collect()
     }
@@ -61,6 +64,7 @@ mod tests {
         assert_eq!(Topology::ALL.map(|(_, topology)| links(topology, 25)), [40, 24, 300, 24, 24, 24, 24]);
         assert_eq!([1, 2, 5].map(|nodes| links(Topology::Grid, nodes)), [0, 1, 5]);
         let names: Vec<String> = (0..6).map(|n| format!("n{n}")).collect();
+        assert_eq!(Topology::Grid.json(&names)["n1"], serde_json::json!(["n4", "n2", "n0"]));
         assert_eq!(Topology::Tree(4).json(&names)["n1"], serde_json::json!(["n0", "n5"]));
     }
 }

@@ -21,3 +21,18 @@ pub fn assertion_variables(dir: &Path) -> [(String, String); 2] {
 pub fn holds_assertions(name: &str) -> bool {
     name == OF_SCRIPTS || name.starts_with(PREFIX) && name.ends_with(".jsonl")
 }
+
+/// Recognizes what the Python SDK prints on standard output because of these variables: a line, and an empty one.
+#[derive(Default)]
+pub(crate) struct Banner {
+    has_begun: bool,
+}
+
+impl Banner {
+    /// Takes each line of a process in turn, and returns whether to skip it.
+    pub(crate) fn includes(&mut self, line: &[u8]) -> bool {
+        let is_end = self.has_begun && line.trim_ascii().is_empty();
+        self.has_begun = line.starts_with(b"Assertion output will be sent to: ");
+        self.has_begun || is_end
+    }
+}

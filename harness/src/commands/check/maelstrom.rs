@@ -72,10 +72,12 @@ impl Origin {
         built_in(name)?;
         let models = value(&["--consistency-models"]).filter(|_| name.starts_with("txn-"));
         let options = models.map(|models| format!("isolation={}", models.replace(',', "+")));
+        let weak_levels = (name == "txn-rw-register").then(|| "weak-levels=maelstrom".to_owned());
+        let availability = if name == "echo" { Some("total") } else { value(&["--availability"]) };
         Some(Origin {
             workload: Some(name.to_owned()),
-            options: Vec::from_iter(options),
-            availability: value(&["--availability"]).map(str::to_owned),
+            options: options.into_iter().chain(weak_levels).collect(),
+            availability: availability.map(str::to_owned),
             is_maelstrom: true,
         })
     }

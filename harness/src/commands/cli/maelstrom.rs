@@ -55,6 +55,9 @@ pub(crate) struct TestArgs {
     /// Names of the nodes, separated by commas (repeatable)
     #[arg(short, long, visible_alias = "node", value_delimiter = ',', value_name = "NAMES")]
     pub(crate) nodes: Vec<String>,
+    /// File with the names of further nodes, one on each line
+    #[arg(long, value_name = "FILE")]
+    pub(crate) nodes_file: Option<PathBuf>,
     /// Number of clients: `10` in total, or `2n` for two per node
     #[arg(long, default_value = "1n", value_name = "N")]
     pub(crate) concurrency: String,
@@ -109,6 +112,9 @@ pub(crate) struct TestArgs {
     /// Flags of Jepsen that change nothing here.
     #[arg(long, hide = true, aliases = ["leave-db-running", "logging-json", "strict-host-key-checking"])]
     no_ssh: bool,
+    /// The same, with a value.
+    #[arg(long, hide = true, aliases = ["password", "ssh-private-key"])]
+    username: Option<String>,
 
     /// Further faults, such as `network:duplicate,clock` (see `stormglass list faults`)
     #[arg(short, long, value_name = "LIST", help_heading = EXTRAS_HEADING)]

@@ -17,6 +17,7 @@ use targets::internal::maelstrom::NAME;
 
 use super::cli::{self, MaelstromArgs, MaelstromCommand, TestArgs};
 use super::{check, run, serve};
+use crate::drivers::suite::process::end_with_parent;
 use crate::engine::perform::directory::Stored;
 use flags::STORE;
 
@@ -67,6 +68,7 @@ fn repeat(test: &TestArgs) -> ExitCode {
         output::err(format_args!("run {} of {}", number + 1, test.test_count));
         let seed = test.seed.map(|seed| format!("--seed={}", seed.wrapping_add(number.into())));
         let mut run = Command::new("/proc/self/exe");
+        end_with_parent(&mut run);
         match run.arg0(&words[0]).args(flags).arg("--test-count=1").args(seed).args(rest).status() {
             Ok(status) if status.success() => {}
             Ok(status) => return status.code().map_or(Exit::Interrupted.code(), |code| code as u8).into(),
@@ -83,6 +85,9 @@ fn test(test: &TestArgs) -> Exit {
         Ok(args) => args,
         Err(error) => return print_error(Exit::BadInput, &error),
     };
+    for note in flags::differences(test, &args) {
+        output::err(output::wrapped("note: ", 6, &note));
+    }
     let mut is_stored = true;
     let exit = run::perform(&args, &mut |stored| {
         if let Err(error) = add_files(stored, &test.workload) {

@@ -50,16 +50,20 @@ fn contents(mut file: File) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-fn wait(command: &mut Command, limit: Duration, stop: &dyn Fn() -> Option<Signal>) -> io::Result<ExitStatus> {
-    // If the suite is killed, its runs get SIGTERM and clean up.
-    let suite = getpid();
-    let end_with_suite = move || {
+/// If this process is killed, the run that `command` starts gets SIGTERM and cleans up.
+pub(crate) fn end_with_parent(command: &mut Command) {
+    let parent = getpid();
+    let tie = move || {
         set_pdeathsig(Signal::SIGTERM)?;
-        // No signal arrives if the suite died before `set_pdeathsig`.
-        if getppid() == suite { Ok(()) } else { Err(Errno::ESRCH.into()) }
+        // No signal arrives if the parent died before `set_pdeathsig`.
+        if getppid() == parent { Ok(()) } else { Err(Errno::ESRCH.into()) }
     };
     // SAFETY: the closure makes two system calls between fork and exec, and does not allocate.
-    unsafe { command.pre_exec(end_with_suite) };
+    unsafe { command.pre_exec(tie) };
+}
+
+fn wait(command: &mut Command, limit: Duration, stop: &dyn Fn() -> Option<Signal>) -> io::Result<ExitStatus> {
+    end_with_parent(command);
     let mut child = command.spawn()?;
     let (began, mut is_signalled) = (Instant::now(), false);
     while began.elapsed() < limit {

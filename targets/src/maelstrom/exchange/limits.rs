@@ -14,6 +14,8 @@ const LOG_BYTES_PER_REQUEST: u64 = 100 << 10;
 const OVERHEAD_BYTES: usize = 400;
 /// A whole message that waits this long for its newline will not get one.
 const NEWLINE_US: u64 = 2_000_000;
+/// A reply with a wrong `in_reply_to` is harmless if the right one follows within this time.
+const CORRECTION_US: u64 = 500_000;
 const UNREAD_US: u64 = 15_000_000;
 /// Without faults, some client must get its first reply within this time and this many latencies. An election is faster.
 const SILENT_US: u64 = 12_000_000;
@@ -46,6 +48,9 @@ impl Still {
 pub(super) struct Watch {
     partial: Still,
     unread: Still,
+    /// The mistake to report unless the node sends a reply that its client recognizes.
+    pub(super) stray_reply: Option<String>,
+    uncorrected: Still,
 }
 
 #[derive(Default)]
@@ -130,9 +135,13 @@ impl Exchange {
                 );
                 return Some((number, text));
             }
+            let is_stray = node.watch.stray_reply.is_some() && is_calm && !node.is_hindered;
+            if node.watch.uncorrected.lasts(is_stray.then_some(0), now, CORRECTION_US) {
+                return node.watch.stray_reply.take().map(|mistake| (number, mistake));
+            }
             let is_unended = !node.is_hindered && !pipes.partial.is_empty();
             if node.watch.partial.lasts(
-                is_unended.then_some(0).filter(|_| begins_with_object(&pipes.partial)),
+                is_unended.then_some(pipes.finished_bytes).filter(|_| begins_with_object(&pipes.partial)),
                 now,
                 NEWLINE_US,
             ) {
