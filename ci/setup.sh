@@ -34,6 +34,9 @@ want prometheus prometheus
 grep -q '^12' /etc/debian_version || want promtool promtool
 # Reads the JUnit reports.
 /usr/bin/python3 -c 'import junitparser' 2>/dev/null || missing+=(python3-junitparser)
+# The simulated disk is compared with real file systems.
+want mkfs.ext4 e2fsprogs
+want mkfs.xfs xfsprogs
 # Hosts and containers for nodes that are not here.
 want sshd openssh-server
 want ssh-keygen openssh-client

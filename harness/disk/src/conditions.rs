@@ -96,6 +96,8 @@ pub struct DiskCounts {
     pub failed_writes: u64,
     /// Requests that failed with ENOSPC.
     pub without_room: u64,
+    /// Queries of the free space that found none. A server may refuse writes after one.
+    pub(super) reported_full: u64,
     /// Calls to fsync and fdatasync, on files and directories.
     pub fsyncs: u64,
     /// Fsyncs that failed with EIO.
@@ -117,6 +119,7 @@ impl DiskCounts {
             writes: self.writes - before.writes,
             failed_writes: self.failed_writes - before.failed_writes,
             without_room: self.without_room - before.without_room,
+            reported_full: self.reported_full - before.reported_full,
             fsyncs: self.fsyncs - before.fsyncs,
             failed_fsyncs: self.failed_fsyncs - before.failed_fsyncs,
             delayed_fsyncs: self.delayed_fsyncs - before.delayed_fsyncs,
@@ -131,6 +134,7 @@ impl DiskCounts {
             + self.flipped_reads
             + self.failed_writes
             + self.without_room
+            + self.reported_full
             + self.failed_fsyncs
             + self.delayed_fsyncs
     }
@@ -145,6 +149,7 @@ pub(super) enum Event {
     Write,
     WriteFailed,
     NoSpace,
+    ReportedFull,
     Fsync,
     FsyncFailed,
     FsyncDelayed,
@@ -297,6 +302,7 @@ impl DiskState {
             writes: count(Event::Write),
             failed_writes: count(Event::WriteFailed),
             without_room: count(Event::NoSpace),
+            reported_full: count(Event::ReportedFull),
             fsyncs: count(Event::Fsync),
             failed_fsyncs: count(Event::FsyncFailed),
             delayed_fsyncs: count(Event::FsyncDelayed),

@@ -5,6 +5,8 @@
 //! most common database write, overwrite nothing and need only a few words each.
 #![allow(clippy::single_range_in_vec_init, reason = "a list with one range is intended")]
 
+mod partial;
+
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -72,8 +74,12 @@ pub(super) struct Content {
     journal: Arc<Journal>,
     /// Cached on first use. Only this layer modifies the file.
     size: Option<u64>,
-    /// The sequence number of the last change to the size or block map.
+    /// The sequence number of the creation, or of the last truncate or fallocate.
     mapped: u64,
+    /// The sequence number of the last change, which has updated the timestamps.
+    modified: u64,
+    /// Whether writes need new blocks or a new size. These enter the journal only when the data is synced.
+    has_delayed_allocation: bool,
     /// The ranges preallocated with fallocate.
     allocated: Ranges,
     changes: Vec<Change>,
@@ -85,6 +91,7 @@ struct Change {
     /// The first and last sequence numbers, which differ if appends were merged.
     sequences: (u64, u64),
     kind: ChangeKind,
+    /// In the first change, this is the durable size.
     size_before: u64,
     /// The previous content of the range, up to the previous end of the file.
     overwritten: Box<[u8]>,
@@ -119,8 +126,9 @@ pub(super) struct LostContent {
 impl Content {
     pub(super) fn new(journal: &Arc<Journal>) -> Self {
         Content {
-            // The journal treats a newly loaded inode as changed.
-            mapped: journal.next(),
+            mapped: 0,
+            modified: 0,
+            has_delayed_allocation: false,
             journal: Arc::clone(journal),
             size: None,
             allocated: Ranges::default(),
@@ -143,7 +151,16 @@ impl Content {
 
     /// Returns whether reading the data back depends on uncommitted metadata.
     pub(super) fn needs_journal(&self) -> bool {
-        self.mapped > self.journal.committed()
+        self.has_delayed_allocation || self.mapped > self.journal.committed()
+    }
+
+    /// Returns whether the content has changed since the last commit of the journal.
+    pub(super) fn has_new_timestamp(&self) -> bool {
+        self.modified > self.journal.committed()
+    }
+
+    pub(super) fn note_creation(&mut self) {
+        self.mapped = self.journal.next();
     }
 
     /// Returns whether disk space is already allocated for `range`.
@@ -171,7 +188,8 @@ impl Content {
 
     pub(super) fn write(&mut self, file: &File, at: u64, data: &[u8]) -> io::Result<()> {
         let range = at..at + data.len() as u64;
-        let is_mapped = self.needs_journal() || (range.end <= self.size(file)? && is_written(file, &range));
+        self.has_delayed_allocation =
+            self.has_delayed_allocation || range.end > self.size(file)? || !is_written(file, &range);
         self.record(file, ChangeKind::Write(range.clone()))?;
         if let Err(error) = file.write_all_at(data, at) {
             // The write may be partial. The log treats it as complete.
@@ -179,9 +197,6 @@ impl Content {
             return Err(error);
         }
         self.size = self.size.map(|size| size.max(range.end));
-        if !is_mapped {
-            self.mapped = self.journal.now();
-        }
         Ok(())
     }
 
@@ -211,7 +226,7 @@ impl Content {
         let length = range.end - range.start;
         let done = fallocate(file, how, range.start as libc::off_t, length as libc::off_t);
         self.size = None;
-        self.mapped = self.journal.now();
+        self.mapped = self.journal.next();
         done?;
         if how.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
             self.allocated.remove(range);
@@ -223,6 +238,12 @@ impl Content {
 
     /// Makes everything durable.
     pub(super) fn sync(&mut self) {
+        self.has_delayed_allocation = false;
+        self.clear();
+    }
+
+    /// Empties the log. Unlike after a sync, new blocks may still wait for a commit of the journal.
+    fn clear(&mut self) {
         self.changes = Vec::new();
         self.journal.held_bytes.fetch_sub(std::mem::take(&mut self.held_bytes), Relaxed);
     }
@@ -276,7 +297,7 @@ impl Content {
             ChangeKind::Resize(to) => vec![*to..u64::MAX],
         });
         self.undo(file, kept.collect(), size)?;
-        self.sync();
+        self.clear();
         Ok(())
     }
 
@@ -309,6 +330,7 @@ impl Content {
     fn record(&mut self, file: &File, kind: ChangeKind) -> io::Result<()> {
         let size = self.size(file)?;
         let sequence = self.journal.next();
+        self.modified = sequence;
         let affected = match &kind {
             ChangeKind::Write(range) => range.start.min(size)..range.end.min(size),
             ChangeKind::Resize(to) => (*to).min(size)..size,
@@ -318,7 +340,7 @@ impl Content {
         }
         if affected.end - affected.start > MEMORY_BYTES {
             // The change is too large to log, so it and all earlier changes become durable.
-            self.sync();
+            self.clear();
             self.journal.written_back.fetch_add(1, Relaxed);
             return Ok(());
         }
@@ -348,7 +370,7 @@ impl Content {
     /// Makes all changes durable to free their memory, as kernel writeback would.
     pub(super) fn write_back(&mut self) {
         if !self.is_synced() {
-            self.sync();
+            self.clear();
             self.journal.written_back.fetch_add(1, Relaxed);
         }
     }

@@ -17,7 +17,7 @@ use super::error::DiskError;
 use super::fault::Damage;
 use super::mount::Mounted;
 use super::snapshot::Snapshot;
-use super::walk::{self, matches};
+use super::walk::{self, WalkEntry, matches};
 
 /// A summary of the damage done to files at rest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -53,6 +53,13 @@ impl Disk {
         self.execute(move |mounted| mounted.has_files_for(&damage))?
     }
 
+    /// Lists everything but directories. Unlike a listing through the mount, no fault can block this.
+    #[doc(hidden)]
+    pub fn files(&self) -> Result<Vec<PathBuf>, DiskError> {
+        let entries = self.execute(|mounted| mounted.entries())??;
+        Ok(entries.into_iter().filter(|it| !it.is_directory()).map(|it| it.path).collect())
+    }
+
     /// Takes a snapshot of the data directory, replacing any previous one. A running server's writes
     /// block until this returns.
     ///
@@ -74,17 +81,22 @@ impl Disk {
 impl Mounted {
     fn has_files_for(&self, damage: &Damage) -> Result<bool, DiskError> {
         let pattern = pattern_of(damage)?;
-        if matches!(damage, Damage::Restore { .. }) {
-            // A rollback can restore files even if none match now.
-            return if self.snapshot.is_some() { Ok(true) } else { Err(DiskError::NoCopy) };
-        }
+        let entries = self.entries()?;
+        Ok(match damage {
+            Damage::Restore { .. } => {
+                self.snapshot.as_ref().ok_or(DiskError::NoCopy)?.differs_from(&entries, &pattern)
+            }
+            Damage::Flip { bits: 0, .. } | Damage::Truncate { bytes: 0, .. } => false,
+            Damage::Flip { .. } | Damage::Truncate { .. } => {
+                entries.iter().any(|it| it.is_file() && it.stat.st_size > 0 && matches(&pattern, &it.path))
+            }
+        })
+    }
+
+    fn entries(&self) -> Result<Vec<WalkEntry>, DiskError> {
         let _exclusive = self.layer.mutation_lock.write().unwrap_or_else(PoisonError::into_inner);
-        let files = walk::entries(self.root());
-        let files =
-            files.map_err(|source| DiskError::Files { action: "look for files to damage", source })?;
-        Ok(files
-            .iter()
-            .any(|found| found.is_file() && found.stat.st_size > 0 && matches(&pattern, &found.path)))
+        walk::entries(self.root())
+            .map_err(|source| DiskError::Files { action: "list the data directory", source })
     }
 
     fn damage(&mut self, damage: &Damage) -> Result<Damaged, DiskError> {

@@ -55,15 +55,15 @@ impl Damage {
 ///
 /// ext4 and XFS record changes to names and sizes in an ordered journal that is committed as a whole.
 /// `ext4_fsync_journal` (`fs/ext4/fsync.c`) and `xfs_fsync_seq` (`fs/xfs/xfs_file.c`) decide whether an
-/// fsync commits it: always for a directory, for a file if it has changed, and for fdatasync only if
-/// more than data and timestamps have changed. PostgreSQL lost renamed WAL segments because of the last
-/// rule ("silent data loss with ext4", pgsql-hackers, November 2015).
+/// fsync commits it: only if the file or directory has changed since the last commit, and for
+/// fdatasync only if more than data and timestamps have changed. PostgreSQL lost renamed WAL segments
+/// because of the last rule ("silent data loss with ext4", pgsql-hackers, November 2015).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NameRule {
-    /// An fsync commits the journal, as on ext4 and XFS, which makes all earlier changes in any
-    /// directory durable. Many databases rely on this. For example, ZooKeeper renames files without
-    /// syncing their directory.
+    /// An fsync of a changed file or directory commits the journal, as on ext4 and XFS, which makes all
+    /// earlier changes in any directory durable. Many databases rely on this. For example, ZooKeeper
+    /// renames files without syncing their directory.
     #[default]
     Journaled,
     /// Only an fsync of a directory makes its entries durable, as fsync(2) warns.

@@ -20,7 +20,8 @@ impl std::fmt::Debug for HelperThread {
 }
 
 impl HelperThread {
-    /// Starts the thread. It shares the caller's descriptor table, which must not contain `/dev/fuse`.
+    /// Starts the thread. It shares the caller's descriptor table, which must not contain `/dev/fuse`
+    /// if the work uses the mount.
     pub(super) fn start() -> io::Result<Self> {
         let (jobs, received) = channel::<Work>();
         let run_jobs = move || received.into_iter().for_each(|work| work());

@@ -2,7 +2,8 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use nix::sys::stat::{FileStat, SFlag};
@@ -35,6 +36,9 @@ pub(super) struct Inode {
     /// Whether this is a scratch file, hidden from the server.
     pub is_scratch: bool,
     content: Mutex<Content>,
+    synchronous_writes: Mutex<HashMap<u32, Range<u64>>>,
+    /// Whether the file has been changed through a mapping.
+    pub has_mapped_writes: AtomicBool,
     /// The generation of the conditions under which an fsync of this file last failed.
     pub failed_generation: AtomicU64,
     /// Its path, and the number of renames on the disk when that was read.
@@ -51,9 +55,17 @@ impl Inode {
             is_file: kind(stat) == SFlag::S_IFREG,
             is_scratch: false,
             content: Mutex::new(Content::new(journal)),
+            synchronous_writes: Mutex::default(),
+            has_mapped_writes: AtomicBool::new(false),
             failed_generation: AtomicU64::new(0),
             place: Mutex::default(),
         }
+    }
+
+    /// Locks the range that each thread has written with `O_SYNC` or `O_DSYNC`, and that its next fsync request
+    /// stands for.
+    pub(super) fn synchronous_writes(&self) -> MutexGuard<'_, HashMap<u32, Range<u64>>> {
+        self.synchronous_writes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Locks the undo log. The lock must be held to modify the file.

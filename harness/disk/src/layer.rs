@@ -1,4 +1,4 @@
-//! File operations: read, write and fsync, subject to the active conditions.
+//! File operations: read, write and resize, subject to the active conditions.
 //!
 //! All changes are written through to the backing files, so they can be inspected even if the harness
 //! crashes. Durability is tracked only in memory.
@@ -17,13 +17,14 @@ use nix::unistd::{Whence, lseek};
 use rand::Rng;
 
 use super::backing_file::{BackingFile, DirEntry, permissions};
-use super::conditions::{Completion, DiskConditions, DiskState, Event, FsyncOutcome};
+use super::conditions::{DiskConditions, DiskState, Event};
 use super::content::Journal;
 use super::helper_thread::HelperThread;
 use super::inode::{Inode, Inodes, ROOT};
 use super::names::Names;
-use super::pending::{Cause, PendingRequests, Release};
+use super::pending::{Cause, PendingRequests};
 use super::remount;
+use super::sync::Extent;
 use super::trap::Watch;
 
 /// The state of a disk that persists across power failures.
@@ -43,6 +44,10 @@ pub(super) struct Device {
     /// The number of blocked fsyncs of scratch files.
     pub waiting_observers: AtomicUsize,
     pub watch: Mutex<Watch>,
+    /// Whether a process was started whose `sync` and `syncfs` are not intercepted.
+    pub misses_syncfs: AtomicBool,
+    /// Whether a sync has covered its whole file because its range could not be read.
+    pub misses_ranges: AtomicBool,
 }
 
 impl Device {
@@ -59,7 +64,20 @@ impl Device {
             helper_thread: HelperThread::start()?,
             waiting_observers: AtomicUsize::new(0),
             watch: Mutex::default(),
+            misses_syncfs: AtomicBool::new(false),
+            misses_ranges: AtomicBool::new(false),
         })
+    }
+
+    /// Drops these files from the page cache by opening them, which first writes back their mapped pages. The
+    /// calling thread must not have `/dev/fuse` open, which rules out FUSE's notification for this.
+    pub(super) fn invalidate_pages(&self, files: &[u64]) {
+        let Some(directory) = self.shared_scratch() else { return };
+        let flags = OFlag::O_RDONLY | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
+        for file in files {
+            // A file that no longer exists has no cached pages.
+            let _ = openat(&*directory, file.to_string().as_str(), flags, Mode::empty());
+        }
     }
 
     /// Returns the scratch directory, or `None` while the disk is unmounted.
@@ -79,6 +97,9 @@ pub(super) struct Layer {
     /// Set by a power failure. Every request fails from then on.
     off: AtomicBool,
     pub pending: Arc<PendingRequests>,
+    /// Inspects the callers of syncs. Reading their mappings can wait for a page fault, which the FUSE threads must
+    /// be free to serve. SIGKILL ends that wait, so this thread may share `/dev/fuse`.
+    pub inspector: HelperThread,
     /// The path of the backing directory.
     pub location: std::path::PathBuf,
     /// Counts the renames, which outdate the paths that inodes have cached.
@@ -94,6 +115,19 @@ pub(super) enum SyncCall {
     Fsync,
     /// Skips metadata that is not needed to read the data back, such as timestamps.
     Fdatasync,
+}
+
+/// How a server has written data.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum WriteMode {
+    Buffered,
+    /// The kernel writes back mapped pages.
+    Mapped,
+    /// With `O_SYNC`, `O_DSYNC` or their flags for one write.
+    Synchronous {
+        call: SyncCall,
+        caller: u32,
+    },
 }
 
 /// An open file or directory.
@@ -114,6 +148,7 @@ impl Layer {
     pub(super) fn new(device: Arc<Device>, root: BackingFile) -> io::Result<Self> {
         let (stat, location) = (root.stat()?, root.location());
         let root = Arc::new(Inode::new(ROOT, root, &stat, &device.journal));
+        let inspector = HelperThread::start()?;
         let pending = PendingRequests::open()?;
         // Conditions persist across a power failure.
         if device.state.conditions().fsync_hangs {
@@ -127,6 +162,7 @@ impl Layer {
             handles: AtomicU64::new(0),
             off: AtomicBool::new(false),
             pending,
+            inspector,
             location,
             renames: AtomicU64::new(0),
             mutation_lock: RwLock::new(()),
@@ -205,29 +241,35 @@ impl Layer {
     }
 
     /// Writes data, and makes it durable if the file was opened with `O_SYNC` or `O_DSYNC`.
-    pub(super) fn write(
-        &self,
-        handle: u64,
-        at: u64,
-        data: &[u8],
-        synchronous: Option<SyncCall>,
-    ) -> io::Result<()> {
+    pub(super) fn write(&self, handle: u64, at: u64, data: &[u8], mode: WriteMode) -> io::Result<()> {
         let open = self.handle(handle)?;
         let _guard = self.begin_mutation()?;
         let conditions = self.device.state.conditions();
         self.device.state.before_write(&open.inode, conditions)?;
         let file = open.file()?;
         let mut content = open.inode.content();
-        if conditions.full && !content.is_allocated(file, &(at..at + data.len() as u64))? {
+        let range = at..at + data.len() as u64;
+        if conditions.full && !content.is_allocated(file, &range)? {
             self.require_space(&open.inode)?;
         }
         content.write(file, at, data)?;
         drop(content);
         self.enforce_memory_limit();
-        // Recent kernels follow a synchronous write with an fsync, but older ones do not. Sync here
-        // unless a fault has to affect that fsync.
-        if let Some(call) = synchronous.filter(|_| !conditions.affects_fsync()) {
-            self.make_durable(&open.inode, call);
+        match mode {
+            WriteMode::Buffered => {}
+            WriteMode::Mapped => open.inode.has_mapped_writes.store(true, Relaxed),
+            WriteMode::Synchronous { call, caller } => {
+                // A large write arrives in several requests.
+                let mut writes = open.inode.synchronous_writes();
+                let whole = writes.entry(caller).or_insert(range.clone());
+                *whole = whole.start.min(range.start)..whole.end.max(range.end);
+                drop(writes);
+                // Recent kernels follow a synchronous write with an fsync, but older ones do not. Sync here
+                // unless a fault has to affect that fsync.
+                if !conditions.affects_fsync() {
+                    self.make_durable(&open.inode, call, &Extent::Ranges(vec![range]));
+                }
+            }
         }
         Ok(())
     }
@@ -289,61 +331,6 @@ impl Layer {
         inode.backing.set_permissions(mode - Mode::S_ISUID - Mode::S_ISGID)
     }
 
-    /// Syncs a file or directory and passes the result to `answer`, after any injected delay.
-    pub(super) fn fsync(
-        self: &Arc<Self>,
-        inode: Arc<Inode>,
-        call: SyncCall,
-        caller: u32,
-        answer: impl FnOnce(io::Result<()>) + Send + 'static,
-    ) {
-        let state = &self.device.state;
-        state.count(&inode, Event::Fsync);
-        let outcome = state.fsync(&inode);
-        if outcome == (FsyncOutcome { fails: false, completion: Completion::Immediate }) {
-            return answer(self.begin_mutation().map(|_guard| self.make_durable(&inode, call)));
-        }
-        let due = match outcome.completion {
-            Completion::Immediate => Some(std::time::Instant::now()),
-            Completion::At(due) => Some(due),
-            Completion::OnHeal => None,
-        };
-        if outcome.completion != Completion::Immediate {
-            state.count(&inode, Event::FsyncDelayed);
-        }
-        let layer = Arc::clone(self);
-        let observers = usize::from(inode.is_scratch);
-        self.device.waiting_observers.fetch_add(observers, Relaxed);
-        self.pending.push(Cause::Conditions, due, caller, move |release| {
-            layer.device.waiting_observers.fetch_sub(observers, Relaxed);
-            answer(match release {
-                Release::Proceed if outcome.fails => Err(layer.fail_fsync(&inode)),
-                Release::Proceed => layer.begin_mutation().map(|_guard| layer.make_durable(&inode, call)),
-                Release::CallerKilled => Err(errno(libc::EINTR)),
-                Release::PowerLost => Err(errno(libc::EIO)),
-            });
-        });
-    }
-
-    /// Applies the effect of a successful fsync. See [`NameRule`](super::NameRule).
-    fn make_durable(&self, inode: &Inode, call: SyncCall) {
-        if inode.is_scratch {
-            // A probe must not commit the journal on the server's behalf.
-            return inode.content().sync();
-        }
-        if self.device.is_journaled.load(Relaxed) {
-            // An fdatasync does not commit the journal if data was only overwritten.
-            if inode.is_directory || call == SyncCall::Fsync || inode.content().needs_journal() {
-                self.names().commit();
-            }
-        } else if inode.is_directory {
-            self.names().sync_directory(inode.key);
-        }
-        if !inode.is_directory {
-            inode.content().sync();
-        }
-    }
-
     /// Fails an fsync and discards the dirty pages, so the next fsync has nothing to write.
     pub(super) fn fail_fsync(&self, inode: &Inode) -> io::Error {
         self.device.state.count(inode, Event::FsyncFailed);
@@ -360,19 +347,16 @@ impl Layer {
         errno(libc::EIO)
     }
 
-    /// Drops these files from the page cache by opening them. FUSE has a notification for this, but its
-    /// sender would block while holding `/dev/fuse` open.
     fn invalidate_pages(&self, files: Vec<u64>) {
         let device = Arc::clone(&self.device);
-        let open_each = move || {
-            let Some(directory) = device.shared_scratch() else { return };
-            let flags = OFlag::O_RDONLY | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
-            for file in files {
-                // A file that no longer exists has no cached pages.
-                let _ = openat(&*directory, file.to_string().as_str(), flags, Mode::empty());
-            }
-        };
-        self.device.helper_thread.wait_for(open_each);
+        self.device.helper_thread.wait_for(move || device.invalidate_pages(&files));
+    }
+
+    /// Returns the server's files that are open or mapped.
+    pub(super) fn open_files(&self) -> Vec<u64> {
+        let open = self.open.read().unwrap_or_else(PoisonError::into_inner);
+        let files = open.values().map(|it| &it.inode).filter(|inode| inode.is_file && !inode.is_scratch);
+        files.map(|inode| inode.number).collect()
     }
 
     /// Makes the kernel evict unused inodes. This is asynchronous, because eviction may wait for FUSE
@@ -469,7 +453,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let (device, layer) = layer_over(directory.path());
         let [(old, first), (new, second)] = ["old", "new"].map(|name| create(&layer, name));
-        let overwrite = |handle| layer.write(handle, 0, &vec![1; 8 << 20], None).unwrap();
+        let overwrite = |handle| layer.write(handle, 0, &vec![1; 8 << 20], WriteMode::Buffered).unwrap();
         (0..3).for_each(|_| overwrite(first));
         while device.journal.written_back.load(Relaxed) == 0 {
             overwrite(second);
@@ -486,7 +470,7 @@ mod tests {
         let (left, power_failed) = channel();
         std::thread::scope(|threads| {
             let content = inode.content();
-            threads.spawn(|| layer.write(handle, 0, b"late", None).unwrap());
+            threads.spawn(|| layer.write(handle, 0, b"late", WriteMode::Buffered).unwrap());
             while device.state.counts().writes == 0 {
                 std::thread::yield_now();
             }
@@ -503,7 +487,10 @@ mod tests {
             let left = left_early.unwrap_or_else(|| power_failed.recv().unwrap());
             assert_eq!(left, b"late");
         });
-        assert_eq!(layer.write(handle, 0, b"dead", None).unwrap_err().raw_os_error(), Some(libc::EIO));
+        assert_eq!(
+            layer.write(handle, 0, b"dead", WriteMode::Buffered).unwrap_err().raw_os_error(),
+            Some(libc::EIO)
+        );
         assert_eq!(read(), b"late");
     }
 }

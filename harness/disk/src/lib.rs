@@ -18,15 +18,16 @@
 //!
 //! # What is durable
 //!
-//! * **Content**, including the file size, is durable after fsync, fdatasync or `msync(MS_SYNC)`, and
-//!   after each write to a file opened with `O_SYNC` or `O_DSYNC`.
-//! * **Names** (create, link, rename, unlink, mkdir, rmdir) and explicit size changes (truncate,
-//!   fallocate) are durable after an fsync of *any* file or directory, because it commits the journal,
-//!   as on ext4 and XFS. An fdatasync commits the journal only if the file has changed size or gained
-//!   blocks. A rename is atomic. [`NameRule::Posix`] selects the weaker POSIX guarantees.
-//! * Owners, permissions, timestamps and extended attributes are durable immediately.
-//! * `close`, `sync_file_range`, `sync` and `syncfs` make nothing durable. The kernel does not forward
-//!   the last two, so this is stricter than a real disk.
+//! * **Content**, including the file size, is durable after fsync or fdatasync. `msync(MS_SYNC)` and a
+//!   write with `O_SYNC` or `O_DSYNC` cover only their own pages.
+//! * **Names** (create, link, rename, unlink, mkdir, rmdir), explicit size changes (truncate, fallocate),
+//!   owners, permissions and extended attributes are durable after an fsync of *any changed* file or
+//!   directory, because it commits the journal, as on ext4 and XFS. An fdatasync commits the journal only
+//!   if the file has changed size or gained blocks. A rename is atomic. [`NameRule::Posix`] selects the
+//!   weaker POSIX guarantees.
+//! * Timestamps are durable immediately. `close` and `sync_file_range` make nothing durable.
+//! * The kernel does not forward `sync` and `syncfs`. They make everything durable if a node has started
+//!   the calling process, and otherwise nothing.
 //!
 //! A real kernel also writes back after about 30 seconds and under memory pressure. This disk models
 //! only memory pressure. It writes back names after 1,024 unsynced changes. It writes back files when
@@ -54,6 +55,8 @@
 //! | `disk`, `mount`, `remount` | the public handle (start here); mounting, on threads with a separate descriptor table |
 //! | `helper_thread` | system calls that may block on this file system |
 //! | `server`, `layer`, `tree` | FUSE requests; file operations; directory operations |
+//! | `sync`, `caller` | what a sync makes durable; its range, from `/proc` |
+//! | `hidden_calls`, `seccomp` | `sync`, `syncfs` and mapped pages |
 //! | `inode`, `backing_file`, `attributes` | the inode table and the files underneath the mount |
 //! | `content`, `names` | undo logs of unsynced changes |
 //! | `power`, `survivors`, `undelete` | power failures |
@@ -65,6 +68,7 @@
 mod attributes;
 mod backing_file;
 pub mod bench;
+mod caller;
 mod calls;
 mod compat;
 mod conditions;
@@ -75,6 +79,7 @@ mod error;
 mod evidence;
 mod fault;
 mod helper_thread;
+mod hidden_calls;
 mod inode;
 mod layer;
 mod mount;
@@ -86,9 +91,11 @@ mod probe;
 mod ranges;
 mod remount;
 mod scratch;
+mod seccomp;
 mod server;
 mod snapshot;
 mod survivors;
+mod sync;
 mod trap;
 mod tree;
 mod undelete;
@@ -111,6 +118,7 @@ pub use compat::*;
 pub mod internal {
     pub use crate::bench::measure_armed;
     pub use crate::calls::CallCount;
+    pub use crate::hidden_calls::{SyncObserver, Unobserved};
     pub use crate::point::{FilePoint, Operation};
     pub use crate::trap::{Fate, LastCalls};
 }

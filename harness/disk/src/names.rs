@@ -1,4 +1,4 @@
-//! The undo log of directory changes. Changes are applied immediately and logged until the journal is
+//! The undo log of directories and attributes. Changes are applied immediately and logged until the journal is
 //! committed or their directory is fsynced.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
@@ -7,6 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::attributes::Attribute;
 use super::backing_file::{BackingFile, FileId};
 use super::content::Journal;
 use super::inode::Inode;
@@ -33,7 +34,7 @@ impl EntryName {
     }
 }
 
-/// An atomic change to directory entries.
+/// An atomic change to directory entries or to an attribute.
 #[derive(Debug)]
 pub(super) enum NameChange {
     /// An entry was created for a new file or a hard link.
@@ -44,6 +45,8 @@ pub(super) enum NameChange {
     Moved { from: EntryName, to: EntryName, inode: FileId, is_directory: bool, replaced: Option<Arc<Inode>> },
     /// Two names were exchanged.
     Exchanged { first: (EntryName, FileId), second: (EntryName, FileId) },
+    /// An attribute was set or removed.
+    Attribute { inode: Arc<Inode>, before: Attribute },
 }
 
 impl NameChange {
@@ -59,8 +62,9 @@ impl NameChange {
             NameChange::Exchanged { first: (first, one), second: (second, other) } => {
                 ((first, Some(*one), Some(*other)), Some((second, Some(*other), Some(*one))))
             }
+            NameChange::Attribute { .. } => return None.into_iter().chain(None),
         };
-        std::iter::once(first).chain(second)
+        Some(first).into_iter().chain(second)
     }
 
     /// Returns the inode that this change unlinked, if any.
@@ -68,7 +72,7 @@ impl NameChange {
         match self {
             NameChange::Removed { inode, .. } => Some(inode),
             NameChange::Moved { replaced, .. } => replaced.as_ref(),
-            NameChange::Added { .. } | NameChange::Exchanged { .. } => None,
+            NameChange::Added { .. } | NameChange::Exchanged { .. } | NameChange::Attribute { .. } => None,
         }
     }
 
@@ -77,7 +81,7 @@ impl NameChange {
         match self {
             NameChange::Moved { is_directory, .. } => *is_directory,
             NameChange::Exchanged { .. } => true,
-            NameChange::Added { .. } | NameChange::Removed { .. } => false,
+            NameChange::Added { .. } | NameChange::Removed { .. } | NameChange::Attribute { .. } => false,
         }
     }
 }
@@ -87,23 +91,48 @@ impl NameChange {
 pub(super) struct Names {
     journal: Arc<Journal>,
     changes: VecDeque<(u64, NameChange)>,
+    /// The files and directories whose metadata has changed since the last commit.
+    changed: HashSet<FileId>,
 }
 
 impl Names {
     pub(super) fn new(journal: &Arc<Journal>) -> Self {
-        Names { journal: Arc::clone(journal), changes: VecDeque::new() }
+        Names { journal: Arc::clone(journal), changes: VecDeque::new(), changed: HashSet::new() }
     }
 
     pub(super) fn record(&mut self, change: NameChange) {
         if self.changes.len() == MAX_CHANGES {
             self.commit();
         }
+        for (entry, before, after) in change.entries() {
+            self.changed.insert(entry.directory.key);
+            self.changed.extend(before.into_iter().chain(after));
+        }
+        if let NameChange::Attribute { inode, .. } = &change {
+            self.note_change(inode.key);
+        }
         self.changes.push_back((self.journal.next(), change));
+    }
+
+    /// Notes that an fsync of this file has to commit the journal.
+    pub(super) fn note_change(&mut self, file: FileId) {
+        self.changed.insert(file);
+    }
+
+    pub(super) fn has_changed(&self, file: FileId) -> bool {
+        self.changed.contains(&file)
+    }
+
+    /// Makes all attributes durable. The rule of POSIX is applied only to names.
+    pub(super) fn sync_attributes(&mut self) {
+        self.changes.retain(|(_, change)| !matches!(change, NameChange::Attribute { .. }));
+        self.changed.clear();
     }
 
     /// Commits the journal, which makes all changes to names and sizes so far durable.
     pub(super) fn commit(&mut self) {
         self.changes.clear();
+        self.changed.clear();
         self.journal.commit();
     }
 
@@ -117,6 +146,9 @@ impl Names {
         let describe = |(_, change): &(u64, NameChange)| match change {
             NameChange::Added { entry, .. } => format!("the creation of {}", path(entry)),
             NameChange::Removed { entry, .. } => format!("the deletion of {}", path(entry)),
+            NameChange::Attribute { inode, before } => {
+                format!("the {before} of {}", shown(&inode.backing.location()))
+            }
             NameChange::Moved { from, to, .. }
             | NameChange::Exchanged { first: (from, _), second: (to, _) } => {
                 format!("the rename of {} to {}", path(from), path(to))
@@ -221,6 +253,7 @@ impl Undo {
                 self.current(&entry.directory).remove_directory(&entry.name)
             }
             NameChange::Removed { entry, inode } => self.restore(&entry, &inode),
+            NameChange::Attribute { inode, before } => before.restore(self.current(&inode)),
             NameChange::Moved { from, to, replaced, .. } => {
                 let (here, there) = (self.current(&to.directory), self.current(&from.directory));
                 here.rename(&to.name, there, &from.name, libc::RENAME_NOREPLACE)?;

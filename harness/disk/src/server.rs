@@ -16,12 +16,13 @@ use fuser::{
 use nix::sys::stat::{FileStat, Mode, SFlag};
 use nix::sys::time::TimeSpec;
 
-use super::attributes;
+use super::attributes::{self, Attribute};
 use super::backing_file::{kind, permissions};
+use super::conditions::Event;
 use super::inode::Inode;
-use super::layer::{Layer, SyncCall, errno};
-use super::point::Operation::{self, Create, Delete, Fsync, Rename, Truncate, Write};
-use super::trap::{Change, Reply, Subject};
+use super::layer::{Layer, SyncCall, WriteMode, errno};
+use super::point::Operation::{self, Create, Delete, Rename, Truncate, Write};
+use super::trap::{Change, Subject};
 use super::tree::{Lookup, NewAttributes};
 
 /// How long the kernel may cache a reply. Files change behind its back only while the disk is unmounted.
@@ -86,16 +87,18 @@ impl Filesystem for Server {
         let set = move |layer: &Layer, _: &[u8]| {
             let inode = layer.inode(ino.0)?;
             if uid.is_some() || gid.is_some() {
-                inode.backing.set_owner(uid, gid)?;
+                layer.set_attribute(&inode, Attribute::owner, |file| file.set_owner(uid, gid))?;
             }
             if let Some(mode) = mode {
-                inode.backing.set_permissions(Mode::from_bits_truncate(mode & 0o7777))?;
+                let mode = Mode::from_bits_truncate(mode & 0o7777);
+                layer.set_attribute(&inode, Attribute::permissions, |file| file.set_permissions(mode))?;
             }
             if let Some(size) = size {
                 layer.resize(&inode, fh.map(|handle| handle.0), size)?;
             }
             if atime.is_some() || mtime.is_some() {
                 inode.backing.set_times(&time_spec(atime), &time_spec(mtime))?;
+                layer.names().note_change(inode.key);
             }
             if kill_suid_gid {
                 layer.drop_privileges(&inode)?;
@@ -282,14 +285,22 @@ impl Filesystem for Server {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
+        let is_mapped = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        // Some kernels name the thread that caused a writeback, although it has made no call to stop at.
+        let caller = if is_mapped { 0 } else { request.pid() };
+        let mode = match synchronous(flags.0) {
+            _ if is_mapped => WriteMode::Mapped,
+            Some(call) => WriteMode::Synchronous { call, caller },
+            None => WriteMode::Buffered,
+        };
         let write = move |layer: &Layer, data: &[u8]| {
-            layer.write(fh.0, offset, data, synchronous(flags.0))?;
+            layer.write(fh.0, offset, data, mode)?;
             if write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
                 layer.drop_privileges(&layer.handle(fh.0)?.inode)?;
             }
             Ok(data.len() as u32)
         };
-        let change = Change { data, ..change(request, Write, Subject::File(ino.0)) };
+        let change = Change { caller, operation: Write, subject: Subject::File(ino.0), data };
         self.change(change, write, move |done| answer!(reply, done, length => reply.written(length)));
     }
 
@@ -336,7 +347,11 @@ impl Filesystem for Server {
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
+        let full = self.0.device.state.conditions().full;
         let backing = self.0.inode(super::inode::ROOT).and_then(|root| {
+            if full {
+                self.0.device.state.count(&root, Event::ReportedFull);
+            }
             let directory = nix::fcntl::openat(
                 &root.backing,
                 ".",
@@ -345,7 +360,6 @@ impl Filesystem for Server {
             )?;
             Ok(nix::sys::statvfs::fstatvfs(&directory)?)
         });
-        let full = self.0.device.state.conditions().full;
         let free = |blocks| if full { 0 } else { blocks };
         answer!(reply, backing, backing => reply.statfs(
             backing.blocks(),
@@ -371,7 +385,9 @@ impl Filesystem for Server {
     ) {
         let set = self.0.inode(ino.0).and_then(|inode| {
             self.0.require_space(&inode)?;
-            attributes::set(&inode.backing, name, value, flags)
+            self.0.set_attribute(&inode, Attribute::extended(name), |file| {
+                attributes::set(file, name, value, flags)
+            })
         });
         answer!(reply, set, () => reply.ok());
     }
@@ -387,7 +403,9 @@ impl Filesystem for Server {
     }
 
     fn removexattr(&self, _: &Request, ino: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let removed = self.0.inode(ino.0).and_then(|inode| attributes::remove(&inode.backing, name));
+        let removed = self.0.inode(ino.0).and_then(|inode| {
+            self.0.set_attribute(&inode, Attribute::extended(name), |file| attributes::remove(file, name))
+        });
         answer!(reply, removed, () => reply.ok());
     }
 
@@ -420,13 +438,11 @@ impl Server {
     }
 
     fn sync(&self, request: &Request, ino: INodeNo, call: SyncCall, reply: ReplyEmpty) {
-        let caller = request.pid();
-        let sync = move |layer: &Arc<Layer>, _: &[u8], reply: Reply<()>| match layer.inode(ino.0) {
-            Ok(inode) => layer.fsync(inode, call, caller, reply),
-            Err(error) => reply(Err(error)),
-        };
-        let change = change(request, Fsync, Subject::File(ino.0));
-        self.0.pass(change, sync, move |done| answer!(reply, done, () => reply.ok()));
+        let send = move |done: io::Result<()>| answer!(reply, done, () => reply.ok());
+        match self.0.inode(ino.0) {
+            Ok(inode) => self.0.fsync(inode, call, request.pid(), Box::new(send)),
+            Err(error) => send(Err(error)),
+        }
     }
 
     /// Performs a change that needs no delay of its own. A trap may still hold it.

@@ -16,7 +16,7 @@ use nix::unistd::{Whence, lseek};
 
 use super::backing_file::{BackingFile, kind, permissions};
 use super::undelete::restore_metadata;
-use super::walk::{self, matches};
+use super::walk::{self, WalkEntry, matches};
 
 const CHUNK_BYTES: u64 = 1 << 20;
 
@@ -75,6 +75,14 @@ impl Snapshot {
             *end = part.end;
             parts.push((data, part));
         }
+    }
+
+    /// Returns whether a path that matches `pattern` was added, removed or modified since the snapshot.
+    pub(super) fn differs_from(&self, current: &[WalkEntry], pattern: &Pattern) -> bool {
+        let version = |stat: &FileStat| (stat.st_ino, stat.st_size, stat.st_ctime, stat.st_ctime_nsec);
+        let saved = self.files.iter().filter(|it| matches(pattern, &it.path));
+        let current = current.iter().filter(|it| matches(pattern, &it.path));
+        saved.map(|it| (&it.path, version(&it.stat))).ne(current.map(|it| (&it.path, version(&it.stat))))
     }
 
     /// Rolls back all paths that match `pattern` and returns the affected ones.

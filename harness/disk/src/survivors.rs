@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use super::fault::PowerFailure;
 
 /// The unit of kernel writeback.
-const PAGE: u64 = 4096;
+pub(super) const PAGE: u64 = 4096;
 /// The unit of atomic disk writes.
 const SECTOR: u64 = 512;
 

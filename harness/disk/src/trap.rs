@@ -293,6 +293,11 @@ impl Disk {
         Ok(self.device.watch().trap.get_or_insert(new).owner == owner)
     }
 
+    /// Returns whether a trap has caught a call.
+    pub fn holds_a_call(&self) -> bool {
+        self.device.watch().trap.as_ref().is_some_and(|trap| trap.caught.is_some())
+    }
+
     /// Describes the call that waits in the owner's trap.
     pub fn caught(&self, owner: u64) -> Option<String> {
         let watch = self.device.watch();

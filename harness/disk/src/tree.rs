@@ -1,4 +1,4 @@
-//! Directory operations: lookup, create, link, rename and remove.
+//! Operations on metadata: lookup, create, link, rename, remove and changes to attributes.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use fuser::Owner;
 use nix::sys::stat::{FileStat, Mode};
 
+use super::attributes::Attribute;
 use super::backing_file::{BackingFile, FileId, kind, permissions};
 use super::inode::{Inode, Inodes, ROOT};
 use super::layer::{Layer, errno};
@@ -157,6 +158,7 @@ impl Layer {
         let (inode, is_directory) = (found.inode.key, found.inode.is_directory);
         let entry = EntryName::new(&directory, name);
         names.record(NameChange::Added { entry, inode, is_directory });
+        found.inode.content().note_creation();
         drop(names);
         found.stat = apply_attributes(&found.inode.backing, &directory.backing, found.stat, attributes)?;
         Ok((found, made))
@@ -232,6 +234,21 @@ impl Layer {
             }
         };
         names.record(change);
+        Ok(())
+    }
+
+    /// Changes an attribute with `write`, and logs the earlier value that `read` returns.
+    pub(super) fn set_attribute(
+        &self,
+        inode: &Arc<Inode>,
+        read: impl FnOnce(&BackingFile) -> io::Result<Attribute>,
+        write: impl FnOnce(&BackingFile) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let _guard = self.begin_mutation()?;
+        let mut names = self.names();
+        let before = read(&inode.backing)?;
+        write(&inode.backing)?;
+        names.record(NameChange::Attribute { inode: Arc::clone(inode), before });
         Ok(())
     }
 

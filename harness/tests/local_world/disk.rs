@@ -15,8 +15,8 @@ use nix::sys::stat::{Mode, SFlag, makedev, mknod};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use crate::scenario::{Scenario, Skip, User, wait_until};
-use crate::{disk_conformance, disk_crash, disk_databases, disk_server};
+use crate::scenario::{Scenario, Skip, User, if_nightly, wait_until};
+use crate::{disk_conformance, disk_crash, disk_databases, disk_sequences, disk_server};
 
 /// How long a killed process or sandbox may take to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,6 +37,15 @@ pub fn conformance() -> Result<(), Skip> {
 
 pub fn power_failures() -> Result<(), Skip> {
     run_case(User::Current, "crash")
+}
+
+pub fn sequences() -> Result<(), Skip> {
+    run_case(User::Current, "sequences")
+}
+
+pub fn real_sequences() -> Result<(), Skip> {
+    if_nightly(Err(Skip("slow: run by ci/nightly".to_owned())), Ok(()))?;
+    run_case(User::Current, "real-sequences")
 }
 
 pub fn redis() -> Result<(), Skip> {
@@ -139,6 +148,7 @@ fn invalidate_forever(directory: &Path) {
 pub fn run(case: &str, directory: &Path) -> Result<(), Skip> {
     match case {
         "refused" => return refused(directory),
+        "real-sequences" => return disk_sequences::run_real(directory),
         "with-device" => bind_device(&directory.join("fuse")),
         _ => {}
     }
@@ -146,6 +156,7 @@ pub fn run(case: &str, directory: &Path) -> Result<(), Skip> {
     match case {
         "server" => disk_server::run(directory),
         "conformance" => disk_conformance::run(directory),
+        "sequences" => disk_sequences::run_simulated(directory),
         "crash" => disk_crash::run(directory),
         "redis" => return disk_databases::run_redis(directory),
         "etcd" => return disk_databases::run_etcd(directory),
@@ -199,7 +210,7 @@ fn all_faults(directory: &Path) {
     failed_fsync_discards_data(&disk, &data);
     full_disk_allows_overwrites(&disk, &data);
     full_disk_allows_writes_to_preallocated_space(&disk, &data);
-    any_fsync_makes_names_durable(&disk, &data);
+    fsync_of_a_change_makes_names_durable(&disk, &data);
     flipped_bit_is_not_stored(&disk, &data);
     hung_fsync_returns_only_on_kill_or_heal(&disk, &data);
     observe_works_while_directory_fsync_hangs(&disk, &data);
@@ -306,7 +317,7 @@ fn full_disk_allows_writes_to_preallocated_space(disk: &Disk, data: &Path) {
     disk.set(&DiskConditions::default());
 }
 
-fn any_fsync_makes_names_durable(disk: &Disk, data: &Path) {
+fn fsync_of_a_change_makes_names_durable(disk: &Disk, data: &Path) {
     let read = |name: &str| fs::read_to_string(data.join(name)).ok();
     let lose = || disk.power_failure(PowerFailure::LoseUnsynced).expect("a power failure");
     let write = |name: &str, text: &str| {

@@ -108,6 +108,23 @@ impl FileSystem {
         }
     }
 
+    /// Returns the files and directories whose metadata the step would change.
+    fn changed_by(&self, step: &Step) -> Vec<Id> {
+        let mut changed = Vec::new();
+        for (directory, name) in step.entries() {
+            changed.push(directory);
+            changed.extend(self.directories[&directory].get(name));
+        }
+        if let Step::Create { id, .. }
+        | Step::Link { id, .. }
+        | Step::Write { id, .. }
+        | Step::Resize { id, .. } = step
+        {
+            changed.push(*id);
+        }
+        changed
+    }
+
     /// Returns every reachable path and its file.
     pub fn paths(&self) -> Vec<(PathBuf, Id)> {
         let mut found = vec![(PathBuf::new(), 0)];
@@ -151,22 +168,28 @@ pub fn durable(steps: &[Step], rule: NameRule) -> Durable {
     let mut durable = Durable::default();
     let mut directories = BTreeSet::from([0]);
     let mut blocks = Blocks::default();
+    let mut files = FileSystem::new();
+    let mut changed = BTreeSet::new();
     for (now, step) in steps.iter().enumerate() {
         if let Step::Create { id, directory: true, .. } = step {
             directories.insert(*id);
         }
         blocks.apply(step);
+        changed.extend(files.changed_by(step));
+        files.apply(step);
         let (synced, whole) = match step {
             Step::Fsync { id } => (id, true),
             Step::Fdatasync { id } => (id, false),
             _ => continue,
         };
         let is_directory = directories.contains(synced);
-        let commits =
-            rule == NameRule::Journaled && (is_directory || whole || blocks.uncommitted.contains(synced));
+        let allocates = blocks.delayed.remove(synced) || blocks.uncommitted.contains(synced);
+        let has_metadata = (is_directory || whole) && changed.contains(synced);
+        let commits = rule == NameRule::Journaled && (allocates || has_metadata);
         if commits {
             durable.journal = now;
             blocks.uncommitted.clear();
+            changed.clear();
         }
         let mut wanted: Vec<usize> = (0..now)
             .filter(|earlier| {
@@ -197,6 +220,8 @@ struct Blocks {
     files: BTreeMap<Id, (usize, BTreeSet<usize>)>,
     /// The files with uncommitted metadata.
     uncommitted: BTreeSet<Id>,
+    /// The files whose writes get their blocks at the next sync.
+    delayed: BTreeSet<Id>,
 }
 
 impl Blocks {
@@ -217,7 +242,7 @@ impl Blocks {
                 let new: Vec<usize> =
                     (at / PAGE..end.div_ceil(PAGE)).filter(|block| written.insert(*block)).collect();
                 if end > *size || !new.is_empty() {
-                    self.uncommitted.insert(id);
+                    self.delayed.insert(id);
                 }
                 *size = end.max(*size);
             }

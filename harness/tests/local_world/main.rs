@@ -12,6 +12,7 @@ mod disk_conformance;
 mod disk_crash;
 mod disk_databases;
 mod disk_model;
+mod disk_sequences;
 mod disk_server;
 mod doctor;
 mod network;
@@ -73,6 +74,8 @@ const TESTS: &[(&str, Test)] = &[
     ("disk_faults_work_unprivileged", disk::as_a_user),
     ("disk_behaves_like_a_plain_directory", disk::conformance),
     ("disk_power_failures_match_the_model", disk::power_failures),
+    ("disk_keeps_what_ext4_and_xfs_keep", disk::sequences),
+    ("disk_table_holds_on_real_file_systems", disk::real_sequences),
     ("disk_hang_does_not_outlive_sandbox", disk::death),
     ("disk_invalidation_does_not_outlive_sandbox", disk::death_during_invalidation),
     ("disk_power_failure_loses_unsynced_redis_writes", disk::redis),
