@@ -16,6 +16,7 @@
 mod compat;
 mod error;
 mod fault;
+mod own_filter;
 mod reading;
 #[cfg(not(target_arch = "x86_64"))]
 mod unsupported;
@@ -32,3 +33,9 @@ pub use x86_64::{ProcessClock, check, probe};
 
 #[doc(hidden)]
 pub use compat::*;
+
+/// Items for the other crates of Stormglass. They can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::own_filter::trust_own_filter;
+}

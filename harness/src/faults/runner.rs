@@ -25,8 +25,10 @@
 mod clients;
 mod commands;
 mod connections;
+mod disk_evidence;
 mod dispatch;
 mod drills;
+mod ending;
 mod events;
 pub mod expected_crashes;
 mod failover;

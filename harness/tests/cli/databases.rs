@@ -6,8 +6,9 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
+use crate::file_points::lacks_fuse;
 use crate::fixtures::version_dir;
-use crate::program::{Ended, Running, TestDir, finish, skip_missing, stormglass};
+use crate::program::{Ended, Running, TestDir, finish, schedule, skip_missing, stormglass};
 
 /// RabbitMQ needs over a minute to form a cluster on a busy machine.
 const LIMIT: Duration = Duration::from_secs(300);
@@ -36,7 +37,13 @@ fn command(dir: &TestDir, words: &str) -> Command {
 fn with_version(dir: &TestDir, words: &str, version: &str) -> Option<Ended> {
     let mut command = command(dir, words);
     if !version.is_empty() {
-        command.args(["--opt", &format!("bin={}/bin", version_dir(version)?.display())]);
+        let bin = version_dir(version)?.join("bin");
+        let option = if version.starts_with("valkey") {
+            format!("binary={}/valkey-server", bin.display())
+        } else {
+            format!("bin={}", bin.display())
+        };
+        command.args(["--opt", &option]);
     }
     let ended = Running::start(command).end_within(LIMIT);
     if ended.stderr.contains("install the package") {
@@ -93,6 +100,65 @@ fn every_version_of_every_database_forms_a_cluster_and_serves() {
             }
         }
     }
+}
+
+/// Each database with its flags, its version and the number of nodes that lose power.
+const POWER_FAILURES: [(&str, &str, &str, usize); 14] = [
+    ("consul", "-n 3 -w set", "consul-1.7", 3),
+    ("etcd", "-n 3 -w set", "", 3),
+    // A cluster whose members all stop needs an operator.
+    ("galera", "-n 3 -w set", "", 1),
+    ("mariadb", "-w set", "", 1),
+    ("mongodb", "-n 3 -w set", "mongodb-8", 3),
+    ("mysql", "-w set", "mysql-8", 1),
+    ("nats", "-n 3 -w set --opt sync=always", "nats-2.10", 3),
+    ("patroni", "-n 3 -w set", "", 3),
+    ("postgres", "-w set", "", 1),
+    ("postgres-failover", "-n 3 -w set", "", 3),
+    ("rabbitmq", "-n 3 -w queue", "", 3),
+    ("redis", "-n 1 -w set", "", 1),
+    ("valkey", "-n 1 -w set", "valkey-9", 1),
+    ("zookeeper", "-n 3 -w set", "", 3),
+];
+
+#[test]
+fn every_built_in_file_is_listed_for_a_power_failure() {
+    for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/built-in")).unwrap() {
+        let path = file.unwrap().path();
+        assert!(
+            POWER_FAILURES.iter().any(|(target, ..)| path.ends_with(format!("{target}.toml"))),
+            "{path:?}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn every_database_survives_a_power_failure_after_its_setup() {
+    if lacks_fuse() {
+        return;
+    }
+    let mut failed = Vec::new();
+    for (target, flags, version, nodes) in POWER_FAILURES {
+        let dir = TestDir::new();
+        let nodes = &["n1", "n2", "n3"][..nodes];
+        let disk = json!({"power-failure": "lose-unsynced"});
+        let fault =
+            json!({"class": "disk", "kind": "lose-unsynced", "aim": "all", "nodes": nodes, "disk": disk});
+        let steps =
+            dir.file("steps.json", &schedule(&[json!({"id": 0, "at_ms": 0, "for_ms": 200, "fault": fault})]));
+        // Operations that fail during the restart count toward the minimum.
+        let load = "-t 10s -r 100 -c 3 --min-operations 800 --recovery-limit 120s";
+        // The files of a kept cluster count as synced.
+        let run = format!("run {target} {flags} --fresh --schedule {steps} {load}");
+        let Some(ended) = with_version(&dir, &run, version) else { continue };
+        println!("{target}: {}", ended.status);
+        if !ended.status.success() {
+            println!("{}{}", ended.stdout, ended.stderr);
+            failed.push(target);
+        }
+    }
+    assert!(failed.is_empty(), "{failed:?}");
 }
 
 #[test]

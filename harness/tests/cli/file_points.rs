@@ -9,7 +9,7 @@ use crate::program::{Ended, LIMIT, Running, TestDir, finish, is_installed, sched
 
 const TARGET: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/crash-points/target.toml");
 
-fn lacks_fuse() -> bool {
+pub fn lacks_fuse() -> bool {
     let lacks = fs::File::options().write(true).open("/dev/fuse").is_err();
     if lacks {
         println!("skipped: /dev/fuse is unavailable");

@@ -17,6 +17,7 @@
 //! | `shrinking` | `shrink`, `confirm`, and runs that end at a proof |
 //! | `nodes` | several processes on a node, `init`, host names and the environment |
 //! | `setup_secrets` | steps after every start, and secrets from the setup |
+//! | `fault_effects` | syncs that the kernel hides, faults that touch nothing, and crashes during commands |
 //! | `data_loss` | wipes, a Redis server without its Sentinel, resharding, and new members of NATS |
 //! | `pacing` | when faults begin, and which of them count |
 //! | `held_links` | held links and messages, and triggers on the links |
@@ -64,6 +65,7 @@ mod databases;
 mod documentation;
 mod endpoints;
 mod explain;
+mod fault_effects;
 mod file_points;
 mod files;
 mod final_reads;

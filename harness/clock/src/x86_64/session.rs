@@ -6,6 +6,7 @@
 
 use std::cell::Cell;
 use std::ops::Range;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
@@ -15,6 +16,7 @@ use super::super::ClockError;
 use super::memory;
 use super::process::{ThreadState, filters, stack_pointer, thread_state, threads, tracer};
 use super::ptrace::{self, Filter, Registers, Stop};
+use crate::own_filter::HARMLESS_FILTERS;
 
 /// The time limit for each operation.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
@@ -211,7 +213,9 @@ impl PtraceSession {
             let error = match ptrace::seize(tid) {
                 // The process's seccomp filter may kill it for injected system calls. Filters that the
                 // harness shares, as in a container, are known to be safe.
-                Ok(Filter::Active) if filters(tid) > filters(gettid().as_raw()) => {
+                Ok(Filter::Active)
+                    if filters(tid) > filters(gettid().as_raw()) + HARMLESS_FILTERS.load(Relaxed) =>
+                {
                     return Err(ClockError::Filtered { pid: self.pid });
                 }
                 Ok(_) => match ptrace::interrupt(tid) {

@@ -104,7 +104,7 @@ impl NodeDisk {
     /// has the server's own counters, because the probe does not show that the server used the disk.
     pub(super) async fn change(&mut self, conditions: DiskConditions) -> Result<Answer, String> {
         let is_fault = conditions != DiskConditions::default();
-        if let Some(reason) = self.never_written().filter(|_| is_fault) {
+        if is_fault && let Some(reason) = self.never_written().await {
             return Ok(Answer::Cannot(reason));
         }
         let NodeDisk::Mounted(mounted) = self else { return Ok(Answer::Cannot(NO_DISK.to_owned())) };
@@ -160,27 +160,49 @@ impl NodeDisk {
     }
 
     /// Returns a reason to skip disk faults if the server has never written to the disk.
-    pub(super) fn never_written(&self) -> Option<String> {
+    pub(super) async fn never_written(&self) -> Option<String> {
         let NodeDisk::Mounted(MountedDisk { disk, harness_writes, .. }) = self else { return None };
-        (disk.counts().writes <= *harness_writes).then(|| NEVER_WRITTEN.to_owned())
+        let has_written = || disk.counts().writes > *harness_writes;
+        if has_written() || !see_mapped_writes(disk).await {
+            return None;
+        }
+        (!has_written()).then(|| NEVER_WRITTEN.to_owned())
     }
 
     /// Returns a reason to skip the damage if it would change nothing.
     pub(super) async fn damage_skip_reason(&self, damage: &Damage) -> Result<Option<String>, DiskError> {
         let Some(disk) = self.mounted() else { return Ok(None) };
-        if let Some(reason) = self.never_written() {
+        if let Some(reason) = self.never_written().await {
             return Ok(Some(reason));
+        }
+        if matches!(damage, Damage::Restore { .. }) && !see_mapped_writes(&disk).await {
+            return Ok(None);
         }
         let wanted = damage.clone();
         let found = blocking(move || disk.has_files_for(&wanted)).await?;
         let files = damage.files();
-        Ok((!found).then(|| {
-            format!(
+        Ok((!found).then(|| match damage {
+            Damage::Restore { .. } => {
+                format!("no file that matches `{files}` has changed since the server started")
+            }
+            Damage::Flip { bits: 0, .. } | Damage::Truncate { bytes: 0, .. } => "its amount is 0".to_owned(),
+            _ => format!(
                 "no non-empty file matches `{files}`; for example, `**/*.log` matches logs in all \
                  directories"
-            )
+            ),
         }))
     }
+}
+
+/// Shows the disk what the server has written through `mmap`. Returns false if a trap holds a change of the server,
+/// which may have locked the pages.
+async fn see_mapped_writes(disk: &Arc<Disk>) -> bool {
+    if disk.holds_a_call() {
+        return false;
+    }
+    let disk = Arc::clone(disk);
+    blocking(move || disk.collect_mapped_writes()).await;
+    true
 }
 
 /// Runs blocking disk I/O off the async runtime and propagates panics.

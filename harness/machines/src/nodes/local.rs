@@ -1,9 +1,11 @@
 //! A node on this machine: a directory, a network namespace and its processes.
 
+mod data;
 mod group;
 mod start;
 mod supervised;
 
+use std::collections::BTreeSet;
 use std::os::fd::{OwnedFd, RawFd};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,6 +26,9 @@ use super::process::{UnexpectedExit, log_tail, read_log};
 
 /// The reason for skipping a task that needs a running server.
 pub const NO_SERVER: &str = "the server is not running";
+
+const NO_DATA: &str = "the server has no files in its data directory, so a wipe would delete nothing; configure it \
+     to store its data there, or use `kill` if it has only memory";
 
 /// A callback for unrequested server exits. It receives the node's name, the exit and the end of the
 /// log.
@@ -61,6 +66,8 @@ struct State {
     /// Whether the data directory holds the unconfirmed work of an `init` command.
     is_initializing: bool,
     disk: NodeDisk,
+    /// The files that the harness writes at each start.
+    given_files: BTreeSet<PathBuf>,
 }
 
 impl LocalNode {
@@ -216,13 +223,22 @@ impl Node for LocalNode {
                 Ok(Answer::Done(json!({"offset_ms": offset as f64 / 1e6})))
             }
             Task::Disk(conditions) => state.disk.change(conditions).await.map_err(|error| self.error(error)),
+            Task::FindData if self.has_data(&state).await => Ok(Answer::Done(json!({}))),
+            Task::FindData => Ok(Answer::Nothing(NO_DATA.to_owned())),
             Task::Files(task) => state.disk.watch(task).await.map_err(|error| self.error(error)),
             Task::PowerFailure(failure) => {
-                if let Some(reason) = state.disk.never_written() {
+                if let Some(reason) = state.disk.never_written().await {
                     return Ok(Answer::Cannot(reason));
                 }
-                self.without_server(&mut state, move |disk| Ok(json!({"lost": disk.power_failure(failure)?})))
-                    .await
+                self.without_server(&mut state, move |disk| {
+                    let mut evidence = json!({"lost": disk.power_failure(failure)?});
+                    let unobserved = disk.unobserved();
+                    if !unobserved.is_empty() {
+                        evidence["unobserved"] = json!(unobserved);
+                    }
+                    Ok(evidence)
+                })
+                .await
             }
             Task::Damage(damage) => {
                 let nothing = state.disk.damage_skip_reason(&damage).await;

@@ -111,6 +111,9 @@ pub enum Task {
     Files(FileTask),
     /// Empties the data directory. The server must be down.
     Wipe,
+    /// Answers [`Answer::Nothing`] if a wipe would delete none of the server's data.
+    #[doc(hidden)]
+    FindData,
     /// Stores or restores the data of a kept cluster.
     Keep(KeepTask),
     /// Replaces the rules for incoming packets, by source address. Other sources are unaffected. Only

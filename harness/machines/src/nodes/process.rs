@@ -14,6 +14,8 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
 use clock::{ClockError, ClockFault, ProcessClock};
+use disk::Disk;
+use disk::internal::SyncObserver;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use targets::{ProcessSpec, Program, StopSignal};
@@ -123,6 +125,14 @@ pub struct UnexpectedExit {
     pub status: String,
 }
 
+impl UnexpectedExit {
+    /// Returns whether the process ended with this status. The released struct has no field for it.
+    #[doc(hidden)]
+    pub fn has_status(&self, status: ExitStatus) -> bool {
+        self.status.ends_with(&describe(status))
+    }
+}
+
 /// The surroundings of a new process.
 #[derive(Default)]
 pub(super) struct SpawnOptions {
@@ -135,6 +145,8 @@ pub(super) struct SpawnOptions {
     pub(super) user: User,
     /// The standard input and output. The log then gets only the standard error.
     pub(super) pipes: Option<[OwnedFd; 2]>,
+    /// The simulated disk under its data.
+    pub(super) disk: Option<Arc<Disk>>,
 }
 
 impl ServerProcess {
@@ -160,7 +172,7 @@ impl ServerProcess {
 
     pub(super) fn spawn_with(
         spec: &ProcessSpec,
-        SpawnOptions { netns, clock, host_name, log_name, clears_env, user, pipes }: SpawnOptions,
+        SpawnOptions { netns, clock, host_name, log_name, clears_env, user, pipes, disk }: SpawnOptions,
         dir: &Path,
         log: &Path,
         on_crash: impl FnOnce(UnexpectedExit) + Send + 'static,
@@ -195,6 +207,9 @@ impl ServerProcess {
             .kill_on_drop(true);
         if let Some([input, output]) = pipes {
             command.stdin(input).stdout(output);
+            // Such a program also runs without a sandbox, where nothing else ends it if the harness is killed.
+            // SAFETY: between fork and exec only prctl(2) is called, which is a bare system call.
+            unsafe { command.pre_exec(|| Ok(nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?)) };
         }
         if spec.program == Program::Own {
             command.arg0("stormglass");
@@ -219,14 +234,19 @@ impl ServerProcess {
                 command.pre_exec(move || host_names::enter(&name));
             }
         }
+        let spawn_error = |source| ProcessError::Spawn { program: program.display().to_string(), source };
+        let syncs = disk.map(|disk| SyncObserver::prepare(disk, command.as_std_mut()));
+        let syncs = syncs.transpose().map_err(spawn_error)?;
         user.apply(&mut command);
         if clock.is_some() {
             ProcessClock::stop_at_exec(command.as_std_mut());
         }
-        let mut child = command
-            .spawn()
-            .map_err(|error| user.explain(error))
-            .map_err(|source| ProcessError::Spawn { program: program.display().to_string(), source })?;
+        let mut child = command.spawn().map_err(|error| user.explain(error)).map_err(spawn_error)?;
+        if let Some(syncs) = syncs
+            && syncs.start().map_err(spawn_error)?
+        {
+            clock::internal::trust_own_filter();
+        }
         let pid = Pid::from_raw(child.id().and_then(|id| i32::try_from(id).ok()).unwrap_or(0));
         // Attach on this thread, because it is the child's tracer. On error, dropping the child kills
         // it.

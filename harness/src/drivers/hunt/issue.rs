@@ -7,7 +7,7 @@ use checkers::History;
 use results::explanation::Explanation;
 use results::headline::quoted;
 use results::internal::{Finding, escaped, fenced, reported_anomalies, with_clients};
-use results::nemesis::events::{FromValue, ProofEvent, ServerEvent, phase};
+use results::nemesis::events::{FromValue, ProofEvent, ServerEvent, WarningEvent, phase};
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::RunResults;
 use results::store::write_atomic;
@@ -22,6 +22,7 @@ use crate::engine::inputs::Index;
 const LASTING: [&str; 3] = ["lost", "lost-write", "diverged"];
 /// An unshrunk run can have hundreds of steps. The last ones are closest to the failure.
 const MAX_STEPS: usize = 30;
+const MAX_WARNINGS: usize = 20;
 
 pub(super) struct Issue<'a> {
     pub(super) hunter: &'a Hunter<'a>,
@@ -75,7 +76,7 @@ impl Issue<'_> {
             format!("# {}: {}", escaped(&self.hunter.hunt.target), escaped(&self.finding.fingerprint)),
             self.versions(),
             "## What was promised".to_owned(),
-            self.promise(),
+            self.promise() + &self.warnings(),
             "## What happened".to_owned(),
             self.events(),
             "## Steps".to_owned(),
@@ -137,6 +138,16 @@ impl Issue<'_> {
             None => "The test assumes that this holds under the faults below. Compare that with the system's documentation.".to_owned(),
         };
         escaped(&format!("{guarantee} {faults}"))
+    }
+
+    /// A warning can name an assumption on which the finding rests.
+    fn warnings(&self) -> String {
+        let log = NemesisLog::of(&self.case_run.history);
+        let warnings =
+            log.marks_of::<WarningEvent>().filter_map(|mark| WarningEvent::from_value(&mark.value));
+        let distinct: BTreeSet<String> =
+            warnings.map(|it| format!("\n\nWarning: {}", escaped(&it.text))).collect();
+        distinct.into_iter().take(MAX_WARNINGS).collect()
     }
 
     fn events(&self) -> String {

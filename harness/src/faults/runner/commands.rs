@@ -100,9 +100,11 @@ impl Commands {
             return Injection::Refused("the load ended".to_owned());
         }
         let reason = format!("`command:{}` was active", fault.name);
-        self.expected_crashes.begin(id, self.within_reach(fault), &reason, &CrashScope::Everything);
+        let nodes = self.within_reach(fault);
+        self.expected_crashes.begin(id, nodes, &reason, &CrashScope::Stop);
         *began = recorder.now();
-        let begun = futures_all(executions.iter_mut().map(|execution| execution.begin(stop))).await;
+        let begun = futures_all(executions.iter_mut().map(|execution| execution.begin(stop)));
+        let begun = self.expected_crashes.during_action(id, nodes, &reason, begun).await;
         let (error, evidence) = (errors(&executions, &begun), evidence(&mut executions));
         lock(&self.active).insert(id, executions);
         match error {

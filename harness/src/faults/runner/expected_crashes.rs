@@ -9,10 +9,13 @@ use machines::nodes::UnexpectedExit;
 use serde_json::Value as Json;
 use tokio::time::Instant;
 
+use super::ending::Ending;
 use crate::faults::simulated::is_panic;
 
 /// How long a crash is still expected after healing, since a server may notice a fault late.
 const GRACE_PERIOD: Duration = Duration::from_secs(2);
+/// How long the report of an exit may take after a command has seen it.
+const REPORT_DELAY: Duration = Duration::from_millis(250);
 
 /// The server crashes that the injected faults would explain.
 #[derive(Debug, Default)]
@@ -37,6 +40,10 @@ struct ExpectedCrash {
 pub(super) enum CrashScope {
     /// Any crash while the fault is active.
     Everything,
+    /// A kill, a shutdown or a failure to start.
+    Stop,
+    /// Any exit but a panic, while a command acts on the server.
+    Action,
     /// Only an exit with this status.
     End(String),
     /// Any crash of the process with this pid, but not of its successors.
@@ -109,6 +116,24 @@ impl ExpectedCrashes {
         }
     }
 
+    /// Runs the commands of a step, which may end these servers with any signal or exit code.
+    pub(super) async fn during_action<T>(
+        &self,
+        step: u64,
+        nodes: &[String],
+        reason: &str,
+        action: impl Future<Output = T>,
+    ) -> T {
+        self.begin(step, nodes, reason, &CrashScope::Action);
+        let result = action.await;
+        let until = Instant::now() + REPORT_DELAY;
+        for expected in self.lock().iter_mut().filter(|it| it.step == step && it.scope == CrashScope::Action)
+        {
+            expected.until.get_or_insert(until);
+        }
+        result
+    }
+
     /// Stops expecting the step's crashes on one node, without a grace period.
     pub(super) fn withdraw(&self, step: u64, node: &str) {
         self.lock().retain(|expected| expected.step != step || expected.node != node);
@@ -122,6 +147,16 @@ impl ExpectedCrashes {
     /// Returns the reason why this exit is expected, if it is. Without an `end`, returns why the server
     /// may fail to start.
     pub fn reason(&self, node: &str, end: Option<&UnexpectedExit>) -> Option<String> {
+        self.reason_with_log(node, end, "")
+    }
+
+    /// Like [`Self::reason`]. The end of the log tells an uncaught exception from a shutdown.
+    pub(crate) fn reason_with_log(
+        &self,
+        node: &str,
+        end: Option<&UnexpectedExit>,
+        log_tail: &str,
+    ) -> Option<String> {
         // A simulated server has another exit code for a disk error, and sees no limit, so no fault makes it panic.
         if end.is_some_and(is_panic) {
             return None;
@@ -129,8 +164,11 @@ impl ExpectedCrashes {
         let mut all = self.lock();
         let now = Instant::now();
         all.retain(|expected| expected.until.is_none_or(|until| now < until));
+        let ending = end.map(|end| Ending::of(end, log_tail));
         let applies = |expected: &&ExpectedCrash| match &expected.scope {
             CrashScope::Everything | CrashScope::Damage => true,
+            CrashScope::Stop => ending.is_none_or(|it| it == Ending::Stopped),
+            CrashScope::Action => ending != Some(Ending::Panic),
             CrashScope::Hole => self.starting().contains(node),
             CrashScope::End(that) => end.is_some_and(|end| end.status == *that),
             CrashScope::Server(pid) => end.is_some_and(|end| end.pid == *pid),
@@ -178,6 +216,27 @@ mod tests {
             let failed = expected_crashes.during_start("n1", async { start }).await.is_err();
             assert_eq!(expected_crashes.reason("n1", Some(&end)).is_some(), failed);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn command_explains_an_abnormal_exit_only_while_it_acts() {
+        let expected_crashes = ExpectedCrashes::default();
+        let nodes = ["n1".to_owned()];
+        let explains = |status: &str| {
+            let exit = UnexpectedExit { pid: 7, status: status.to_owned() };
+            expected_crashes.reason("n1", Some(&exit)).is_some()
+        };
+        let stops = ["exit code 0", "exit code 1", "exit code 143", "process `agent`: killed by SIGTERM"];
+        let abnormal = ["exit code 2", "exit code 134", "killed by SIGSEGV"];
+        expected_crashes.begin(1, &nodes, "active", &CrashScope::Stop);
+        let action = async {
+            assert!(abnormal.into_iter().all(explains));
+            assert!(!explains("exit code 101"));
+        };
+        expected_crashes.during_action(1, &nodes, "active", action).await;
+        tokio::time::sleep(REPORT_DELAY).await;
+        assert!(stops.into_iter().all(explains));
+        assert!(!abnormal.into_iter().any(explains));
     }
 
     #[test]

@@ -8,8 +8,10 @@ use std::time::Duration;
 use machines::nodes::cluster::futures_all;
 use machines::nodes::local::NO_SERVER;
 use machines::nodes::{Answer, Cluster};
+use results::nemesis::NO_EFFECT;
 use serde_json::json;
 
+use super::disk_evidence;
 use super::expected_crashes::{CrashScope, ExpectedCrashes};
 use super::outcome::{Answers, Healing, Injection};
 use super::processes::Processes;
@@ -126,6 +128,10 @@ impl NodeFaults {
                 healing.evidence["died_of_it"] = restarted.evidence;
                 healing.error = healing.error.or(restarted.error);
             }
+        }
+        if healing.error.is_none() && disk_evidence::affected_no_request(&healing.evidence) {
+            healing.evidence[NO_EFFECT] =
+                json!("the fault affected no request that a server made to its disk");
         }
         healing
     }

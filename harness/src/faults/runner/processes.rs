@@ -55,9 +55,21 @@ impl Processes {
         answers.injection("none of the nodes has a running server")
     }
 
-    /// Kills the servers that are running and deletes their data.
+    /// Kills the servers that are running and deletes their data. Leaves out those that have none.
     pub(super) async fn lose_data(&self, id: u64, nodes: &[String]) -> Injection {
-        let killed = self.bring_down(id, nodes, &Task::Kill).await;
+        let found = futures_all(nodes.iter().map(|name| self.cluster.perform(name, Task::FindData))).await;
+        let mut with_data = Vec::new();
+        let mut skip_reason = None;
+        for (name, found) in nodes.iter().zip(found) {
+            match found {
+                Ok(Answer::Nothing(reason)) => skip_reason = Some(reason),
+                _ => with_data.push(name.clone()),
+            }
+        }
+        if let Some(reason) = skip_reason.filter(|_| with_data.is_empty()) {
+            return Injection::Skipped(reason);
+        }
+        let killed = self.bring_down(id, &with_data, &Task::Kill).await;
         if !matches!(killed, Injection::Installed(_)) {
             return killed;
         }

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use results::internal::CONFIRMED_AFTER;
 use results::nemesis::NO_EFFECT;
-use results::nemesis::events::{Action, EventOutcome, FaultEvent};
+use results::nemesis::events::{Action, EventOutcome, FaultEvent, WarningEvent};
 use serde_json::{Value as Json, json};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::events::{describe, narrow_to_affected};
+use super::events::{describe, narrow_to_affected, record_event};
 use super::outcome::Injection;
-use super::{FaultRunner, selection, triggers};
+use super::{FaultRunner, disk_evidence, selection, triggers};
 use crate::faults::fault::Fault;
 use crate::faults::mechanism::Mechanism;
 use crate::faults::schedule::Step;
@@ -212,6 +212,9 @@ impl FaultRunner {
         began: Option<u64>,
     ) {
         let (outcome, evidence) = injection.into_record();
+        for warning in disk_evidence::warnings(&evidence) {
+            record_event(&self.recorder, &WarningEvent::new(warning));
+        }
         let mut event = FaultEvent { began, ..describe(step.id, Action::Install, fault) };
         if outcome == EventOutcome::Installed && (fault.is_on_nodes() || matches!(fault, Fault::Process(_))) {
             narrow_to_affected(&mut event, &evidence);

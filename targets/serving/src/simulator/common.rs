@@ -43,6 +43,7 @@ pub(super) trait DynEngine: Send {
     fn start(&mut self, server: usize, words: &[String]);
     fn stop(&mut self, server: usize, loss: Loss) -> usize;
     fn pause(&mut self, server: usize, is_paused: bool);
+    fn has_data(&self, server: usize) -> bool;
     fn set_disk(&mut self, server: usize, fault: DiskFault) -> u64;
     fn degrade(&mut self, fault: &dyn Fn(usize, usize) -> LinkFault) -> Vec<(usize, usize, u64)>;
     fn announce_connections(&mut self);

@@ -58,9 +58,11 @@ pub(super) struct Disk<C: Simulated> {
     has_hole: bool,
     /// Whether the last fsync failed, and the server continued.
     pub(super) has_failed: bool,
+    /// Whether anything was written since the disk was last emptied.
+    pub(super) has_data: bool,
     pub(super) last_batch: u64,
     pub(super) fault: DiskFault,
-    /// The writes and fsyncs under the current fault.
+    /// The writes and fsyncs that the current fault has failed or delayed.
     pub(super) affected: u64,
 }
 
@@ -74,6 +76,7 @@ impl<C: Simulated> Disk<C> {
             syncing: None,
             has_hole: false,
             has_failed: false,
+            has_data: false,
             last_batch: 0,
             fault: DiskFault::default(),
             affected: 0,
@@ -108,6 +111,7 @@ impl<C: Simulated> Disk<C> {
             return Ok(None);
         }
         self.try_write()?;
+        self.has_data = true;
         let mut writes = std::mem::take(&mut self.queued);
         let crashes = |stage, write: &C::Write| {
             core.reach(stage, write);
@@ -131,6 +135,7 @@ impl<C: Simulated> Disk<C> {
             return Err(Stop::Failpoint);
         }
         self.syncing = Some(self.last_batch);
+        self.affected += u64::from(self.fault.fsync_delay_us > 0 || self.fault.fsync_hangs);
         Ok(Some(self.stream.within(FSYNC).saturating_add(self.fault.fsync_delay_us)))
     }
 
@@ -181,20 +186,25 @@ impl<C: Simulated> Disk<C> {
         self.cached.truncate(kept);
         match loss {
             Loss::Torn => self.settle(),
-            Loss::Everything => self.synced = C::Disk::default(),
+            Loss::Everything => {
+                self.synced = C::Disk::default();
+                self.has_data = false;
+            }
             Loss::Nothing | Loss::Unsynced => {}
         }
         all - kept
     }
 
     fn try_write(&mut self) -> Result<(), Stop> {
-        self.affected += u64::from(self.fault != DiskFault::default());
-        if self.stream.chance(self.fault.write_error) { Err(Stop::Error("write")) } else { Ok(()) }
+        let fails = self.stream.chance(self.fault.write_error);
+        self.affected += u64::from(fails);
+        if fails { Err(Stop::Error("write")) } else { Ok(()) }
     }
 
     fn try_fsync(&mut self) -> Result<(), Stop> {
         let Some(left) = self.fault.failing_fsyncs.checked_sub(1) else { return Ok(()) };
         self.fault.failing_fsyncs = left;
+        self.affected += 1;
         Err(Stop::Error("fsync"))
     }
 

@@ -181,6 +181,12 @@ impl World {
         self.with(|state| state.engine.stop(server, loss))
     }
 
+    /// Returns whether the server has written to its disk since that was last emptied.
+    #[doc(hidden)]
+    pub fn has_data(&self, server: usize) -> bool {
+        self.with(|state| state.engine.has_data(server))
+    }
+
     /// Pauses a running server.
     pub fn pause(&self, server: usize) {
         self.with(|state| state.engine.pause(server, true));

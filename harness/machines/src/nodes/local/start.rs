@@ -48,6 +48,7 @@ impl LocalNode {
             })
         };
         state.disk.write_as_harness(write)?;
+        state.given_files.extend(launch.spec.files.iter().map(|file| self.config.dir.join(&file.path)));
         state.is_initializing = is_init;
         self.spawn(state, launch, User::of(launch, in_container))
     }
@@ -102,6 +103,7 @@ impl LocalNode {
             clears_env: !launch.inherit_env,
             user,
             pipes: self.pipes.as_ref().map(|open| open()).transpose()?,
+            disk: state.disk.mounted(),
         };
         // Such a program knows nothing of the data directory, so its relative paths must lead there.
         let dir = &if self.pipes.is_some() { self.data() } else { dir.clone() };

@@ -110,6 +110,12 @@ impl Node for SimulatedNode {
                 let loss = if failure == PowerFailure::Torn { Loss::Torn } else { Loss::Unsynced };
                 json!({"pid": pid, "lost": {"writes": world.stop(server, loss)}})
             }
+            Task::FindData if world.has_data(server) => json!({}),
+            Task::FindData => {
+                return nothing(
+                    "the server has written nothing to its disk, so a wipe would delete nothing; use `kill`",
+                );
+            }
             Task::Wipe if is_running => {
                 return Err(NodeError {
                     node: self.name.clone(),

@@ -50,11 +50,17 @@ impl<C: Simulated> DynEngine for Engine<C> {
         self.push(self.common.now, server, Event::Wake);
     }
 
+    fn has_data(&self, server: usize) -> bool {
+        self.servers[server].disk.has_data
+    }
+
     fn set_disk(&mut self, number: usize, fault: DiskFault) -> u64 {
         let Server { live, disk, .. } = &mut self.servers[number];
         disk.fault = fault;
-        let affected = std::mem::take(&mut disk.affected);
+        let mut affected = std::mem::take(&mut disk.affected);
         if live.as_mut().is_some_and(|live| std::mem::take(&mut live.has_hung)) {
+            // That fsync may have begun before the fault.
+            affected = affected.max(1);
             self.push(self.common.now, number, Event::Fsynced);
         }
         affected

@@ -1,0 +1,130 @@
+//! A fault counts for what it did to the server, and explains only that.
+
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use serde_json::{Value as Json, json};
+
+use crate::file_points::lacks_fuse;
+use crate::program::{TestDir, finish, schedule};
+
+const TARGET: &str = r#"
+max_nodes = 1
+options.design = "msync"
+
+[node]
+command = "/usr/bin/python3"
+args = ["-S", "{{ here }}/store.py", "{{ node.client_ip }}", "{{ opt.design }}", "{{ here }}"]
+files."data/settings" = "written by the harness"
+
+[client]
+protocol = "http"
+address = "{{ node.client_ip }}:7000"
+add = { path = "/{{ element }}" }
+elements = { path = "/", value = "json" }
+"#;
+
+/// The load lasts until the fault has been healed.
+fn run(dir: &TestDir, design: &str, mut fault: Json) -> Command {
+    dir.file("store.py", include_str!("fault_effects/store.py"));
+    let target = dir.file("target.toml", TARGET);
+    fault["aim"] = json!("one");
+    fault["nodes"] = json!(["n1"]);
+    let steps =
+        dir.file("steps.json", &schedule(&[json!({"id": 0, "at_ms": 200, "for_ms": 100, "fault": fault})]));
+    dir.run(&format!(
+        "{target} --opt design={design} --schedule {steps} -t 600ms -r 400 -c 2 --min-operations 200 --json"
+    ))
+}
+
+fn disk(kind: &str, effect: Json) -> Json {
+    json!({"class": "disk", "kind": kind, "disk": effect})
+}
+
+fn power_failure() -> Json {
+    disk("lose-unsynced", json!({"power-failure": "lose-unsynced"}))
+}
+
+#[test]
+fn mapped_pages_survive_a_power_failure_only_if_they_were_synced() {
+    if lacks_fuse() {
+        return;
+    }
+    for (design, code) in [("unsynced", 1), ("msync", 0), ("syncfs", 0)] {
+        let dir = TestDir::new();
+        let ended = finish(run(&dir, design, power_failure()));
+        if design == "syncfs" && ended.stdout.contains("could not observe `sync`") {
+            return println!("skipped: this kernel hides syncfs");
+        }
+        ended.with_code(code);
+    }
+}
+
+#[test]
+fn loss_names_the_calls_that_the_disk_could_not_observe() {
+    if lacks_fuse() {
+        return;
+    }
+    let dir = TestDir::new();
+    let mut command = run(&dir, "syncfs", power_failure());
+    // SAFETY: between fork and exec only system calls are made.
+    unsafe { command.pre_exec(imitate_an_old_kernel) };
+    let results = finish(command).with_code(1).stdout;
+    assert!(results.contains("could not observe `sync` and `syncfs`"), "{results}");
+}
+
+/// Makes seccomp(2) fail in this process and its descendants.
+fn imitate_an_old_kernel() -> std::io::Result<()> {
+    let instruction = |code: u32, k, jf| libc::sock_filter { code: code as u16, jt: 0, jf, k };
+    let mut filter = [
+        instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
+        instruction(libc::BPF_JMP | libc::BPF_JEQ, libc::SYS_seccomp as u32, 1),
+        instruction(libc::BPF_RET, libc::SECCOMP_RET_ERRNO | libc::EINVAL as u32, 0),
+        instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0),
+    ];
+    let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
+    nix::sys::prctl::set_no_new_privs()?;
+    // SAFETY: the program and its instructions outlive the call.
+    let result =
+        unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, 0, &raw const program) };
+    nix::errno::Errno::result(result)?;
+    Ok(())
+}
+
+#[test]
+fn fault_that_touches_nothing_is_skipped() {
+    let rollback = json!({"damage": {"kind": "restore", "files": "*.wal"}});
+    for (design, fault, reason) in [
+        ("elsewhere", json!({"class": "wipe"}), "a wipe would delete nothing"),
+        ("elsewhere", power_failure(), "has never written"),
+        ("msync", disk("rollback", rollback), "no file that matches `*.wal` has changed"),
+        ("unsynced", disk("hang-fsync", json!({"conditions": {"fsync-hangs": true}})), "affected no request"),
+    ] {
+        if fault["class"] == "disk" && lacks_fuse() {
+            continue;
+        }
+        let dir = TestDir::new();
+        let results = finish(run(&dir, design, fault)).with_code(2).json();
+        let coverage = &results["coverage"]["faults"][0];
+        assert_eq!(coverage["installed"], 0, "{coverage}");
+        assert!(coverage["reasons"].to_string().contains(reason), "{coverage}");
+    }
+}
+
+#[test]
+fn command_explains_a_stop_but_no_panic() {
+    for (design, begin, code) in [
+        ("panic", "touch fail", 2),
+        ("exception", "touch fail", 2),
+        ("msync", "kill -KILL $(cat pid)", 0),
+        ("msync", "kill -ABRT $(cat pid)", 0),
+    ] {
+        let dir = TestDir::new();
+        let definition = format!("[fault.act]\nbegin = '{begin}'\nseen = '! kill -0 $(cat pid)'\n");
+        let mut command = run(&dir, design, json!({"class": "command", "name": "act"}));
+        command.arg("--fault-file").arg(dir.file("faults.toml", &definition));
+        finish(command).with_code(code);
+        let crash = dir.history().into_iter().find(|event| event["f"] == "crash").expect("a crash");
+        assert_eq!(crash["value"]["excuse"].is_string(), code == 0, "{crash}");
+    }
+}
