@@ -7,13 +7,15 @@ pub mod cold {
 
 pub use crate::exercise::{Accesses, Exercise, is_untested};
 #[cfg(feature = "invariants")]
-pub use crate::invariants::bank::GrowingBank;
+pub use crate::invariants::bank::{GrowingBank, with_final_balances};
 #[cfg(feature = "invariants")]
 pub use crate::invariants::commit_termination::{TERMINATION_IF_LISTED, TERMINATION_OF_RUN};
 #[cfg(feature = "invariants")]
 pub use crate::invariants::counter::FinalCounter;
 #[cfg(feature = "invariants")]
-pub use crate::invariants::final_reads::{LastRound, whereabouts};
+pub use crate::invariants::final_reads::{FinalRead, FinalReads as SelectedReads, LastRound, whereabouts};
+#[cfg(feature = "linearizability")]
+pub use crate::linearizability::unwritten::not_yet_written;
 #[cfg(feature = "registry")]
 pub use crate::registry::anomalies::Standing;
 #[cfg(feature = "registry")]

@@ -70,6 +70,16 @@ pub struct CheckResult {
 }
 
 impl CheckResult {
+    /// Turns `valid` into `unknown` if there is a reason for doubt.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn doubted(self, doubt: Option<String>) -> Self {
+        match doubt.filter(|_| self.is_valid()) {
+            Some(reason) => CheckResult { verdict: Verdict::Unknown, reason, ..self },
+            None => self,
+        }
+    }
+
     /// Creates a `valid` result.
     pub fn valid(algorithm: impl Into<Cow<'static, str>>) -> Self {
         Self::new(Verdict::Valid, algorithm, String::new())

@@ -3,13 +3,11 @@
 //! Based on Jepsen's `tests/bank`. `open` creates the accounts, `transfer` moves money between two of
 //! them, and `read` returns all balances.
 
-mod final_balances;
-
 use std::collections::BTreeMap;
 
+use checkers::internal::with_final_balances;
 use checkers::{
-    Budget, CheckResult, Checker, Event, EventType, Evidence, History, StatsChecker, Value, Verdict,
-    invariants,
+    Budget, CheckResult, Checker, Event, EventType, History, StatsChecker, Value, Verdict, invariants,
 };
 use rand::Rng;
 
@@ -220,12 +218,8 @@ impl Adapter for BankChecker {
             allowed.push("unexplained-balance");
         }
         let result = self.isolation.allow(&allowed, result);
-        // Only a run is known to have waited for its replicas, and a lost update can explain any balance.
-        let applies =
-            self.default_total.is_some() && self.keeps_total() && result.verdict != Verdict::Invalid;
-        match applies.then(|| final_balances::mismatch(history)).flatten() {
-            Some(finding) => CheckResult::invalid(result.algorithm, vec![Evidence::Finding(finding)]),
-            None => result,
-        }
+        // A lost update can explain any balance.
+        let applies = self.keeps_total() && result.verdict != Verdict::Invalid;
+        if applies { with_final_balances(history, result) } else { result }
     }
 }

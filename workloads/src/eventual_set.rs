@@ -4,7 +4,7 @@
 
 use std::collections::HashSet;
 
-use checkers::{CheckResult, Checker, Event, EventType, History, Value};
+use checkers::{CheckResult, Checker, Event, EventType, History, Value, ValueRef};
 
 use crate::adapted::{Adapted, Adapter, Editor};
 use crate::common::{MAELSTROM_SETTLE, SETTLE, SETTLE_SETTING, no_option, switch};
@@ -90,6 +90,16 @@ impl<const IS_BROADCAST: bool> Workload for EventualSet<IS_BROADCAST> {
     }
 }
 
+/// Each read has a table of its own, because clearing a shared one takes as long as the largest read.
+fn has_duplicates(read: ValueRef<'_>) -> bool {
+    let elements = || read.as_list().into_iter().flatten();
+    if elements().map(ValueRef::as_int).is_sorted_by(|one, next| one < next) {
+        return false;
+    }
+    let mut seen = HashSet::with_capacity(elements().size_hint().0);
+    !elements().all(|element| seen.insert(element))
+}
+
 /// Shows a checker each element of a read once.
 struct WithoutDuplicates(Box<dyn Checker>);
 
@@ -99,12 +109,7 @@ impl Adapter for WithoutDuplicates {
     }
 
     fn editor<'a>(&'a self, history: &'a History) -> Option<Editor<'a>> {
-        let mut seen = HashSet::new();
-        let mut reads = history.events().filter(|event| event.f == "read");
-        let has_duplicates = reads.any(|read| {
-            seen.clear();
-            read.value.as_list().into_iter().flatten().any(|element| !seen.insert(element))
-        });
+        let has_duplicates = history.events().any(|event| event.f == "read" && has_duplicates(event.value));
         let edit = |_, event: &mut Event| {
             if let (EventType::Ok, "read", Some(elements)) =
                 (event.event_type, event.f.as_str(), event.value.as_list())

@@ -32,6 +32,7 @@ pub fn left_out(workload: &dyn Workload) -> Vec<String> {
     let is_kept = |name: &str| kept.iter().any(|checker| checker.name() == name);
     let whole = workload.checkers().into_iter().filter(|checker| !is_kept(checker.name()));
     let part = match workload.name() {
+        "bank" => Some("the final balances, unless the history has initial balances and final reads"),
         "watch" => Some("that every watcher received the last write"),
         "queue" if is_kept("total-queue") => Some("that a last dequeue found the queue empty"),
         "rw-register" if is_kept("rw-register") => Some("the orders of writes that the level implies"),

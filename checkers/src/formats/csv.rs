@@ -56,6 +56,7 @@ mod cells;
 mod data;
 mod outcomes;
 mod processes;
+mod suspects;
 mod values;
 
 use cells::{Cell, OPEN_QUOTE, RowError, cells};
@@ -268,7 +269,7 @@ impl Table {
             lines: Lines::default(),
             keys: HashMap::default(),
             null_word: NullWord::default(),
-            outcomes: Outcomes::of(&names),
+            outcomes: Outcomes::of(&names, &columns),
             names,
             columns,
             operations,

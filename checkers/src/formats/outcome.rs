@@ -38,6 +38,20 @@ const NO_ANSWER: &[&str] =
     &["timeout", "timedout", "deadline", "unknown", "indeterminate", "reset", "closed", "broken"];
 /// Parts of an error which show that the request was not served.
 const NOT_SERVED: &[&str] = &["refused", "unavailable", "abort", "fail", "reject", "noleader", "notleader"];
+/// Parts of an error that other text rarely has.
+const FAILURE_PHRASES: &[&str] = &[
+    "timeout",
+    "timedout",
+    "deadlineexceeded",
+    "indeterminate",
+    "unavailable",
+    "connectionreset",
+    "connectionrefused",
+    "connectionclosed",
+    "connreset",
+    "connrefused",
+    "brokenpipe",
+];
 /// Functions whose completion has more to report than success.
 const ANSWERING: &[&str] = &[
     "read",
@@ -198,6 +212,14 @@ pub(super) fn verify(history: &mut History) -> Result<(), FormatError> {
         history.file.warnings.push(format!("line {line}: {warning}"));
     }
     Ok(())
+}
+
+/// Whether `text` reports a failure even in a field whose name says nothing.
+pub(super) fn is_failure_word(text: &str) -> bool {
+    let word = letters(text);
+    // `info` is also the level of a log.
+    let is_outcome = REJECTED.contains(&&*word) || (UNSURE.contains(&&*word) && word != "info");
+    is_outcome || FAILURE_PHRASES.iter().any(|phrase| word.contains(phrase))
 }
 
 pub(super) fn answers_with_data(f: &str) -> bool {

@@ -26,6 +26,8 @@
 //! In `growing-bank`, as in YugabyteDB's `bank-improved`, a client may pay into a new account instead of the
 //! requested one, and names it in its answer. Each transfer without an answer may have created one account.
 
+mod final_balances;
+
 use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
@@ -41,6 +43,8 @@ use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::value::Value;
 use crate::verdict::CheckResult;
+
+pub use final_balances::with_final_balances;
 
 const ALGORITHM: &str = "bank";
 const FUNCTIONS: &[&str] = &["read", "transfer"];

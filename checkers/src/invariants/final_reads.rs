@@ -12,11 +12,13 @@
 //! `unknown`. If no read qualifies, the last one invoked and those that overlap it are taken as early.
 //!
 //! Outside runs, a replica is *unread* if it has only older reads, and it is a named node or its final read
-//! failed. If its last read was stale, the verdict is `unknown`. A run reports silent nodes itself.
+//! failed. If its last read was stale, the verdict is `unknown`. So it is if a replica answered no attempt at a
+//! final read (see `silence.rs`). A run reports silent nodes itself.
 
 mod holdings;
 mod last_round;
 mod marks;
+mod silence;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +30,7 @@ use crate::model::DecodeError;
 pub(super) use holdings::{Holdings, Losses};
 pub use last_round::LastRound;
 pub(super) use marks::Marks;
+use silence::FailedRead;
 
 /// The shortest time without reads that can be a wait for the replicas, in nanoseconds.
 const MIN_PAUSE: u64 = 1_000_000_000;
@@ -46,6 +49,10 @@ pub(super) fn is_read(f: &str) -> bool {
     matches!(f, "read" | "final-read")
 }
 
+pub(super) fn is_run(history: &History) -> bool {
+    history.nemesis().any(|(_, event)| event.f == "phase")
+}
+
 /// Returns the node that the events of an operation name.
 pub(super) fn node_of(operation: &Operation<'_>) -> Option<String> {
     let node = operation.completion.and_then(|(_, event)| event.node).or(operation.invocation.node);
@@ -62,12 +69,15 @@ pub(super) fn elements_read(
 }
 
 /// A successful read, by the positions of its events.
-pub(super) struct FinalRead {
-    pub(super) call: usize,
-    pub(super) ret: usize,
+pub struct FinalRead {
+    /// The invocation.
+    pub call: usize,
+    /// The completion.
+    pub ret: usize,
     node: Option<String>,
     process: u32,
-    pub(super) is_early: bool,
+    /// Whether its replica may have caught up unseen.
+    pub is_early: bool,
 }
 
 impl FinalRead {
@@ -85,7 +95,7 @@ impl FinalRead {
     }
 
     /// Returns the reason for `unknown` if this read is early and `problem` describes its answer.
-    pub(super) fn doubt(&self, history: &History, problem: &str) -> String {
+    pub fn doubt(&self, history: &History, problem: &str) -> String {
         format!(
             "the last read of {}, at event {}, {problem}; no later read shows whether it caught up",
             self.replica(),
@@ -95,16 +105,25 @@ impl FinalRead {
 }
 
 /// The final reads of a history.
-pub(super) struct FinalReads {
+pub struct FinalReads {
     /// In the order of their invocations.
-    pub(super) reads: Vec<FinalRead>,
+    pub reads: Vec<FinalRead>,
+    /// The position of the first attempt at a final read. The reads before it belong to the load.
+    pub first_attempt: usize,
+    /// Whether the history marks them as final, or the test waited before them.
+    pub(super) are_deliberate: bool,
     /// The last successful read of each unread replica. It proves no anomaly.
     pub(super) unread: Vec<FinalRead>,
-    /// Which node gave no final read, if a run recorded that.
+    /// Which replica gave no final read.
     pub(super) unanswered: Option<String>,
 }
 
 impl FinalReads {
+    /// Selects among the `read`s that began after the last change.
+    pub fn after_changes(history: &History) -> Self {
+        Self::select(history, "read", quiet_from(history), node_of)
+    }
+
     /// Selects among the `read`s of a collection that only grows, where any read proves something.
     pub(super) fn of_collection(history: &History) -> Self {
         let mut finals = Self::select(history, "read", 0, node_of);
@@ -137,10 +156,20 @@ impl FinalReads {
         };
         let mut last: BTreeMap<_, FinalRead> = BTreeMap::new();
         let mut failed = BTreeSet::new();
+        let mut failures = Vec::new();
+        let mut first_attempt = history.len();
+        let are_marked = marks.is_some() || has_flags || f == "final-read";
+        let waited_at = history.get(floor).map_or(0, |event| event.time).saturating_add(MIN_PAUSE);
         for attempt in attempts().filter(|it| it.call >= floor && (!has_flags || is_flagged(it))) {
             let node = node_of(&attempt);
             if attempt.status() != OpStatus::Ok && attempt.call >= start {
                 failed.extend(attempt.process().number());
+            }
+            first_attempt = first_attempt.min(attempt.call);
+            if attempt.status() != OpStatus::Ok {
+                // `start` is a successful read, so a failure just before it follows the wait too.
+                let is_deliberate = are_marked || (start > floor && attempt.invocation.time >= waited_at);
+                failures.push(FailedRead { operation: attempt, node: node.clone(), is_deliberate });
             }
             let replica = (node.clone(), (node.is_none() || marks.is_some()).then(|| attempt.process()));
             match FinalRead::of(&attempt, node, attempt.call < start) {
@@ -154,9 +183,19 @@ impl FinalReads {
             reads.iter().filter(|read| read.call >= start).filter_map(|read| read.node.clone()).collect();
         // A process that stopped reading need not stand for a replica of its own.
         reads.retain(|read| read.call >= start || read.node.as_ref().is_some_and(|it| !in_time.contains(it)));
-        let is_run = history.nemesis().any(|(_, event)| event.f == "phase");
-        let unread = if is_run { Vec::new() } else { unread(history, &reads, &failed, node_of) };
-        FinalReads { reads, unread, unanswered: marks.and_then(|marks| marks.unanswered(history)) }
+        let is_run = is_run(history);
+        let mut finals = FinalReads {
+            reads,
+            first_attempt,
+            are_deliberate: are_marked || (start > floor && !is_run),
+            unread: Vec::new(),
+            unanswered: marks.and_then(|marks| marks.unanswered(history)),
+        };
+        if !is_run {
+            finals.unread = unread(history, &finals.reads, &failed, node_of);
+            finals.unanswered = silence::unanswered(history, &finals, &failures);
+        }
+        finals
     }
 
     /// Returns the reason for `unknown` if an unread replica lacked an element. `known` has the position from

@@ -59,6 +59,7 @@ mod parallel;
 mod parts;
 mod problem;
 mod registers;
+mod repeated;
 mod report;
 mod rounds;
 mod search;
@@ -69,7 +70,7 @@ mod sweep;
 mod symptom_text;
 mod symptoms;
 mod typed;
-mod unwritten;
+pub(crate) mod unwritten;
 
 pub use answers::possible_answers;
 pub use checker::{Linearizability, Object, fails_from};

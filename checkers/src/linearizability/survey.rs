@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::answers::possible_answers_without;
+use super::repeated;
 use super::symptom_text::{Anomaly, Occurrence};
 use super::symptoms::{Registers, Symptom, Witnesses, registers};
 use crate::checker::{Budget, Checker};
@@ -21,6 +22,8 @@ use crate::violations::{Tallies, Tally};
 /// frequency, most informative first.
 const ORDER: [&str; 6] =
     ["unwritten-value", "aborted-read", "lost-write", "lost-update", "stale-read", "non-monotonic-read"];
+/// Files of users know the violations of a register with repeated values by this name.
+const UNNAMED: &str = "not-linearizable";
 /// The maximum number of alternative results to suggest for a read.
 const MAX_CANDIDATES: usize = 8;
 
@@ -30,8 +33,8 @@ type Located<'h> = (&'h [u8], Occurrence);
 /// Returns the anomalies in a history of `read`, `write` and `cas`: unambiguous ones and lost writes
 /// first, then by frequency. Each example is the first occurrence.
 ///
-/// `keyed` means that every value is `[key, value]`. Registers with repeated values are skipped, and
-/// other kinds of history have no symptoms.
+/// `keyed` means that every value is `[key, value]`. Where values repeat, only stale, aborted and
+/// unwritten reads are found. Other kinds of history have no symptoms.
 pub fn register_symptoms(history: &History, keyed: bool) -> Vec<Symptom> {
     RegisterSurvey::new(history, keyed).symptoms(|_| None)
 }
@@ -60,8 +63,14 @@ impl<'h> RegisterSurvey<'h> {
         let witnesses = Witnesses::new(history, final_reads);
         let mut by_name: BTreeMap<&'static str, Vec<Located<'h>>> = BTreeMap::new();
         let mut fitting = BTreeSet::new();
-        for (key, register) in registers.iter().filter(|(_, register)| !register.ambiguous) {
-            let all = register.occurrences(&witnesses);
+        for (key, register) in &registers {
+            let all = match register.ambiguous {
+                true => repeated::occurrences(&register.writes, &register.seen),
+                false => register.occurrences(&witnesses),
+            };
+            if register.ambiguous && !all.is_empty() {
+                fitting.insert(UNNAMED);
+            }
             for occurrence in &all {
                 fitting.insert(occurrence.anomaly.name());
                 // The read that misses a lost write is stale too.
@@ -82,6 +91,7 @@ impl<'h> RegisterSurvey<'h> {
     pub fn implied(&self) -> Vec<&'static str> {
         ORDER
             .into_iter()
+            .chain([UNNAMED])
             .filter(|name| self.fitting.contains(name) && !self.by_name.contains_key(name))
             .collect()
     }
@@ -172,7 +182,11 @@ impl<'h> RegisterSurvey<'h> {
     }
 
     fn describe(&self, (key, occurrence): Located<'h>) -> Finding {
-        occurrence.describe(self.history, self.keyed.then(|| ValueRef::new(key)))
+        let mut finding = occurrence.describe(self.history, self.keyed.then(|| ValueRef::new(key)));
+        if self.registers[key].ambiguous && matches!(occurrence.anomaly, Anomaly::Old { .. }) {
+            finding.steps.push("no write of the old value can have taken effect in between".to_owned());
+        }
+        finding
     }
 
     /// Returns the read with the wrong result. A cas does not count, because the value that it observed

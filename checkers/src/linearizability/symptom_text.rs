@@ -185,7 +185,7 @@ impl Describer<'_> {
                 "{}'s write of {old} was acknowledged before the write of {new} began",
                 self.actor(write)
             ),
-            None => format!("{old} is the initial value and was never written"),
+            None => format!("{old} is the initial value and had not been written"),
         }];
         steps.push(match newer.seen_by {
             Some(observer) => {

@@ -12,7 +12,7 @@
 //! | `stale-read` | any other read of an old value after a newer one was confirmed |
 //! | `non-monotonic-read` | a confirmed value reappears after another was observed |
 //!
-//! An operation that fits several rows is reported under the first.
+//! An operation that fits several rows is reported under the first. For values that repeat, see `repeated.rs`.
 
 use std::collections::{HashMap, HashSet};
 
@@ -59,13 +59,23 @@ struct Written {
     last_seen: Option<usize>,
 }
 
+/// A write, or the write of a cas.
+pub(super) struct Write<'h> {
+    pub(super) value: &'h [u8],
+    pub(super) call: usize,
+    /// The position of its completion. It is beyond all events if the outcome is unknown.
+    pub(super) end: usize,
+    pub(super) status: OpStatus,
+    pub(super) is_cas: bool,
+}
+
 /// An observation of a value by a read or cas.
-struct Seen<'h> {
-    value: &'h [u8],
+pub(super) struct Seen<'h> {
+    pub(super) value: &'h [u8],
     process: u32,
     node: Option<&'h str>,
-    call: usize,
-    ret: usize,
+    pub(super) call: usize,
+    pub(super) ret: usize,
 }
 
 /// What decides whether enough reads missed a write to call it lost.
@@ -92,7 +102,8 @@ impl Witnesses {
 #[derive(Default)]
 pub(super) struct Register<'h> {
     values: HashMap<&'h [u8], Written, FastHash>,
-    seen: Vec<Seen<'h>>,
+    pub(super) writes: Vec<Write<'h>>,
+    pub(super) seen: Vec<Seen<'h>>,
     /// Set if a value is written twice or the initial value is written, so that reads cannot be matched
     /// to writes.
     pub(super) ambiguous: bool,
@@ -142,6 +153,14 @@ pub(super) fn registers(history: &History, keyed: bool) -> Option<Registers<'_>>
             register.seen.push(Seen { value, process, node, call, ret });
         }
         if let Some(written) = written {
+            let end = ret.unwrap_or(usize::MAX);
+            register.writes.push(Write {
+                value: written.as_bytes(),
+                call,
+                end,
+                status,
+                is_cas: found.is_some(),
+            });
             register.ambiguous |= written.is_nil();
             let entry = register.values.entry(written.as_bytes()).or_default();
             register.ambiguous |= entry.call.replace(call).is_some();
@@ -154,20 +173,31 @@ pub(super) fn registers(history: &History, keyed: bool) -> Option<Registers<'_>>
 
 /// A value that the register is known to have held.
 #[derive(Clone, Copy)]
-struct Confirmed {
+pub(super) struct Confirmed {
     /// The position from which this entry applies.
-    at: usize,
+    pub(super) at: usize,
     /// Invocation position of the write.
-    call: usize,
+    pub(super) call: usize,
     /// Position of the event that confirmed the value.
-    since: usize,
+    pub(super) since: usize,
     /// The operation that observed the value, if that is what confirmed it.
-    seen_by: Option<usize>,
+    pub(super) seen_by: Option<usize>,
 }
 
 /// Returns the newest write that was confirmed before `seen` began.
-fn confirmed_before(newest: &[Confirmed], seen: &Seen<'_>) -> Option<Confirmed> {
+pub(super) fn confirmed_before(newest: &[Confirmed], seen: &Seen<'_>) -> Option<Confirmed> {
     newest[..newest.partition_point(|confirmed| confirmed.at < seen.call)].last().copied()
+}
+
+/// Sorts confirmations, and replaces each by the one so far whose write began last.
+pub(super) fn running_newest(mut all: Vec<Confirmed>) -> Vec<Confirmed> {
+    all.sort_unstable_by_key(|confirmed| (confirmed.at, confirmed.call));
+    for at in 1..all.len() {
+        if all[at - 1].call >= all[at].call {
+            all[at] = Confirmed { at: all[at].at, ..all[at - 1] };
+        }
+    }
+    all
 }
 
 impl<'h> Register<'h> {
@@ -237,14 +267,7 @@ impl<'h> Register<'h> {
             let call = self.values[seen.value].call?;
             Some(Confirmed { at: seen.ret, call, since: seen.ret, seen_by: Some(seen.call) })
         });
-        let mut newest: Vec<Confirmed> = written.chain(seen).collect();
-        newest.sort_unstable_by_key(|confirmed| (confirmed.at, confirmed.call));
-        for at in 1..newest.len() {
-            if newest[at - 1].call >= newest[at].call {
-                newest[at] = Confirmed { at: newest[at].at, ..newest[at - 1] };
-            }
-        }
-        newest
+        running_newest(written.chain(seen).collect())
     }
 
     /// Returns the invocation position from which every observation misses a lost write, if there is one.
@@ -305,23 +328,15 @@ impl<'h> Register<'h> {
     /// replaced by a completed write are excluded.
     pub(super) fn candidates(&self, read: usize) -> Vec<Value> {
         let Some(observation) = self.seen.iter().find(|seen| seen.call == read) else { return Vec::new() };
-        let settled =
-            self.values.values().filter(|written| written.ret.is_some_and(|ret| ret < observation.call));
-        let latest = settled.filter_map(|written| written.call).max();
-        let may_be = |written: &Written| {
-            let replaced = written.ret.is_some_and(|ret| Some(ret) < latest);
-            !written.failed && !replaced && written.call.is_some_and(|call| call < observation.ret)
-        };
-        let written =
-            self.values.iter().filter(|(value, written)| **value != observation.value && may_be(written));
-        let mut written: Vec<_> = written.map(|(value, written)| (written.call, *value)).collect();
-        written.sort_unstable_by_key(|(call, _)| std::cmp::Reverse(*call));
-        let written = written.into_iter().map(|(_, value)| ValueRef::new(value).to_value());
+        let latest_first = || self.writes.iter().rev().filter(|write| write.status != OpStatus::Fail);
+        let settled = latest_first().find(|write| write.end < observation.call).map(|write| write.call);
+        let possible =
+            latest_first().filter(|write| write.call < observation.ret && Some(write.end) >= settled);
         // The initial value remains possible until a write completes.
-        let untouched = latest.is_none().then_some(Value::Nil);
-        written
-            .chain(untouched.filter(|value| *value != ValueRef::new(observation.value).to_value()))
-            .collect()
+        let untouched = settled.is_none().then_some(ValueRef::NIL);
+        let values = possible.map(|write| ValueRef::new(write.value)).chain(untouched);
+        let mut listed: HashSet<_, FastHash> = HashSet::from_iter([ValueRef::new(observation.value)]);
+        values.filter(|value| listed.insert(*value)).map(ValueRef::to_value).collect()
     }
 }
 
@@ -464,8 +479,9 @@ mod tests {
         assert_eq!(symptoms(&early), ["unwritten-value"]);
     }
 
-    /// Generates JSON lines for a mostly correct register with up to three clients.
-    fn random(draw: &mut impl FnMut(usize) -> usize) -> String {
+    /// Generates JSON lines for a mostly correct register with up to three clients. The written values
+    /// repeat after `period` writes.
+    fn random(draw: &mut impl FnMut(usize) -> usize, period: usize) -> String {
         let (mut open, mut lines, mut next) = ([None, None, None], String::new(), 1);
         let mut written: Vec<Option<usize>> = vec![None];
         let text = |value: Option<usize>| value.map_or("null".to_owned(), |value| value.to_string());
@@ -480,14 +496,15 @@ mod tests {
             let found = written[written.len() - 1 - draw(4).saturating_sub(2).min(written.len() - 1)];
             match open[process].take() {
                 None => {
+                    let new = Some(next % period).filter(|value| *value > 0);
                     let (f, value) = match draw(3) {
                         0 => ("read", "null".to_owned()),
-                        1 => ("write", next.to_string()),
-                        _ => ("cas", format!("[{},{next}]", text(found))),
+                        1 => ("write", text(new)),
+                        _ => ("cas", format!("[{},{}]", text(found), text(new))),
                     };
                     line("invoke", f, &value);
                     if f != "read" {
-                        written.push(Some(next));
+                        written.push(new);
                         next += 1;
                     }
                     open[process] = Some((f, value));
@@ -511,8 +528,8 @@ mod tests {
             (state >> 33) as usize % below
         };
         let (mut valid, mut named, mut invalid) = (0, 0, 0);
-        for _ in 0..20_000 {
-            let lines = random(&mut draw);
+        for period in [usize::MAX, 2, usize::MAX, 3].repeat(10_000) {
+            let lines = random(&mut draw, period);
             let history = jsonl::read(lines.as_bytes(), TruncatedTail::Refuse).unwrap().history;
             let checker = Linearizability::new(CasRegister::default());
             let found = register_symptoms(&history, false);

@@ -1,5 +1,7 @@
 //! `stormglass check FILE`.
 
+mod foreign;
+
 use std::path::Path;
 
 use crate::program::{Ended, TestDir, finish, stormglass};

@@ -54,18 +54,27 @@ impl Elements {
             }
         }
         let (final_phase, mut nodes) = (super::final_phase(history), HashSet::new());
+        // The elements that all later reads have, so that a small read costs little.
+        let mut pending: Vec<_> = all.keys().copied().collect();
         for (call, _, answer) in reads.iter().rev() {
-            let is_final = *call > final_phase && nodes.insert(answer.node.map(|node| node.as_str()));
-            let held: HashSet<_> = answer.value.as_list().into_iter().flatten().collect();
-            let open = all.iter_mut().filter(|(_, it)| is_final || it.last_absent.is_none());
-            let mut open = open.filter(|(_, it)| it.known.is_some_and(|known| known < *call)).peekable();
-            if open.peek().is_none() && *call < final_phase {
+            if pending.is_empty() && *call < final_phase {
                 break;
             }
-            for (_, element) in open.filter(|(value, _)| !held.contains(*value)) {
-                element.last_absent.get_or_insert(*call);
-                element.is_lost |= is_final;
+            let is_final = *call > final_phase && nodes.insert(answer.node.map(|node| node.as_str()));
+            let held: HashSet<_> = answer.value.as_list().into_iter().flatten().collect();
+            let is_due = |element: &Element| element.known.is_some_and(|known| known < *call);
+            if is_final {
+                for (value, element) in &mut all {
+                    element.is_lost |= is_due(element) && !held.contains(value);
+                }
             }
+            pending.retain(|value| {
+                let Some(element) = all.get_mut(value).filter(|element| is_due(element)) else {
+                    return false;
+                };
+                element.last_absent = (!held.contains(value)).then_some(*call);
+                element.last_absent.is_none()
+            });
         }
         Self::sorted(history, &all)
     }

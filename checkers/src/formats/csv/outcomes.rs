@@ -1,7 +1,9 @@
 //! Finds the type and the answer of a row in columns such as `error`, `status` and `result`.
 
+use super::Column;
 use super::cells::Cell;
 use super::data::Written;
+use super::suspects::Suspect;
 use crate::event::EventType;
 use crate::formats::outcome::{Report, Role, answers_with_data, may_say_absent, says_absent};
 use crate::text::shortened;
@@ -11,6 +13,7 @@ const ADD_TYPE: &str = "add a column `type` with ok, fail or info";
 /// The columns of a table that say how an operation ended.
 pub(super) struct Outcomes {
     columns: Vec<Outcome>,
+    suspects: Vec<Suspect>,
     /// The first line that became `info` although it does not say so.
     first_unsure: Option<usize>,
     /// Whether a read had its answer in a result column, and whether one had only a word such as `done` there.
@@ -46,12 +49,15 @@ fn reports_absence(role: Role, text: &str, f: &str) -> bool {
 }
 
 impl Outcomes {
-    pub(super) fn of(names: &[String]) -> Self {
+    pub(super) fn of(names: &[String], kinds: &[Column]) -> Self {
         let column = |(position, name): (usize, &String)| {
             let role = Role::of(name)?;
             Some(Outcome { position, name: shortened(name), role, has_success: false, first_empty: None })
         };
+        let unknown =
+            (0..names.len()).filter(|at| kinds[*at] == Column::Other && Role::of(&names[*at]).is_none());
         Outcomes {
+            suspects: unknown.map(|at| Suspect::new(at, &names[at])).collect(),
             columns: names.iter().enumerate().filter_map(column).collect(),
             first_unsure: None,
             has_answers: false,
@@ -150,6 +156,14 @@ impl Outcomes {
             if let Some(line) = first_empty {
                 return Err(format!(
                     "`{name}` is empty in line {line}, so its outcome is unclear; {ADD_TYPE}"
+                ));
+            }
+        }
+        for suspect in self.suspects.iter_mut().filter(|_| greatest == Report::Nothing && absence.is_none()) {
+            suspect.note(cells, f, value, line);
+            if let Some(objection) = suspect.objection() {
+                return Err(format!(
+                    "{objection}; {ADD_TYPE}, or rename this one to `error`, `status` or `success`"
                 ));
             }
         }

@@ -14,7 +14,7 @@ use super::{observers, saturated, serial, sessions, views};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
-use crate::evidence::Evidence;
+use crate::evidence::{Evidence, Finding};
 use crate::history::History;
 use crate::initial::State;
 use crate::meter::BudgetMeter;
@@ -92,7 +92,12 @@ impl Isolation {
         let (decision, shown_by) = simplest(&describe, &committed, self.level, decision, budget);
         let algorithm = self::algorithm(shown_by);
         let result = match decision {
-            Decision::Invalid(finding) => CheckResult::invalid(algorithm, vec![Evidence::Finding(finding)]),
+            Decision::Invalid(finding) => match missed_own_write(&describe, &committed, &finding) {
+                // Files of users may know the violation by the name of its cycle.
+                Some(plain) => CheckResult::invalid(algorithm, vec![Evidence::Finding(plain)])
+                    .with("implied", vec![finding.problem]),
+                None => CheckResult::invalid(algorithm, vec![Evidence::Finding(finding)]),
+            },
             Decision::Unknown(reason) => CheckResult::unknown(algorithm, reason),
             Decision::Valid if !has_ok_read(history) => CheckResult::unknown(algorithm, NOTHING_READ),
             Decision::Valid if ambiguous.is_empty() => {
@@ -155,6 +160,17 @@ fn simplest(
         }
     }
     (best, shown_by)
+}
+
+/// Returns a plainer finding for a cycle that only shows a client that missed its own write.
+fn missed_own_write(describe: &Describer<'_>, committed: &Committed<'_>, cycle: &Finding) -> Option<Finding> {
+    if !["cyclic-cf", "cyclic-hb", "fractured-read"].contains(&cycle.problem.as_str()) {
+        return None;
+    }
+    let Decision::Invalid(plain) = sessions::read_your_writes(describe, committed) else { return None };
+    let has_one_client = cycle.operations.windows(2).all(|pair| pair[0].process == pair[1].process);
+    let is_part = plain.operations.iter().all(|operation| cycle.operations.contains(operation));
+    (has_one_client || is_part).then_some(plain)
 }
 
 const SEARCH: &str = "polygraph-search";

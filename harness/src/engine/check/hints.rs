@@ -7,8 +7,10 @@ use checkers::encoding::View;
 use checkers::evidence::QuotedOperation;
 use checkers::history::OpStatus;
 use checkers::initial::State;
+use checkers::internal::not_yet_written;
 use checkers::linearizability::never_written;
 use checkers::{CheckResult, Checker, Evidence, History, Value, ValueRef};
+use results::headline::{NOT_LINEARIZABLE, anomaly};
 
 /// The anomaly names that checkers use for such a value.
 const UNWRITTEN: [&str; 6] =
@@ -25,12 +27,18 @@ pub(super) fn add_hint(result: &mut CheckResult, checker: &dyn Checker, history:
 }
 
 fn hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Option<()> {
+    // Weaker guarantees may order a read after a write that began later.
+    let respects_time = anomaly(evidence) == NOT_LINEARIZABLE;
     // A shorter sentence leaves room for the hint in the terminal.
     let restated = |call, key: Option<&Value>| {
-        let value = never_written(history, checker, call, key)?;
+        let (value, when) = match never_written(history, checker, call, key) {
+            Some(value) => (value, "was never"),
+            None if respects_time => (not_yet_written(history, checker, call, key)?, "had not been"),
+            None => return None,
+        };
         let QuotedOperation { process, f, .. } = QuotedOperation::at(history, call, false);
         let (of, event) = (key.map(|key| format!("key {key}: ")).unwrap_or_default(), history.origin(call));
-        Some(format!("{of}process {process}'s {f} (event {event}) found {value}, which was never written"))
+        Some(format!("{of}process {process}'s {f} (event {event}) found {value}, which {when} written"))
     };
     let (sentence, key, call) = match evidence {
         Evidence::Linearizability(found) => {
@@ -51,6 +59,16 @@ fn hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Op
         }
         Evidence::SetElement(found) if UNWRITTEN.contains(&found.problem.as_str()) => {
             (&mut found.sentence, None, found.operations.last()?.call)
+        }
+        Evidence::SetElement(found) if found.problem == "lost" => {
+            let twin = with_other_type(&found.element)?;
+            let read = history.event(history.partner(found.operations.last()?.call)?);
+            read.value.as_list()?.find(|element| *element == twin)?;
+            found.sentence = format!(
+                "the final read has {twin}, which is not the element {}; keep the type of each element",
+                found.element
+            );
+            return Some(());
         }
         _ => return None,
     };
