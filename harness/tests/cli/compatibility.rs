@@ -20,21 +20,27 @@ use crate::program::{LIMIT, Running, finish};
 #[path = "../../../checkers/tests/suite/outside.rs"]
 mod outside;
 
-const FIRST: Release = Release { commit: "2a1217b", suite: "suite-suite", large_suite: "suite/suite-suite" };
-const SECOND: Release = Release { commit: "3f281a2", suite: "shards/*", large_suite: "shard?/suite-suite" };
+mod hunts;
+mod programs;
+
+const FIRST: Release = Release { commit: "2a1217b", suites: &["suite-suite", "suite/suite-suite"] };
+const SECOND: Release = Release { commit: "3f281a2", suites: &["shards/*", "shard?/suite-suite"] };
+const THIRD: Release = Release { commit: "82b6e2b", suites: &["suite-suite"] };
 
 #[derive(Clone, Copy)]
 struct Release {
     commit: &'static str,
-    /// The pattern of the directories that hold the results of one suite.
-    suite: &'static str,
-    large_suite: &'static str,
+    /// The pattern of the directories that hold the results of one suite, in the small and in the large samples.
+    suites: &'static [&'static str],
 }
 
 /// What a release added to the one before it.
 #[derive(Deserialize)]
 struct Interface {
     faults: Vec<String>,
+    /// Arguments of `run` that are valid only together.
+    #[serde(default)]
+    runs: Vec<String>,
     arguments: BTreeMap<String, Vec<String>>,
     workloads_by_target: BTreeMap<String, Vec<String>>,
     names: BTreeMap<String, Vec<String>>,
@@ -66,7 +72,7 @@ impl Release {
 
 /// Returns the releases that the binary under test must support.
 fn releases() -> impl Iterator<Item = Release> {
-    let all = [FIRST, SECOND];
+    let all = [FIRST, SECOND, THIRD];
     let last = std::env::var("STORMGLASS_RELEASE")
         .map_or(all.len(), |commit| all.iter().position(|it| it.commit == commit).expect("a release"));
     all.into_iter().take(last + 1)
@@ -76,9 +82,17 @@ fn interfaces() -> impl Iterator<Item = Interface> {
     releases().map(Release::interface)
 }
 
-/// Returns the releases that have `new`, `shrink` and workload files.
-fn releases_after_the_first() -> impl Iterator<Item = Release> {
-    releases().skip(1)
+/// Returns the releases that have hunts, simulated programs and `maelstrom`.
+fn releases_with_hunts() -> impl Iterator<Item = Release> {
+    releases().skip(2)
+}
+
+/// Returns the samples that have `name`. A release has none of what it left unchanged.
+fn samples_with(name: &str) -> Vec<PathBuf> {
+    let found: Vec<_> =
+        releases().flat_map(Release::all_samples).filter(|it| it.join(name).exists()).collect();
+    assert!(!found.is_empty() || releases().count() == 1, "no release has {name}");
+    found
 }
 
 fn command(dir: impl AsRef<Path>, line: &str) -> Command {
@@ -142,6 +156,9 @@ fn commands_flags_and_values_are_accepted() {
 fn faults_are_accepted() {
     for fault in interfaces().flat_map(|it| it.faults) {
         assert_run_is_accepted(&format!("raft-kv --faults {fault}"));
+    }
+    for arguments in interfaces().flat_map(|it| it.runs) {
+        assert_run_is_accepted(&arguments);
     }
     assert_run_is_accepted("raft-kv --grudge n1:n2,clients;n2:n1");
     let _ = finish(command(FIRST.samples(), "run raft-kv --faults no-such-fault --out /dev/null/runs"))
@@ -223,19 +240,27 @@ fn assert_suite_is_merged(dir: &Path, pattern: &str) {
     }
 }
 
-fn assert_stored_results_are_reproduced(samples: &Path, suite: &str) {
+fn assert_stored_results_are_reproduced(samples: &Path, suite: Option<&str>) {
     let copy = copy_of(samples);
     let runs = stored_runs(copy.path());
     assert!(runs.len() >= 2);
-    assert_suite_is_merged(copy.path(), suite);
+    if let Some(suite) = suite {
+        assert_suite_is_merged(copy.path(), suite);
+    }
     for run in runs {
         let stored = results_in(&run);
         let _ = fs::remove_file(run.join("report.html"));
         let _ = finish(command(&run, "report .")).with_code(0);
         assert!(run.join("report.html").is_file());
-        let code = stored["exit_code"].as_i64().unwrap() as i32;
-        let checked = finish(command(&run, "check . --json")).with_code(code).json();
-        assert_eq!(checked["verdict"], stored["verdict"]);
+        let ended = finish(command(&run, "check . --json"));
+        let checked = ended.json();
+        // In 0.3.0, a broken invariant did not change the verdict.
+        let is_corrected =
+            run.to_string_lossy().contains("/broken-invariant-") && checked["verdict"] == "invalid";
+        if !is_corrected {
+            let _ = ended.with_code(stored["exit_code"].as_i64().unwrap() as i32);
+            assert_eq!(checked["verdict"], stored["verdict"]);
+        }
         assert_contains(&checked["coverage"], &stored["coverage"]);
         for (name, checker) in stored["checkers"].as_object().unwrap() {
             assert_eq!(checked["checkers"][name]["verdict"], checker["verdict"], "{name}");
@@ -258,15 +283,15 @@ fn assert_contains(new: &Json, old: &Json) {
 #[test]
 fn stored_runs_and_suites_give_the_same_results() {
     for release in releases() {
-        for (samples, suite) in release.all_samples().zip([release.suite, release.large_suite]) {
-            assert_stored_results_are_reproduced(&samples, suite);
+        for (at, samples) in release.all_samples().enumerate() {
+            assert_stored_results_are_reproduced(&samples, release.suites.get(at).copied());
         }
     }
 }
 
 #[test]
 fn a_shrunk_case_is_confirmed_only_without_its_bug() {
-    for samples in releases_after_the_first().flat_map(Release::all_samples) {
+    for samples in samples_with("shrunk") {
         let copy = copy_of(&samples.join("shrunk"));
         let _ = finish(command(&copy, "suite case.toml --list")).with_code(0);
         let _ = finish(command(&copy, "confirm case.toml --jobs 1")).with_code(1);
@@ -277,7 +302,7 @@ fn a_shrunk_case_is_confirmed_only_without_its_bug() {
 
 #[test]
 fn a_project_from_new_runs() {
-    for samples in releases_after_the_first().flat_map(Release::all_samples) {
+    for samples in samples_with("new-project") {
         let copy = copy_of(&samples.join("new-project"));
         let cases = finish(command(&copy, "suite suite.toml --list")).with_code(0).stdout;
         assert_eq!(cases.lines().count(), 3, "{cases}");
@@ -289,7 +314,7 @@ fn a_project_from_new_runs() {
 
 #[test]
 fn workload_fault_and_later_target_files_load() {
-    for samples in releases_after_the_first().map(Release::samples) {
+    for samples in samples_with("faults.toml") {
         for file in find(&samples, "workloads/*.toml") {
             assert_run_is_accepted(&format!("targets/program.toml -c 6 --workload '{}'", file.display()));
         }
