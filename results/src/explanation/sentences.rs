@@ -1,7 +1,7 @@
 //! Describes one piece of evidence, with clients, nodes and times.
 
-use checkers::Evidence;
 use checkers::evidence::{QuotedOperation, TransactionCycle};
+use checkers::{Evidence, Value};
 
 use super::record::Record;
 use crate::evidence::contrast::Contrast;
@@ -66,9 +66,10 @@ fn pair(record: &Record<'_>, evidence: &Evidence, roles: Roles<'_>) -> Option<St
                 format!("client {client}'s")
             };
             format!(
-                "Element {} was {confirmed} at {then} and is missing from {read} read{} at {now}.",
+                "Element {} was {confirmed} at {then} and is missing from {read} read{} at {now}.{}",
                 value(element),
-                record.via("on", second)
+                record.via("on", second),
+                as_text(record, element, second).unwrap_or_default()
             )
         }
         Shape::NotInQueue(element) => format!(
@@ -91,6 +92,17 @@ fn pair(record: &Record<'_>, evidence: &Evidence, roles: Roles<'_>) -> Option<St
             )
         }
         Shape::Other => return None,
+    })
+}
+
+/// Says so if the read has the missing number as a string, which looks like a loss of every element.
+fn as_text(record: &Record<'_>, element: &Value, read: &QuotedOperation) -> Option<String> {
+    let digits = element.as_int()?.to_string();
+    let mut held = record.history.get(read.ret?)?.value.as_list()?;
+    held.any(|it| it.as_str() == Some(&digits)).then(|| {
+        format!(
+            " That read has \"{digits}\", which is not the number {digits}; keep the type of each element."
+        )
     })
 }
 
