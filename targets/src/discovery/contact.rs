@@ -49,6 +49,7 @@ pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result
         if settings.discover {
             survey.expand().await;
             survey.prefer_announced_addresses().await;
+            warnings.extend(misannounced(&survey));
         }
         match &access.store {
             Store::Redis(_) => check_writable(settings, access, &mut survey).await?,
@@ -82,6 +83,28 @@ pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result
         )
     }));
     Ok(Found { survey, sentinels, warnings })
+}
+
+/// Warns of the etcd members that no announced address leads to, although no connection failed.
+fn misannounced(survey: &Survey<'_>) -> Vec<String> {
+    let Some(first) = survey.members.first() else { return Vec::new() };
+    let is_absent =
+        |id: &&String| survey.members.iter().all(|it| it.id.as_ref().is_some_and(|own| own != *id));
+    let warning = |id: &String| {
+        let cause = match first.peers.iter().find(|peer| peer.id.as_ref() == Some(id)) {
+            // An address without a member is among the problems, which have their own warning.
+            Some(peer) => {
+                let other = survey.member(peer)?.id.as_ref()?;
+                format!("it announces {}, where the member {other} answers", peer.address)
+            }
+            None => "it announces no TCP address for clients".to_owned(),
+        };
+        Some(format!(
+            "the run starts without the member {id}: {cause}; correct its --advertise-client-urls, or add its \
+             address with --endpoint"
+        ))
+    };
+    first.voters.iter().filter(is_absent).filter_map(warning).collect()
 }
 
 fn list<'a>(problems: impl IntoIterator<Item = &'a (Peer, Problem)>) -> String {

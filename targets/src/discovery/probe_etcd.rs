@@ -23,6 +23,10 @@ pub(super) async fn probe(etcd: &EtcdClient, address: &str, limit: Duration) -> 
         if member.learner && member.id == cluster.member_id {
             return Err(Problem::Down("this member is a learner, which serves no clients".to_owned()));
         }
+        // A gRPC proxy lists itself, without an id.
+        if !member.learner && member.id != 0 {
+            report.voters.push(format!("{:x}", member.id));
+        }
         let addresses =
             member.client_urls.iter().filter(|_| !member.learner).filter_map(|url| announced(url, address));
         report.peers.extend(addresses.map(|address| Peer {

@@ -28,6 +28,8 @@ pub(super) struct Report {
     pub(super) role: Role,
     pub(super) version: Option<String>,
     pub(super) peers: Vec<Peer>,
+    /// The ids of an etcd cluster's voting members, also of those without a usable address.
+    pub(super) voters: Vec<String>,
     /// Whether it is a replica without a link to its primary, or a cluster node that reports failed slots.
     pub(super) degraded: bool,
     /// Whether it is a node of a Redis Cluster.

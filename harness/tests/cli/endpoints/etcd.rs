@@ -135,6 +135,22 @@ fn full_database_is_unknown_and_named() {
 }
 
 #[test]
+fn member_that_announces_the_address_of_another_is_named() {
+    let Some(mut members) = Etcd::cluster(NEW, 3, None, &[]) else { return };
+    let first = members[0].address();
+    members[2].server.command.push(format!("--advertise-client-urls=http://{first}"));
+    members[2].restart();
+    // After this write, the first member has applied the new address too.
+    members[0].request("put key value");
+    let warnings = |args: &str| {
+        let dir = Run::start(&members[0], args).assert_served();
+        dir.json("results.json")["warnings"].to_string()
+    };
+    assert!(warnings("-t 300ms").contains(&format!("it announces {first}, where the member")));
+    assert!(!warnings(&format!("-t 300ms --endpoint {}", members[2].address())).contains("starts without"));
+}
+
+#[test]
 fn degraded_cluster_is_tested_and_writes_without_a_leader_fail() {
     let timing = ["--heartbeat-interval=50", "--election-timeout=500"];
     let Some(mut members) = Etcd::cluster(NEW, 3, None, &timing) else { return };
