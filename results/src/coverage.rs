@@ -13,6 +13,8 @@ pub use crate::compat::coverage::*;
 
 /// The maximum number of reasons per fault class. Further reasons tend to be repetitive.
 const MAX_REASONS: usize = 8;
+/// Set in the evidence sample of partitions if none of them separated servers from each other.
+const ONLY_CLIENTS: &str = "only_clients";
 
 /// Whether the run exercised the system enough for a `valid` verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -164,10 +166,24 @@ fn faults(log: &NemesisLog, requested: &[String]) -> Vec<FaultCoverage> {
     for (attempt, at) in log.attempts.iter().zip(slots) {
         faults[at].count(attempt);
     }
+    let mut partitions =
+        log.attempts.iter().filter(|it| it.class == "partition" && it.outcome != Outcome::Skipped);
+    if partitions.all(Attempt::cuts_only_clients)
+        && let Some(fault) = faults.iter_mut().find(|it| it.class == "partition" && it.installed > 0)
+        && let Some(sample) =
+            fault.evidence_sample.get_or_insert_with(|| serde_json::json!({})).as_object_mut()
+    {
+        sample.insert(ONLY_CLIENTS.to_owned(), true.into());
+    }
     faults
 }
 
 impl FaultCoverage {
+    /// Returns whether these are partitions that all left the links between servers open.
+    pub(crate) fn cut_only_clients(&self) -> bool {
+        self.evidence_sample.as_ref().is_some_and(|sample| sample[ONLY_CLIENTS] == true)
+    }
+
     fn count(&mut self, attempt: &Attempt) {
         match attempt.outcome {
             Outcome::Installed => self.installed += 1,
@@ -256,7 +272,10 @@ pub(crate) fn installed(faults: &[FaultCoverage]) -> String {
     let installed: Vec<String> = faults
         .iter()
         .filter(|fault| fault.installed > 0)
-        .map(|fault| format!("{} {}×", fault.class, fault.installed))
+        .map(|fault| {
+            let name = if fault.cut_only_clients() { "client partition" } else { &fault.class };
+            format!("{name} {}×", fault.installed)
+        })
         .collect();
     if installed.is_empty() { "no faults".to_owned() } else { installed.join(", ") }
 }
@@ -337,5 +356,23 @@ mod tests {
         assert_eq!(kill.reasons, ["already dead"]);
         assert_eq!(kill.evidence_sample, Some(serde_json::json!({"pid": 7})));
         assert_eq!(coverage.reason, "30 of 30 operations succeeded under partition 1×, kill 1×.");
+    }
+
+    #[test]
+    fn partitions_are_of_clients_only_if_none_separated_servers() {
+        let all = r#"{"clients":["n1"],"n1":["clients"]}"#;
+        let one = r#"{"client-2":["n1","n2"]}"#;
+        let mixed = r#"{"client-0":["n2"],"n2":["client-0","n1"]}"#;
+        for (grudges, expected) in [
+            ([all, one], "client partition 2×"),
+            ([all, mixed], "partition 2×"),
+            ([all, "null"], "partition 2×"),
+        ] {
+            let start = r#""time":1,"process":"nemesis","type":"info","f":"partition","outcome":"installed""#;
+            let lines = grudges
+                .map(|it| format!(r#"{{{start},"value":{{"action":"install","grudge":{it}}}}}"#) + "\n");
+            let log = NemesisLog::of(&crate::testing::history(&lines.concat()));
+            assert_eq!(super::installed(&faults(&log, &[])), expected);
+        }
     }
 }

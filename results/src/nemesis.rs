@@ -7,6 +7,8 @@
 
 pub mod events;
 
+use std::collections::BTreeMap;
+
 use checkers::internal::cold;
 use checkers::{Event, History, Value};
 use serde::de::DeserializeOwned;
@@ -220,6 +222,15 @@ impl Attempt {
             nodes => format!(": {nodes}"),
         };
         format!("{}{kind}{affected}", self.class)
+    }
+
+    /// Returns whether this is a partition that left all links between servers open.
+    pub(crate) fn cuts_only_clients(&self) -> bool {
+        let is_client = |name: &String| name == "clients" || name.starts_with("client-");
+        let grudge: BTreeMap<String, Vec<String>> = FromValue::read(&self.value["grudge"]);
+        let spares_servers =
+            grudge.iter().all(|(to, senders)| is_client(to) || senders.iter().all(is_client));
+        self.class == "partition" && spares_servers && grudge.values().any(|senders| !senders.is_empty())
     }
 
     /// Returns the time from which operations count as under the fault.

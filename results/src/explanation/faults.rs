@@ -150,6 +150,7 @@ fn noun(record: &Record<'_>, attempt: &Attempt) -> String {
     let other = format!("the fault {}", kind(attempt));
     let (noun, link) = match attempt.class.as_str() {
         _ if is_power_failure(attempt) => ("a power failure", "on"),
+        _ if attempt.cuts_only_clients() => return "a client partition".to_owned(),
         "partition" => {
             // In a ring, bridge or moving partition, no node is cut off from the rest all the time.
             let splits = matches!(
