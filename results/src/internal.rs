@@ -4,12 +4,14 @@ pub use crate::check_results::MISTAKE;
 pub use crate::failures::{
     BrokenInvariantEvent, Failure, FailureKind, Gap, Judgement, SeveralPrimariesEvent,
 };
+pub use crate::final_wait::{FinalWaitEvent, Unproven};
 pub use crate::hunt::{
     Cell, ClassAttempts, CutOffRun, Finding, HUNT, Hunt, Measured, NO_FAULTS, Point, Weight,
 };
 pub use crate::log_errors::is_complaint;
 pub use crate::log_errors::stable::{source_position, stable};
 pub use crate::messages::{CLIENT, Claim, Entry, Kind, MESSAGES};
+pub use crate::overview::timeouts::{TimeoutScope, Timeouts};
 pub use crate::promise::{CHECKED_LEVEL, CLIENT_ISOLATION, DEFAULT_LEVEL, line as promise};
 pub use crate::run_results::ENDED_AT_PROOF;
 pub use crate::service::locks::lease;

@@ -14,6 +14,7 @@
 //! | [`service`] | successful operations during the load and under each fault class |
 //! | [`stats`] | counts, latencies, errors, availability, as `checkers` computes them |
 //! | [`nemesis`] | faults, phases and crashes, read from the history |
+//! | `final_wait` | whether the wait at the end of a run proves that missing data is lost |
 //! | [`explanation`] | the result in plain words, for every output |
 //! | `promise` | what was checked, and under which conditions |
 //! | `log_errors`, `stack_trace` | the errors that a server's log repeats, and the traces at its end |
@@ -81,6 +82,7 @@ mod evidence;
 mod expectation;
 pub mod explanation;
 mod failures;
+mod final_wait;
 mod hash;
 pub mod headline;
 mod hunt;

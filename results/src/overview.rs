@@ -8,6 +8,7 @@ mod errors;
 mod liars;
 mod outages;
 mod servers;
+pub(crate) mod timeouts;
 
 use std::cell::LazyCell;
 use std::path::Path;
@@ -88,6 +89,7 @@ impl Overview {
         }
         let clock = WallClock::of(&log);
         let answers = Answers::of(history, &log);
+        warnings.extend(timeouts::warning(&answers, &log, &results.plan));
         let mut outages = outages::find(&answers, &log, &addresses, clock);
         let outages_omitted = outages.len().saturating_sub(MAX_OUTAGES);
         cold::sort_by_key(&mut outages, |outage| std::cmp::Reverse(outage.to - outage.from));
@@ -96,6 +98,11 @@ impl Overview {
         let installed = log.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Installed);
         let servers = servers::all(&log, clock);
         explanation.notes.extend(servers::changes(&servers, clock));
+        if servers.len() > 1 && results.coverage.faults.iter().any(|fault| fault.cut_only_clients()) {
+            explanation
+                .notes
+                .push("The partitions cut off only clients, and never separated the servers.".to_owned());
+        }
         Overview {
             judgement,
             explanation,

@@ -112,6 +112,7 @@ const TABLE: &[Row] = &[
     anomaly("stuck-transaction", LAG, "a transaction was still undecided after the recovery"),
     // Service.
     anomaly("low-availability", OPEN, "a smaller share of the operations succeeded than required"),
+    anomaly("hung-operation", OPEN, "an operation got no answer within its timeout"),
 ];
 
 /// Pairs of an alias and the name of its anomaly.

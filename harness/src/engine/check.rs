@@ -10,8 +10,10 @@ pub(crate) mod failures;
 pub(crate) mod final_reads;
 mod hints;
 mod input;
+mod late;
 mod phases;
 mod runner;
+mod timeouts;
 mod unfinished;
 
 use std::sync::Arc;
@@ -97,11 +99,15 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
     if let Some(result) = availability::check(history, &input.plan).filter(|_| is_finished || !input.is_run) {
         checker_results.0.push(entry(availability::NAME, result));
     }
+    if let Some(result) = timeouts::check(input.history, &log, &input.plan) {
+        checker_results.0.push(entry(timeouts::NAME, result));
+    }
     input.history = history;
     let mut coverage = Coverage::of(history, &input.demands);
     if input.is_run && !(is_finished && has_final_read(history, &log) == Some(true)) {
         unfinished::retract_unproven(&mut checker_results);
     }
+    late::retract(&log, &mut checker_results);
     evictions::retract(&log, &mut checker_results);
     check_run(&input, &log, &options.server_output, &mut checker_results, &mut coverage);
     checker_results.0.extend(options.server_output.check(&log));

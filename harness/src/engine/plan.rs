@@ -12,6 +12,7 @@ mod options;
 mod proxy;
 mod resilience;
 mod simulated;
+mod waits;
 mod workload;
 
 use std::path::PathBuf;
@@ -20,6 +21,7 @@ use std::time::Duration;
 
 use checkers::initial::Initial;
 use machines::nodes::kept::Keeping;
+use results::internal::{TimeoutScope, Timeouts};
 use serde_json::{Value as Json, json};
 use targets::endpoints::redact;
 use targets::target::Contact;
@@ -89,6 +91,10 @@ pub(crate) struct Plan {
     pub(crate) op_timeout: Duration,
     /// The time allowed for recovery after healing.
     pub(crate) recovery_limit: Duration,
+    /// How long the system may keep work that it has accepted before it tries that again.
+    pub(crate) redelivers_within: Duration,
+    /// The timeouts that are a violation.
+    fail_on_timeout: Option<TimeoutScope>,
     /// The time limit for checking.
     pub(crate) check_limit: Duration,
     /// The directory in which runs are stored.
@@ -151,6 +157,7 @@ impl Plan {
         let bad = |message: String| Err(PlanError::Bad(message));
         let seed = args.seed.unwrap_or(drawn_seed);
         let target = target_by_name(&args.target)?;
+        let redelivers_within = target.adapter().map_or(Duration::ZERO, |it| it.about().redelivers_within);
         let custom = Custom::of_run(args, target.as_ref())?;
         let target = match target {
             target if args.endpoint.is_empty() => target,
@@ -287,6 +294,8 @@ impl Plan {
             options,
             op_timeout: args.op_timeout,
             recovery_limit: args.recovery_limit.saturating_add(backoff),
+            redelivers_within,
+            fail_on_timeout: args.fail_on_timeout,
             check_limit: args.check_limit,
             out: args.out.clone(),
             rerun,
@@ -386,6 +395,9 @@ impl Plan {
             "versions": {"stormglass": env!("CARGO_PKG_VERSION")},
             "backend": self.backend.kind().name(),
         });
+        if let Some(scope) = self.fail_on_timeout {
+            record[Timeouts::PLAN_FIELD] = json!(scope);
+        }
         let installation = self.target.adapter().and_then(|adapter| adapter.capabilities().installation);
         let changed = installation.map(|it| it.changed_settings(&self.options)).unwrap_or_default();
         if !changed.is_empty() && self.backend.kind() != BackendKind::Simulated {

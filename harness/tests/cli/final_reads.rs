@@ -1,5 +1,7 @@
 //! Nodes that lag, diverge or stay silent at the end of a run.
 
+mod late;
+
 use serde_json::Value as Json;
 
 use crate::program::{Ended, TestDir, finish, skip_missing};

@@ -15,6 +15,7 @@ mod sentences;
 mod titles;
 mod types;
 mod violation;
+mod waits;
 
 use checkers::{History, Verdict};
 
@@ -50,6 +51,7 @@ impl Explanation {
             (None, None) => outcomes::explain(&record),
         };
         reported::add_others(&record, by_servers.as_ref(), &mut explanation);
+        waits::amend(&record, &mut explanation);
         explanation.notes.extend(outcomes::notes(&record, explanation.outcome));
         explanation
     }

@@ -64,6 +64,7 @@ const ADVICE: &[(&str, &str)] = &[
     ("impossible-sum", "whether an update is applied twice, in part or not at all"),
     ("false-mismatch", "that a cas compares with the current value, and reports a conflict as another error"),
     ("wrong-echo", "that the server copies the value of each request into its answer"),
+    ("hung-operation", "whether the server got the request, and whether the client library lost its answer"),
     ("low-availability", "which errors the operations had, and under which faults"),
     ("value-order timestamp-order", "how timestamps are assigned when the clocks of the nodes differ"),
     (
@@ -125,7 +126,12 @@ pub(super) fn of(
     let has = |f: &str| operations.iter().any(|it| it.text.starts_with(f));
     let advice = match (roles.shape, advice(anomaly(evidence))) {
         (Shape::TwoHolders, _) if has("release") => "that a release verifies the owner of the lock",
-        _ if has("generate") => "whether two nodes, or one node after a restart, can issue the same id",
+        (Shape::NotInQueue(_), _) => {
+            "that an element is stored safely before it is acknowledged, and kept until a consumer has finished it"
+        }
+        _ if has("generate") && anomaly_name(anomaly(evidence)) == "duplicated" => {
+            "whether two nodes, or one node after a restart, can issue the same id"
+        }
         (_, Some(advice)) => advice,
         _ if matches!(evidence, Evidence::TransactionCycle(_)) || has("txn") => {
             "that the transactions run at the isolation level that was tested"

@@ -82,6 +82,7 @@ const TITLES: &[(&str, &str)] = &[
     ("acknowledged-but-aborted", "Acknowledged transaction was rolled back"),
     ("refused-but-committed", "Rejected transaction was committed"),
     // Service.
+    ("hung-operation", "Operation hung"),
     ("low-availability", "Too few operations succeeded"),
     // Transactions and sessions.
     ("write-skew", "Write skew"),

@@ -15,6 +15,7 @@ use serde::Serialize;
 
 use crate::compose::exit_code;
 use crate::coverage::CoverageVerdict;
+use crate::final_wait::FinalWaitEvent;
 use crate::headline::{IMPLIED, NOT_LINEARIZABLE, anomaly, is_violation};
 use crate::lanes::Clients;
 use crate::log_errors::stable::stable;
@@ -132,6 +133,9 @@ fn not_recovered(results: &RunResults, history: &History, log: &NemesisLog) -> O
         return None;
     }
     let (detail, error) = match main_error(history, log) {
+        _ if FinalWaitEvent::of(log).is_some_and(|wait| wait.delivery_stopped) => {
+            ("delivery stopped".to_owned(), String::new())
+        }
         Some(error) => (stable(&error), format!(" The most frequent error: {error}")),
         None => ("no answer".to_owned(), String::new()),
     };

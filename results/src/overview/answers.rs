@@ -33,6 +33,8 @@ pub(super) struct Success<'h> {
 /// An operation that failed or was delayed.
 pub(super) struct Problem<'h> {
     pub(super) request: Request<'h>,
+    /// The position of the invocation.
+    pub(super) call: usize,
     pub(super) from: u64,
     pub(super) to: u64,
     /// `None` if the operation was only delayed.
@@ -77,13 +79,13 @@ fn is_served(completion: &EventRef<'_>) -> bool {
         || completion.event_type == EventType::Fail && is_contention(&error(completion))
 }
 
-/// Returns each invocation with its completion, except operations that say nothing about the servers.
+/// Returns each invocation with its position and completion, except operations that say nothing about the servers.
 fn completed(
     history: &History,
     measure: ProgressMeasure,
-) -> impl Iterator<Item = (EventRef<'_>, EventRef<'_>)> {
-    let pairs = history.operations().filter_map(|it| Some((it.invocation, it.completion_event()?)));
-    pairs.filter(move |(call, _)| match call.f.as_str() {
+) -> impl Iterator<Item = (usize, EventRef<'_>, EventRef<'_>)> {
+    let pairs = history.operations().filter_map(|it| Some((it.call, it.invocation, it.completion_event()?)));
+    pairs.filter(move |(_, call, _)| match call.f.as_str() {
         "crash" => false,
         // The resource that a lock protects may be outside the system.
         "write" => measure != ProgressMeasure::Grants,
@@ -101,8 +103,8 @@ impl<'h> Answers<'h> {
         if !problems.is_empty() {
             // A client that has lost its lock can release it without a server.
             let served =
-                completed(history, measure).filter(|(call, end)| is_served(end) && *call.f != *"release");
-            successes.extend(served.map(|(_, end)| {
+                completed(history, measure).filter(|(_, call, end)| is_served(end) && *call.f != *"release");
+            successes.extend(served.map(|(_, _, end)| {
                 let is_write = !has_reads
                     || end.event_type == EventType::Ok
                         && rules.is_progress(end.f.as_str(), || end.value.to_value());
@@ -131,7 +133,7 @@ fn problems<'h>(history: &'h History, log: &NemesisLog, rules: &ProgressRules) -
     let signals = log.marks.iter().filter(|mark| mark.f == "client");
     let signals: BTreeSet<_> = signals.map(|mark| (mark.value["process"].as_int(), mark.time)).collect();
     let (mut problems, mut conditional) = (Vec::new(), Vec::new());
-    for (call, end) in completed(history, measure) {
+    for (position, call, end) in completed(history, measure) {
         let (f, from, to) = (call.f.as_str(), call.time, end.time.max(call.time));
         let may_take_long = !(first_answer..final_reads).contains(&from)
             || matches!(f, "acquire" | "watch" | "dequeue" | "leader");
@@ -148,7 +150,7 @@ fn problems<'h>(history: &'h History, log: &NemesisLog, rules: &ProgressRules) -
         }
         let is_write = measure != ProgressMeasure::Changes || rules.is_attempt(f, || call.value.to_value());
         let request = Request { f: call.f, node: end.node, is_write };
-        let problem = Problem { request, from, to, error: (!is_served).then(|| error(&end)) };
+        let problem = Problem { request, call: position, from, to, error: (!is_served).then(|| error(&end)) };
         // An application refuses changes without any fault too, such as for insufficient funds.
         let mut is_refusal = || {
             let words = error(&end).replace(|c: char| c.is_ascii_digit(), "");

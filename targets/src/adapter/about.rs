@@ -23,6 +23,9 @@ pub struct About<'a> {
     pub default_nodes: Option<usize>,
     /// How long a server may take from its start until it reports its status.
     pub ready_within: Duration,
+    /// How long the system may keep accepted work before it tries that again. The final reads wait that much longer.
+    #[doc(hidden)]
+    pub redelivers_within: Duration,
     /// Whether the system has a primary. If not, the cluster is ready once every node responds, and faults cannot
     /// select the primary.
     pub elects_primary: bool,
@@ -63,6 +66,7 @@ impl<'a> About<'a> {
             nodes: 1..=usize::MAX,
             default_nodes: None,
             ready_within: READY_WITHIN,
+            redelivers_within: Duration::ZERO,
             elects_primary: true,
             tells_leaders: true,
             has_independent_servers: false,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use toml::Spanned;
 use toml::de::DeTable;
@@ -16,13 +17,14 @@ use super::host_names;
 use super::members::MembershipDefinition;
 use super::node::{NodeDefinition, node_name};
 use super::option::{self, OptionDefinition};
-use super::probes::Primary;
+use super::probes::{Primary, seconds};
 use super::template::Peers;
 use super::workload_defaults::WorkloadDefaults;
 use crate::adapter::HuntSettings;
 use crate::types::OwnWorkloads;
 
 const MAX_NODES: i64 = 1000;
+const MAX_REDELIVERY_SECONDS: i64 = 86_400;
 const MAX_NAME_BYTES: usize = 40;
 
 const FIELDS: &[&str] = &[
@@ -36,6 +38,7 @@ const FIELDS: &[&str] = &[
     "max_nodes",
     "default_nodes",
     "independent_servers",
+    "redelivers_within",
     "ports",
     "options",
     "peers",
@@ -66,6 +69,7 @@ pub struct Definition {
     pub nodes_location: Location,
     /// Whether the servers never communicate with each other.
     pub independent_servers: bool,
+    pub redelivers_within: Duration,
     pub uses_host_names: bool,
     pub ports: BTreeMap<String, u16>,
     pub options: Vec<OptionDefinition>,
@@ -119,6 +123,8 @@ impl Definition {
             nodes,
             nodes_location,
             independent_servers: independent_servers(source, &top, &client)?,
+            redelivers_within: seconds(&top, "redelivers_within", MAX_REDELIVERY_SECONDS)?
+                .unwrap_or_default(),
             uses_host_names: host_names::are_used(source.text),
             packages: top.each("packages", |name, field| Ok((name.to_owned(), field.text()?)))?,
             ports: top.map_of("ports", port)?,

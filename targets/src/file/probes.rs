@@ -116,7 +116,7 @@ impl Ready {
     }
 }
 
-fn seconds(table: &Table, name: &str, max: i64) -> Result<Option<Duration>, FileError> {
+pub(super) fn seconds(table: &Table, name: &str, max: i64) -> Result<Option<Duration>, FileError> {
     let seconds = table.field(name).map(|field| field.number(1..=max, "number of seconds")).transpose()?;
     Ok(seconds.map(|seconds| Duration::from_secs(seconds.unsigned_abs())))
 }

@@ -60,7 +60,7 @@ fn errors_name_the_line_and_the_remedy() {
             "max_nodes = 5",
             "max_nods = 5",
             "my-store.toml:2: max_nods: unknown field; expected one of: name, summary, workloads, workload, \
-             workload_defaults, changed_settings, min_nodes, max_nodes, default_nodes, independent_servers, ports, options, peers, node, nodes, cluster, client, \
+             workload_defaults, changed_settings, min_nodes, max_nodes, default_nodes, independent_servers, redelivers_within, ports, options, peers, node, nodes, cluster, client, \
              primary, membership, packages, fault, version, hunt",
         ),
         (

@@ -217,9 +217,10 @@ fn in_child(
     // The kernel removes a sandbox at once. Other nodes need the run to clean up.
     let is_local = backend_kind(args) == BackendKind::Local;
     let signal = || if is_local && !is_wanted() { Signal::SIGKILL } else { signals::for_runs() };
+    let final_wait = scenario.plan().map(|plan| plan.longest_final_wait()).unwrap_or_default();
     let printed = printed_json_until(
         &mut command,
-        args.time_limit * 2 + args.recovery_limit * 3 + args.check_limit + OVERHEAD,
+        args.time_limit * 2 + args.recovery_limit * 3 + final_wait + args.check_limit + OVERHEAD,
         &|| sampler.is_over().then(signal),
     );
     let path = root.path().join(results::store::file::LATEST).read_link().map(|run| root.path().join(run));

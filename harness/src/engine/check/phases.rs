@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use checkers::{CheckResult, History, OpStatus};
-use results::internal::{ENDED_AT_PROOF, Failure, FailureKind, Gap, SeveralPrimariesEvent, stable};
+use results::internal::{ENDED_AT_PROOF, Failure, FailureKind, Gap, SeveralPrimariesEvent, Unproven, stable};
 use results::nemesis::events::{FromValue, ProofEvent, SettleEvent, StrictString, phase};
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::Recovery;
@@ -46,10 +46,14 @@ pub(super) fn incomplete(log: &NemesisLog, plan: &Json) -> Option<CheckResult> {
     let Recovery { recovered, reason, .. } = recovery(log);
     recovered.is_none().then(|| {
         let what = "could not determine whether the system recovered";
-        unknown_after_wait(
-            what,
-            if reason.is_empty() { what.to_owned() } else { format!("{what}: {reason}") },
-        )
+        let reason = if reason.is_empty() { what.to_owned() } else { format!("{what}: {reason}") };
+        match Unproven::of(log) {
+            // A backlog says nothing against the system, but it must hide no other reason.
+            Some(Unproven::StillProgressing) => {
+                unsettled(log).unwrap_or_else(|| Gap::Undecided.attach(unknown(reason)))
+            }
+            _ => unknown_after_wait(what, reason),
+        }
     })
 }
 

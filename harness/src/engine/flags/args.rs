@@ -4,15 +4,22 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use machines::agent::HostClockUse;
 use machines::backend::ssh::{SshHost, SshOptions};
 use network::Partition;
+use results::internal::TimeoutScope;
 
 use super::quantities::{Concurrency, duration, duration_or_auto};
 use super::resilience::Resilience;
 use crate::engine::backend::BackendKind;
 use crate::faults::profile::Profile;
 use crate::faults::{Schedule, Trigger};
+
+fn timeout_scope() -> impl TypedValueParser<Value = TimeoutScope> {
+    let names = [TimeoutScope::WithoutFault, TimeoutScope::Any].map(TimeoutScope::name);
+    PossibleValuesParser::new(names).try_map(|name| serde_json::from_value(name.into()))
+}
 
 /// Start a system, inject faults under load, and check the history
 #[derive(Debug, Clone, Args)]
@@ -188,6 +195,9 @@ pub(crate) struct RunArgs {
     /// Count a panic, a race report or a similar error in the log of a running server as a violation
     #[arg(long, help_heading = "Checking")]
     pub(crate) fail_on_log_errors: bool,
+    /// Count an operation that times out as a violation: only if no fault explains it, or in any case
+    #[arg(long, value_name = "WHICH", value_parser = timeout_scope(), help_heading = "Checking")]
+    pub(crate) fail_on_timeout: Option<TimeoutScope>,
     /// End early only at this anomaly (repeatable)
     #[arg(long, value_name = "ANOMALY", hide = true)]
     pub(crate) stop_at: Vec<String>,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use machines::agent::HostClockUse;
 use machines::backend::ssh::SshHost;
 use network::Partition;
+use results::internal::TimeoutScope;
 
 use super::args::{LoginArgs, RunArgs};
 use super::quantities::Concurrency;
@@ -33,7 +34,7 @@ pub(super) fn of_run(args: &RunArgs) -> FieldValues {
         require_faults, fault_interval, grudge, when, at_elections, schedule, seed, bug, opt, backend,
         hosts, login, allow_host_clock, image, mtu, op_timeout, recovery_limit, check_limit, out, pcap,
         client, min_operations, opt_file, fresh, connect_timeout, fault_file, no_proxy, initial, resilience,
-        keep_going, fail_on_log_errors,
+        keep_going, fail_on_timeout, fail_on_log_errors,
     } skip { json, verbose, quiet, metrics_file, junit, stop_at, replayed })
 }
 
@@ -93,7 +94,7 @@ macro_rules! single_value {
 }
 
 single_value!(String, bool, u32, u64, usize, f64, Partition, Trigger => |value| value);
-single_value!(BackendKind, HostClockUse, Profile => |value| value.name());
+single_value!(BackendKind, HostClockUse, Profile, TimeoutScope => |value| value.name());
 single_value!(PathBuf => |path| path.display());
 single_value!(SshHost => |host| host.typed());
 single_value!(Concurrency => |concurrency| match concurrency {

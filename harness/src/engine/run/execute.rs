@@ -375,6 +375,7 @@ impl Phases<'_> {
             let is_damaged = |node: &String| self.expected_crashes.damage_reason(node).is_some();
             let finals = FinalPhase {
                 plan: self.plan,
+                cluster: self.cluster,
                 recorder: self.recorder,
                 progress: self.progress,
                 interrupt: self.interrupt,
@@ -384,14 +385,6 @@ impl Phases<'_> {
                 is_shared: self.shared.is_some(),
             };
             finals.run(&mut load, reads).await?;
-            if recovered
-                && !self.interrupt.is_raised()
-                && let Some((dequeues, limit)) = super::redeliveries::dequeues(self.plan, self.recorder)
-            {
-                self.progress.println("elements are missing; waiting for redeliveries (--recovery-limit)");
-                let mut dequeues = self.rate().apply(dequeues, self.recorder.now(), limit);
-                load.run(&mut dequeues, None, self.interrupt).await?;
-            }
         }
         if !self.interrupt.is_raised() {
             let is_healthy = recovered && unhealed.lost.is_empty();

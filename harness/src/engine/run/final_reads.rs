@@ -2,15 +2,22 @@
 //!
 //! The workload's own checkers say whether a node lags, so every workload with such a checker is served, also
 //! from a file. A `settle` event begins each further round, and the checkers judge only the last one.
+//! If data is still missing then, a `final-wait` event tells the check whether that proves a loss.
 
+mod arrivals;
+mod deliveries;
+mod queue;
 mod round;
 
+use std::cell::LazyCell;
 use std::time::Duration;
 
-use checkers::internal::{Facts, Stake, Standing};
+use checkers::internal::{Facts, Stake, Standing, UndoneBy};
 use checkers::{Budget, Checker};
 use machines::interrupt::Interrupt;
+use machines::nodes::Cluster;
 use results::headline::anomaly;
+use results::internal::FinalWaitEvent;
 use results::nemesis::events::{SettleEvent, StrictString};
 use workloads::Generator;
 
@@ -27,8 +34,8 @@ const ROUND_LIMIT: Duration = Duration::from_secs(30);
 /// The pause between rounds doubles from the first to the second, because each round adds to the history.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(4);
-/// Nodes that agree have no other node to catch up with, unless the reads miss it. If their answers do not
-/// change, they get only `--recovery-limit` divided by this.
+/// Nodes that agree have no other node to catch up with, unless the reads miss it. If they show no
+/// progress, they get only `--recovery-limit` divided by this.
 const AGREEMENT_DIVISOR: u32 = 4;
 /// Shorter waits are not reported.
 const ANNOUNCE_AFTER: Duration = Duration::from_secs(1);
@@ -36,6 +43,7 @@ const ANNOUNCE_AFTER: Duration = Duration::from_secs(1);
 /// The last phase of a run.
 pub(super) struct FinalPhase<'a> {
     pub(super) plan: &'a Plan,
+    pub(super) cluster: &'a Cluster,
     pub(super) recorder: &'a Recorder,
     pub(super) progress: &'a Progress,
     pub(super) interrupt: &'a Interrupt,
@@ -51,23 +59,59 @@ impl FinalPhase<'_> {
     pub(super) async fn run(&self, load: &mut Load, operations: Box<dyn Generator>) -> Result<(), LoadError> {
         let mut checkers = self.plan.workload.checkers();
         checkers.retain(|checker| Facts::of(checker.as_ref()).stake().is_some());
+        let of_reads = self.read_until_settled(load, operations, &checkers).await?;
+        let wait = self.await_deliveries(load).await?.or(of_reads);
+        if self.interrupt.is_raised() {
+            return Ok(());
+        }
+        let down = self.down().await;
+        if wait.is_some() || !down.is_empty() {
+            let settling =
+                checkers.iter().filter(|it| Facts::of(it.as_ref()).undone_by == UndoneBy::Anything);
+            let settling_checkers = settling.map(|it| it.name().to_owned()).collect();
+            record_event(
+                self.recorder,
+                &FinalWaitEvent { down, settling_checkers, ..wait.unwrap_or_default() },
+            );
+        }
+        Ok(())
+    }
+
+    async fn read_until_settled(
+        &self,
+        load: &mut Load,
+        operations: Box<dyn Generator>,
+        checkers: &[Box<dyn Checker>],
+    ) -> Result<Option<FinalWaitEvent>, LoadError> {
         if checkers.is_empty() {
-            return self.perform(load, operations).await;
+            self.perform(load, operations).await?;
+            return Ok(None);
         }
         let mut readers = Readers::default();
         self.perform(load, readers.observe(operations, self.nodes.len())).await?;
         if readers.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
         if !self.is_shared {
             readers.add_other_nodes(self.nodes.len(), self.plan.concurrency);
             self.read(load, &mut readers).await?;
         }
-        self.repeat(load, &mut readers, &checkers).await?;
+        let wait = self.repeat(load, &mut readers, checkers).await?;
         if self.is_recovered && !self.interrupt.is_raised() {
             self.report_silent(&readers);
         }
-        Ok(())
+        Ok(wait)
+    }
+
+    /// Returns the nodes on which a process is not running. The system must do without those with damaged files.
+    async fn down(&self) -> Vec<String> {
+        let mut down = Vec::new();
+        for &(node, _) in self.nodes.iter().filter(|(_, is_damaged)| !is_damaged && !self.is_shared) {
+            if self.cluster.server_state(node).await.is_ok_and(|state| !state.running) {
+                down.push(node.to_owned());
+            }
+        }
+        down
     }
 
     async fn perform(&self, load: &mut Load, operations: impl Generator) -> Result<(), LoadError> {
@@ -84,38 +128,52 @@ impl FinalPhase<'_> {
         Ok(())
     }
 
-    /// Repeats the reads until another round can change nothing, or `--recovery-limit` has passed.
+    /// Repeats the reads until another round can change nothing. Returns the wait if it gave up before that.
     async fn repeat(
         &self,
         load: &mut Load,
         readers: &mut Readers,
         checkers: &[Box<dyn Checker>],
-    ) -> Result<(), LoadError> {
-        let (began, limit) = (self.recorder.now(), self.plan.recovery_limit);
+    ) -> Result<Option<FinalWaitEvent>, LoadError> {
+        let began = self.recorder.now();
         let waited = || Duration::from_nanos(self.recorder.now() - began);
-        // The times at which the latest round began, and the first one with the same answers.
-        let (mut read_at, mut changed_at) = (Duration::ZERO, Duration::ZERO);
-        let (mut pause, mut is_announced) = (FIRST_PAUSE, false);
-        while read_at < limit && !self.interrupt.is_raised() {
+        let reach = LazyCell::new(|| self.recorder.history().map_or(u64::MAX, |it| arrivals::reach(&it)));
+        let agreement_limit =
+            (self.plan.recovery_limit / AGREEMENT_DIVISOR).saturating_add(self.plan.redelivers_within);
+        // The times at which the latest round began, the latest with other answers, and the latest with progress.
+        let mut read_at = Duration::ZERO;
+        let mut changed_at = Duration::ZERO;
+        let mut progress_at = Duration::ZERO;
+        let mut pause = FIRST_PAUSE;
+        let mut is_announced = false;
+        while !self.interrupt.is_raised() {
             let is_silent = self.is_recovered && !self.silent(readers, false).is_empty();
             let agree = readers.agree();
             let lag = if is_silent { None } else { self.lag(checkers) };
-            let end = match lag {
+            let limit = progress_at.saturating_add(self.plan.quiet_limit());
+            let quiet_end = match lag {
                 None if is_silent => limit,
                 // Only a read that begins after another node showed an unacknowledged change must have it.
                 None if !agree && read_at.is_zero() => limit,
                 None => break,
                 Some(_) if !agree => limit,
                 Some(Stake::Name) => break,
-                Some(_) => limit.min(changed_at.saturating_add(limit / AGREEMENT_DIVISOR)),
+                Some(_) if !progress_at.is_zero() => limit,
+                Some(_) => limit.min(changed_at.saturating_add(agreement_limit)),
             };
+            let end = quiet_end.min(self.plan.longest_final_wait());
             if read_at >= end {
-                break;
+                return Ok(Some(FinalWaitEvent {
+                    seconds: read_at.as_secs_f64(),
+                    quiet_seconds: read_at.saturating_sub(progress_at).as_secs_f64(),
+                    still_progressing: read_at < quiet_end,
+                    ..FinalWaitEvent::default()
+                }));
             }
             if !is_announced && waited() >= ANNOUNCE_AFTER {
                 is_announced = true;
                 let why =
-                    if is_silent { "a node does not answer" } else { "a node may still be catching up" };
+                    if is_silent { "a node does not answer" } else { "the system may still be catching up" };
                 self.progress.println(&format!("repeating the final reads, because {why}"));
             }
             // A sleep of no time would stop a virtual clock.
@@ -132,8 +190,11 @@ impl FinalPhase<'_> {
             if readers.answers() != before {
                 changed_at = read_at;
             }
+            if readers.has_progress(|| *reach) {
+                progress_at = read_at;
+            }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Returns what is at stake if the history so far shows a node that may be catching up.

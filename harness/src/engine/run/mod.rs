@@ -15,8 +15,7 @@
 //! | `rate` | applies `--rate` after the load |
 //! | [`recovery`] | detects that the system serves requests again |
 //! | `settle` | waits for failovers before the final reads |
-//! | `final_reads` | repeats the final reads while a node lags or does not answer |
-//! | `redeliveries` | waits for the missing elements of a queue |
+//! | `final_reads` | repeats the final reads while a node lags or does not answer, and waits for the missing elements of a queue |
 //! | `shared` | warnings and cleanup on existing servers |
 //! | [`monitor`] | records primaries and log growth |
 //! | `servers` | records the address, version and role of each server |
@@ -41,7 +40,6 @@ pub(crate) mod proof;
 mod proxied;
 pub(crate) mod rate;
 pub mod recovery;
-mod redeliveries;
 mod resilience;
 mod servers;
 mod settle;

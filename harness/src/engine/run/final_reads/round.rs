@@ -1,10 +1,11 @@
 //! Remembers which client sent which final read to which node, and sends those reads again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::hash::{DefaultHasher, Hash, Hasher};
 
 use checkers::{Event, EventType, Name, Value};
 use workloads::{Context, Generator, Next, Op, Thread};
+
+use super::arrivals::{Arrivals, digest};
 
 /// The operations by which the checkers of final reads observe a node.
 const READS: [&str; 3] = ["read", "final-read", "outcome"];
@@ -20,27 +21,19 @@ type Request = (Name, Value);
 struct Reader {
     /// A digest of the answer to each read, if it has one in this round.
     answers: BTreeMap<Request, Option<u64>>,
+    arrivals: BTreeMap<Request, Arrivals>,
     /// Whether it has yet to read in this round.
     is_due: bool,
 }
 
 impl Reader {
     fn note(&mut self, request: Request, completion: &Event) {
-        let answer = self.answers.entry(request).or_default();
+        let answer = self.answers.entry(request.clone()).or_default();
         if completion.event_type == EventType::Ok {
             *answer = Some(digest(&completion.value));
+            self.arrivals.entry(request.clone()).or_default().note(&request.1, &completion.value);
         }
     }
-}
-
-/// Hashes an answer. Sets and rows may come in any order, so the order of lists does not count.
-fn digest(value: &Value) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    match value.as_list() {
-        Some(items) => items.iter().map(digest).fold(0, u64::wrapping_add).hash(&mut hasher),
-        None => value.hash(&mut hasher),
-    }
-    hasher.finish()
 }
 
 /// The readers of a run, by the index of their node and by client thread.
@@ -63,7 +56,10 @@ impl Readers {
         for node in (0..nodes).filter(|node| !asked.contains(node)) {
             let requests = self.0.values().flat_map(|reader| reader.answers.keys());
             let answers = requests.map(|request| (request.clone(), None)).collect();
-            self.0.insert((node, node as u32 % clients.max(1)), Reader { answers, is_due: true });
+            self.0.insert(
+                (node, node as u32 % clients.max(1)),
+                Reader { answers, is_due: true, ..Reader::default() },
+            );
         }
     }
 
@@ -76,6 +72,7 @@ impl Readers {
         let before = self.answers();
         for reader in self.0.values_mut() {
             reader.answers.values_mut().for_each(|answer| *answer = None);
+            reader.arrivals.values_mut().for_each(Arrivals::begin_round);
             reader.is_due = true;
         }
         before
@@ -92,6 +89,11 @@ impl Readers {
             });
         }
         (!clients.is_empty()).then_some(Turn(clients))
+    }
+
+    /// Returns whether some read of this round made [progress](Arrivals::is_progress).
+    pub(super) fn has_progress(&self, reach: impl Fn() -> u64) -> bool {
+        self.0.values().flat_map(|reader| reader.arrivals.values()).any(|it| it.is_progress(&reach))
     }
 
     /// Returns whether equal reads got equal answers.
