@@ -165,7 +165,7 @@ pub fn crash_recorder(recorder: &Arc<Recorder>, expected_crashes: &Arc<ExpectedC
             pid: end.pid.into(),
             status: end.status.clone(),
             log_tail: tail.to_owned(),
-            excuse: expected_crashes.reason(node, Some(end)),
+            excuse: expected_crashes.reason_with_log(node, Some(end), tail),
         };
         record_event(&recorder, &crash);
     })
