@@ -11,7 +11,7 @@ use crate::fixtures::version_dir;
 use crate::program::{Ended, Running, TestDir, finish, schedule, skip_missing, stormglass};
 
 /// RabbitMQ needs over a minute to form a cluster on a busy machine.
-const LIMIT: Duration = Duration::from_secs(300);
+const LIMIT: Duration = Duration::from_secs(600);
 
 /// Each target with the versions to test. An empty version is the installed one.
 const VERSIONS: [(&str, &[&str]); 10] = [

@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::{Value as Json, json};
 
 use crate::file_points::lacks_fuse;
-use crate::program::{TestDir, finish, schedule};
+use crate::program::{TestDir, finish, schedule, stormglass};
 
 const TARGET: &str = r#"
 max_nodes = 1
@@ -109,6 +109,20 @@ fn fault_that_touches_nothing_is_skipped() {
         assert_eq!(coverage["installed"], 0, "{coverage}");
         assert!(coverage["reasons"].to_string().contains(reason), "{coverage}");
     }
+}
+
+#[test]
+fn wipe_of_a_simulated_program_that_stores_nothing_is_skipped() {
+    let dir = TestDir::new();
+    let mut new = stormglass("new project --simulated python".split(' '));
+    new.current_dir(dir.path());
+    finish(new).with_code(0);
+    let project = dir.path().join("project");
+    let program = std::fs::read_to_string(project.join("register.py")).unwrap();
+    std::fs::write(project.join("register.py"), program.replace("self.io.put(key, version)", "pass"))
+        .unwrap();
+    let run = format!("{}/target.toml -f wipe@all -t 2s -r 40 --seed 1 --json", project.display());
+    assert!(finish(dir.run(&run)).with_code(2).stdout.contains("a wipe would delete nothing"));
 }
 
 #[test]
