@@ -3,10 +3,11 @@
 use std::fs;
 use std::path::PathBuf;
 
+use nix::sys::signal::Signal;
 use serde_json::Value as Json;
 
 use super::{edit, execute, have};
-use crate::program::{Ended, TestDir};
+use crate::program::{Ended, LIMIT, Running, TestDir, wait_until};
 
 const SHORT: &str = "-n 3 -t 1s -r 40 --fault-interval 200ms";
 
@@ -121,8 +122,10 @@ fn a_program_that_misbehaves_is_reported_with_its_seed_node_and_event() {
 fn a_flood_is_refused_at_its_limit() {
     let project = Project::troubled();
     for trouble in ["flood", "chatter"] {
-        let flags = format!("--seeds 1 -f none --opt trouble={trouble}");
-        project.assert_fails(&flags, "harness-failure", &["limit of 256 KiB for each step", "`output_kib`"]);
+        project
+            .execute(&format!("stormglass run target.toml {SHORT} -f none --opt trouble={trouble}"))
+            .with_code(255);
+        assert!(project.read("runs/latest/results.json").contains("limit of 256 KiB for each step"));
     }
 }
 
@@ -156,6 +159,38 @@ fn clients_that_all_wait_at_the_old_leader_test_nothing_unless_they_spread() {
     assert!(project.read("runs/latest/results.json").contains("although a majority had a new primary"));
     project.edit("target.toml", "leader = true", "leader = true\nspread_clients = true");
     project.execute(line).with_code(0);
+}
+
+#[test]
+fn a_hung_program_behind_a_shell_does_not_survive_sigkill() {
+    let project = Project::troubled();
+    project.write("start.sh", "python3 troubled.py; exit");
+    project.write(
+        "target.toml",
+        "options = { timeout-ms = 300, trouble = 'hang' }\n\
+         simulation = { command = 'sh start.sh', timeout = 3600, cas = false }",
+    );
+    let mut run = crate::program::stormglass(["run", "target.toml"]);
+    run.current_dir(&project.path);
+    let mut running = Running::start(run);
+    let pid: u32 = running
+        .await_some("the hang", |_| fs::read_to_string(project.path.join("hung")).ok()?.trim().parse().ok());
+    running.signal(Signal::SIGKILL);
+    let _ = running.end_within(LIMIT);
+    let is_gone = || fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default().is_empty();
+    assert!(wait_until(LIMIT, || is_gone().then_some(())).is_some());
+}
+
+#[test]
+fn two_answers_and_an_early_exception_get_their_remedies() {
+    let project = Project::troubled();
+    for (trouble, remedy) in [("twice", "answer each request once"), ("early", "correct the code")] {
+        project.execute(&format!(
+            "stormglass run target.toml {SHORT} -f none --recovery-limit 1s --opt trouble={trouble}"
+        ));
+        let results = project.read("runs/latest/results.json");
+        assert!(results.contains(remedy), "{results}");
+    }
 }
 
 #[test]

@@ -22,6 +22,8 @@ use crate::this_thread::{is_logging, is_recording};
 
 /// Facts name their subject by a static string, so each new one is kept for ever.
 const MAX_SUBJECTS: usize = 1000;
+/// The end of a log goes into one event of the history.
+const MAX_LOG_LINE_BYTES: usize = 16 << 10;
 /// How many responses a node remembers, to notice one that it contradicts.
 const MAX_OUTCOMES: usize = 10_000;
 
@@ -103,6 +105,13 @@ fn subject(name: &str) -> &'static str {
     })
 }
 
+fn log_lines(text: &str) -> impl Iterator<Item = String> {
+    text.lines().map(|line| {
+        let (kept, rest) = line.split_at(line.floor_char_boundary(MAX_LOG_LINE_BYTES));
+        if rest.is_empty() { kept.to_owned() } else { format!("{kept}… ({} more bytes)", rest.len()) }
+    })
+}
+
 /// Describes an object by its field `type` or `f`, or by its only field, and then the others.
 fn words(text: &str) -> String {
     let Ok(mut fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) else {
@@ -142,7 +151,7 @@ impl Node {
         }
         let session = Arc::clone(&self.run.session);
         let exchanged = session.exchange(&self.line, &mut answer, is_logging()).and_then(|errors| {
-            errors.lines().for_each(|line| tracing::info!("{line}"));
+            log_lines(&errors).for_each(|line| tracing::info!("{line}"));
             let applied =
                 effect::parse(&answer).and_then(|all| all.iter().try_for_each(|effect| self.apply(effect)));
             applied.map_err(|problem| session.reject(&self.line, &problem))
@@ -213,9 +222,9 @@ impl Node {
                 self.facts.push(fact);
                 self.deeds.insert(fact, effect.value().to_owned(), text.to_string());
             }
-            Kind::Log => text.lines().for_each(|line| tracing::info!("{line}")),
+            Kind::Log => log_lines(text).for_each(|line| tracing::info!("{line}")),
             Kind::Crash => {
-                text.lines().skip(1).for_each(|line| tracing::error!("{line}"));
+                log_lines(text).skip(1).for_each(|line| tracing::error!("{line}"));
                 let reason = format!("{:.500}", text.lines().next().unwrap_or("crashed"));
                 resume_unwind(Box::new(if self.may_crash {
                     Abort::Storage(reason)

@@ -13,6 +13,7 @@ class Troubled(Register):
     def start(self):
         super().start()
         self.trouble = self.io.options["trouble"]
+        assert self.trouble != "early"
         STARTS.append(self.io.me)
         print("printed by", self.io.me)
         if self.trouble in ("minority", "state"):
