@@ -1,8 +1,28 @@
 //! Joins the results of the shards of a hunt.
 
 use super::Hunt;
+use crate::suite::Expectation;
+use crate::suite::campaign::{Plan, PlannedCase};
 
 impl Hunt {
+    /// Describes what keeps two hunts from being parts of one, by the rules of suites.
+    pub fn difference(&self, other: &Hunt) -> Option<String> {
+        self.plan().difference(&other.plan())
+    }
+
+    fn plan(&self) -> Plan {
+        let mut case =
+            PlannedCase::new("hunt".to_owned(), self.command.clone(), Expectation::Valid, Vec::new());
+        case.fingerprint.clone_from(&self.inputs);
+        let program = if self.program.is_empty() { "version 0.3.0" } else { &self.program };
+        let mut plan = Plan::new(self.target.clone(), program.to_owned(), vec![case]);
+        plan.id.clone_from(&self.campaign);
+        // Without a campaign, each shard may draw its own seed.
+        plan.seed = self.campaign.is_some().then_some(self.seed);
+        plan.shards = self.shard.map(|shard| shard.count);
+        plan
+    }
+
     /// Adds the results of another shard. Of two findings with one fingerprint, it keeps the one that counts, or
     /// else the shrunk one. Returns the positions of the findings that come from `other`.
     pub fn join(&mut self, other: Hunt) -> Vec<usize> {

@@ -14,7 +14,6 @@ use crate::compose::exit_code;
 use crate::failures::FailureKind;
 use crate::store::read_file;
 use crate::suite::{KnownIssue, Shard};
-use crate::text::shorten;
 
 /// The file that has a [`Hunt`].
 pub const HUNT: &str = "hunt.json";
@@ -24,7 +23,6 @@ pub const NO_FAULTS: &str = "none";
 const MIN_TESTED: u64 = 5;
 /// In one run, a fault may be skipped by chance.
 const MIN_SKIPPED_RUNS: u64 = 2;
-const MAX_REASON_CHARS: usize = 120;
 
 /// The contents of `hunt.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -36,6 +34,10 @@ pub struct Hunt {
     pub target: String,
     /// The target and the flags that every run has.
     pub command: String,
+    /// The SHA-256 of Stormglass itself. Version 0.3.0 stored none.
+    pub program: String,
+    /// A digest of the flags and of the files that they name. Version 0.3.0 stored none.
+    pub inputs: String,
     /// The name that all shards share.
     pub campaign: Option<String>,
     /// The part of a divided hunt.
@@ -447,10 +449,7 @@ impl Hunt {
             "{} not counted as tested, such as",
             counted(self.runs.saturating_sub(self.tested), "run")
         );
-        gaps.push((
-            untested,
-            Vec::from_iter(self.first_untested.as_deref().map(|reason| shorten(reason, MAX_REASON_CHARS))),
-        ));
+        gaps.push((untested, Vec::from_iter(self.first_untested.clone())));
         gaps.extend(self.left_out.clone());
         gaps.retain(|(_, names)| !names.is_empty());
         gaps

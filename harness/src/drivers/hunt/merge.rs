@@ -7,7 +7,7 @@ use machines::exit::Exit;
 use machines::output::print_error;
 use results::compose::exit_code;
 use results::internal::{HUNT, Hunt};
-use results::suite::campaign::shard_directories;
+use results::suite::campaign::{CampaignError, shard_directories};
 
 use super::summary::{self, Form};
 use super::{Stop, folder, store};
@@ -66,23 +66,18 @@ fn merge(args: &MergeArgs, shards: &[PathBuf], mut problems: Vec<String>) -> Res
             ));
         }
         let Some(hunt) = Hunt::read(dir).map_err(|error| problems.push(error)).ok() else { continue };
+        if let Some((first_dir, first)) = distinct.values().next() {
+            check_plans((first_dir, first), (dir, &hunt))?;
+        }
         // Without a campaign, equal flags do not make two hunts copies.
         let place = hunt.campaign.is_none().then(|| dir.canonicalize().ok());
-        let key =
-            (hunt.shard.map(|shard| (shard.count, shard.index)), hunt.seed, hunt.command.clone(), place);
+        let key = (hunt.shard.map(|shard| (shard.count, shard.index)), hunt.seed, place);
         let rank = |hunt: &Hunt| (hunt.exit_code == exit_code::INVALID, hunt.runs, hunt.finished);
         if distinct.get(&key).is_none_or(|(_, known)| rank(known) < rank(&hunt)) {
             distinct.insert(key, (dir, hunt));
         }
     }
     let first = distinct.values().next().map(|(_, hunt)| hunt.clone()).unwrap_or_default();
-    if let Some((dir, other)) = distinct.values().find(|(_, hunt)| hunt.target != first.target) {
-        let (dir, one, other) = (dir.display(), &first.target, &other.target);
-        return Err((
-            Exit::BadInput,
-            format!("{dir} is a hunt of {other}, and another is of {one}; merge each target apart"),
-        ));
-    }
     let mut numbers = BTreeMap::<usize, Vec<usize>>::new();
     distinct
         .keys()
@@ -93,11 +88,13 @@ fn merge(args: &MergeArgs, shards: &[PathBuf], mut problems: Vec<String>) -> Res
             .filter(|index| !present.contains(index));
         problems.extend(absent.map(|index| format!("the results of shard {index} of {count} are missing")));
     }
-    let Hunt { target, command, campaign, seed, .. } = first;
+    let Hunt { target, command, program, inputs, campaign, seed, .. } = first;
     let mut all = Hunt {
         format: Hunt::FORMAT,
         target,
         command,
+        program,
+        inputs,
         campaign,
         seed,
         merged: true,
@@ -112,6 +109,15 @@ fn merge(args: &MergeArgs, shards: &[PathBuf], mut problems: Vec<String>) -> Res
         all.problems.extend(
             (!hunt.finished).then(|| format!("{} has not finished; --resume continues it", dir.display())),
         );
+        // The runs of other shards say nothing about the machine on which this one tested little.
+        if hunt.finished && hunt.tested < hunt.runs.div_ceil(2).max(1) {
+            all.problems.push(format!(
+                "in {}, {} of {} runs tested the system",
+                dir.display(),
+                hunt.tested,
+                hunt.runs
+            ));
+        }
         for at in all.join(hunt) {
             // The stored path is not trusted.
             let (finding, name) = (&all.findings[at], folder::name(&all.findings[at].fingerprint));
@@ -123,4 +129,21 @@ fn merge(args: &MergeArgs, shards: &[PathBuf], mut problems: Vec<String>) -> Res
     }
     store::write(&args.out, &mut all).map_err(failed)?;
     Ok(all)
+}
+
+/// Refuses two hunts that do not belong together. Whole hunts without a campaign only need the same target.
+fn check_plans((one_dir, one): (&Path, &Hunt), (other_dir, other): (&Path, &Hunt)) -> Result<(), Stop> {
+    if one.target != other.target {
+        let message = format!(
+            "{} is a hunt of {}, and another is of {}; merge each target apart",
+            other_dir.display(),
+            other.target,
+            one.target
+        );
+        return Err((Exit::BadInput, message));
+    }
+    let has_part = [one, other].iter().any(|hunt| hunt.campaign.is_some() || hunt.shard.is_some());
+    let Some(difference) = one.difference(other).filter(|_| has_part) else { return Ok(()) };
+    let error = CampaignError::OtherPlan { one: one_dir.to_owned(), other: other_dir.to_owned(), difference };
+    Err((Exit::BadInput, error.to_string()))
 }

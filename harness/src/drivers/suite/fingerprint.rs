@@ -19,12 +19,17 @@ use crate::engine::workload_file::Custom;
 use crate::faults::schedule::MAX_FILE_MIB;
 
 /// Returns the SHA-256 of the running program.
-pub(super) fn program() -> io::Result<String> {
+pub(crate) fn program() -> io::Result<String> {
     let (mut file, mut digest, mut buffer) = (File::open(THIS_PROGRAM)?, Sha256::new(), vec![0; 1 << 16]);
     while let count @ 1.. = file.read(&mut buffer)? {
         digest.update(&buffer[..count]);
     }
     Ok(HEXLOWER.encode(&digest.finalize()))
+}
+
+/// Returns a digest of the arguments of a run, and of the files that they name.
+pub(crate) fn of_arguments(words: &[String]) -> String {
+    of_text(&format!("{:?}", Inputs::default().describe(words).words))
 }
 
 pub(super) fn of_text(text: &str) -> String {

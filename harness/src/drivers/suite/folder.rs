@@ -14,6 +14,7 @@ use super::recover::check_unfinished;
 use super::stored;
 
 const LOCK: &str = ".lock";
+pub(crate) const START_OVER: &str = "run without --resume to start over";
 
 /// The reason why an attempt has no results. The message does not name the directory.
 #[derive(Debug, Error)]
@@ -64,6 +65,44 @@ pub(super) fn lock(dir: &Path, plan: &Plan) -> Result<Option<File>, AttemptError
     }
 }
 
+/// What an earlier attempt at a suite or a hunt has left.
+pub(crate) struct Earlier<'a> {
+    pub(crate) is_campaign: bool,
+    /// How its plan differs from the new one.
+    pub(crate) difference: Option<&'a str>,
+    pub(crate) is_finished: bool,
+    pub(crate) has_failed: bool,
+}
+
+/// What `--resume` does with it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Resumption {
+    Continue,
+    /// It has ended with a failure, which a retry must not erase.
+    KeepFailure,
+    /// Its success says nothing about the system as it is now.
+    StartOver,
+}
+
+impl Earlier<'_> {
+    pub(crate) fn resumption(&self) -> Result<Resumption, AttemptError> {
+        let refuse = |what: &str, difference: &str, remedy: &str| {
+            Err(AttemptError::Refused(format!(
+                "this directory has {what} of another plan ({difference}); {remedy}"
+            )))
+        };
+        match self.difference {
+            Some(difference) if self.is_campaign => {
+                refuse("results", difference, "use the same files, flags and program, or a new --campaign")
+            }
+            None if self.is_campaign || !self.is_finished => Ok(Resumption::Continue),
+            _ if !self.has_failed => Ok(Resumption::StartOver),
+            Some(difference) => refuse("a failed run", difference, START_OVER),
+            None => Ok(Resumption::KeepFailure),
+        }
+    }
+}
+
 /// Returns the earlier attempts that count toward the result, and sets aside those that do not.
 pub(super) fn earlier_attempts(
     dir: &Path,
@@ -78,33 +117,30 @@ pub(super) fn earlier_attempts(
     // The attempt reports the problems that remain at its end.
     check_unfinished(dir, cases);
     let earlier = Campaign::read(dir).map_err(|error| AttemptError::Refused(error.to_string()))?;
-    let difference = earlier.as_ref().and_then(|earlier| earlier.plan().difference(plan));
-    let refuse = |what: &str, difference: &str, remedy: &str| {
-        Err(AttemptError::Refused(format!(
-            "this directory has {what} of another plan ({difference}); {remedy}"
-        )))
+    let is_campaign = plan.id.is_some();
+    let difference = match &earlier {
+        Some(earlier) => earlier.plan().difference(plan),
+        None => (!is_campaign).then(|| "an earlier release".to_owned()),
     };
-    if plan.id.is_some() {
-        let remedy = "use the same suite, flags and program, or a new --campaign";
-        return difference.map_or(Ok(earlier), |difference| refuse("results", &difference, remedy));
-    }
     let is_finished =
         earlier.iter().flat_map(Campaign::attempts).any(|attempt| attempt.shard == shard && attempt.complete);
-    let is_same = earlier.is_some() && difference.is_none();
-    if is_same && !is_finished {
-        return Ok(earlier);
-    }
-    if !results(dir).is_some_and(|results| has_failed(&results)) {
-        return start_over(dir);
-    }
-    let remedy = "run without --resume to start over";
-    if !is_same {
-        return refuse("a failed run", difference.as_deref().unwrap_or("an earlier release"), remedy);
+    let left = Earlier {
+        is_campaign,
+        difference: difference.as_deref(),
+        is_finished,
+        has_failed: !is_campaign && results(dir).is_some_and(|results| has_failed(&results)),
+    };
+    match left.resumption()? {
+        Resumption::Continue => return Ok(earlier),
+        Resumption::StartOver => return start_over(dir),
+        Resumption::KeepFailure => {}
     }
     if !earlier.clone().is_some_and(|earlier| has_failed(&earlier.judge(Some(shard)))) {
-        return Err(AttemptError::Refused(format!("another shard has failed in this directory; {remedy}")));
+        return Err(AttemptError::Refused(format!(
+            "another shard has failed in this directory; {START_OVER}"
+        )));
     }
-    output::err(format_args!("this suite has already failed, so its stored results stand; {remedy}"));
+    output::err(format_args!("this suite has already failed, so its stored results stand; {START_OVER}"));
     Ok(earlier)
 }
 
