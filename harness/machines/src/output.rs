@@ -83,12 +83,27 @@ pub fn width(stream: &impl AsRawFd) -> usize {
 /// Returns `prefix` followed by `text`, wrapped at spaces. Continuation lines are indented by `indent`,
 /// and every line ends with a newline.
 pub fn wrap(prefix: &str, indent: usize, text: &str) -> String {
-    wrap_with(prefix, indent, text, "")
+    let mut words = text.split_whitespace();
+    let mut line = format!("{prefix}{}", words.next().unwrap_or_default());
+    let width = width(&std::io::stdout()).min(COLUMNS);
+    let mut wrapped = String::new();
+    for word in words {
+        if line.chars().count() + 1 + word.chars().count() <= width {
+            line.push(' ');
+        } else {
+            wrapped.extend([&line, "\n"]);
+            line = " ".repeat(indent);
+        }
+        line.push_str(word);
+    }
+    wrapped + &line + "\n"
 }
 
 /// Like [`wrap`], but ends broken lines with a backslash so that a shell command can be pasted.
 pub fn wrap_command(prefix: &str, indent: usize, command: &str) -> String {
-    wrap_with(prefix, indent, command, " \\")
+    let room = width(&std::io::stdout()).min(COLUMNS).saturating_sub(prefix.chars().count().max(indent));
+    let lines = results::text::wrap_command(command, room).join("\n");
+    format!("{prefix}{}\n", lines.replace(" \\\n  ", &format!(" \\\n{:indent$}", "")))
 }
 
 /// Like [`wrap`], without the last newline.
@@ -99,23 +114,6 @@ pub fn wrapped(prefix: &str, indent: usize, text: &str) -> String {
 /// Like [`wrap_command`], without the last newline.
 pub fn wrapped_command(prefix: &str, indent: usize, command: &str) -> String {
     wrap_command(prefix, indent, command).trim_end().to_owned()
-}
-
-fn wrap_with(prefix: &str, indent: usize, text: &str, line_end: &str) -> String {
-    let mut words = text.split_whitespace();
-    let mut line = format!("{prefix}{}", words.next().unwrap_or_default());
-    let width = width(&std::io::stdout()).min(COLUMNS);
-    let mut wrapped = String::new();
-    for word in words {
-        if line.chars().count() + 1 + word.chars().count() + line_end.len() <= width {
-            line.push(' ');
-        } else {
-            wrapped.extend([&line, line_end, "\n"]);
-            line = " ".repeat(indent);
-        }
-        line.push_str(word);
-    }
-    wrapped + &line + "\n"
 }
 
 /// Prints `error: …` to standard error and returns `exit`.
