@@ -11,7 +11,7 @@ use std::hash::{Hash, Hasher};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -53,10 +53,13 @@ pub struct Counts {
     pub info: AtomicU64,
 }
 
+type Mask = Box<dyn Fn(&mut Event) + Send + Sync>;
+
 /// Writes `history.jsonl`.
 pub struct Recorder {
     shared: Arc<Shared>,
     began: Instant,
+    mask: OnceLock<Mask>,
     writer: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -110,14 +113,29 @@ impl Recorder {
                 move || write_until_closed(&shared, file)
             })
             .map_err(fail)?;
-        Ok(Recorder { shared, began: Instant::now(), writer: Mutex::new(Some(writer)) })
+        Ok(Recorder {
+            shared,
+            began: Instant::now(),
+            mask: OnceLock::new(),
+            writer: Mutex::new(Some(writer)),
+        })
     }
 
     /// Creates a recorder without a file, for one of the many runs of a search.
     pub(crate) fn in_memory() -> Self {
         let state = Mutex::new(State { kept: Some(Vec::new()), ..State::default() });
         let shared = Shared { path: PathBuf::new(), state, wake: Condvar::new(), counts: Counts::default() };
-        Recorder { shared: Arc::new(shared), began: Instant::now(), writer: Mutex::default() }
+        Recorder {
+            shared: Arc::new(shared),
+            began: Instant::now(),
+            mask: OnceLock::new(),
+            writer: Mutex::default(),
+        }
+    }
+
+    /// Sets the function that removes the secrets from each later event. Only the first call counts.
+    pub(crate) fn mask_with(&self, mask: Mask) {
+        let _ = self.mask.set(mask);
     }
 
     /// Returns whether the run has a directory.
@@ -168,6 +186,9 @@ impl Recorder {
 
     /// Records an event; its `time` is set here. Returns the event as recorded.
     pub fn record(&self, mut event: Event) -> Event {
+        if let Some(mask) = self.mask.get() {
+            mask(&mut event);
+        }
         if !event.process.is_nemesis() {
             let counts = &self.shared.counts;
             match event.event_type {

@@ -100,10 +100,7 @@ fn confirm_case(
     // The listed seeds were chosen because they fail, so they come first and add to the others.
     let listed = case.seeds.iter().copied().filter(|_| base.repeats_exactly());
     let needed_with_listed = (needed + listed.clone().count() as u32).max(1);
-    output::note(&format!(
-        "stormglass: {name} failed in {} of {} runs; trying {needed_with_listed}",
-        rate.failures, rate.runs
-    ));
+    output::note(&format!("stormglass: {name} {}; trying {needed_with_listed}", rate.describe()));
     if is_file_name(&base.args.target) {
         output::note(&format!("stormglass: the target is {}", visible(&base.args.target)));
     }

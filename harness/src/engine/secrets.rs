@@ -1,33 +1,48 @@
 //! Masks the secrets in the arguments of a run, wherever they are stored or shown, and those that its setup creates.
 
+pub(crate) mod given;
+
 use std::error::Error;
 use std::fs::{self, File};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::Path;
 
+use checkers::{Event, Value};
+use results::internal::MESSAGES;
 use targets::Target;
 use targets::endpoints::redact;
+use targets::internal::{holds_assertions, spellings};
 
 use crate::engine::lookup::target_by_name;
 
 /// Larger than any spelling of a secret.
 const CHUNK_BYTES: usize = 1 << 20;
 const TELLING_BYTES: usize = 12;
+/// A shorter value would also match ordinary text.
+pub(crate) const MIN_SECRET_BYTES: usize = 6;
+/// The fields of the nemesis's events that can quote a server.
+const QUOTING_FIELDS: [&str; 7] = ["log_tail", "status", "text", "reason", "error", "line", "values"];
 
-/// The secrets that the setup of a cluster has created, in each spelling. Only the process of the run knows them, so
-/// it removes them before a report, a suite or a hunt reads its files.
-#[derive(Default)]
-pub(crate) struct SetupSecrets(Vec<String>);
+/// Secrets in each spelling. A run removes them before its check, a report, a suite or a hunt reads its record.
+#[derive(Clone, Default)]
+pub(crate) struct Secrets(Vec<String>);
 
-impl SetupSecrets {
-    pub(crate) fn of(target: &dyn Target) -> Self {
+impl Secrets {
+    /// Returns those that the setup of a cluster has created. Only the process of the run knows them.
+    pub(crate) fn of_setup(target: &dyn Target) -> Self {
         let secrets = target.formation().map(|it| it.setup_secrets()).unwrap_or_default();
-        let mut all: Vec<String> = secrets.values().flat_map(|it| targets::internal::spellings(it)).collect();
+        Self::new(&Vec::from_iter(secrets.into_values()))
+    }
+
+    pub(crate) fn new(values: &[String]) -> Self {
+        let long = values.iter().filter(|value| value.len() >= MIN_SECRET_BYTES);
+        let mut all: Vec<String> = long.flat_map(|value| spellings(value)).collect();
         // One secret may contain another.
         all.sort_by(|one, other| (other.len(), other).cmp(&(one.len(), one)));
         all.dedup();
-        SetupSecrets(all)
+        Secrets(all)
     }
 
     /// An error without a secret keeps its type.
@@ -38,10 +53,63 @@ impl SetupSecrets {
     }
 
     pub(crate) fn mask(&self, text: &str) -> String {
-        let mut bytes =
-            self.0.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***")).into_bytes();
-        self.0.iter().for_each(|secret| fill_with_stars(&mut bytes, secret));
+        self.starred(&self.0.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***")))
+    }
+
+    /// Replaces each secret by as many stars, as in a masked file.
+    pub(crate) fn starred(&self, text: &str) -> String {
+        let mut bytes = text.as_bytes().to_vec();
+        self.find(text.as_bytes()).into_iter().for_each(|place| bytes[place].fill(b'*'));
         String::from_utf8_lossy(&bytes).into_owned()
+    }
+
+    /// Masks the texts that an event quotes. The values of clients stay, because the checkers judge them.
+    pub(crate) fn mask_event(&self, event: &mut Event) {
+        if self.0.is_empty() {
+            return;
+        }
+        if event.process.is_nemesis() {
+            event.value = self.masked_value(&event.value, false);
+        }
+        if let Some(extra) = &mut event.extra {
+            extra.error = extra.error.as_ref().map(|error| self.masked_value(error, true));
+            extra.evidence = extra.evidence.as_ref().map(|evidence| self.masked_value(evidence, false));
+        }
+    }
+
+    fn masked_value(&self, value: &Value, is_quoted: bool) -> Value {
+        let field = |(name, value): &(Value, Value)| {
+            let quotes = name.as_str().is_some_and(|name| QUOTING_FIELDS.contains(&name));
+            (name.clone(), self.masked_value(value, is_quoted || quotes))
+        };
+        match value {
+            Value::Str(text) if is_quoted => self.starred(text).into(),
+            Value::List(items) => {
+                Value::List(items.iter().map(|it| self.masked_value(it, is_quoted)).collect())
+            }
+            Value::Map(fields) => Value::Map(fields.iter().map(field).collect()),
+            other => other.clone(),
+        }
+    }
+
+    /// Masks the logs, assertions and messages of a run. The servers' data and configuration stay usable.
+    ///
+    /// # Errors
+    /// Names a file that may still have a secret.
+    pub(crate) fn mask_record(&self, run: &Path, nodes: &[String]) -> io::Result<()> {
+        let node_dirs = nodes.iter().map(|node| run.join(results::store::file::NODES).join(node));
+        let dirs = node_dirs.chain([run.to_owned()]).filter(|_| !self.0.is_empty());
+        let mut result = Ok(());
+        for entry in dirs.flat_map(fs::read_dir).flatten().flatten() {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let is_record = name.ends_with(".log") || name == MESSAGES || holds_assertions(&name);
+            if is_record && entry.file_type().is_ok_and(|kind| kind.is_file()) {
+                let path = entry.path();
+                result =
+                    result.and(self.mask_file(&path).map_err(|error| io::Error::other(failed(&path, error))));
+            }
+        }
+        result
     }
 
     /// Replaces the secrets in every file below `dir` by as many stars, so that positions in logs stay right.
@@ -52,9 +120,6 @@ impl SetupSecrets {
         if self.0.is_empty() {
             return Ok(());
         }
-        let failed = |path: &Path, error: io::Error| {
-            format!("cannot remove the setup's secrets from {}: {error}; delete it", path.display())
-        };
         let mut result = Ok(());
         for entry in dir.read_dir().map_err(|error| failed(dir, error))?.flatten() {
             // A link may lead out of the run's directory.
@@ -76,11 +141,14 @@ impl SetupSecrets {
         for from in (0..length).step_by(CHUNK_BYTES) {
             let mut bytes = vec![0; (length - from).min((CHUNK_BYTES + overlap) as u64) as usize];
             file.read_exact_at(&mut bytes, from)?;
-            let text = String::from_utf8_lossy(&bytes);
-            let found: Vec<&String> =
-                self.0.iter().filter(|secret| text.contains(telling_start(secret))).collect();
+            let mut found = self.find(&bytes);
+            if path.extension().is_some_and(|it| it == "json" || it == "jsonl") {
+                found.retain(|place| !is_json_structure(&bytes, place));
+            }
             if !found.is_empty() {
-                found.into_iter().for_each(|secret| fill_with_stars(&mut bytes, secret));
+                // The next chunk has the whole of a secret that begins in the overlap.
+                found.retain(|place| place.start < CHUNK_BYTES);
+                found.into_iter().for_each(|place| bytes[place].fill(b'*'));
                 // Servers often make a file with a key read-only.
                 let mode = file.metadata()?.permissions().mode();
                 fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o200))?;
@@ -89,27 +157,45 @@ impl SetupSecrets {
         }
         Ok(())
     }
+
+    /// Returns where the secrets or their starts are. Spellings share their start, so none is masked before all are found.
+    fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
+        let text = String::from_utf8_lossy(bytes);
+        let mut places = Vec::new();
+        for secret in self.0.iter().filter(|secret| text.contains(telling_start(secret))) {
+            let start = telling_start(secret).as_bytes();
+            for at in (0..bytes.len()).filter(|at| bytes[*at] == start[0] && bytes[*at..].starts_with(start))
+            {
+                let same =
+                    bytes[at..].iter().zip(secret.bytes()).take_while(|(one, other)| **one == *other).count();
+                let part = &secret[..secret.floor_char_boundary(same)];
+                // The last backslash may begin an escape in JSON, and the last quote may end the string.
+                let length =
+                    if same < secret.len() { part.trim_end_matches(['\\', '"']).len() } else { same };
+                places.push(at..at + length);
+            }
+        }
+        places
+    }
+}
+
+fn failed(path: &Path, error: impl std::fmt::Display) -> String {
+    format!("cannot remove the secrets from {}: {error}; delete it", path.display())
+}
+
+/// Returns whether a match is the name of a field or part of a number, where stars would damage the file.
+fn is_json_structure(bytes: &[u8], place: &Range<usize>) -> bool {
+    let line = bytes[..place.start].rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
+    if bytes[place.clone()].iter().all(u8::is_ascii_digit) {
+        let before = line.iter().rposition(|byte| !byte.is_ascii_digit() && !b" ,.-[]".contains(byte));
+        return before.is_none_or(|at| line[..=at].ends_with(b"\":") && !line[..=at].ends_with(b"\\\":"));
+    }
+    line.ends_with(b"\"") && bytes[place.end..].starts_with(b"\":")
 }
 
 /// Returns the part of a secret that counts as the secret, because a long message may be cut off within it.
 fn telling_start(secret: &str) -> &str {
     secret.get(..TELLING_BYTES).unwrap_or(secret)
-}
-
-/// Replaces each occurrence of `secret`, or of its start, by as many stars.
-pub(crate) fn fill_with_stars(bytes: &mut [u8], secret: &str) {
-    for at in 0..bytes.len() {
-        if bytes[at..].starts_with(telling_start(secret).as_bytes()) {
-            let mut same =
-                bytes[at..].iter().zip(secret.bytes()).take_while(|(one, other)| **one == *other).count();
-            while !secret.is_char_boundary(same) {
-                same -= 1;
-            }
-            // The last backslash may begin an escape in JSON.
-            let length = if same < secret.len() { secret[..same].trim_end_matches('\\').len() } else { same };
-            bytes[at..at + length].fill(b'*');
-        }
-    }
 }
 
 fn is_reference(value: &str) -> bool {
@@ -174,4 +260,40 @@ pub(crate) fn mask_command(text: &str) -> String {
 pub fn message_without_secrets(message: &str, words: &[String]) -> String {
     let changed = words.iter().zip(mask_words(None, words)).filter(|(word, masked)| *word != masked);
     mask_urls(&changed.fold(message.to_owned(), |message, (word, masked)| message.replace(word, &masked)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_part_of_an_escaped_secret_remains() {
+        let secrets = Secrets::new(&[r#"open-sesame-now "ü"\<a>/tail"#.to_owned()]);
+        for written in [
+            r#"open-sesame-now "ü"\<a>/tail"#,
+            r#"open-sesame-now \"ü\"\\<a>/tail"#,
+            r#"open-sesame-now \"\u00fc\"\\<a>/tail"#,
+            r#"open-sesame-now \\\"\\u00fc\\\"\\\\<a>/tail"#,
+            r#"open-sesame-now \"ü\"\\\u003ca\u003e/tail"#,
+            r#"open-sesame-now "ü"\\<a>/tail"#,
+            r#"open-sesame-now "\xc3\xbc"\\<a>/tail"#,
+            r"open-sesame-now &quot;ü&quot;\&lt;a&gt;/tail",
+            "open-sesame-now+%22%C3%BC%22%5C%3Ca%3E%2Ftail",
+            "open-sesame-n",
+        ] {
+            assert_eq!(secrets.starred(&format!("({written})")), format!("({})", "*".repeat(written.len())));
+        }
+        let login = data_encoding::BASE64.encode(b"user:open-sesame");
+        assert!(Secrets::new(&["open-sesame".to_owned()]).starred(&login).contains(&"*".repeat(14)));
+    }
+
+    #[test]
+    fn numbers_and_field_names_in_json_stay() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(MESSAGES);
+        fs::write(&path, r#"{"time":91234567,"after":[1,123456],"message":"pin: 123456 message"}"#).unwrap();
+        Secrets::new(&["123456", "message"].map(str::to_owned)).mask_record(dir.path(), &[]).unwrap();
+        let masked = fs::read_to_string(path).unwrap();
+        assert_eq!(masked, r#"{"time":91234567,"after":[1,123456],"message":"pin: ****** *******"}"#);
+    }
 }

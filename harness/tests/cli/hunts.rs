@@ -107,6 +107,45 @@ fn shards_of_a_suite_file_merge_by_fingerprint_and_known_findings_pass() {
 }
 
 #[test]
+fn resume_does_not_reuse_a_success_or_the_runs_of_other_files() {
+    let dir = TestDir::new();
+    let _ = execute(dir.path(), "new a --simulated python").with_code(0);
+    let project = dir.path().join("a");
+    let hunt = |flags: &str| {
+        execute(&project, &format!("hunt target.toml {SIMULATED} -n 3 -t 1s -r 40 -f none --json {flags}"))
+    };
+    let passed = hunt("--runs 6").with_code(0).json();
+    let again = hunt("--runs 1 --resume").with_code(2).json();
+    assert_ne!(passed["directory"], again["directory"]);
+
+    let _ = hunt("--runs 1 --campaign c").with_code(2);
+    let target = fs::read_to_string(project.join("target.toml")).unwrap();
+    fs::write(project.join("target.toml"), target.replace("300", "301")).unwrap();
+    assert_ne!(again["directory"], hunt("--runs 1 --resume").json()["directory"]);
+    let said = hunt("--runs 1 --campaign c --resume").with_code(254).stderr;
+    assert!(said.contains("another plan"), "{said}");
+}
+
+#[test]
+fn a_merge_refuses_other_plans_and_doubts_a_shard_without_runs() {
+    let dir = TestDir::new();
+    let hunt = |flags: &str| {
+        execute(dir.path(), &format!("hunt raft-kv --backend simulated -j 1 {SMALL} -f none {flags}"))
+    };
+    let _ = hunt("--campaign mon --shard 1/2 --runs 8 --budget 1h --out first").with_code(0);
+    for (out, flags, code, words) in [
+        ("a", "--campaign tue --shard 2/2", 254, "campaign id differs"),
+        ("b", "--campaign mon --shard 2/2 -w set", 254, "arguments and files differs"),
+        ("c", "--campaign mon --shard 2/3", 254, "shard count differs"),
+        ("d", "--campaign mon --shard 2/2", 2, "0 of 0 runs tested"),
+    ] {
+        let _ = hunt(&format!("{flags} --budget 1ms --out {out}"));
+        let said = execute(dir.path(), &format!("merge first {out} --json")).with_code(code);
+        assert!(said.stdout.contains(words) || said.stderr.contains(words), "{}{}", said.stdout, said.stderr);
+    }
+}
+
+#[test]
 fn an_interrupted_hunt_keeps_its_findings() {
     let dir = TestDir::new();
     let mut command = stormglass(format!("hunt {LOSES_WRITES} {SIMULATED} --json").split(' '));
@@ -211,15 +250,20 @@ with open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], "w") as file:
 #[test]
 fn a_logged_secret_is_in_no_file_and_pods_get_the_client_helper() {
     let dir = TestDir::new();
-    let project = project(&dir, "print('panic: bad key', os.environ['KEY'], flush=True)", "");
+    let project =
+        project(&dir, "import json; print('panic: bad key', json.dumps(os.environ['KEY']), flush=True)", "");
     let target = fs::read_to_string(project.join("target.toml")).unwrap();
-    let target = target
-        .replace("[node]\n", "key = { default = '', secret = true }\n[node]\nenv.KEY = '{{ opt.key }}'\n");
+    let target = target.replace(
+        "[node]\n",
+        "key = { default = '', secret = true }\n[node]\nenv.KEY = '{{ opt.key }} {{ env.DB_PW | default(1) }}'\n",
+    );
     fs::write(project.join("target.toml"), target).unwrap();
-    let hunt = "hunt target.toml --opt key=Zq9sekret --runs 1 --no-shrink -r 100 --budget 1h --json";
-    let hunt = execute(&project, hunt).with_code(1).json();
+    let hunt = "hunt target.toml --opt key=\u{fc}-sekret --runs 1 --no-shrink -r 100 --budget 1h --json";
+    let mut hunt = stormglass(hunt.split(' '));
+    hunt.current_dir(&project).env("DB_PW", "my-sekret");
+    let hunt = Running::start(hunt).end_within(LIMIT * 10).with_code(1).json();
     let holders =
-        std::process::Command::new("grep").args(["-rl", "Zq9sekret", "runs"]).current_dir(&project).output();
+        std::process::Command::new("grep").args(["-rl", "sekret", "runs"]).current_dir(&project).output();
     assert_eq!(String::from_utf8_lossy(&holders.unwrap().stdout), "");
     let said = execute(&folder(&project, &hunt, 0), "confirm .").with_code(254).stderr;
     assert!(said.contains("replace the stars"), "{said}");

@@ -135,6 +135,31 @@ fn a_real_run_ends_at_the_proof_with_the_status_of_its_nodes() {
 }
 
 #[test]
+fn a_case_that_was_not_tried_has_no_count_and_its_command_can_be_pasted() {
+    let dir = TestDir::new();
+    let _ = finish(dir.run(&format!("{REPLIES_EARLY} -t 10m"))).with_code(1);
+    let said = execute(&dir, &format!("shrink runs/latest {NO_CUTS}")).with_code(2).stderr;
+    assert!(said.contains("not tried") && !said.contains("recur"), "{said}");
+
+    let _ = execute(&dir, "new a --simulated python").with_code(0);
+    let edit = |name: &str, old: &str, new: &str| {
+        dir.file(name, &fs::read_to_string(dir.path().join(name)).unwrap().replace(old, new))
+    };
+    edit("a/register.py", "# A counter would", "self.io.agree('owner\\x7f', 1, self.io.me) #");
+    edit("a/target.toml", "[options]", "[options]\nnote = 'a'");
+    let note = format!("note={}", "two  spaces ".repeat(12));
+    let mut hunt = stormglass(
+        "hunt a/target.toml -n 3 -t 1s -r 40 -j 1 --first --no-shrink --budget 1h --campaign c".split(' '),
+    );
+    hunt.args(["--opt", &note]).current_dir(dir.path());
+    let said = finish(hunt).with_code(1).stdout;
+    assert!(said.contains(&note), "{said}");
+    let folder = fs::read_dir(dir.out().join("hunt-a-c/findings")).unwrap().next().unwrap().unwrap().path();
+    let said = execute(&dir, &format!("confirm {} --jobs 1", folder.display())).with_code(1).stderr;
+    assert!(said.contains("is assumed to fail in about") && !said.contains("failed in"), "{said}");
+}
+
+#[test]
 fn keep_going_runs_to_the_end_despite_a_proof() {
     let dir = TestDir::new();
     // Every read returns a value that was never written.

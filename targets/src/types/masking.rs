@@ -1,14 +1,88 @@
 //! The forms in which a secret can appear in text.
 
-/// Returns a secret as it is written in a URL, as plain text, and in up to three nested JSON strings: a server's
-/// answer, the error that quotes it, and the history.
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+
+/// A shorter piece of Base64 would match other text.
+const MIN_BASE64_CHARS: usize = 8;
+
+/// Returns a secret as plain text and as common libraries escape it, the longest spelling first. Each is also nested
+/// in up to three JSON strings: a server's answer, the error that quotes it, and the history.
 pub fn spellings(secret: &str) -> Vec<String> {
-    let escape = |text: &String| {
-        let quoted = serde_json::json!(text).to_string();
-        Some(quoted[1..quoted.len() - 1].to_owned()).filter(|escaped| escaped != text)
+    let json = in_json(secret);
+    let debug = format!("{secret:?}");
+    let markup = secret.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let url = url_encode(secret);
+    let plain_url = url.replace("%2D", "-").replace("%2E", ".").replace("%5F", "_").replace("%7E", "~");
+    let mut forms = vec![
+        secret.to_owned(),
+        // The JSON of Python, Go and PHP.
+        with_unicode_escapes(&json, |c| c > '~'),
+        with_unicode_escapes(&json, |c| "<>&".contains(c)),
+        with_unicode_escapes(&json, |c| !c.is_ascii()).replace('/', "\\/"),
+        // The literals of Rust, Python and shells.
+        debug[1..debug.len() - 1].to_owned(),
+        secret.as_bytes().escape_ascii().to_string(),
+        secret.as_bytes().escape_ascii().to_string().replace("\\\"", "\""),
+        json.replace("\\\"", "\"").replace('\'', "\\'"),
+        secret.replace('\'', "'\\''"),
+        markup.replace('"', "&quot;").replace('\'', "&#x27;"),
+        markup.replace('"', "&quot;").replace('\'', "&#39;"),
+        markup,
+        plain_url.replace("%20", "+"),
+        plain_url.replace("%2F", "/"),
+        plain_url,
+        url,
+    ];
+    forms.extend((0..3).filter_map(|offset| in_base64(secret, offset)));
+    let nested = |form| std::iter::successors(Some(form), |text: &String| Some(in_json(text))).take(4);
+    let mut all: Vec<String> = forms.into_iter().flat_map(nested).collect();
+    checkers::internal::cold::sort_by(&mut all, |one, other| (other.len(), other).cmp(&(one.len(), one)));
+    all.dedup();
+    all
+}
+
+fn in_json(text: &str) -> String {
+    let quoted = serde_json::json!(text).to_string();
+    quoted[1..quoted.len() - 1].to_owned()
+}
+
+fn with_unicode_escapes(text: &str, is_escaped: fn(char) -> bool) -> String {
+    let mut escaped = String::new();
+    for c in text.chars() {
+        if is_escaped(c) {
+            escaped.extend(c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")));
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped
+}
+
+/// Returns the characters that depend only on the secret if `offset` bytes precede it, as a user name does in HTTP.
+fn in_base64(secret: &str, offset: usize) -> Option<String> {
+    let encoded = STANDARD_NO_PAD.encode(" ".repeat(offset) + secret);
+    let own = encoded.get((offset * 8).div_ceil(6)..(offset + secret.len()) * 8 / 6)?;
+    (own.len() >= MIN_BASE64_CHARS).then(|| own.to_owned())
+}
+
+/// An inherited variable counts as a secret if its name ends with one of these.
+const SECRET_NAMES: [&str; 7] = ["PASSWORD", "PASSWD", "PASS", "SECRET", "TOKEN", "AUTH", "KEY"];
+/// Shorter values of such variables are switches, as in `USE_AUTH=1`.
+const MIN_INHERITED_SECRET: usize = 4;
+
+/// Returns the secret part of an inherited variable, if it appears to have one.
+pub fn secret_in<'v>(name: &str, value: &'v str) -> Option<&'v str> {
+    let name = name.to_ascii_uppercase();
+    let secret = match name.as_str() {
+        name if SECRET_NAMES.iter().any(|ending| name.ends_with(ending)) => value.trim(),
+        "ETCDCTL_USER" => value.split_once(':')?.1,
+        _ => {
+            let login = value.split_once("://")?.1.rsplit_once('@')?.0;
+            login.split_once(':').map_or(login, |(_, password)| password)
+        }
     };
-    let nested = std::iter::successors(Some(secret.to_owned()), escape).take(4);
-    nested.chain([url_encode(secret)]).collect()
+    (secret.len() >= MIN_INHERITED_SECRET).then_some(secret)
 }
 
 pub(crate) fn url_encode(text: &str) -> String {

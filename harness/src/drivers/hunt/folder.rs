@@ -20,6 +20,7 @@ use crate::drivers::failure_search::shrink::{Best, Shrinker, case};
 use crate::drivers::failure_search::sighting::in_report;
 use crate::drivers::suite::rate::Rate;
 use crate::drivers::suite::shrunk::RUN;
+use crate::engine::secrets::Secrets;
 
 type AnyError = Box<dyn std::error::Error>;
 
@@ -27,8 +28,6 @@ type AnyError = Box<dyn std::error::Error>;
 const RESERVE: f64 = 0.15;
 /// A failure in one of the first runs says little about its rate, so the estimate assumes this many runs.
 const MIN_RUNS: u64 = 20;
-/// A shorter value would also match ordinary text.
-const MIN_SECRET_BYTES: usize = 6;
 const MAX_NAME_CHARS: usize = 40;
 
 /// Returns the folder of a fingerprint, which is the same in every hunt.
@@ -46,18 +45,15 @@ pub(super) fn name(fingerprint: &str) -> String {
 /// Estimates the rate of a case that has none by the share of all runs that showed its failure. That is usually
 /// lower, so `confirm` errs towards more runs.
 fn rate(hunter: &Hunter<'_>, finding: &Finding) -> Rate {
-    let runs = hunter.hunt.runs.max(finding.count).max(MIN_RUNS).try_into().unwrap_or(u32::MAX);
-    Rate { failures: finding.count.try_into().unwrap_or(runs), runs }
+    let runs = hunter.hunt.runs.max(finding.count).max(MIN_RUNS);
+    Rate::estimate(finding.count.max(1) as f64 / runs as f64)
 }
 
-/// Replaces the estimate in a case by that of the whole hunt.
+/// Replaces the estimate in a case by that of the whole hunt, unless an attempt to shrink it knows better.
 pub(super) fn update_rate(hunter: &Hunter<'_>, finding: &Finding) {
-    let estimate = rate(hunter, finding);
-    // A case that did not recur in its own runs fails more rarely than the hunt suggests.
-    let failures = if finding.not_shrunk.is_some() { 1 } else { estimate.failures };
-    let runs =
-        if finding.not_shrunk.is_some() { estimate.runs.max(5 * MIN_RUNS as u32) } else { estimate.runs };
-    case::replace_estimate(&hunter.dir.join(name(&finding.fingerprint)), Rate { failures, runs });
+    if finding.not_shrunk.is_none() {
+        case::replace_estimate(&hunter.dir.join(name(&finding.fingerprint)), rate(hunter, finding));
+    }
 }
 
 /// Writes the folder from the first run with a failure, so that an interruption loses nothing.
@@ -83,7 +79,7 @@ pub(super) fn create(
     case::write(&out, &start.wanted, &best, Some(rate(hunter, finding)))?;
     let case_run = case::tell(&out, &start.wanted, &best, false)?;
     if let Some(sentence) = in_report(finding.failure(), &case_run.overview) {
-        finding.sentence = String::from_utf8_lossy(&masked(hunter, sentence.into_bytes())).into_owned();
+        finding.sentence = secrets(hunter).starred(&sentence);
     }
     if scenario.args.replayed.is_some() {
         finding.rerun = case_run.results.rerun().unwrap_or_default().to_owned();
@@ -129,26 +125,14 @@ pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> 
     Ok(shrunk)
 }
 
-/// Replaces the values of secret options by as many stars, so that positions in logs stay right.
-pub(super) fn masked(hunter: &Hunter<'_>, mut bytes: Vec<u8>) -> Vec<u8> {
-    for secret in hunter.menu.plan().secrets().into_iter().filter(|secret| secret.len() >= MIN_SECRET_BYTES) {
-        crate::engine::secrets::fill_with_stars(&mut bytes, secret);
-    }
-    bytes
+/// A short variable such as `postgres` can be a word of the case too, so only the run masks it, in its record.
+fn secrets(hunter: &Hunter<'_>) -> Secrets {
+    Secrets::new(&hunter.menu.plan().secrets_with(&[]))
 }
 
-/// A server can write a secret to its log, which the reports quote.
+/// A run leaves a secret in the values that its clients have read, and the folder is for others.
 fn mask_files(hunter: &Hunter<'_>, dir: &Path) -> std::io::Result<()> {
-    if hunter.menu.plan().secrets().is_empty() {
-        return Ok(());
-    }
-    for entry in dir.read_dir()? {
-        match entry?.path() {
-            path if path.is_dir() => mask_files(hunter, &path)?,
-            path => fs::write(&path, masked(hunter, fs::read(&path)?))?,
-        }
-    }
-    Ok(())
+    secrets(hunter).mask_files(dir).map_err(std::io::Error::other)
 }
 
 /// Repeats a case that ended at the proof of its violation, to see what remains after healing.

@@ -120,7 +120,11 @@ impl Suite {
         let tables = toml::from_str::<SuiteFile>(&text).map(|file| file.cases).unwrap_or_default();
         let rate = |case: &Case| {
             let table = tables.iter().find(|table| *table.name.get_ref() == case.name)?;
-            Some((table.rate.as_ref()?.get_ref().parse().ok()?, table.failure.clone()))
+            let written = table.rate.as_ref()?;
+            let mut rate: Rate = written.get_ref().parse().ok()?;
+            rate.is_estimate |=
+                text.get(..=written.span().start).is_some_and(|it| it.ends_with(super::shrunk::ESTIMATE));
+            Some((rate, table.failure.clone()))
         };
         Ok(cases
             .into_iter()

@@ -5,6 +5,9 @@ use std::path::Path;
 /// The first line of such a suite.
 pub(crate) const HEADER: &str = "# Written by `stormglass shrink`.\n";
 
+/// What precedes a rate that was not measured. In the files of 0.3.0, nothing else tells it from a count.
+pub(crate) const ESTIMATE: &str = "# A low estimate from the hunt, for `stormglass confirm`.\nrate = \"";
+
 /// The run that shows the failure.
 pub(crate) const RUN: &str = "run";
 

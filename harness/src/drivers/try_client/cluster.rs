@@ -15,7 +15,7 @@ use tokio::task::LocalSet;
 use super::report::Report;
 use crate::engine::backend::PreparedBackend;
 use crate::engine::plan::Plan;
-use crate::engine::secrets::SetupSecrets;
+use crate::engine::secrets::Secrets;
 
 /// Starts the cluster of the first plan with its logs in `dir`, tests the clients, and removes the cluster.
 pub(crate) fn test_clients(
@@ -56,13 +56,13 @@ pub(crate) fn test_clients(
             .deploy_with(&deploy)
             .await
             .map_err(|error| format!("deploying {} failed: {error}", plan.target.name()))?;
-        report.secrets = SetupSecrets::of(plan.target.as_ref());
+        report.secrets = Secrets::of_setup(plan.target.as_ref());
         super::run(plans, &cluster, &links, dir, report).await.map_err(|error| error.to_string())
     });
     let tried = LocalSet::new().block_on(&runtime, tried);
     runtime.block_on(cluster.teardown());
     let closed = runtime.block_on(keeper.close());
-    let secrets = SetupSecrets::of(plan.target.as_ref());
+    let secrets = Secrets::of_setup(plan.target.as_ref());
     secrets.mask_files(dir)?;
     tried.and(closed.map_err(Into::into)).map_err(|error| secrets.mask_error(error))
 }

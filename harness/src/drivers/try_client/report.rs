@@ -13,7 +13,7 @@ use serde_json::{Value as Json, json};
 use workloads::client::MISTAKE;
 use workloads::internal::reference::Detection;
 
-use crate::engine::secrets::SetupSecrets;
+use crate::engine::secrets::Secrets;
 
 const COLUMNS: usize = 80;
 /// The column at which answers start.
@@ -239,12 +239,12 @@ pub(crate) struct Report {
     /// Whether standard output is reserved for JSON.
     json: bool,
     /// A client's error may quote one.
-    pub(super) secrets: SetupSecrets,
+    pub(super) secrets: Secrets,
 }
 
 impl Report {
     pub(crate) fn new(json: bool) -> Self {
-        Report { sections: Vec::new(), json, secrets: SetupSecrets::default() }
+        Report { sections: Vec::new(), json, secrets: Secrets::default() }
     }
 
     pub(crate) fn print(&self, text: &str) {

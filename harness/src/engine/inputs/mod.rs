@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use results::store::{read_file, write_json_atomic};
 use serde::{Deserialize, Serialize};
+use targets::internal::spellings;
 
 use super::flags::RunArgs;
 use super::flags::shell::shell_words;
@@ -23,6 +24,10 @@ const MAX_FILES: usize = 100;
 /// In these files, a word without quotes is a variable.
 const CODE: [&str; 6] = ["py", "js", "mjs", "rb", "go", "java"];
 const SECRET_NAMES: [&str; 4] = ["password", "passwd", "secret", "api_key"];
+/// These names also have harmless values, such as a fencing token, so only a long one counts.
+const TOKEN_NAMES: [&str; 8] =
+    ["token", "authorization", "apikey", "api-key", "access_key", "secret_key", "private_key", "credentials"];
+const MIN_TOKEN_BYTES: usize = 8;
 
 /// The contents of `inputs.json`.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -45,13 +50,25 @@ pub(crate) fn named_by(args: &RunArgs) -> Vec<String> {
     words.filter(|word| word.contains(['.', '/'])).collect()
 }
 
-/// Copies the `named` files, and those that they refer to, into a run. No copy has one of the `secrets`.
-pub(crate) fn keep(run: &Path, named: &[String], secrets: &[&str]) -> io::Result<()> {
-    let cwd = std::env::current_dir()?;
+fn reached_from(cwd: &Path, named: &[String]) -> BTreeSet<PathBuf> {
     let mut found = References::default();
     found.files.extend(named.iter().map(|word| cwd.join(word)).filter(|path| path.is_file()));
     found.follow();
-    let files: BTreeSet<PathBuf> = found.files.iter().map(|path| normal(path)).collect();
+    found.files.iter().map(|path| normal(path)).collect()
+}
+
+/// Returns the texts with placeholders among the `named` files and those that they refer to.
+pub(crate) fn templates(named: &[String]) -> Vec<String> {
+    let files = reached_from(&std::env::current_dir().unwrap_or_default(), named);
+    let is_small = |path: &PathBuf| path.metadata().is_ok_and(|file| file.len() <= MAX_FILE_BYTES);
+    let texts = files.into_iter().take(MAX_FILES).filter(is_small).flat_map(std::fs::read_to_string);
+    texts.filter(|text| text.contains("{{")).collect()
+}
+
+/// Copies the `named` files, and those that they refer to, into a run. No copy has one of the `secrets`.
+pub(crate) fn keep(run: &Path, named: &[String], secrets: &[String]) -> io::Result<()> {
+    let cwd = std::env::current_dir()?;
+    let files = reached_from(&cwd, named);
     let holds_all = |dir: &&Path| files.iter().all(|file| file.starts_with(dir));
     let Some(root) = files.first().and_then(|file| file.ancestors().skip(1).find(holds_all)) else {
         return Ok(());
@@ -72,7 +89,7 @@ pub(crate) fn keep(run: &Path, named: &[String], secrets: &[&str]) -> io::Result
     write_json_atomic(run, INDEX, &index).map_err(io::Error::other)
 }
 
-fn reason_to_withhold(file: &Path, number: usize, secrets: &[&str]) -> io::Result<Option<&'static str>> {
+fn reason_to_withhold(file: &Path, number: usize, secrets: &[String]) -> io::Result<Option<&'static str>> {
     if number >= MAX_FILES {
         return Ok(Some("a run keeps at most 100 files"));
     }
@@ -83,7 +100,7 @@ fn reason_to_withhold(file: &Path, number: usize, secrets: &[&str]) -> io::Resul
     let text = String::from_utf8_lossy(&bytes);
     let is_code = file.extension().is_some_and(|extension| CODE.iter().any(|known| extension == *known));
     let is_secret = seems_secret(file, &bytes)
-        || secrets.iter().any(|secret| text.contains(secret))
+        || secrets.iter().flat_map(|secret| spellings(secret)).any(|secret| text.contains(&secret))
         || text.lines().any(|line| spells_password(line, is_code))
         || file.file_name().is_some_and(|name| {
             SECRET_NAMES.iter().any(|it| name.to_string_lossy().to_lowercase().contains(it))
@@ -91,32 +108,38 @@ fn reason_to_withhold(file: &Path, number: usize, secrets: &[&str]) -> io::Resul
     Ok(is_secret.then_some("it seems to hold a password or a key"))
 }
 
-/// Recognizes `password = "text"`, `--password text` and URLs with passwords, unless the text is a placeholder.
+/// Recognizes `password = "text"`, `--token text` and URLs with passwords, unless the text is a placeholder.
 fn spells_password(line: &str, is_code: bool) -> bool {
     let is_literal =
         |text: &str| !text.contains(['{', '$', '%']) && !text.contains("env:") && !text.contains("file:");
     let lower = line.to_lowercase();
     let gives_value = |(at, name): (usize, &str)| {
-        let is_flag = lower[..at].ends_with("--");
-        let rest = lower[at + name.len()..].trim_start_matches(['"', '\'']).trim_start();
+        // A header is often set by a call with two arguments.
+        let is_flag =
+            lower[..at].ends_with("--") || name == "authorization" && lower[..at].ends_with(['"', '\'']);
+        let rest = lower[at + name.len()..].trim_start_matches(['"', '\'', ']']).trim_start();
         let value = rest
             .strip_prefix(['=', ':'])
             .or(is_flag.then(|| rest.trim_start_matches(',')))
             .unwrap_or_default()
             .trim_start();
-        let text = match value.strip_prefix(['"', '\'']) {
+        let after_scheme = ["bearer ", "basic "].iter().find_map(|scheme| value.strip_prefix(scheme));
+        let text = match value.strip_prefix(['"', '\'']).or(after_scheme) {
             Some(quoted) => quoted.split(['"', '\'']).next(),
             None => value
                 .split([' ', ',', '"', '\'', ']', '}'])
                 .next()
                 .filter(|word| !is_code && !["true", "false"].contains(word)),
         };
-        text.is_some_and(|text| !text.is_empty() && !text.starts_with('-') && is_literal(text))
+        // `json.token` selects a field of an answer.
+        let is_token = |text: &&str| text.len() >= MIN_TOKEN_BYTES && !text.starts_with("json");
+        text.filter(|text| SECRET_NAMES.contains(&name) || is_token(text))
+            .is_some_and(|text| !text.is_empty() && !text.starts_with('-') && is_literal(text))
     };
     let has_login = |word: &str| {
         word.contains("://") && word.contains('@') && is_literal(word) && mask_urls(word) != word
     };
-    SECRET_NAMES.iter().flat_map(|name| lower.match_indices(name)).any(gives_value)
+    SECRET_NAMES.iter().chain(&TOKEN_NAMES).flat_map(|name| lower.match_indices(name)).any(gives_value)
         || line.split_whitespace().any(has_login)
 }
 
@@ -160,6 +183,10 @@ mod tests {
         for line in [
             "export DB_PASSWORD=x1",
             "password: x1",
+            r#"headers = { Authorization = "Bearer abc" }"#,
+            r#"header.Set("Authorization", "Bearer abc")"#,
+            "curl -H 'Authorization: Bearer abcdefgh'",
+            r#"API_TOKEN = "abcdefgh""#,
             r#"["--password", "x1"]"#,
             "db --password=x1",
             "redis://u:x1@db",
@@ -171,6 +198,9 @@ mod tests {
             "--password={{ opt.key }}",
             "password = { secret = true }",
             "# the password is",
+            r#"Authorization = "Bearer {{ opt.token }}""#,
+            r#"{"Authorization": "Bearer " + token, "token": 7}"#,
+            r#"secrets = { token = "json.auth.id" }"#,
         ] {
             assert!(!spells_password(line, false), "{line}");
         }
@@ -192,7 +222,7 @@ mod tests {
             std::fs::write(source.path().join(name), text).unwrap();
         }
         let target = source.path().join("target.toml").display().to_string();
-        keep(run.path(), std::slice::from_ref(&target), &["s3same"]).unwrap();
+        keep(run.path(), std::slice::from_ref(&target), &["s3same".to_owned()]).unwrap();
         let kept = run.path().join(INPUTS).read_dir().unwrap().map(|entry| entry.unwrap().file_name());
         assert_eq!(
             BTreeSet::from_iter(kept),

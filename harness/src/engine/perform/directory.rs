@@ -32,6 +32,7 @@ use crate::engine::result_files::write_results;
 use crate::engine::run::shared::journal::KeyRemover;
 use crate::engine::run::stop::StopWatcher;
 use crate::engine::run::{Progress, Verbosity, context};
+use crate::engine::secrets::Secrets;
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 
@@ -175,7 +176,7 @@ impl Storage for Directory<'_> {
         }
         self.dir.write_plan(record)?;
         self.dir.write_schedule(&serde_json::to_value(&plan.schedule)?)?;
-        if let Err(error) = inputs::keep(self.dir.path(), &plan.inputs, &plan.secrets()) {
+        if let Err(error) = inputs::keep(self.dir.path(), &plan.inputs, &plan.all_secrets()) {
             tracing::warn!(%error, "cannot keep copies of the input files");
         }
         Ok(())
@@ -206,6 +207,10 @@ impl Storage for Directory<'_> {
             key_remover.stop();
         }
         Ok(())
+    }
+
+    fn mask(&mut self, plan: &Plan, secrets: &Secrets) -> Result<(), AnyError> {
+        Ok(secrets.mask_record(self.dir.path(), &plan.nodes)?)
     }
 
     fn history(&self, _: &Recorder) -> Result<History, AnyError> {

@@ -16,6 +16,7 @@ use crate::engine::check::{Detail, Options};
 use crate::engine::lookup::is_stepped;
 use crate::engine::plan::Plan;
 use crate::engine::run::{Progress, Verbosity};
+use crate::engine::secrets::Secrets;
 use crate::recorder::Recorder;
 
 /// Performs a run silently and checks it, both on this thread. Only simulated nodes do without files.
@@ -70,6 +71,11 @@ impl Storage for Memory<'_> {
         simulated: Option<(&Simulation, &Trace)>,
     ) -> Result<(), AnyError> {
         self.logs = simulated.map(|(simulation, _)| simulation.logs()).unwrap_or_default();
+        Ok(())
+    }
+
+    fn mask(&mut self, _: &Plan, secrets: &Secrets) -> Result<(), AnyError> {
+        self.logs.iter_mut().for_each(|(_, log)| *log = secrets.starred(log));
         Ok(())
     }
 

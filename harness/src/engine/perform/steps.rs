@@ -17,7 +17,7 @@ use crate::engine::backend::PreparedBackend;
 use crate::engine::check::{CheckInput, CheckOutput, check_history_with};
 use crate::engine::plan::Plan;
 use crate::engine::run::execute::{ExecuteError, crash_recorder, execute};
-use crate::engine::secrets::SetupSecrets;
+use crate::engine::secrets::Secrets;
 use crate::faults::runner::expected_crashes::ExpectedCrashes;
 use crate::faults::runner::record_event;
 use crate::recorder::RecorderError;
@@ -63,6 +63,11 @@ pub(super) fn perform(
     // The recorder takes its time from the runtime that is entered when it starts.
     let virtual_time = plan.backend.kind().has_virtual_time().then(|| runtime.enter());
     let recorder = storage.start_recorder(plan)?;
+    let given = Secrets::new(&plan.all_secrets());
+    recorder.mask_with(Box::new({
+        let given = given.clone();
+        move |event| given.mask_event(event)
+    }));
     let crashes = Arc::new(ExpectedCrashes::default());
     let (sandbox, on_crash) = (backend.record(), crash_recorder(&recorder, &crashes));
     let (progress, interrupt) = (storage.progress(), storage.interrupt());
@@ -97,9 +102,10 @@ pub(super) fn perform(
     }
     let closed = recorder.close();
     drop(virtual_time);
-    let secrets = SetupSecrets::of(plan.target.as_ref());
+    let secrets = Secrets::of_setup(plan.target.as_ref());
     let masked = secrets.mask_files(&recorder.beside(""));
     let ran = masked.map_err(AnyError::from).and(ran).map_err(|error| secrets.mask_error(error));
+    let ran = storage.mask(plan, &given).and(ran).map_err(|error| given.mask_error(error));
 
     // Bad input gives no results. Any other failure is reported with the verdict on the history so far.
     let run_error = match ran {

@@ -12,6 +12,7 @@ use crate::engine::backend::simulated::Simulation;
 use crate::engine::check::Options;
 use crate::engine::plan::Plan;
 use crate::engine::run::Progress;
+use crate::engine::secrets::Secrets;
 use crate::recorder::Recorder;
 
 pub(super) type AnyError = Box<dyn std::error::Error>;
@@ -45,6 +46,9 @@ pub(super) trait Storage {
         recorder: &Recorder,
         simulated: Option<(&Simulation, &Trace)>,
     ) -> Result<(), AnyError>;
+
+    /// Masks what the servers have written, so that no failure quotes a secret.
+    fn mask(&mut self, plan: &Plan, secrets: &Secrets) -> Result<(), AnyError>;
 
     /// Returns the history of the closed recorder.
     fn history(&self, recorder: &Recorder) -> Result<History, AnyError>;

@@ -112,6 +112,26 @@ pub(super) fn split_options(
     Ok(chosen)
 }
 
+impl super::Plan {
+    /// Returns the values of the secret options, and the secrets that the environment gives to servers or `templates`.
+    pub(crate) fn secrets_with(&self, templates: &[String]) -> Vec<String> {
+        let mut all = secrets::given::in_environment(templates);
+        all.retain(|secret| secret.len() >= secrets::MIN_SECRET_BYTES);
+        all.extend(self.secrets().into_iter().map(str::to_owned));
+        all.extend(secrets::given::in_target_file(self.target.as_ref(), &self.options));
+        all
+    }
+
+    /// Returns every secret that the user has given to the run.
+    pub(crate) fn all_secrets(&self) -> Vec<String> {
+        // No template reaches a simulated server.
+        if self.backend.kind().has_virtual_time() {
+            return self.secrets_with(&[]);
+        }
+        self.secrets_with(&crate::engine::inputs::templates(&self.inputs))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -16,14 +16,13 @@ use crate::drivers::failure_search::sample::{Sample, store_simulated};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::failure_search::sighting::{Sighting, in_report};
 use crate::drivers::suite::rate::Rate;
-use crate::drivers::suite::shrunk::{HEADER, ORIGINAL_SCHEDULE, RUN, SCHEDULE};
+use crate::drivers::suite::shrunk::{ESTIMATE, HEADER, ORIGINAL_SCHEDULE, RUN, SCHEDULE};
 use crate::engine::flags::shell::shell_words;
 use crate::engine::result_files::{results_json, write_pages};
 
 pub(crate) const CASE: &str = "case.toml";
 /// How the name of the case with the scenario before shrinking ends.
 pub(crate) const ORIGINAL: &str = "-before-shrinking";
-const ESTIMATE: &str = "# A low estimate from the hunt, for `stormglass confirm`.\nrate = \"";
 const CLEAN_RUN: &str = "clean-run";
 /// A real case has enough runs to miss its failure at most this often.
 const MISS: f64 = 0.01;
@@ -52,8 +51,7 @@ pub(crate) fn write(out: &Path, wanted: &str, best: &Best, assumed: Option<Rate>
     let write = || -> Result<(), AnyError> {
         std::fs::create_dir_all(out)?;
         let name = wanted.split(':').next().unwrap_or(wanted);
-        // A JSON string is also a TOML string.
-        let mut text = format!("{HEADER}title = {}\n", json!(format!("{name} with {}", best.size())));
+        let mut text = format!("{HEADER}title = {}\n", quoted(&format!("{name} with {}", best.size())));
         // The runs that accepted a cut overstate its rate.
         let rate = best.is_measured.then_some(best.rate).or(assumed);
         text += &table(&out.join(SCHEDULE), name, wanted, &best.scenario, rate.unwrap_or(best.rate))?;
@@ -84,6 +82,12 @@ pub(crate) fn replace_estimate(out: &Path, rate: Rate) {
     }
 }
 
+/// Returns a TOML string. It is that of JSON, except that TOML forbids DEL, and terminals obey the controls after it.
+fn quoted(text: &str) -> String {
+    let escape = |c: char| if c.is_control() { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() };
+    json!(text).to_string().chars().map(escape).collect()
+}
+
 fn rate_line(rate: Rate) -> String {
     format!("# How often any seed fails, for `stormglass confirm`.\nrate = \"{rate}\"\n")
 }
@@ -104,8 +108,8 @@ fn table(
     }
     let mut text = format!(
         "\n[[case]]\nname = {}\nrun = {}\n",
-        json!(name),
-        json!(shell_words(&scenario.public_words()))
+        quoted(name),
+        quoted(&shell_words(&scenario.public_words()))
     );
     let kind = FailureKind::of_name(wanted);
     // A suite judges by the verdict, which only `confirm` looks beyond.
@@ -115,9 +119,9 @@ fn table(
         _ if kind.is_violation() => format!("invalid:{}", kind.name()),
         _ => "valid".to_owned(),
     };
-    writeln!(text, "expect = {}", json!(expect))?;
+    writeln!(text, "expect = {}", quoted(&expect))?;
     if kind != FailureKind::Anomaly {
-        writeln!(text, "failure = {}", json!(wanted))?;
+        writeln!(text, "failure = {}", quoted(wanted))?;
     }
     let least = if expect == "valid" { "" } else { "\nat_least = 1" };
     // TOML's integers have 63 bits.
@@ -203,7 +207,7 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
     let story = story::tell(&best.scenario, &results, &history, &failure);
     results.plan["rerun"] = json!(best.scenario.spelled_out(&out.join(SCHEDULE))?.command());
     if is_shrunk {
-        let Rate { failures, runs } = if best.is_measured { best.rate } else { Rate::default() };
+        let Rate { failures, runs, .. } = if best.is_measured { best.rate } else { Rate::default() };
         results.plan["shrunk"] =
             json!({"story": story, "size": best.size(), "failures": failures, "runs": runs});
     }
@@ -211,4 +215,15 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
     dir.write_file(file::RESULTS, &results_json(&results, &overview)?)?;
     write_pages(&dir, &results, || &overview, &history)?;
     Ok(CaseRun { story, report: dir.join(file::REPORT), failure, results, overview, history })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn any_character_survives_in_a_case_file() {
+        let text: String = ('\0'..'\u{200}').chain(['\u{2028}', '\u{feff}', '\u{1f600}']).collect();
+        let line = format!("failure = {}", super::quoted(&text));
+        assert!(!line.contains(char::is_control));
+        assert_eq!(toml::from_str::<toml::Table>(&line).unwrap()["failure"].as_str(), Some(text.as_str()));
+    }
 }

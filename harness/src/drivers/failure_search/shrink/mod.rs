@@ -109,14 +109,7 @@ impl Shrinker<'_> {
             interrupt,
             is_cancelled: &is_cancelled,
         };
-        let needs_recovery = matches!(
-            FailureKind::of_name(&self.start.wanted),
-            FailureKind::Anomaly
-                | FailureKind::NotRecovered
-                | FailureKind::SeveralPrimaries
-                | FailureKind::NotJudged
-        );
-        let skips_recovery = !needs_recovery && !self.start.drawn.repeats_exactly();
+        let skips_recovery = self.skips_recovery();
         let work = |(_, scenario): &(T, Scenario)| {
             let (began, mut scenario) = (Instant::now(), scenario.clone());
             if skips_recovery {
@@ -129,6 +122,25 @@ impl Shrinker<'_> {
             let Some((sample, seconds)) = done else { return ControlFlow::Continue(()) };
             take(label, scenario, sample, seconds).map_break(|()| decided.raise())
         });
+    }
+
+    fn skips_recovery(&self) -> bool {
+        let needs_recovery = matches!(
+            FailureKind::of_name(&self.start.wanted),
+            FailureKind::Anomaly
+                | FailureKind::NotRecovered
+                | FailureKind::SeveralPrimaries
+                | FailureKind::NotJudged
+        );
+        !needs_recovery && !self.start.drawn.repeats_exactly()
+    }
+
+    /// Returns the time that an attempt should take besides its load, judging by the stored run.
+    fn overhead_seconds(&self) -> f64 {
+        let limit = self.start.drawn.args.recovery_limit;
+        let has_waited = self.skips_recovery() && self.start.overhead_seconds > limit.as_secs_f64();
+        let saved = if has_waited { limit.saturating_sub(SHORT_RECOVERY) } else { Duration::ZERO };
+        self.start.overhead_seconds - saved.as_secs_f64()
     }
 
     fn moment<'s>(&self, sample: &'s Sample) -> Option<&'s Moment> {
@@ -194,7 +206,7 @@ impl Best {
 
     /// Says how often it fails, if that was measured.
     pub(crate) fn frequency(&self) -> Option<String> {
-        let Rate { failures, runs } = self.rate;
+        let Rate { failures, runs, .. } = self.rate;
         self.is_measured.then(|| match self.scenario.repeats_exactly() {
             true => format!("fails always with its seed, and with {failures} of {runs} other seeds"),
             false => format!("fails in {failures} of {runs} runs"),

@@ -3,7 +3,11 @@
 //!
 //! A large cut has three chances. One that removes faults must then fail in one of two more runs, and any other cut
 //! in both. A result that then never fails is dropped for the run before shrinking.
+//!
+//! A run without faults says nothing about whether a failure recurs, so one with faults comes first. No run starts
+//! that would end after its deadline.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -31,6 +35,13 @@ const MIN_LOAD: Duration = Duration::from_secs(1);
 /// Runs end this long before the budget does, which leaves time to stop them and to write the result.
 const TIME_TO_END: Duration = Duration::from_millis(1500);
 
+/// The place of a run among those that were proposed, and among those that were started.
+#[derive(Clone, Copy)]
+struct Place {
+    proposed: usize,
+    started: usize,
+}
+
 struct Real<'a> {
     shrinker: &'a Shrinker<'a>,
     best: Best,
@@ -41,7 +52,9 @@ struct Real<'a> {
     /// The time that a run takes besides its load.
     overhead_seconds: f64,
     attempts: u64,
-    /// The last run with a verdict that did not fail.
+    /// The runs with a verdict that could show the failure. If the original has faults, they have some too.
+    evidence: Rate,
+    /// The last of them that did not fail.
     clean: Option<Sample>,
     trouble: Option<String>,
 }
@@ -56,7 +69,8 @@ pub(super) fn shrink(shrinker: &Shrinker<'_>) -> Result<Best, String> {
         best: Best::new(original.clone(), start.moment.clone()),
         has_recurred: false,
         tries: HashMap::new(),
-        overhead_seconds: start.overhead_seconds,
+        overhead_seconds: shrinker.overhead_seconds(),
+        evidence: Rate::default(),
         attempts: 0,
         clean: None,
         trouble: None,
@@ -65,7 +79,7 @@ pub(super) fn shrink(shrinker: &Shrinker<'_>) -> Result<Best, String> {
     real.measure(&original)?;
     let needed = real.needed_budget(&original);
     if !real.has_recurred {
-        return Err(real.explain_absence(needed));
+        return Err(real.explain_absence(&original, needed));
     }
     let is_reduced = !real.is_best(&original);
     let advice = match needed {
@@ -108,8 +122,11 @@ impl Real<'_> {
 
     /// Identifies a cut. All that remove every fault share their chances, or each new best would repeat them.
     fn key(&self, cut: &Cut) -> String {
-        let removes_all = cut.scenario.steps().is_empty() && !self.best.scenario.steps().is_empty();
-        if removes_all { String::new() } else { cut.key() }
+        if self.lacks_all_faults(&cut.scenario) { String::new() } else { cut.key() }
+    }
+
+    fn lacks_all_faults(&self, scenario: &Scenario) -> bool {
+        scenario.steps().is_empty() && !self.best.scenario.steps().is_empty()
     }
 
     fn tries_of(&self, cut: &Cut) -> u32 {
@@ -125,6 +142,7 @@ impl Real<'_> {
             all.extend(cuts::at_file_operations(scenario, moment));
         }
         all.extend(CUTS.iter().flat_map(|cuts| cuts(scenario, moment)));
+        all.retain(|cut| self.evidence.runs > 0 || !self.lacks_all_faults(&cut.scenario));
         let mut ranked = std::collections::BTreeMap::new();
         let mut seen = std::collections::HashSet::new();
         for (place, cut) in all.into_iter().enumerate() {
@@ -139,17 +157,24 @@ impl Real<'_> {
         ranked.into_values().collect()
     }
 
-    /// Performs runs with new seeds, shows each, and passes it on.
+    /// Performs the runs that can end in time with new seeds, shows each, and passes it on.
     fn attempt(
         &mut self,
         until: Duration,
         runs: &[(&str, &Scenario)],
-        take: &mut dyn FnMut(usize, Scenario, Sample) -> ControlFlow<()>,
+        take: &mut dyn FnMut(Place, Scenario, Sample) -> ControlFlow<()>,
     ) {
         let (shrinker, first) = (self.shrinker, self.attempts);
         self.attempts += runs.len() as u64;
-        let seeded = runs.iter().enumerate().map(|(at, (_, run))| {
-            (at, run.with_seed(shrinker.start.drawn.seed().wrapping_add(first + at as u64)))
+        let overhead = Cell::new(self.overhead_seconds);
+        let can_end = |run: &Scenario| {
+            (shrinker.began.elapsed() + run.args.time_limit).as_secs_f64() + overhead.get()
+                <= until.as_secs_f64()
+        };
+        let fitting = runs.iter().enumerate().filter(|(_, (_, run))| can_end(run));
+        let seeded = fitting.enumerate().map(|(started, (proposed, (_, run)))| {
+            let seed = shrinker.start.drawn.seed().wrapping_add(first + proposed as u64);
+            (Place { proposed, started }, run.with_seed(seed))
         });
         shrinker.perform(until, seeded, |at, scenario, mut sample, seconds| {
             let has_failed = shrinker.moment(&sample).is_some();
@@ -159,14 +184,19 @@ impl Real<'_> {
                 Some(other) => format!("another failure, {}", other.name),
                 None => "clean".to_owned(),
             };
-            shrinker.note(&format!("  {} ({}): {outcome}", runs[at].0, outline(&scenario)));
+            shrinker.note(&format!("  {} ({}): {outcome}", runs[at.proposed].0, outline(&scenario)));
             if !sample.has_verdict() {
                 self.trouble = Some(sample.reason);
                 return take(at, scenario, Sample { exit_code: sample.exit_code, ..Sample::default() });
             }
             self.overhead_seconds =
                 self.overhead_seconds.midpoint((seconds - sample.activity.load_seconds).max(0.0));
-            if !has_failed {
+            overhead.set(self.overhead_seconds);
+            let is_evidence = has_failed || !self.lacks_all_faults(&scenario);
+            if is_evidence {
+                self.evidence.add(has_failed);
+            }
+            if is_evidence && !has_failed {
                 self.clean = Some(Sample { files: sample.files.take(), ..Sample::default() });
             }
             take(at, scenario, sample)
@@ -184,7 +214,7 @@ impl Real<'_> {
         let (mut tried, mut ended) = (Tried::default(), Vec::new());
         let runs = Vec::from_iter(cuts.iter().map(|cut| (cut.name.as_str(), &cut.scenario)));
         self.attempt(until, &runs, &mut |at, scenario, sample| {
-            ended.push(&cuts[at]);
+            ended.push(&cuts[at.proposed]);
             if shrinker.moment(&sample).is_none() {
                 return ControlFlow::Continue(());
             }
@@ -201,7 +231,7 @@ impl Real<'_> {
         let needed = if cut.is_large && removes_faults { 2 } else { 1 + REPEATS };
         self.attempt(until, &[("again", &cut.scenario); REPEATS as usize], &mut |_, scenario, sample| {
             shrinker.count(&mut tried, scenario, sample);
-            let Rate { failures, runs } = tried.rate;
+            let Rate { failures, runs, .. } = tried.rate;
             let is_decided = failures >= needed || runs - failures > 1 + REPEATS - needed;
             if is_decided { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
@@ -229,10 +259,10 @@ impl Real<'_> {
         // Failing runs end sooner, so a run counts only once all before it have ended.
         let (mut ended, mut next) = (HashMap::new(), 0);
         self.attempt(shrinker.budget.saturating_sub(TIME_TO_END), &runs, &mut |at, scenario, sample| {
-            ended.insert(at, (scenario, sample));
-            while let Some((scenario, sample)) = ended.remove(&next) {
+            ended.insert(at.started, (runs[at.proposed].1, scenario, sample));
+            while let Some((proposed, scenario, sample)) = ended.remove(&next) {
                 shrinker.count(
-                    if std::ptr::eq(runs[next].1, original) { &mut before } else { &mut result },
+                    if std::ptr::eq(proposed, original) { &mut before } else { &mut result },
                     scenario,
                     sample,
                 );
@@ -256,8 +286,7 @@ impl Real<'_> {
             (self.best.rate, self.best.is_measured) = (rate, true);
         }
         let before = if is_reduced { before.rate } else { rate };
-        self.best.original =
-            Some((original.clone(), if before.runs > 0 { before } else { Rate { failures: 0, runs: 1 } }));
+        self.best.original = Some((original.clone(), before));
         Ok(())
     }
 
@@ -271,28 +300,42 @@ impl Real<'_> {
     }
 
     /// Keeps a run that did not fail, since its logs can show why.
-    fn explain_absence(&self, needed: Option<String>) -> String {
-        let Shrinker { start, out, began, .. } = self.shrinker;
-        let Some((files, _)) = self.clean.as_ref().and_then(|sample| sample.files.as_ref()) else {
-            return match (&self.trouble, needed) {
-                (Some(reason), _) => format!("cannot repeat the run: {reason}"),
-                (None, needed) => format!(
-                    "no run ended within the budget; use --budget {}",
-                    needed.unwrap_or("10m".to_owned())
-                ),
-            };
-        };
-        let kept = self
-            .shrinker
-            .files_to_keep(files)
-            .ok()
+    fn explain_absence(&self, original: &Scenario, needed: Option<String>) -> String {
+        let Shrinker { start, out, .. } = self.shrinker;
+        let budget = needed.map_or("a higher --budget".to_owned(), |needed| format!("--budget {needed}"));
+        let Rate { failures, runs, .. } = self.evidence;
+        match &self.trouble {
+            Some(reason) if runs == 0 => return format!("cannot repeat the run: {reason}"),
+            None if runs == 0 => {
+                let cost = rough_time(self.cost(original, 1).ceil() as u64);
+                return format!(
+                    "not tried: one run takes about {cost}, and none could end in time; use {budget}"
+                );
+            }
+            _ => {}
+        }
+        let whole_runs = self.best.rate.runs;
+        // The case itself has passed, so it fails more rarely than a hunt's other runs suggest.
+        if let Some(assumed) = self.shrinker.assumed_rate.filter(|_| whole_runs > 0) {
+            case::replace_estimate(
+                out,
+                Rate::estimate(1.0 / f64::from(assumed.runs.saturating_add(whole_runs))),
+            );
+        }
+        let files = self.clean.as_ref().and_then(|sample| sample.files.as_ref());
+        let kept = files
+            .and_then(|(files, _)| self.shrinker.files_to_keep(files).ok())
             .and_then(|files| case::keep_clean_run(out, &files))
             .map(|path| format!("; {path} is a run that did not fail"));
+        let name = start.wanted.split(':').next().unwrap_or_default();
+        let runs = story::count(runs as usize, if whole_runs == 0 { "smaller run" } else { "run" });
+        let seen = match failures {
+            0 => format!("{name} did not recur in {runs}"),
+            _ => format!("{name} recurred in only {failures} of {runs}"),
+        };
+        let untried = if whole_runs == 0 { ", and the whole run was not tried" } else { "" };
         format!(
-            "{} did not recur often enough in {}; use {}, or shrink a run that fails more often{}",
-            start.wanted.split(':').next().unwrap_or_default(),
-            rough_time(began.elapsed().as_secs()),
-            needed.map_or("a higher --budget".to_owned(), |needed| format!("--budget {needed}")),
+            "{seen}{untried}; use {budget}, or shrink a run that fails more often{}",
             kept.unwrap_or_default()
         )
     }

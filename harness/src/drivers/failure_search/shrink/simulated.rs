@@ -41,8 +41,7 @@ pub(super) fn shrink(shrinker: &Shrinker<'_>) -> Result<Best, String> {
     // Cuts leave no slack, so a mere change of timing can hide the small failure but not the original one.
     let is_enough = |rate: Rate| rate.failures >= if is_late() { FEW_FAILURES } else { ENOUGH_FAILURES };
     let rate = try_until(shrinker, &original.with_seed(others.seed()), RUNS, &is_enough).rate;
-    // After an interruption, only the run that reproduced the failure is known, and it was selected.
-    best.original = Some((original, if rate.runs > 0 { rate } else { Rate { failures: 0, runs: 1 } }));
+    best.original = Some((original, rate));
     Ok(best)
 }
 
@@ -59,6 +58,7 @@ fn reproduce(shrinker: &Shrinker<'_>) -> Result<Best, String> {
     }
     Err(match trouble {
         Some(reason) if runs == 0 => format!("cannot repeat the run: {reason}"),
+        None if runs == 0 => "not tried: no run ended within the budget; raise --budget".to_owned(),
         _ => format!(
             "{} did not recur in {runs} runs; raise --budget, or shrink a run that fails more often",
             shrinker.start.wanted

@@ -5,13 +5,9 @@
 use std::collections::BTreeMap;
 
 use machines::nodes::Cluster;
+use targets::internal::{secret_in, spellings};
 
 use crate::faults::kinds::named::NamedFault;
-
-/// An inherited variable counts as a secret if its name ends with one of these.
-const SECRET_NAMES: [&str; 7] = ["PASSWORD", "PASSWD", "PASS", "SECRET", "TOKEN", "AUTH", "KEY"];
-/// Shorter values of such variables are switches, as in `USE_AUTH=1`.
-const MIN_INHERITED_SECRET: usize = 4;
 
 pub(super) struct Environment {
     pub(super) variables: BTreeMap<String, String>,
@@ -63,6 +59,7 @@ impl Environment {
             variables.insert(format!("STORMGLASS_OPT_{name}"), value);
         }
         secrets.retain(|secret| !secret.is_empty());
+        let mut secrets: Vec<String> = secrets.iter().flat_map(|secret| spellings(secret)).collect();
         // One secret may contain another.
         secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         Environment { variables, secrets }
@@ -77,20 +74,6 @@ impl Environment {
 fn host_and_port(address: &str) -> (&str, &str) {
     let parts = address.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
     parts.map_or(("", ""), |(host, port)| (host.trim_matches(['[', ']']), port))
-}
-
-/// Returns the secret part of an inherited variable, if it appears to have one.
-fn secret_in<'v>(name: &str, value: &'v str) -> Option<&'v str> {
-    let name = name.to_ascii_uppercase();
-    let secret = match name.as_str() {
-        name if SECRET_NAMES.iter().any(|ending| name.ends_with(ending)) => value.trim(),
-        "ETCDCTL_USER" => value.split_once(':')?.1,
-        _ => {
-            let login = value.split_once("://")?.1.rsplit_once('@')?.0;
-            login.split_once(':').map_or(login, |(_, password)| password)
-        }
-    };
-    (secret.len() >= MIN_INHERITED_SECRET).then_some(secret)
 }
 
 #[cfg(test)]
