@@ -16,8 +16,19 @@ pub const CHECKED_LEVEL: &str = "checked_level";
 pub const DEFAULT_LEVEL: &str = "strict-serializable";
 const MAX_LISTED: usize = 8;
 
-/// These judge the test and not the system.
-const OF_THE_TEST: [&str; 7] = ["stats", "service", "run", "servers", "clients", "harness", "deletes"];
+/// These judge the test, or what the servers reported, and no guarantee.
+const OF_THE_TEST: [&str; 10] = [
+    "server-invariants",
+    "server-assertions",
+    "server-logs",
+    "stats",
+    "service",
+    "run",
+    "servers",
+    "clients",
+    "harness",
+    "deletes",
+];
 /// The guarantee of each checker whose name does not say it. The rest is in [`guarantees`].
 const GUARANTEES: [(&str, &str); 34] = [
     ("linearizable", "linearizability"),

@@ -293,9 +293,10 @@ fn unknown(record: &Record<'_>) -> Explanation {
     };
     let (title, next) = match checker {
         Some("servers") => ("No verdict: a server crashed", Some("Read the server logs")),
-        Some("clients") => {
-            ("No verdict: a client gave malformed answers", Some("Correct the client, and run again"))
-        }
+        Some("clients") => (
+            "No verdict: an answer was corrupt or malformed",
+            Some("If the server sent this, check where its data was damaged. Otherwise correct the client"),
+        ),
         Some("service") => ("No verdict: too few operations succeeded", Some(MORE_LOAD)),
         Some("run") => (
             "No verdict: the test was incomplete",

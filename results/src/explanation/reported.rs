@@ -31,6 +31,11 @@ pub(super) fn explain(record: &Record<'_>, failure: &Failure) -> Explanation {
 /// Adds the failures that the explanation does not have yet. `shown` is the one that it describes.
 pub(super) fn add_others(record: &Record<'_>, shown: Option<&Failure>, explanation: &mut Explanation) {
     let mut others = failures::attached(record.results);
+    if explanation.outcome == Outcome::Unknown
+        && let Some(first) = others.iter().min_by_key(|failure| failure.kind)
+    {
+        name_reason(first, explanation);
+    }
     others.retain(|failure| Some(failure) != shown && needs_note(failure, explanation));
     checkers::internal::cold::sort_by_key(&mut others, |failure| failure.kind);
     let Some(first) = others.first() else { return };
@@ -53,6 +58,14 @@ pub(super) fn add_others(record: &Record<'_>, shown: Option<&Failure>, explanati
         notes.push(format!("The file results.json lists {}.", counted(omitted as u64, "more failure")));
     }
     explanation.notes.splice(..0, notes);
+}
+
+/// Puts the failure that has left a run without a verdict into the title.
+fn name_reason(failure: &Failure, explanation: &mut Explanation) {
+    if failure.kind == FailureKind::SeveralPrimaries {
+        explanation.title = format!("No verdict: {} each claim to be primary", nodes(failure));
+        explanation.next_step = Some(next_step(failure));
+    }
 }
 
 /// The other kinds have explanations and notes of their own.
@@ -85,6 +98,7 @@ fn next_step(failure: &Failure) -> String {
     let advice = match failure.kind {
         FailureKind::BrokenInvariant => format!("how each node came to its value of {subject}"),
         FailureKind::Assertion => "how the program reached the state that the assertion forbids".to_owned(),
+        FailureKind::SeveralPrimaries => "how a former or restarted primary learns of the new one".to_owned(),
         _ => "what caused the error".to_owned(),
     };
     let logs = if failure.nodes.len() == 1 { "log" } else { "logs" };

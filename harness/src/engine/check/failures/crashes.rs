@@ -39,12 +39,24 @@ pub(super) fn logged_causes(log: &NemesisLog, node: &str, output: &ServerOutput)
     for (crash, cause) in with_causes(log, node, output) {
         causes.extend(cause.map(|error| error.fingerprint));
         // Several threads may panic when a fault allows the server to crash.
-        if crash.excuse.is_some() {
-            let errors = logs::find(crash.log_tail.as_bytes(), &output.rules);
-            causes.extend(errors.into_iter().map(|error| error.fingerprint));
-        }
+        let own_lines = if crash.excuse.is_some() { Some(&*crash.log_tail) } else { last_step(crash) };
+        let errors = logs::find(own_lines.unwrap_or_default().as_bytes(), &output.rules);
+        causes.extend(errors.into_iter().map(|error| error.fingerprint));
     }
     causes
+}
+
+/// Returns the lines of the log that state the reason of a simulated crash. A real one has none in its status.
+fn stated_reason(crash: &Crash) -> Option<&str> {
+    let (_, reason) = crash.status.split_once(", ")?;
+    let at = crash.log_tail.rfind(reason.lines().next()?)?;
+    Some(&crash.log_tail[crash.log_tail[..at].rfind('\n').map_or(0, |end| end + 1)..])
+}
+
+/// Returns all that a simulated server logged at the time of its crash.
+fn last_step(crash: &Crash) -> Option<&str> {
+    let time = stated_reason(crash)?.split_whitespace().next()?;
+    Some(&crash.log_tail[crash.log_tail.find(time)?..])
 }
 
 /// Returns all crashes of a node, each with the last error that it logged since the one before.
@@ -57,9 +69,11 @@ fn with_causes<'a>(
     for crash in log.crashes.iter().filter(|crash| crash.node == node) {
         let tail =
             all.last().map_or(&*crash.log_tail, |(before, _)| added(&before.log_tail, &crash.log_tail));
+        let stated = stated_reason(crash);
+        let tail = stated.unwrap_or(tail);
         let in_tail = logs::find(tail.as_bytes(), &output.rules).pop();
         // A very long stack trace pushes its message out of the tail.
-        let is_cut = tail.len() == crash.log_tail.len();
+        let is_cut = stated.is_none() && tail.len() == crash.log_tail.len();
         let in_log = || output.errors.get(node)?.last().filter(|_| is_cut).cloned();
         all.push((crash, in_tail.or_else(in_log).or_else(|| logs::last_complaint(tail))));
     }

@@ -32,9 +32,9 @@ use logs::LogError;
 
 /// The names of the results, beside those of the workload's checkers.
 const SERVERS: &str = "servers";
-const INVARIANTS: &str = "invariants";
-const ASSERTIONS: &str = "assertions";
-const LOGS: &str = "logs";
+const INVARIANTS: &str = "server-invariants";
+const ASSERTIONS: &str = "server-assertions";
+const LOGS: &str = "server-logs";
 
 /// What the servers of a run wrote outside its history.
 #[derive(Default)]
