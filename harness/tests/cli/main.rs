@@ -74,6 +74,7 @@ mod held_links;
 mod hostile;
 mod http_targets;
 mod hunts;
+mod judgement;
 mod known_bugs;
 mod kubernetes;
 mod listings;
