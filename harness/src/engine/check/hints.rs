@@ -60,16 +60,6 @@ fn hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Op
         Evidence::SetElement(found) if UNWRITTEN.contains(&found.problem.as_str()) => {
             (&mut found.sentence, None, found.operations.last()?.call)
         }
-        Evidence::SetElement(found) if found.problem == "lost" => {
-            let twin = with_other_type(&found.element)?;
-            let read = history.event(history.partner(found.operations.last()?.call)?);
-            read.value.as_list()?.find(|element| *element == twin)?;
-            found.sentence = format!(
-                "the final read has {twin}, which is not the element {}; keep the type of each element",
-                found.element
-            );
-            return Some(());
-        }
         _ => return None,
     };
     let initial =

@@ -1,4 +1,4 @@
-//! Maelstrom's verdicts on correct and broken nodes, and the warnings where ours differ.
+//! Maelstrom's verdicts on correct and broken nodes, and the warnings where a run differs.
 
 use std::process::Command;
 use std::time::Duration;

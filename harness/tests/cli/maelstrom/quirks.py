@@ -43,7 +43,7 @@ def logs(type, key=None, msg=None, offsets=None, **_):
         return {"offsets": {}}
     found = {name: [it for it in data.get(name, []) if it[0] >= start] for name, start in offsets.items()}
     if "one-buffer" in quirks:
-        found = dict.fromkeys(found, [it for log in found.values() for it in log])
+        found = {name: [it for log in found.values() for it in log] for name in found}
     if "small-replies" in quirks:
         found = dict([(name, log[:2]) for name, log in found.items() if log][:1])
     return {"msgs": found}
