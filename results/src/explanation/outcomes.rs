@@ -151,6 +151,9 @@ fn not_started(record: &Record<'_>, failure: &StartFailure) -> Explanation {
             let topology = if has_topology { ", and then `topology` with `topology_ok`" } else { "" };
             format!("Read {log}, and make the program answer `init` with `init_ok`{topology}")
         }
+        (_, Some(log)) if record.results.plan["backend"] == "simulated" && !failure.log_tail.is_empty() => {
+            format!("Read {log}, and correct the code or the option that its last lines name")
+        }
         (_, Some(log)) if !failure.log_tail.is_empty() => {
             format!("Read {log}, and correct the server's command or configuration")
         }
