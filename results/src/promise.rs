@@ -176,6 +176,7 @@ fn guarantees(results: &RunResults, checker: &str, is_program: bool) -> Vec<Stri
         }
         ("total-queue", _, Some(delivery)) => format!("{} delivery", clean(delivery, 40)),
         (_, Some(text), _) => text.to_owned(),
+        ("timeouts", ..) => "operations that hang".to_owned(),
         ("convergence" | "durability" | "staleness", ..) => name.to_owned(),
         _ if TRANSACTION_CONSISTENCY.iter().any(|level| level.name == name) => level_name(name),
         _ => format!("the rules of {}", clean(checker, 60)),

@@ -8,7 +8,6 @@ use crate::client::Op;
 use crate::workload::Workload;
 
 pub use crate::file::field::{MAX_MIB, syntax_reason};
-pub use crate::queue::redeliveries::await_redeliveries;
 
 /// A store with broken and awkward behaviors, against which workloads are tested.
 pub mod reference {

@@ -4,8 +4,6 @@
 //! element, or null if the queue is empty. The final phase drains the queue, and a run then waits for
 //! the elements that are still missing.
 
-pub(crate) mod redeliveries;
-
 use std::time::Duration;
 
 use checkers::invariants;
