@@ -167,7 +167,11 @@ fn confirm_case(
                 _ if sample.files.is_some() => (Exit::HarnessFailure, "harness failure"),
                 _ => return Err((Exit::HarnessFailure, sample.reason)),
             };
-            let reason = main.filter(|it| !it.is_anomaly()).map_or(&sample.reason, |it| &it.sentence);
+            let reason = match main {
+                Some(failure) if same.is_none() => format!("{}: {}", failure.name, failure.sentence),
+                Some(failure) => failure.sentence.clone(),
+                None => sample.reason.clone(),
+            };
             say(verdict, &format!("{name}, seed {}, after {clean} clean runs: {reason}", scenario.seed()));
             let others = sample.failures.iter().filter(|it| main.is_some_and(|main| main.kind != it.kind));
             others.take(MAX_OTHER_FAILURES).for_each(|failure| say("also", &failure.sentence));

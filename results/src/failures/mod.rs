@@ -124,7 +124,8 @@ fn phase_start(log: &NemesisLog, name: &str) -> Option<u64> {
 }
 
 fn not_recovered(results: &RunResults, history: &History, log: &NemesisLog) -> Option<Failure> {
-    if results.recovery.recovered != Some(false) {
+    // A failure of the harness can take the servers with it.
+    if results.recovery.recovered != Some(false) || results.harness_failure().is_some() {
         return None;
     }
     // Nothing restarts a server after healing, so that crash is the failure.

@@ -77,7 +77,7 @@ fn a_hunt_passes_once_all_its_fingerprints_are_known() {
 #[test]
 fn a_suite_tolerates_no_crash_for_at_least_or_a_known_anomaly() {
     let project = Project::new();
-    let known = ["lost", "overtaken", "stale"]
+    let known = ["lost", "incomparable", "overtaken"]
         .map(|name| entry(name).replace("finding", "case = 'c'\nanomaly"))
         .concat();
     project.write_suite(&with("forgets"), &known);
