@@ -51,8 +51,8 @@ impl FinalWaitEvent {
             let is_final = |position: &usize| finals.is_some_and(|phase| *position > phase.position);
             return standing.may_be_lag && evidence.positions().iter().any(is_final);
         }
-        // The final polls of a log are not repeated, but its messages may be on a node that is down.
-        name == "unseen" && !self.down.is_empty()
+        // The final polls of a log have no rounds.
+        name == "unseen" && self.unproven().is_some()
     }
 
     /// Returns why missing data may only be late, or `None` if the wait was sufficient.

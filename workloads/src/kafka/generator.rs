@@ -161,8 +161,11 @@ impl Generator for Load {
 pub(super) struct FinalPolls {
     logs: SharedLogs,
     settle: u64,
-    /// The time after which a missing message counts as lost. It is set with the first operation.
+    /// The time after which a missing message counts as lost. It is set with the first operation, and renewed when a
+    /// missing message arrives.
     deadline: Option<u64>,
+    /// Whether the last answer lacked a message.
+    is_waiting: bool,
     /// The remaining keys. The last is the current one.
     keys: Vec<usize>,
     /// The position in the current key.
@@ -175,7 +178,16 @@ pub(super) struct FinalPolls {
 impl FinalPolls {
     pub(super) fn new(logs: SharedLogs, settle: Duration) -> Self {
         let settle = nanoseconds(settle);
-        FinalPolls { logs, settle, deadline: None, keys: Vec::new(), from: 0, asked_at: None, not_before: 0 }
+        FinalPolls {
+            logs,
+            settle,
+            deadline: None,
+            is_waiting: false,
+            keys: Vec::new(),
+            from: 0,
+            asked_at: None,
+            not_before: 0,
+        }
     }
 }
 
@@ -207,12 +219,21 @@ impl Generator for FinalPolls {
         let Some((_, &key)) = asked_at.zip(self.keys.last()) else { return };
         let is_over = asked_at >= self.deadline || self.from >= lock(&self.logs).ends[key].sent;
         match end_of(&event.value) {
-            Some(end) if end > self.from => self.from = end,
+            Some(end) if end > self.from => {
+                self.from = end;
+                if std::mem::take(&mut self.is_waiting) {
+                    self.deadline = Some(event.time + self.settle);
+                }
+            }
             _ if event.event_type == EventType::Ok && is_over => {
                 self.keys.pop();
                 self.from = 0;
+                self.is_waiting = false;
             }
-            _ => self.not_before = event.time + nanoseconds(FINAL_READ_PAUSE),
+            _ => {
+                self.is_waiting |= event.event_type == EventType::Ok;
+                self.not_before = event.time + nanoseconds(FINAL_READ_PAUSE);
+            }
         }
     }
 }

@@ -19,7 +19,7 @@ use machines::nodes::Cluster;
 use results::headline::anomaly;
 use results::internal::FinalWaitEvent;
 use results::nemesis::events::{SettleEvent, StrictString};
-use workloads::Generator;
+use workloads::{Capability, Generator};
 
 use super::load::{Load, LoadError};
 use super::progress::Progress;
@@ -83,6 +83,9 @@ impl FinalPhase<'_> {
         operations: Box<dyn Generator>,
         checkers: &[Box<dyn Checker>],
     ) -> Result<Option<FinalWaitEvent>, LoadError> {
+        if checkers.is_empty() && self.plan.workload.requires().contains(&Capability::Logs) {
+            return self.poll_logs(load, operations).await;
+        }
         if checkers.is_empty() {
             self.perform(load, operations).await?;
             return Ok(None);
@@ -101,6 +104,24 @@ impl FinalPhase<'_> {
             self.report_silent(&readers);
         }
         Ok(wait)
+    }
+
+    /// The final polls of a log go on by themselves while missing messages arrive, so they need only a bound.
+    async fn poll_logs(
+        &self,
+        load: &mut Load,
+        polls: Box<dyn Generator>,
+    ) -> Result<Option<FinalWaitEvent>, LoadError> {
+        let began = self.recorder.now();
+        let bound = ROUND_LIMIT.saturating_add(self.plan.longest_final_wait());
+        load.run(&mut self.rate.apply(polls, began, bound), None, self.interrupt).await?;
+        let waited = Duration::from_nanos(self.recorder.now() - began);
+        let wait = FinalWaitEvent {
+            seconds: waited.as_secs_f64(),
+            still_progressing: true,
+            ..FinalWaitEvent::default()
+        };
+        Ok((waited >= bound).then_some(wait))
     }
 
     /// Returns the nodes on which a process is not running. The system must do without those with damaged files.
