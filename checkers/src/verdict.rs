@@ -72,7 +72,6 @@ pub struct CheckResult {
 impl CheckResult {
     /// Turns `valid` into `unknown` if there is a reason for doubt.
     #[doc(hidden)]
-    #[must_use]
     pub fn doubted(self, doubt: Option<String>) -> Self {
         match doubt.filter(|_| self.is_valid()) {
             Some(reason) => CheckResult { verdict: Verdict::Unknown, reason, ..self },

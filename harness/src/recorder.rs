@@ -365,7 +365,12 @@ mod tests {
             let shared = Arc::clone(&shared);
             move || write_until_closed(&shared, file)
         });
-        let recorder = Recorder { shared, began: Instant::now(), writer: Mutex::new(Some(writer)) };
+        let recorder = Recorder {
+            shared,
+            began: Instant::now(),
+            writer: Mutex::new(Some(writer)),
+            mask: OnceLock::new(),
+        };
         recorder.record(Event::new(0, Process::NEMESIS, EventType::Info, "phase", Value::Nil));
         let error = recorder.close().unwrap_err().to_string();
         assert!(error.contains("/dev/full") && error.contains("No space left"), "{error}");

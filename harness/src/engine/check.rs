@@ -155,8 +155,8 @@ fn check_run(
     let mut found = Vec::from_iter(server_output.check_crashes(log));
     if input.is_run {
         let unfinished = phases::incomplete(log, &input.plan);
-        let is_undecided = checker_results.0.iter().any(|(_, result)| result.verdict == Verdict::Unknown);
-        let omitted = unfinished.is_none().then(|| phases::untested(input, log, is_undecided)).flatten();
+        let omitted =
+            unfinished.is_none().then(|| phases::untested(input.history, log, &input.plan)).flatten();
         found.extend(unfinished.map(|result| entry(phases::NAME, result)));
         if let Some(service) = Service::of(input.history, log, &input.demands, &input.plan) {
             service.refine(coverage);

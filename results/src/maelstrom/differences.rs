@@ -78,7 +78,7 @@ impl<'a> Run<'a> {
     /// Returns the rule of Maelstrom that may hide the first violation.
     fn stricter(&self) -> Option<&'static str> {
         let (_, evidence) = self.results.evidence().next()?;
-        let calls: Vec<usize> = quoted(evidence).into_iter().map(|it| it.call).collect();
+        let calls: Vec<usize> = quoted(evidence).iter().map(|it| it.call).collect();
         let is_after_load =
             self.phase(phase::HEAL).is_some_and(|heal| calls.iter().any(|at| *at > heal.position));
         let has_empty_read = || {

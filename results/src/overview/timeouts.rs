@@ -101,6 +101,10 @@ pub(super) fn warning(answers: &Answers<'_>, log: &NemesisLog, plan: &Json) -> O
     }
     let Timeouts { sentence, .. } =
         Timeouts::among(&answers.problems, log, plan, TimeoutScope::WithoutFault)?;
+    // `maelstrom test` has neither flag.
+    if plan["target"] == "maelstrom" {
+        return Some(sentence);
+    }
     Some(format!(
         "{sentence}; raise --op-timeout if the system is only slow, or make this a failure with \
          `--fail-on-timeout without-fault`"

@@ -1,8 +1,6 @@
 //! Checks that a run went through all its phases, and that each tested what it should.
 
-use std::collections::BTreeMap;
-
-use checkers::{CheckResult, History, OpStatus};
+use checkers::{CheckResult, History};
 use results::internal::{ENDED_AT_PROOF, Failure, FailureKind, Gap, SeveralPrimariesEvent, Unproven, stable};
 use results::nemesis::events::{FromValue, ProofEvent, SettleEvent, StrictString, phase};
 use results::nemesis::{NemesisLog, Outcome};
@@ -10,7 +8,7 @@ use results::run_results::Recovery;
 use serde_json::Value as Json;
 
 use super::final_reads::{failed_final_read, has_final_read};
-use super::{CheckInput, recovery};
+use super::recovery;
 use crate::engine::plan_fields::DEFINITION;
 
 /// The name of this check in the results.
@@ -58,11 +56,8 @@ pub(super) fn incomplete(log: &NemesisLog, plan: &Json) -> Option<CheckResult> {
 }
 
 /// Returns what a finished run failed to test. The harmless reason comes last, so that it hides no other.
-pub(super) fn untested(input: &CheckInput<'_>, log: &NemesisLog, is_undecided: bool) -> Option<CheckResult> {
-    unsettled(log)
-        .or_else(|| unread(input.history, log, &input.plan))
-        .or_else(|| is_undecided.then(|| unread_node(input.history, log))?)
-        .or_else(|| fault_without_effect(log, &input.plan))
+pub(super) fn untested(history: &History, log: &NemesisLog, plan: &Json) -> Option<CheckResult> {
+    unsettled(log).or_else(|| unread(history, log, plan)).or_else(|| fault_without_effect(log, plan))
 }
 
 fn unsettled(log: &NemesisLog) -> Option<CheckResult> {
@@ -85,26 +80,7 @@ fn unread(history: &History, log: &NemesisLog, plan: &Json) -> Option<CheckResul
     } else {
         "none of the final reads succeeded".to_owned()
     };
-    Some(failed_reads(&what))
-}
-
-fn failed_reads(what: &str) -> CheckResult {
-    unknown_after_wait("final reads failed", format!("{what}, so lost writes cannot be ruled out"))
-}
-
-/// Names a node that answered none of its final reads. If a checker cannot decide then, that is no harmless gap.
-fn unread_node(history: &History, log: &NemesisLog) -> Option<CheckResult> {
-    let start = log.phases.iter().find(|phase| phase.name == phase::FINAL_READS)?.position;
-    let mut answered = BTreeMap::<&str, bool>::new();
-    for operation in history.operations().filter(|operation| operation.call > start) {
-        if let Some(node) = operation.invocation.node {
-            // An empty queue answers with `fail` too, so only reads count.
-            let is_read = operation.invocation.f.as_str().ends_with("read");
-            *answered.entry(node.as_str()).or_default() |= !is_read || operation.status() == OpStatus::Ok;
-        }
-    }
-    let (node, _) = answered.into_iter().find(|(_, has_answered)| !has_answered)?;
-    Some(failed_reads(&format!("every final read on {node} failed")))
+    Some(unknown_after_wait("final reads failed", format!("{what}, so lost writes cannot be ruled out")))
 }
 
 fn fault_without_effect(log: &NemesisLog, plan: &Json) -> Option<CheckResult> {

@@ -380,6 +380,7 @@ mod tests {
     fn moment() -> Moment {
         let began_ms = vec![(0, 1000), (1, 2000), (2, 8000)];
         Moment {
+            faults: Vec::new(),
             time: None,
             at_ms: 4000,
             since_ms: 2500,
