@@ -6,9 +6,6 @@ use std::str::FromStr;
 use checkers::registry::anomaly_summary;
 use serde::{Deserialize, Serialize};
 
-/// The violations that no checker of a history finds.
-const REPORTED_BY_SERVERS: [&str; 3] = ["broken-invariant", "assertion", "log-error"];
-
 /// The expected result of each run of a case.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -27,10 +24,7 @@ impl FromStr for Expectation {
     fn from_str(text: &str) -> Result<Self, String> {
         let expectation = Self::with_any_anomaly(text)?;
         let Expectation::Invalid(names) = &expectation else { return Ok(expectation) };
-        match names
-            .iter()
-            .find(|name| anomaly_summary(name).is_none() && !REPORTED_BY_SERVERS.contains(&name.as_str()))
-        {
+        match names.iter().find(|name| anomaly_summary(name).is_none()) {
             Some(name) => Err(format!("unknown anomaly `{name}`; see `stormglass list anomalies`")),
             None => Ok(expectation),
         }

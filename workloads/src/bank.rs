@@ -220,6 +220,8 @@ impl Adapter for BankChecker {
         let result = self.isolation.allow(&allowed, result);
         // A lost update can explain any balance.
         let applies = self.keeps_total() && result.verdict != Verdict::Invalid;
-        if applies { with_final_balances(history, result) } else { result }
+        // Only the workload's own generators have a default total.
+        let has_final_phase = self.default_total.is_some();
+        if applies { with_final_balances(history, result, has_final_phase) } else { result }
     }
 }

@@ -212,7 +212,7 @@ test("a hunt is listed, and its page leads to the report of its finding", LIMIT,
   assert.match(await page.innerText("#tested tr:has-text('disk:lose-unsynced')"), /1 failed/);
   await assertAccessible(page);
   await page.getByRole("link", {name: "Open report"}).first().click();
-  await page.getByRole("heading", {name: /^Lost set element/}).first().waitFor();
+  await page.getByRole("heading", {name: /^Broken invariant.*Lost set element/}).first().waitFor();
 });
 
 test("the list names a simulation and its seeded bug, and finds them", LIMIT, async t => {

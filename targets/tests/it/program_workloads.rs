@@ -104,7 +104,7 @@ fn every_workload_accepts_the_correct_store_and_names_the_anomaly_of_a_faulty_on
         ("locks", "shares", "two-holders"),
         ("long-fork", "forks", "long-fork"),
         ("monotonic", "backdates", "value-order"),
-        ("pn-counter", "forgets", "above-upper-bound"),
+        ("pn-counter", "forgets", "impossible-sum"),
         ("queue", "redelivers", "duplicated"),
         ("register", "forgets", "stale-read"),
         ("rw-register", "commits-aborted", "G1a"),

@@ -13,8 +13,9 @@ use crate::verdict::CheckResult;
 /// The lowest and the highest balance that the transfers can leave in each account.
 type Bounds<'h> = Table<'h, (i128, i128)>;
 
-/// Revises the result of [`Bank`](super::Bank), which never requires a transfer to be visible.
-pub fn with_final_balances(history: &History, result: CheckResult) -> CheckResult {
+/// Revises the result of [`Bank`](super::Bank), which never requires a transfer to be visible. With
+/// `has_final_phase`, the last reads are final even if the history does not mark them.
+pub fn with_final_balances(history: &History, result: CheckResult, has_final_phase: bool) -> CheckResult {
     let finals = FinalReads::after_changes(history);
     let is_cut_short = is_run(history) && !finals.are_deliberate;
     if is_cut_short || history.completions_only() {
@@ -23,7 +24,7 @@ pub fn with_final_balances(history: &History, result: CheckResult) -> CheckResul
     let Some(bounds) = bounds(history) else { return result };
     let with_problem = |read| Some((read, problem(history, read, &bounds)?));
     let wrong: Vec<(&FinalRead, String)> = finals.reads.iter().filter_map(with_problem).collect();
-    if !finals.are_deliberate {
+    if !finals.are_deliberate && !has_final_phase {
         // The test did not wait, and snapshot isolation allows an old state. One current read shows the transfers.
         let first = wrong.first().filter(|_| wrong.len() == finals.reads.len());
         return result.doubted(first.map(|(read, problem)| read.doubt(history, problem)));
