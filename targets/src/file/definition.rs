@@ -123,8 +123,7 @@ impl Definition {
             nodes,
             nodes_location,
             independent_servers: independent_servers(source, &top, &client)?,
-            redelivers_within: seconds(&top, "redelivers_within", MAX_REDELIVERY_SECONDS)?
-                .unwrap_or_default(),
+            redelivers_within: redelivers_within(&top)?,
             uses_host_names: host_names::are_used(source.text),
             packages: top.each("packages", |name, field| Ok((name.to_owned(), field.text()?)))?,
             ports: top.map_of("ports", port)?,
@@ -217,4 +216,8 @@ fn peers(field: &Field) -> Result<Peers, FileError> {
         join: table.text("join")?.map_or_else(|| ",".to_owned(), |join| join.text),
         with_self: table.flag("with_self")?,
     })
+}
+
+pub(super) fn redelivers_within(top: &Table) -> Result<Duration, FileError> {
+    Ok(seconds(top, "redelivers_within", MAX_REDELIVERY_SECONDS)?.unwrap_or_default())
 }

@@ -132,3 +132,30 @@ fn a_timeout_under_a_fault_fails_only_with_any() {
         finish(TestDir::new().run(&format!("{args} --fail-on-timeout {scope}"))).with_code(code);
     }
 }
+
+#[test]
+fn a_simulated_backlog_is_awaited_while_it_shrinks() {
+    let dir = TestDir::new();
+    dir.file("backlog.py", include_str!("backlog.py"));
+    dir.file(
+        "stormglass_simulation.py",
+        include_str!("../../../../targets/helpers/simulated/python/stormglass_simulation.py"),
+    );
+    let target = "workloads = ['kafka', 'queue']\noptions = { pause = 1, limit = 1000 }\n\
+                  simulation.command = ['/usr/bin/python3', 'backlog.py']";
+    let log = "-w kafka --opt keys=1 --opt messages-per-key=1000";
+    for (setting, workload, flags, code) in [
+        ("", log, "", 0),
+        ("", log, "--opt limit=10", 1),
+        ("", log, "--opt pause=2 --recovery-limit 1s", 2),
+        // The probes of the final phase take longer than the limit, like every other element.
+        ("", "-w queue", "--opt pause=10 --recovery-limit 3s", 0),
+        ("redelivers_within = 60", "-w queue", "--opt pause=50", 0),
+    ] {
+        let file = dir.file("target.toml", &format!("{setting}\n{target}"));
+        let args = format!("run {file} -n 1 -c 2 -r 30 -t 3s -f none --seed 1 {workload} {flags}");
+        let mut command = stormglass(args.split_whitespace());
+        command.current_dir(dir.path());
+        let _ = finish(command).with_code(code);
+    }
+}

@@ -37,6 +37,9 @@ pub(super) struct Deliveries {
     balance: BTreeMap<Value, i64>,
     /// The number of elements with a positive balance.
     missing: usize,
+    /// When each missing element was sent, and when the last probe was.
+    sent_at: BTreeMap<Value, u64>,
+    probed_at: Option<u64>,
     fresh: BTreeSet<Value>,
     has_delivered: bool,
     /// An unused element. There is none if the workload's elements are not integers.
@@ -72,6 +75,7 @@ impl Deliveries {
             }
             if enqueue.status() == OpStatus::Ok {
                 wait.count(&element, 1);
+                wait.sent_at.insert(element, enqueue.invocation.time);
             }
         }
         for answer in history.events().filter(|it| it.event_type == EventType::Ok && !it.value.is_nil()) {
@@ -104,6 +108,7 @@ impl Deliveries {
 
     fn deliver(&mut self, element: &Value) {
         self.count(element, -1);
+        self.sent_at.remove(element);
         self.has_delivered = true;
         self.needs_fresh &= !self.fresh.contains(element);
     }
@@ -152,7 +157,10 @@ impl Deliveries {
                 self.reserve(&event.value);
                 self.fresh.insert(event.value.clone());
             }
-            EventType::Ok => self.count(&event.value, 1),
+            EventType::Ok => {
+                self.count(&event.value, 1);
+                self.probed_at = Some(event.time);
+            }
             EventType::Fail | EventType::Info => {}
         }
     }
@@ -164,7 +172,10 @@ impl Deliveries {
         // A dequeue that breaks can make the broker hold an element once more.
         let begins_to_fail = !is_ok && self.failing.insert(thread);
         if is_arrival || begins_to_fail {
-            self.end = Some(event.time.saturating_add(self.quiet_limit));
+            // The last probe may take as long as this element has.
+            let delay = self.sent_at.get(&event.value).map_or(0, |sent| event.time.saturating_sub(*sent));
+            let due = self.probed_at.map_or(0, |sent| sent.saturating_add(delay)).max(event.time);
+            self.end = self.end.max(Some(due.saturating_add(self.quiet_limit)));
         }
         let next_probe_at = event.time.saturating_add(self.quiet_limit / MAX_PROBES);
         self.probe_at = self.probe_at.min(next_probe_at);
