@@ -500,7 +500,7 @@ impl Phases<'_> {
     async fn recover(
         &self,
         load: &mut Load,
-        WithHolders { load: generator, holders }: WithHolders,
+        WithHolders { load: generator, holders, changes }: WithHolders,
         unhealed @ Unhealed { lost, servers, .. }: &Unhealed,
     ) -> Result<bool, ExecuteError> {
         let names = self.cluster.names();
@@ -508,7 +508,7 @@ impl Phases<'_> {
         let all = self.plan.concurrency;
         let asked = if self.plan.workload.takes_turns() { all.min(names.len() as u32) } else { all };
         let required = (0..asked).filter(|thread| home_node(thread).is_none_or(|home| !lost.contains(home)));
-        let mut until_serving = UntilServing::new(generator, required);
+        let mut until_serving = UntilServing::new(generator, required).with_changes(changes);
         // Maelstrom accepts programs in which only the leader serves.
         let needs_one = matches!(self.plan.backend, Backend::Routed(_));
         if needs_one {
@@ -522,18 +522,20 @@ impl Phases<'_> {
             let mut at_rate = self.rate().apply(&mut until_serving, began, self.plan.recovery_limit);
             load.run(&mut at_rate, None, self.interrupt).await?;
         }
-        if self.interrupt.is_raised() && until_serving.served_at().is_none() {
+        let is_read_only = until_serving.served_at().is_some() && until_serving.is_read_only_since(began);
+        if self.interrupt.is_raised() && (is_read_only || until_serving.served_at().is_none()) {
             return Ok(false);
         }
         until_serving.accept_held_locks(self.recorder.now());
         let now = self.recorder.now();
         let down = self.describe_damaged(lost).await;
         let served_at = until_serving.served_at().map(|_| began + until_serving.unavailable_for());
-        let (recovered, at, reason) = match served_at {
+        let (recovered, at, reason) = match served_at.filter(|_| !is_read_only) {
             Some(at) if needs_one => (Some(true), at, "a client was served".to_owned()),
             Some(at) if lost.is_empty() => (Some(true), at, "every client was served".to_owned()),
             Some(at) => (Some(true), at, format!("{down}; the clients of the other nodes were served again")),
             None if is_excused(unhealed, names.len()) => (None, now, down),
+            None if is_read_only => (Some(false), now, "reads succeeded, but no change did".to_owned()),
             None => match (until_serving.refused(), until_serving.never_asked()) {
                 (0, unasked) => {
                     (None, now, format!("{unasked} of {clients} clients had no operation to try"))

@@ -1,5 +1,6 @@
 //! Detects whether the system serves requests again after the faults.
 
+mod changes;
 mod holders;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +10,7 @@ use targets::clients::backoff::is_refusal;
 use workloads::{Context, Generator, Next, Thread};
 
 use crate::faults::runner::Unhealed;
+use changes::Changes;
 pub(super) use holders::WithHolders;
 use holders::{Holders, lock_name};
 
@@ -35,6 +37,8 @@ pub struct UntilServing<G> {
     failed: BTreeSet<Thread>,
     unavailable_for: u64,
     holders: Holders,
+    /// Without it, reads are enough.
+    changes: Option<Changes>,
     /// For each waiting thread whose last answers said that a lock is held, that lock and the wait for the
     /// first of them.
     blocked: BTreeMap<Thread, (String, u64)>,
@@ -54,6 +58,7 @@ impl<G: Generator> UntilServing<G> {
             failed: BTreeSet::new(),
             unavailable_for: 0,
             holders: Holders::default(),
+            changes: None,
             blocked: BTreeMap::new(),
         }
     }
@@ -72,6 +77,16 @@ impl<G: Generator> UntilServing<G> {
     /// Starts from the holds that the load left open.
     pub(super) fn with_holders(self, holders: Holders) -> Self {
         UntilServing { holders, ..self }
+    }
+
+    /// Also waits for a successful change, if the latest ones were refused.
+    pub(super) fn with_changes(self, changes: Changes) -> Self {
+        UntilServing { changes: Some(changes), ..self }
+    }
+
+    /// Returns whether the system refused changes at `time` or later, and has accepted none since.
+    pub(super) fn is_read_only_since(&self, time: u64) -> bool {
+        self.changes.is_some_and(|changes| changes.are_refused_since(time))
     }
 
     /// Ends the wait at `now`, and counts the clients as served that only wait for a lock that is in use.
@@ -140,7 +155,7 @@ impl<G: Generator> UntilServing<G> {
 
 impl<G: Generator> Generator for UntilServing<G> {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        if self.served_at.is_some() {
+        if self.served_at.is_some() && !self.is_read_only_since(0) {
             return Next::Done;
         }
         if self.nodes.is_some() {
@@ -157,6 +172,9 @@ impl<G: Generator> Generator for UntilServing<G> {
         let began = *self.began.get_or_insert(event.time);
         let counted = self.counted(thread);
         self.holders.update(thread, event);
+        if let Some(changes) = &mut self.changes {
+            changes.update(event);
+        }
         self.asked.insert(counted);
         let invoked = self.invoked_at.get(&thread).filter(|_| !self.failed.contains(&counted));
         let waited = event.time.saturating_sub(*invoked.unwrap_or(&began));

@@ -61,6 +61,8 @@ class Set(Server):
             raise RuntimeError("the index is gone")
         elif self.after_restart("refuses") or self.has("often-busy") and self.io.random.random() < 0.3:
             self.io.fail(request.id, "busy")
+        elif self.after_restart("read-only") and request.f == "add":
+            self.io.fail(request.id, "the disk is read-only")
         elif self.has("slow") or self.after_restart("slows-down"):
             self.waiting[str(request.id)] = request
             self.io.set_timer(str(request.id), 0.06 if self.has("slow") else 0.7)

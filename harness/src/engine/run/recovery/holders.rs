@@ -7,6 +7,8 @@ use results::internal::lease;
 use targets::clients::backoff::is_refusal;
 use workloads::{Context, Generator, Next, Thread};
 
+use super::changes::Changes;
+
 /// The holders of each lock.
 #[derive(Clone, Default)]
 pub(in crate::engine::run) struct Holders {
@@ -64,15 +66,17 @@ impl Holders {
     }
 }
 
-/// Passes a workload's operations through, so that the recovery knows the holds that began in the load.
+/// Passes a workload's operations through, so that the recovery knows the holds that began in the load, and
+/// whether changes were refused at its end.
 pub(in crate::engine::run) struct WithHolders {
     pub(in crate::engine::run) load: Box<dyn Generator>,
     pub(in crate::engine::run) holders: Holders,
+    pub(in crate::engine::run) changes: Changes,
 }
 
 impl WithHolders {
     pub(in crate::engine::run) fn new(load: Box<dyn Generator>) -> Self {
-        WithHolders { load, holders: Holders::default() }
+        WithHolders { load, holders: Holders::default(), changes: Changes::default() }
     }
 }
 
@@ -84,5 +88,6 @@ impl Generator for WithHolders {
     fn update(&mut self, thread: Thread, event: &Event) {
         self.load.update(thread, event);
         self.holders.update(thread, event);
+        self.changes.update(event);
     }
 }
