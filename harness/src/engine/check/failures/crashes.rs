@@ -1,8 +1,11 @@
 //! Lists the servers that exited without a fault that explains it, each with the cause that its log gives.
 
 use std::collections::BTreeSet;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
 
 use checkers::CheckResult;
+use machines::nodes::process::UnexpectedExit;
 use results::internal::{Failure, FailureKind, MISTAKE, stable};
 use results::nemesis::events::phase;
 use results::nemesis::{Crash, NemesisLog};
@@ -37,13 +40,35 @@ pub(super) fn check(log: &NemesisLog, output: &ServerOutput) -> Option<CheckResu
 pub(super) fn logged_causes(log: &NemesisLog, node: &str, output: &ServerOutput) -> BTreeSet<String> {
     let mut causes = BTreeSet::new();
     for (crash, cause) in with_causes(log, node, output) {
-        causes.extend(cause.map(|error| error.fingerprint));
+        if was_stopped(crash) {
+            continue;
+        }
+        // An error from earlier in the log is only a guess at the cause, so it stays a failure of its own.
+        if is_within_trace(&crash.log_tail)
+            || !logs::find(crash.log_tail.as_bytes(), &output.rules).is_empty()
+        {
+            causes.extend(cause.map(|error| error.fingerprint));
+        }
         // Several threads may panic when a fault allows the server to crash.
         let own_lines = if crash.excuse.is_some() { Some(&*crash.log_tail) } else { last_step(crash) };
         let errors = logs::find(own_lines.unwrap_or_default().as_bytes(), &output.rules);
         causes.extend(errors.into_iter().map(|error| error.fingerprint));
     }
     causes
+}
+
+/// Returns whether the server ended in order or by a signal from outside, which no error in its log has caused.
+fn was_stopped(crash: &Crash) -> bool {
+    let exit = UnexpectedExit { pid: 0, status: crash.status.clone() };
+    [0, libc::SIGKILL, libc::SIGTERM, libc::SIGINT]
+        .into_iter()
+        .any(|raw| exit.has_status(ExitStatus::from_raw(raw)))
+}
+
+/// Returns whether the end of a log lies within a stack trace, whose frames are indented.
+fn is_within_trace(tail: &str) -> bool {
+    let frames = tail.lines().filter(|line| line.starts_with([' ', '\t'])).count();
+    4 * frames >= tail.lines().count()
 }
 
 /// Returns the lines of the log that state the reason of a simulated crash. A real one has none in its status.

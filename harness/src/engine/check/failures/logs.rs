@@ -16,6 +16,8 @@ const REPORT_BYTES: usize = 64 << 10;
 const MAX_ERRORS: usize = 500;
 /// The lines of a report, with its stack trace.
 const REPORT_LINES: usize = 60;
+/// Python names its exception after the frames.
+const TRACEBACK_LINES: usize = 1000;
 const MAX_LINE_CHARS: usize = 400;
 
 const RUST: &str = " panicked at ";
@@ -146,7 +148,8 @@ impl Scanner<'_> {
         let lines: Vec<&str> = text.lines().map(without_virtual_time).collect();
         let count = String::from_utf8_lossy(&buffer[..end]).lines().count();
         for (at, first) in lines.iter().enumerate().take(count) {
-            let rest = &lines[at + 1..lines.len().min(at + 1 + REPORT_LINES)];
+            let reach = if first.contains(PYTHON) { traceback_reach(&lines[at + 1..]) } else { REPORT_LINES };
+            let rest = &lines[at + 1..lines.len().min(at + 1 + reach)];
             if let Some(error) = self.report_at(first, rest) {
                 self.add(error);
             }
@@ -166,12 +169,14 @@ impl Scanner<'_> {
         }
         let mut error = describe(first, rest, is_known);
         self.is_uncaught = self.since_heading <= HEADING_LINES;
+        let is_mistake = MISTAKES.iter().any(|name| error.line.starts_with(name));
         error.may_be_handled = first.contains(PYTHON)
             && !self.is_uncaught
             && !is_wanted
             && !has_any(&error.line, wanted)
-            && !MISTAKES.iter().any(|name| error.line.starts_with(name));
-        let is_harmless = !is_wanted && CAUSED_BY_FAULTS.iter().any(|text| error.line.contains(text));
+            && !is_mistake;
+        let is_harmless =
+            !is_wanted && !is_mistake && CAUSED_BY_FAULTS.iter().any(|text| error.line.contains(text));
         let is_ignored = has_any(first, ignore) || has_any(&error.line, ignore);
         (!is_harmless && !is_ignored).then_some(error)
     }
@@ -188,6 +193,11 @@ impl Scanner<'_> {
             _ => {}
         }
     }
+}
+
+/// Returns how many of the lines after the start of a traceback may belong to it.
+fn traceback_reach(rest: &[&str]) -> usize {
+    REPORT_LINES + rest.iter().take(TRACEBACK_LINES).take_while(|line| bare(line).starts_with(' ')).count()
 }
 
 /// Returns `store.py:12` for a frame such as `File "/srv/store.py", line 12, in add`.
@@ -276,6 +286,16 @@ mod tests {
 
     fn fingerprints(log: &str, rules: &LogRules) -> Vec<String> {
         find(log.as_bytes(), rules).into_iter().map(|error| error.fingerprint).collect()
+    }
+
+    #[test]
+    fn a_python_mistake_counts_at_any_depth_and_with_any_message() {
+        let frames = "  File \"a.py\", line 1, in f\n    f()\n".repeat(200);
+        let log = format!("{PYTHON}\n{frames}AttributeError: 'OSError' has no text\n");
+        assert_eq!(
+            fingerprints(&log, &LogRules::default()),
+            ["AttributeError: 'OSError' has no text at a.py:1"]
+        );
     }
 
     #[test]
