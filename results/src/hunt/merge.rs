@@ -31,9 +31,7 @@ impl Hunt {
         self.tested = self.tested.saturating_add(other.tested);
         self.aborted = self.aborted.saturating_add(other.aborted);
         self.cut_off = self.cut_off.saturating_add(other.cut_off);
-        // Their folders stay in the shard's directory.
-        self.cut_off_runs
-            .extend(other.cut_off_runs.into_iter().map(|run| super::CutOffRun { folder: None, ..run }));
+        self.cut_off_runs.extend(other.cut_off_runs);
         self.unavailable.extend(other.unavailable);
         for (class, attempts) in other.attempts {
             self.attempts.entry(class).or_default().add(&attempts);

@@ -106,7 +106,9 @@ pub struct CutOffRun {
     pub rerun: String,
     /// How long no operation had succeeded, if it was in an outage.
     pub outage_seconds: Option<f64>,
-    /// Its files in that case, relative to the hunt's directory.
+    /// Whether the outage had lasted for the recovery limit without a fault.
+    pub exceeds_recovery_limit: bool,
+    /// Its files if it was in an outage, relative to the hunt's directory.
     pub folder: Option<String>,
 }
 
@@ -237,6 +239,11 @@ impl ClassAttempts {
 }
 
 impl CutOffRun {
+    /// Returns where a hunt keeps such a run.
+    pub fn folder_of(seed: u64) -> String {
+        format!("cut-off/{seed}")
+    }
+
     fn line(&self) -> String {
         let outage = self.outage_seconds.map(|seconds| format!(" after {seconds:.0} s without a success"));
         let files = self.folder.as_ref().map(|folder| format!(" (kept in {folder})"));
@@ -374,6 +381,8 @@ impl Hunt {
                 "A run had the failure {}, and the hunt ended before it was repeated alone; raise --budget, or run `stormglass confirm` on its folder.",
                 finding.kind().name()
             )
+        } else if let Some(run) = self.cut_off_runs.iter().find(|run| run.exceeds_recovery_limit) {
+            format!("The budget ended during an outage without a fault: {}; raise --budget.", run.line())
         } else if let Some((class, attempts)) = self.never_injected() {
             format!(
                 "No `{class}` fault took effect in {}: {}. Correct that, or leave the class out of `hunt.survives` and --faults.",

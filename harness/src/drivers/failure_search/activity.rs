@@ -16,6 +16,8 @@ pub(crate) struct Activity {
     pub(crate) attempts: BTreeMap<String, ClassAttempts>,
     /// The time from the last success to the last event of a client.
     pub(crate) final_outage_seconds: f64,
+    /// The part of it after the last fault was healed.
+    pub(crate) calm_outage_seconds: f64,
     /// The successes from the first fault to the end of the load.
     pub(crate) served_under_faults: u64,
     pub(crate) load_seconds: f64,
@@ -72,11 +74,14 @@ impl Activity {
         let load_seconds = seconds(end.saturating_sub(load));
         let last_request =
             history.events().rfind(|event| !event.process.is_nemesis()).map_or(0, |it| it.time);
+        let last_success = served.last().copied().unwrap_or(load);
+        let in_force = log.attempts.iter().filter(|it| it.outcome != Outcome::Skipped);
+        let healed =
+            in_force.map(|it| it.heal.as_ref().map_or(u64::MAX, |heal| heal.time)).max().unwrap_or(0);
         Activity {
             attempts: attempts(log),
-            final_outage_seconds: seconds(
-                last_request.saturating_sub(served.last().copied().unwrap_or(load)),
-            ),
+            final_outage_seconds: seconds(last_request.saturating_sub(last_success)),
+            calm_outage_seconds: seconds(last_request.saturating_sub(last_success.max(healed))),
             cells,
             served_under_faults: installed
                 .first()

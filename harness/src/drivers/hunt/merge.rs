@@ -105,7 +105,7 @@ fn merge(args: &MergeArgs, shards: &[PathBuf], mut problems: Vec<String>) -> Res
     let failed = |error: String| (Exit::HarnessFailure, error);
     std::fs::create_dir_all(&args.out)
         .map_err(|error| failed(format!("cannot create {}: {error}", args.out.display())))?;
-    for (dir, hunt) in distinct.into_values() {
+    for (dir, mut hunt) in distinct.into_values() {
         all.problems.extend(
             (!hunt.finished).then(|| format!("{} has not finished; --resume continues it", dir.display())),
         );
@@ -117,6 +117,10 @@ fn merge(args: &MergeArgs, shards: &[PathBuf], mut problems: Vec<String>) -> Res
                 hunt.tested,
                 hunt.runs
             ));
+        }
+        for run in hunt.cut_off_runs.iter_mut().filter(|run| run.folder.is_some()) {
+            let name = results::internal::CutOffRun::folder_of(run.seed);
+            run.folder = copy_without_data(&dir.join(&name), &args.out.join(&name)).ok().map(|()| name);
         }
         for at in all.join(hunt) {
             // The stored path is not trusted.

@@ -273,7 +273,7 @@ impl Searcher<'_, '_> {
         }
         let seed = drawn.scenario.seed();
         let outage_seconds = Some(sample.activity.final_outage_seconds).filter(|it| *it >= MIN_OUTAGE);
-        let folder = format!("cut-off/{seed}");
+        let folder = CutOffRun::folder_of(seed);
         let files = sample.files.as_ref().filter(|_| outage_seconds.is_some());
         let is_kept = files.is_some_and(|(files, _)| copy_without_data(files, &dir.join(&folder)).is_ok());
         hunt.cut_off_runs.push(CutOffRun {
@@ -281,6 +281,9 @@ impl Searcher<'_, '_> {
             seed,
             rerun: drawn.scenario.command(),
             outage_seconds,
+            exceeds_recovery_limit: drawn.is_promised
+                && sample.activity.calm_outage_seconds
+                    >= drawn.scenario.args.recovery_limit.as_secs_f64().max(MIN_OUTAGE),
             folder: is_kept.then_some(folder),
         });
     }
