@@ -1,6 +1,7 @@
 //! Items for the other crates of Stormglass. They can change in any release.
 
 pub use crate::check_results::MISTAKE;
+pub use crate::explanation::titles::is_built_in_anomaly;
 pub use crate::failures::{
     BrokenInvariantEvent, Failure, FailureKind, Gap, Judgement, SeveralPrimariesEvent,
 };

@@ -6,6 +6,7 @@ use checkers::Verdict;
 use checkers::registry::anomaly_matches;
 use serde::{Deserialize, Serialize};
 
+use crate::check_results::FAILURES;
 use crate::compose::exit_code;
 use crate::expectation::Expectation;
 use crate::headline::{IMPLIED, NOT_LINEARIZABLE, SYMPTOMS, anomaly, quoted};
@@ -142,7 +143,11 @@ pub fn reported_anomalies(results: &RunResults) -> Vec<String> {
 /// Returns the distinct names of the anomalies in a run's evidence and in these `lists` of its details.
 fn anomalies(results: &RunResults, lists: &[&str]) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
-    for (_, result) in results.checkers.0.iter().filter(|(_, result)| result.verdict == Verdict::Invalid) {
+    let invalid = results.checkers.0.iter().map(|(_, it)| it).filter(|it| it.verdict == Verdict::Invalid);
+    // Printed results have their checkers by name. The anomalies of the history come first all the same.
+    let (of_servers, of_history): (Vec<_>, Vec<_>) =
+        invalid.partition(|it| it.details.contains_key(FAILURES));
+    for result in of_history.into_iter().chain(of_servers) {
         let list = |name: &str| result.details.get(name)?.as_array().filter(|list| !list.is_empty());
         let symptoms = list(SYMPTOMS);
         let listed = lists.iter().filter_map(|name| list(name)).flatten();

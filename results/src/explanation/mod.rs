@@ -12,7 +12,7 @@ mod outcomes;
 mod record;
 mod reported;
 mod sentences;
-mod titles;
+pub(crate) mod titles;
 mod types;
 mod violation;
 mod waits;

@@ -1,6 +1,6 @@
 //! The titles of anomalies. Each reads well before `on key k`.
 
-use checkers::registry::anomaly_name;
+use checkers::registry::{anomaly_name, anomaly_summary};
 
 use crate::words::{capitalized, clean};
 
@@ -133,6 +133,11 @@ const PHENOMENA: &[(&str, &str)] = &[
 pub fn anomaly_title(name: &str) -> String {
     let name = clean(anomaly_name(name), 60);
     listed_title(&name).unwrap_or_else(|| capitalized(&name.replace('-', " ")))
+}
+
+/// Returns whether a built-in checker reports this name. The registry lacks the rarer ones.
+pub fn is_built_in_anomaly(name: &str) -> bool {
+    anomaly_summary(name).is_some() || TITLES.iter().any(|(known, _)| *known == name)
 }
 
 pub(super) fn listed_title(name: &str) -> Option<String> {

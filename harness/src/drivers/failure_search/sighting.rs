@@ -6,7 +6,7 @@ use std::ops::Deref;
 use checkers::History;
 use checkers::registry::anomaly_name;
 use results::explanation::Outcome;
-use results::internal::{Failure, FailureKind};
+use results::internal::{Failure, FailureKind, is_built_in_anomaly};
 use results::nemesis::NemesisLog;
 use results::overview::Overview;
 use results::run_results::RunResults;
@@ -59,7 +59,7 @@ impl Sighting {
 
 /// Returns whether `--first` accepts this name.
 pub(crate) fn is_failure_name(name: &str) -> bool {
-    kind_names().contains(&name) || checkers::registry::anomaly_summary(name).is_some()
+    kind_names().contains(&name) || is_built_in_anomaly(name)
 }
 
 /// Returns the names of the failures that are no anomalies.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use results::internal::{FailureKind, is_built_in_anomaly};
 use results::suite::{Expectation, KnownIssue};
 use thiserror::Error;
 
@@ -156,6 +157,19 @@ pub(super) fn expectation<'a>(
     runs: impl IntoIterator<Item = &'a Vec<String>>,
 ) -> Result<Expectation, String> {
     text.parse().or_else(|error| {
+        let is_built_in = |name: &String| {
+            let kind = FailureKind::of_name(name);
+            is_built_in_anomaly(name)
+                || matches!(
+                    kind,
+                    FailureKind::BrokenInvariant | FailureKind::Assertion | FailureKind::LogError
+                )
+        };
+        if let Ok(Expectation::Invalid(names)) = Expectation::with_any_anomaly(text)
+            && names.iter().all(is_built_in)
+        {
+            return Ok(Expectation::Invalid(names));
+        }
         let mut workloads = runs.into_iter().filter_map(|words| Custom::of_words(words));
         let has_program = workloads.any(|custom| !custom.workload.checker_programs().is_empty());
         if has_program { Expectation::with_any_anomaly(text) } else { Err(error) }

@@ -20,6 +20,9 @@ def answer(path):
     global reads
     if path != b"/":
         elements.append(int(path[1:]))
+        if "quits" in behaviors and not os.path.exists("has-quit"):
+            open("has-quit", "w").close()
+            os._exit(0)
         return b""
     reads += bool(elements)
     return json.dumps(["\0\0\0"] if "garbles" in behaviors and reads == 1 else elements).encode()

@@ -22,6 +22,25 @@ fn an_error_in_a_log_fails_on_request_and_outlives_the_log() {
 }
 
 #[test]
+fn an_orderly_exit_does_not_account_for_an_earlier_race() {
+    let results =
+        Project::new().execute(&format!("run {REAL} --opt behavior=races,quits --json")).with_code(2).json();
+    assert_eq!(each(&results["failures"], "kind"), ["server-crash", "log-error"]);
+}
+
+#[test]
+fn an_expected_anomaly_hides_no_error_in_a_log() {
+    let project = Project::new();
+    project.write_suite(&format!("{SIMULATED} --opt behavior=forgets,panics"), "");
+    let suite = project.read("suite.toml").replace("'valid'", "'invalid:lost'");
+    for (setting, code) in [("", 0), ("fail_on_log_errors = true", 2)] {
+        project.0.file("suite.toml", &format!("{setting}\n{suite}"));
+        let shown = project.execute("suite suite.toml").with_code(code).stdout;
+        assert!(shown.contains("the compactor has died") && shown.contains("report.html"), "{shown}");
+    }
+}
+
+#[test]
 fn a_server_that_does_not_start_with_one_setting_is_a_finding() {
     let project = Project::new();
     project.0.file("simulated.toml", &(project.read("simulated.toml") + "vary.layout = ['packed']"));

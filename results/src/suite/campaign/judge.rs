@@ -101,9 +101,16 @@ fn absence(case: usize, attempts: &[&Attempt]) -> (Absence, Skipped) {
     }
 }
 
-/// Names the failures in the runs of a correct system that `at_least` or a known anomaly would otherwise pass.
+/// Names the failures that `at_least`, or a known or expected anomaly, would otherwise pass.
 fn untolerated(result: &CaseResult, verdict: &CaseVerdict) -> Vec<String> {
     let mut problems = Vec::new();
+    let log_error = FailureKind::LogError.name();
+    if matches!(&result.expected, Expectation::Invalid(names) if !names.is_empty() && names.iter().all(|it| it != log_error))
+    {
+        // Only `--fail-on-log-errors` makes it an anomaly.
+        let failing = result.runs.iter().filter(|run| run.shows(log_error));
+        problems.extend(failing.map(|run| format!("{} also has an error in a log", run.name())));
+    }
     if result.expected != Expectation::Valid {
         return problems;
     }

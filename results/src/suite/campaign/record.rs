@@ -83,7 +83,7 @@ pub struct RunDetails {
 impl RunDetails {
     pub(in crate::suite) fn has_further_failure(&self, run: &SuiteRun) -> bool {
         let is_further = |kind: &FailureKind| match kind {
-            FailureKind::Assertion | FailureKind::LogError => {
+            FailureKind::BrokenInvariant | FailureKind::Assertion | FailureKind::LogError => {
                 run.anomalies.first().is_none_or(|it| it != kind.name())
             }
             _ => kind.blames_system() && kind.exit_code() != run.exit_code,
