@@ -5,7 +5,7 @@ pub use crate::types::masking::{secret_in, spellings};
 
 /// The target for Maelstrom's programs.
 pub mod maelstrom {
-    pub use crate::maelstrom::{Journal, Maelstrom, NAME, Party, Record, Router, Settings};
+    pub use crate::systems::maelstrom::{Journal, Maelstrom, NAME, Party, Record, Router, Settings};
 }
 
 /// Reads any target file.
@@ -14,7 +14,7 @@ pub mod maelstrom {
 /// Fails like [`load`](crate::file::load).
 pub fn load_target(
     path: &std::path::Path,
-) -> Result<std::sync::Arc<dyn crate::Target>, crate::file::FileError> {
+) -> Result<std::sync::Arc<dyn crate::adapter::target::Target>, crate::file::FileError> {
     crate::file::load_any(path)
 }
 

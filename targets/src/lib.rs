@@ -2,71 +2,47 @@
 //!
 //! Start at [`adapter`], which has an example. [`all`] returns the built-in targets, and [`file::load`] reads one from a file.
 //!
-//! | Module | Contents |
+//! The crate has eight layers. Each imports only those above it in this table, and has a map of its own.
+//!
+//! | Layer | Contents |
 //! |---|---|
+//! | `types` | the plain values that adapters, clients and the harness exchange |
+//! | `io` | users' files, child processes, sockets, and the proxy that injects faults into connections |
+//! | [`clients`] | the built-in clients, one for each protocol |
+//! | `existing_servers` | finding the servers that `--endpoint` names, and the keys that a run writes to them |
 //! | [`adapter`] | what the author of a target implements: a small core, and optional capabilities |
-//! | [`target`], `types` | how the harness calls any adapter, and the values that they exchange |
-//! | [`formation`], [`membership`] | how started servers become a cluster, and how its members change |
-//! | [`drill`], [`fault_command`] | what a system offers for drills and command faults |
-//! | [`raft_kv`], [`quorum_kv`], [`primary_backup`] | the stores of this repository |
-//! | [`in_repo`] | what the adapters of all servers in this binary share, and the adapter of the textbook systems |
-//! | [`redis`] | Redis and Valkey: standalone, with replicas, with Sentinel, or as a cluster |
-//! | [`redis_lock`], [`locks`] | locks on independent Redis servers, and the client for all locks |
-//! | `maelstrom` | programs for Maelstrom's protocol, and the router between them |
-//! | `reference` | the store that is broken or awkward on request, to test workloads |
+//! | `client_program` | client programs that users supply, and the helpers for writing them |
+//! | `systems` | the targets that are written in Rust |
 //! | [`mod@file`] | targets defined in TOML, including those in `built-in/` |
-//! | [`endpoints`] | the target for existing servers |
-//! | `discovery`, `footprint` | finding existing servers, and the keys that a run writes to them |
-//! | [`proxy`] | faults between clients and existing servers |
-//! | [`election`] | a client that polls a node for its leader |
-//! | [`clients`] | client protocols |
-//! | `client_program` | client programs that users supply, exported as [`clients::external`] |
-//! | `transport` | the TCP and Unix streams of the clients and the proxy |
-//! | [`helpers`] | the files that implement the client protocol in other languages |
-//! | [`user_file`] | reading user-supplied files with size limits |
+//!
+//! All other modules listed below, such as [`redis`], [`proxy`] and [`target`], are the paths that releases export.
+//! `compat` provides them.
 
 pub mod adapter;
 mod client_program;
 pub mod clients;
 mod compat;
-mod discovery;
-pub mod drill;
-pub mod election;
-pub mod endpoints;
-pub mod fault_command;
+mod existing_servers;
 pub mod file;
-mod footprint;
-pub mod formation;
-pub mod helpers;
-pub mod in_repo;
 #[doc(hidden)]
 pub mod internal;
-pub mod locks;
-mod maelstrom;
-pub mod membership;
-pub mod primary_backup;
-pub mod proxy;
-pub mod quorum_kv;
-pub mod raft_kv;
-pub mod redis;
-pub mod redis_lock;
-mod reference;
-mod subprocess;
-pub mod target;
-mod transport;
+mod io;
+mod systems;
 mod types;
-pub mod user_file;
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use in_repo::simple::SimpleTarget;
 use serving::simple::System;
+use systems::in_repo::simple::SimpleTarget;
 
-pub use membership::{JoiningOrder, Membership};
-pub use target::{
+pub use adapter::membership::{JoiningOrder, Membership};
+pub use adapter::target::Target;
+pub use types::{
     Bug, Failpoint, FileContent, NodeAddress, NodeFile, NodeStatus, OptionError, ProcessSpec, Program,
-    RESERVED, ServerInfo, StopSignal, Target, TargetOption, TargetOptions,
+    RESERVED, ServerInfo, StopSignal, TargetOption, TargetOptions,
 };
+
+pub use crate::compat::paths::*;
 
 #[doc(hidden)]
 pub use crate::compat::root::*;
@@ -85,14 +61,14 @@ pub fn add(system: System) {
 fn compiled() -> impl Iterator<Item = Arc<dyn Target>> {
     let added = ADDED.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let others: [Arc<dyn Target>; 8] = [
-        Arc::new(maelstrom::Maelstrom::default()),
-        Arc::new(primary_backup::PrimaryBackup),
-        Arc::new(quorum_kv::QuorumKv),
-        Arc::new(raft_kv::RaftKv),
-        Arc::new(redis::Redis::default()),
-        Arc::new(redis::Redis::valkey()),
-        Arc::new(redis_lock::RedisLock::default()),
-        Arc::new(reference::Reference),
+        Arc::new(systems::maelstrom::Maelstrom::default()),
+        Arc::new(systems::primary_backup::PrimaryBackup),
+        Arc::new(systems::quorum_kv::QuorumKv),
+        Arc::new(systems::raft_kv::RaftKv),
+        Arc::new(systems::redis::Redis::default()),
+        Arc::new(systems::redis::Redis::valkey()),
+        Arc::new(systems::redis_lock::RedisLock::default()),
+        Arc::new(systems::reference::Reference),
     ];
     added
         .into_iter()

@@ -10,6 +10,20 @@ use super::root;
 /// The modules of `harness/src`, above the crate `machines`. Each imports only those before it.
 const HARNESS_LAYERS: &[&str] = &["recorder", "faults", "engine", "drivers", "commands", "compat"];
 
+/// The modules of `targets/src`. Each imports only those before it.
+const TARGETS_LAYERS: &[&str] = &[
+    "types",
+    "io",
+    "clients",
+    "existing_servers",
+    "adapter",
+    "client_program",
+    "systems",
+    "file",
+    "internal",
+    "compat",
+];
+
 /// The files of a cycle can be understood only together.
 const MAX_FILE_CYCLES: usize = 5;
 
@@ -35,24 +49,34 @@ fn describe(src: &Path, graph: &Graph, cycle: &BTreeSet<&Module>) -> String {
     text
 }
 
-#[test]
-fn each_layer_of_the_harness_imports_only_those_before_it() {
-    let harness = Crate::read(&root().join("harness/src"));
-    let layer =
-        |path: &Module| HARNESS_LAYERS.iter().position(|name| path.first().is_some_and(|it| it == name));
-    let (mut checked, mut wrong) = (0, Vec::new());
-    for (module, file) in harness.files.iter().filter(|(module, _)| !module.is_empty()) {
+/// Asserts that each module of the crate in `src` is in one of `layers`, and imports no later one.
+fn check_layers(src: &str, layers: &[&str]) {
+    let library = Crate::read(&root().join(src));
+    let layer = |path: &Module| layers.iter().position(|name| path.first().is_some_and(|it| it == name));
+    let mut checked = 0;
+    let mut wrong = Vec::new();
+    for (module, file) in library.files.iter().filter(|(module, _)| !module.is_empty()) {
         let own = layer(module).unwrap_or_else(|| panic!("{} is in no layer", file.path.display()));
-        for path in harness.paths_in(module) {
+        for path in library.paths_in(module) {
             checked += 1;
             // A path in no layer is a released one, which `compat` provides.
-            if layer(&path).unwrap_or(HARNESS_LAYERS.len() - 1) > own {
+            if layer(&path).unwrap_or(layers.len() - 1) > own {
                 wrong.push(format!("{} imports {}", file.path.display(), path.join("::")));
             }
         }
     }
     assert!(checked > 1000, "this test no longer finds the imports");
     assert!(wrong.is_empty(), "move the item to a lower layer, or pass it in:\n{}", wrong.join("\n"));
+}
+
+#[test]
+fn each_layer_of_the_harness_imports_only_those_before_it() {
+    check_layers("harness/src", HARNESS_LAYERS);
+}
+
+#[test]
+fn each_layer_of_the_targets_imports_only_those_before_it() {
+    check_layers("targets/src", TARGETS_LAYERS);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -13,17 +13,32 @@ use serving::simulator::World;
 use workloads::Client;
 
 use super::{Adapter, Basis};
-use crate::compat::fixed_settings;
-use crate::drill::{Drill, DrillOutcome, DrillRequest};
-use crate::fault_command::CommandContext;
-use crate::footprint::Footprint;
-use crate::formation::Formation;
-use crate::membership::Membership;
-use crate::target::{Target, no_client_programs, no_failpoint};
+use crate::adapter::formation::Formation;
+use crate::adapter::membership::Membership;
+use crate::adapter::target::{Target, no_client_programs, no_failpoint};
+use crate::existing_servers::footprint::Footprint;
+use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
+use crate::types::fault_command::CommandContext;
 use crate::types::{
     Access, Bug, Contact, Failpoint, Kind, NodeAddress, NodeStatus, OptionError, OwnWorkloads, ProcessSpec,
     ServerInfo, Stage, TargetOption, TargetOptions,
 };
+
+type FixedSettings = &'static [(&'static str, &'static str)];
+
+/// Converts settings to the type that two methods of `Target` return. Each distinct list is leaked once.
+fn fixed_settings(settings: Vec<(String, String)>) -> FixedSettings {
+    static LEAKED: Mutex<Vec<FixedSettings>> = Mutex::new(Vec::new());
+    let mut leaked = LEAKED.lock().unwrap_or_else(PoisonError::into_inner);
+    let wanted: Vec<_> = settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+    if let Some(&known) = leaked.iter().find(|known| known[..] == wanted[..]) {
+        return known;
+    }
+    let new: Vec<_> = settings.into_iter().map(|(name, value)| (&*name.leak(), &*value.leak())).collect();
+    let new: FixedSettings = new.leak();
+    leaked.push(new);
+    new
+}
 
 #[async_trait]
 impl<A: Adapter> Target for A {

@@ -10,11 +10,11 @@ use serving::simulator::World;
 
 use super::guarantees::Guarantees;
 use super::hunting::Hunting;
-use crate::drill::{Drill, DrillOutcome, DrillRequest};
-use crate::fault_command::CommandContext;
-use crate::footprint::Footprint;
-use crate::formation::Formation;
-use crate::membership::Membership;
+use crate::adapter::formation::Formation;
+use crate::adapter::membership::Membership;
+use crate::existing_servers::footprint::Footprint;
+use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
+use crate::types::fault_command::CommandContext;
 use crate::types::{
     Access, ChangedSetting, Contact, Failpoint, NodeAddress, OptionError, ServerInfo, Stage, TargetOptions,
 };

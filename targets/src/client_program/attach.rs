@@ -5,8 +5,8 @@ use serde_json::json;
 use serving::internal::CollectTree;
 
 use super::{ExternalClient, Hello, PROTOCOL, Program, Server};
-use crate::proxy;
-use crate::target::Target;
+use crate::adapter::target::Target;
+use crate::io::proxy;
 use crate::types::masking::url_encode;
 use crate::types::{Access, Kind, NodeAddress, TargetOptions};
 

@@ -22,7 +22,7 @@ use super::answer::{Answer, Kind};
 use super::greeting::{Greeting, Secrets};
 use super::handle::{Cause, ProgramHandle};
 use super::{Program, Programs};
-use crate::subprocess::Subprocess;
+use crate::io::subprocess::Subprocess;
 use crate::types::assertions::{Banner, assertion_variables};
 
 const MAX_LINE_BYTES: u64 = 16 << 20;

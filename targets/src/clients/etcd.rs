@@ -41,7 +41,7 @@ use super::driver::{Driver, Settings};
 use super::store::{Connection, Protocol, from_text, to_text};
 use super::stream::TlsConfig;
 use crate::clients::lock_service::LockService;
-use crate::drill::{Drill, DrillOutcome, DrillRequest};
+use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::{Kind, NodeStatus, ServerInfo};
 use api::{KeyValue, Put, Range};
 pub(crate) use errors::is_denied;

@@ -10,7 +10,7 @@
 //! | [`backoff`] | the limit on requests to a server that refuses them |
 //! | `describe` | the product and version of a server |
 //! | `driver` | what a protocol declares about itself |
-//! | `lock_service` | the trait that a lock implements |
+//! | `lock_service`, `locks` | the trait that a lock implements, and the client for all locks |
 //! | [`store_client`] | a workload client on top of any protocol |
 //! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`], `consul`, `mongodb`, `mysql`, `nats`, `rabbitmq` | one protocol each |
 //! | `interactive`, `sql` | transactions that run step by step, and their SQL |
@@ -28,6 +28,7 @@ pub(crate) mod driver;
 pub mod etcd;
 mod interactive;
 pub(crate) mod lock_service;
+pub(crate) mod locks;
 mod mongodb;
 mod mysql;
 pub(crate) mod nats;

@@ -20,7 +20,7 @@ use super::interactive::{self, Interactive};
 use super::sql::{self, Dialect, Sql, SqlError, SqlSession};
 use super::store::{Connection, Protocol};
 use crate::clients::lock_service::LockService;
-use crate::drill::{Drill, DrillOutcome, DrillRequest};
+use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::{NodeStatus, ServerInfo};
 use lock::RowLock;
 

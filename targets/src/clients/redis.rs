@@ -25,7 +25,7 @@ use super::driver::{ANY_OR_PRIMARY, Driver};
 use super::resp::Reply;
 use super::store::{Connection, Protocol};
 use super::stream::TlsConfig;
-use crate::drill::{Drill, DrillOutcome, DrillRequest};
+use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::{Kind, NodeStatus, ServerInfo};
 pub(crate) use connection::{Dialer, Info, RespConnection, field, is_withheld, unexpected};
 use data::RedisConnection;

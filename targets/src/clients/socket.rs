@@ -13,8 +13,8 @@ use tokio_rustls::rustls::Error as TlsError;
 
 use super::definite::ClientError;
 use super::stream::{TlsConfig, handshake_error, lacks_tls, tls_error};
-use crate::proxy;
-use crate::transport::{self, Transport, Unread};
+use crate::io::proxy;
+use crate::io::transport::{self, Transport, Unread};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Redis and HTTP servers answer this without any effect. It is longer than the HTTP/2 preface, for which

@@ -8,7 +8,7 @@ use workloads::Op;
 
 use super::definite::ClientError;
 use crate::clients::lock_service::LockService;
-use crate::drill::{Drill, DrillOutcome, DrillRequest};
+use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::{NodeStatus, ServerInfo};
 
 #[doc(hidden)]

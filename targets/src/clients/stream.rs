@@ -16,8 +16,8 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName}
 use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, Error as TlsError, InvalidMessage, RootCertStore};
 
 use super::definite::ClientError;
-use crate::transport::{Transport, Unread, connect_tcp, unix_path};
-use crate::user_file::{self, CONFIG_MIB};
+use crate::io::transport::{Transport, Unread, connect_tcp, unix_path};
+use crate::io::user_file::{self, CONFIG_MIB};
 
 #[doc(hidden)]
 pub use crate::compat::stream::*;

@@ -21,13 +21,13 @@ use super::probes::{self, ReadyProbe};
 use super::template::Scope;
 use super::validate::placeholder_cluster;
 use super::{FileError, FileTarget, Stage, command, option_error};
+use crate::adapter::membership::Membership;
 use crate::adapter::{
     About, Adapter, Basis, Capabilities, Drills, Guarantees, HuntSettings, Hunting, Inspection, Installation,
     Lifecycle, Processes, UserPrograms, WorkloadDefault,
 };
-use crate::drill::{Drill, DrillOutcome, DrillRequest};
-use crate::fault_command::CommandContext;
-use crate::membership::Membership;
+use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
+use crate::types::fault_command::CommandContext;
 use crate::types::{
     Access, ChangedSetting, NodeAddress, NodeStatus, OptionError, ProcessSpec, READY_WITHIN, ServerInfo,
     TargetOption, TargetOptions, is_installed,

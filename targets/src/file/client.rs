@@ -12,8 +12,7 @@ use crate::clients::DRIVERS;
 use crate::clients::driver::{ANY_OR_PRIMARY, Driver, Settings};
 use crate::clients::store::Protocol;
 use crate::clients::store_client::Route;
-use crate::endpoints;
-use crate::types::Access;
+use crate::types::{Access, Kind};
 
 /// The parsed `[client]` table.
 #[derive(Debug)]
@@ -185,7 +184,7 @@ impl ClientDefinition {
     }
 
     /// Returns the protocol to use with `--endpoint`, if that is supported.
-    pub fn endpoint_kind(&self) -> Option<endpoints::Kind> {
+    pub fn endpoint_kind(&self) -> Option<Kind> {
         self.driver()?.endpoints
     }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::fields::{Field, FileError, Source};
 use super::keep::KeepDefinition;
 use super::step::{Phase, Step, StepKind};
-use crate::formation::StartOrder;
+use crate::adapter::formation::StartOrder;
 
 const MAX_STEPS: usize = 100;
 const ORDERS: &[(&str, StartOrder)] = &[

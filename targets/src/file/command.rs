@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 
-use crate::subprocess::Subprocess;
+use crate::io::subprocess::Subprocess;
 
 /// Only the end of a longer stream is kept.
 const MAX_OUTPUT_BYTES: usize = 4 << 20;

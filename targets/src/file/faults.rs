@@ -12,7 +12,7 @@ use super::FileTarget;
 use super::client::Transport;
 use super::fields::{Field, FileError, Source, Table};
 use crate::clients::store::Protocol;
-use crate::fault_command::FaultCommand;
+use crate::types::fault_command::FaultCommand;
 use crate::types::{NodeAddress, TargetOptions};
 
 const FIELDS: &[&str] = &["aim", "begin", "end", "seen", "timeout", "seen_within"];

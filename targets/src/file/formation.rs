@@ -16,7 +16,7 @@ use super::definition::Definition;
 use super::probes::{Hidden, ReadyProbe};
 use super::step::{Phase, Step, StepContext};
 use super::template::Scope;
-use crate::formation::{Formation, Keep, StartOrder};
+use crate::adapter::formation::{Formation, Keep, StartOrder};
 use crate::types::{NodeAddress, TargetOptions};
 
 const PREPARE_WITHIN: Duration = Duration::from_secs(60);

@@ -9,7 +9,7 @@ use super::FileTarget;
 use super::fields::{Field, FileError, Source, Text};
 use super::node::Content;
 use super::probes::{Ready, ReadyProbe};
-use crate::formation::Keep;
+use crate::adapter::formation::Keep;
 use crate::types::{NodeAddress, TargetOptions};
 
 const STOP_WITHIN: Duration = Duration::from_secs(60);

@@ -10,10 +10,10 @@ use checkers::Name;
 use super::client::ClientDefinition;
 use super::fields::{Field, FileError, Text};
 use super::{FileTarget, option_error};
+use crate::adapter::membership::{JoiningOrder, Membership};
 use crate::clients::etcd::EtcdClient;
 use crate::clients::etcd::members::{MembershipGoal, change_members};
 use crate::clients::nats::members::Operator;
-use crate::membership::{JoiningOrder, Membership};
 use crate::types::{NodeAddress, OptionError, ProcessSpec, TargetOptions};
 
 #[derive(Debug)]

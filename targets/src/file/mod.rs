@@ -60,9 +60,9 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use checkers::Name;
 use serving::internal::CollectTree;
 
+use crate::io::user_file::{self, CONFIG_MIB};
 pub use crate::types::Stage;
 use crate::types::{NodeAddress, OptionError, TargetOptions};
-use crate::user_file::{self, CONFIG_MIB};
 use client::Transport;
 use definition::Definition;
 pub use faults::load_faults;
@@ -135,7 +135,7 @@ pub fn load(path: &Path) -> Result<FileTarget, FileError> {
 }
 
 /// Like [`load`], and also reads a file with a `[simulation]` table.
-pub(crate) fn load_any(path: &Path) -> Result<Arc<dyn crate::target::Target>, FileError> {
+pub(crate) fn load_any(path: &Path) -> Result<Arc<dyn crate::adapter::target::Target>, FileError> {
     let (text, base_dir) = read_file(path)?;
     let source = Source::new(Arc::from(path), &text);
     let parsed = source.parse()?;

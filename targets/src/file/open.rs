@@ -10,8 +10,8 @@ use super::FileTarget;
 use super::client::Transport;
 use super::http::HttpClient;
 use crate::client_program::{self, ExternalClient, Hello};
+use crate::clients::locks::StoreAndLock;
 use crate::clients::store_client::StoreClient;
-use crate::locks::StoreAndLock;
 use crate::types::{NodeAddress, TargetOptions};
 
 pub(super) enum FileClient {

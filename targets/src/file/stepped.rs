@@ -22,8 +22,8 @@ use crate::adapter::{
     About, Adapter, Basis, Capabilities, Embedded, Guarantees, HuntSettings, Hunting, WorkloadDefault,
 };
 use crate::clients::store_client::Route;
-use crate::in_repo::members::Reconfigurable;
-use crate::in_repo::{self, stepped};
+use crate::systems::in_repo::members::Reconfigurable;
+use crate::systems::in_repo::{self, stepped};
 use crate::types::{
     NodeAddress, NodeStatus, OptionError, OwnWorkloads, ProcessSpec, TargetOption, TargetOptions,
 };

@@ -16,8 +16,8 @@ use super::errors::{self, COMPACTED, is_denied};
 use super::inspect::metric;
 use super::session::Session;
 use crate::clients::definite::{ClientError, ErrorClass};
-use crate::drill::DrillOutcome::{self, NotNow, Observed, Refused, Unknown};
-use crate::drill::{Drill, DrillRequest};
+use crate::types::drill::DrillOutcome::{self, NotNow, Observed, Refused, Unknown};
+use crate::types::drill::{Drill, DrillRequest};
 
 pub(super) const DRILLS: &[Drill] = &[
     Drill::new("move-leader", "transfers the leadership to another member"),

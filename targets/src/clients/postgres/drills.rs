@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::Postgres;
-use crate::drill::{Drill, DrillOutcome};
+use crate::types::drill::{Drill, DrillOutcome};
 
 pub(super) const CANCEL_COMMITS: Drill = Drill::new(
     "cancel-commits",

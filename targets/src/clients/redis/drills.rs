@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::connection::{Dialer, Info, is_withheld};
 use crate::clients::resp::Reply;
-use crate::drill::DrillOutcome::{self, NotNow, Refused, Unknown};
-use crate::drill::{Drill, DrillRequest};
+use crate::types::drill::DrillOutcome::{self, NotNow, Refused, Unknown};
+use crate::types::drill::{Drill, DrillRequest};
 
 const LOSES_WRITES: &str = "can lose acknowledged writes, including those of other users";
 

@@ -1,0 +1,318 @@
+//! Runs a user's client program and exchanges JSON lines with it over standard input and output.
+//! `docs/own/clients.md` specifies the protocol.
+//!
+//! Each client process in the history has at most one operation in flight. It is one OS process, unless
+//! the program offers to serve several clients.
+
+mod answer;
+mod attach;
+mod completion;
+mod greeting;
+mod handle;
+pub mod helpers;
+mod offer;
+mod process;
+mod programs;
+mod shared;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use checkers::{Name, Value};
+use serde::Serialize;
+use tokio::time::{Instant, sleep, timeout};
+use workloads::lock::STALL_AFTER;
+use workloads::{Client, Op, Outcome};
+
+use crate::clients::lock_service::lock_lost;
+use crate::clients::store::Request;
+use crate::existing_servers::footprint::Footprint;
+use crate::types::NodeAddress;
+use answer::{Answer, Kind};
+use greeting::Greeting;
+use handle::Cause;
+pub use handle::ProgramHandle;
+use offer::Offer;
+use process::ClientProcess;
+pub use programs::{Hit, ProgramFault, Programs};
+use shared::Session;
+
+/// The version of the client protocol.
+pub const PROTOCOL: u32 = 1;
+/// The error of an operation that was not sent, because the program has not answered `hello` yet.
+pub const STILL_STARTING: &str = "the client is still starting";
+/// The pause after a failed start, which prevents a tight restart loop.
+const RESTART_PAUSE: Duration = Duration::from_millis(50);
+/// How long [`ExternalClient::try_to_start`] waits for the program to become ready.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The number of failed starts after which [`ExternalClient::try_to_start`] gives up.
+const STARTUP_ATTEMPTS: u32 = 3;
+
+/// How to start a client program.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Program {
+    /// The program and its arguments.
+    pub command: Vec<String>,
+    /// The working directory.
+    pub dir: PathBuf,
+    /// The file to append the program's standard error to.
+    pub log: Option<PathBuf>,
+}
+
+/// The handshake message that a client program receives first.
+#[derive(Clone, Debug, Serialize)]
+pub struct Hello {
+    /// The protocol version, always [`PROTOCOL`].
+    pub protocol: u32,
+    /// The number of the client process.
+    pub process: Option<u32>,
+    /// The name of the client's home node.
+    pub home: String,
+    /// The address of the home node.
+    pub address: String,
+    /// All nodes, including the home node.
+    pub nodes: Vec<Server>,
+    /// The target's options.
+    pub options: BTreeMap<String, String>,
+    /// The seed of the run.
+    pub seed: u64,
+    /// The operation timeout. When it expires, the harness abandons the client.
+    pub op_timeout_ms: u64,
+}
+
+/// A node in the [`Hello`] message.
+#[derive(Clone, Debug, Serialize)]
+pub struct Server {
+    /// The node name, such as `n1`.
+    pub name: String,
+    /// The client address, as `host:port`.
+    pub address: String,
+}
+
+/// A client that forwards operations to a user's program.
+pub struct ExternalClient {
+    program: Program,
+    greeting: Greeting,
+    op_timeout: Duration,
+    programs: Arc<Programs>,
+    /// The list of keys to remove from existing servers.
+    footprint: Option<Arc<Footprint>>,
+    running: Option<Running>,
+    may_share: bool,
+    /// Whether an earlier operation may have left state in the program, such as a consumer's position.
+    has_state: bool,
+    node: Option<Name>,
+}
+
+enum Running {
+    Alone(Box<ClientProcess>),
+    Shared(Session),
+}
+
+impl Running {
+    fn is_ready(&self) -> bool {
+        match self {
+            Running::Alone(process) => process.handshake_done,
+            Running::Shared(session) => !session.is_waiting(),
+        }
+    }
+
+    async fn answer(&mut self) -> Result<Answer, String> {
+        match self {
+            Running::Alone(process) => process.answer().await,
+            Running::Shared(session) => session.answer().await,
+        }
+    }
+}
+
+impl ExternalClient {
+    /// Creates a client. The program starts with the first operation.
+    pub fn new(program: Program, hello: Hello) -> Self {
+        let (programs, op_timeout) = (Programs::current(), Duration::from_millis(hello.op_timeout_ms));
+        let mut greeting = Greeting::new(&hello);
+        greeting.extend(&programs.greeting);
+        let may_share = programs.pool.is_some();
+        greeting.value["shared"] = may_share.into();
+        greeting.secrets = programs.secrets.clone();
+        ExternalClient {
+            program,
+            greeting,
+            op_timeout,
+            programs,
+            footprint: None,
+            running: None,
+            may_share,
+            has_state: false,
+            node: None,
+        }
+    }
+
+    /// Adds both IP addresses of each node to the handshake.
+    pub(crate) fn with_ips(mut self, cluster: &[NodeAddress]) -> Self {
+        self.greeting.add_ips(cluster);
+        self
+    }
+
+    /// Adds options to the handshake, and masks their values in the program's errors and log.
+    pub(crate) fn with_secret_options(mut self, options: &BTreeMap<String, String>) -> Self {
+        for (name, value) in options {
+            self.greeting.value["options"][name] = value.as_str().into();
+            self.greeting.secrets.add(value);
+        }
+        self
+    }
+
+    /// Starts the program and waits until it is ready, without sending an operation.
+    ///
+    /// # Errors
+    /// Fails if the program does not become ready. If it exited, the message includes its last line of
+    /// standard error.
+    pub async fn try_to_start(&mut self) -> Result<(), String> {
+        let limit = STARTUP_TIMEOUT.max(self.op_timeout);
+        let (deadline, mut failures) = (Instant::now() + limit, 0);
+        loop {
+            let Err(reason) = self.ready().await.map(drop) else { return Ok(()) };
+            // A process that is still starting does not count as a failure.
+            failures += u32::from(self.running.is_none());
+            if self.running.is_some() && Instant::now() >= deadline {
+                return Err(format!(
+                    "the client `{}` did not answer `hello` within {} s; flush its output after each \
+                     answer, or raise --op-timeout above that if it starts slowly",
+                    self.program.command.first().map_or("", String::as_str),
+                    limit.as_secs()
+                ));
+            }
+            if failures == STARTUP_ATTEMPTS || Instant::now() >= deadline {
+                return Err(reason);
+            }
+        }
+    }
+
+    /// Starts the program if needed and completes the handshake. Errors are definite, because no
+    /// operation has been sent.
+    async fn ready(&mut self) -> Result<&mut Running, String> {
+        let usable = self.running.take().and_then(|running| match running {
+            Running::Alone(process) => process.is_usable().then_some(Running::Alone(process)),
+            // A client that has lost its state must continue as a new process, which takes an `info`.
+            Running::Shared(session) => {
+                (self.has_state || session.is_waiting() || session.closed().is_none())
+                    .then_some(Running::Shared(session))
+            }
+        });
+        match self.greet(usable).await {
+            Ok(running) if running.is_ready() => Ok(self.running.insert(running)),
+            // A large program may start slowly on a busy machine. Keep it for a later operation.
+            Ok(running) => {
+                self.running = Some(running);
+                Err(STILL_STARTING.to_owned())
+            }
+            Err(reason) => {
+                sleep(RESTART_PAUSE).await;
+                Err(reason)
+            }
+        }
+    }
+
+    /// Begins or continues the handshake, for less than one operation timeout.
+    async fn greet(&self, running: Option<Running>) -> Result<Running, String> {
+        let ExternalClient { program, greeting, programs, op_timeout, .. } = self;
+        let pool = programs.pool.as_ref().filter(|_| self.may_share);
+        let join = || pool?.join(program, greeting, programs, *op_timeout).map(Running::Shared);
+        let mut running = match running.or_else(join) {
+            Some(running) if running.is_ready() => return Ok(running),
+            Some(running) => running,
+            None => Running::Alone(Box::new(ClientProcess::start(program, greeting, programs).await?)),
+        };
+        let Ok(answer) = timeout(op_timeout.mul_f64(0.75), running.answer()).await else {
+            return Ok(running);
+        };
+        let offer = Offer::of(&answer?)?;
+        if let Some(footprint) = &self.footprint {
+            footprint.list(&offer.keys()?).await?;
+        }
+        if let Some(operations) = offer.operations {
+            programs.operations.get_or_init(|| operations);
+        }
+        let Running::Alone(mut process) = running else { return Ok(running) };
+        if let Some(pool) = pool.filter(|_| offer.concurrency > 1) {
+            return Ok(Running::Shared(pool.adopt(program, *process, offer.concurrency, *op_timeout)));
+        }
+        process.handshake_done = true;
+        programs.add(&process.handle);
+        Ok(Running::Alone(process))
+    }
+}
+
+/// Asks a program that has one client, and keeps track of its locks.
+async fn ask_alone(process: &mut ClientProcess, programs: &Programs, op: &Op) -> Result<Answer, String> {
+    let answer = process.ask(op).await?;
+    process.handle.complete(op, answer.kind == Kind::Ok);
+    if answer.kind == Kind::Ok && op.f == *"acquire" {
+        let has_lease = answer.value.as_ref().is_some_and(|grant| !grant["lease_ms"].is_nil());
+        if has_lease && op.value.get(STALL_AFTER).is_some() {
+            programs.stop(&process.handle, Cause::Stall);
+        }
+        programs.granted.notify_waiters();
+    }
+    Ok(answer)
+}
+
+#[async_trait]
+impl Client for ExternalClient {
+    async fn invoke(&mut self, op: &Op) -> Outcome {
+        // Without an answer, the node of the previous operation must not be recorded.
+        self.node = None;
+        // Stalls and loss reports concern a whole process. A generator program may use locks unannounced.
+        if op.f == *"acquire" && std::mem::take(&mut self.may_share) {
+            self.greeting.value["shared"] = false.into();
+            self.running.take_if(|running| matches!(running, Running::Shared(_)));
+        }
+        let starting = self.running.as_ref().is_none_or(|running| !running.is_ready()).then(Instant::now);
+        let programs = Arc::clone(&self.programs);
+        let running = match self.ready().await {
+            Ok(running) => running,
+            Err(reason) => return Outcome::Fail(Value::from(reason)),
+        };
+        let startup = starting.map_or(Duration::ZERO, |since| since.elapsed());
+        if !programs.supports(&op.f) {
+            return Outcome::mistake(format!(
+                "the workload needs `{}`, which is not in the client's `operations`",
+                op.f
+            ));
+        }
+        let answer = match running {
+            Running::Alone(process) if process.handle.has_lost(op) => {
+                return Outcome::Fail(Value::from(lock_lost().reason));
+            }
+            Running::Alone(process) => ask_alone(process, &programs, op).await,
+            Running::Shared(session) => {
+                session.send(&op.f, programs.rules.argument(op));
+                session.answer().await
+            }
+        };
+        let answer = match answer {
+            Ok(answer) => answer,
+            Err(reason) => {
+                // The operation may have taken effect. Kill the program, or it could still send it
+                // later.
+                self.running = None;
+                return Outcome::Info(Value::from(reason));
+            }
+        };
+        self.has_state = self.has_state || (Request::of(op).is_none() && workloads::Action::of(op).is_none());
+        self.node = answer.node.as_deref().map(Name::from);
+        let error = || answer.error.clone().unwrap_or_else(|| Value::from("the client gave no reason"));
+        match answer.kind {
+            Kind::Fail => programs.rules.of_failure(op, error()),
+            Kind::Info => Outcome::Info(error()),
+            Kind::Ok => programs.rules.of_success(op, answer.value.as_ref(), startup),
+        }
+    }
+
+    fn last_node(&self) -> Option<&Name> {
+        self.node.as_ref()
+    }
+}

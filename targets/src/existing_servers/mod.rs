@@ -1,0 +1,9 @@
+//! Servers that Stormglass did not start. `systems::endpoints` is their target.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `discovery` | finding and contacting the servers |
+//! | `footprint` | the keys that a run writes to them, and their removal |
+
+pub(crate) mod discovery;
+pub(crate) mod footprint;

@@ -1,0 +1,211 @@
+//! A proxy that injects faults between workload clients and existing servers.
+//!
+//! It works below TLS and never changes the order or content of a connection's bytes. Built-in clients
+//! use it within the process, without a second socket. Client programs reach it through loopback
+//! listeners.
+//!
+//! The task determines whose connection it is: code inside [`Proxy::scope`] connects as that client, to
+//! whichever address a server sends it, and all other code connects directly. That includes the tasks
+//! that a client spawns.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `rule` | what a fault decides, and the evidence of its effect |
+//! | `connection`, `queue` | one connection and the messages that faults hold back |
+//! | `listener` | loopback addresses for client programs |
+//! | `announced`, `frames` | rewrites the addresses in Redis replies for client programs |
+
+mod announced;
+mod connection;
+mod frames;
+mod listener;
+mod queue;
+mod rule;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use crate::io::transport::{self, Transport};
+pub use crate::types::Announcements;
+use connection::{ClientEnd, Connection};
+use listener::Listeners;
+pub use listener::expose;
+use rule::ActiveRule;
+pub use rule::{Action, Direction, Effects, Link, Message, Rule};
+
+/// The address of the listeners for client programs.
+const HOST: &str = "127.0.0.1";
+/// How long healing waits for servers to take the requests that a fault held back.
+const DELIVERY_LIMIT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+tokio::task_local! {
+    static CALLER: Caller;
+}
+
+/// The client on whose behalf a task connects.
+#[derive(Clone)]
+struct Caller {
+    proxy: Arc<Proxy>,
+    client: u32,
+}
+
+impl Caller {
+    fn current() -> Option<Self> {
+        CALLER.try_with(Clone::clone).ok()
+    }
+}
+
+/// The connections of all clients and the faults that apply to them.
+pub struct Proxy {
+    servers: Vec<String>,
+    state: Mutex<State>,
+    /// Signals each removal of a rule to the clients that wait to connect.
+    changed: watch::Sender<()>,
+    listeners: Option<Listeners>,
+}
+
+/// Lock this before any connection.
+#[derive(Default)]
+struct State {
+    rules: BTreeMap<u64, Arc<ActiveRule>>,
+    connections: Vec<Weak<Mutex<Connection>>>,
+    is_closed: bool,
+}
+
+impl State {
+    fn connections(&self) -> impl Iterator<Item = Arc<Mutex<Connection>>> {
+        self.connections.iter().filter_map(Weak::upgrade)
+    }
+}
+
+impl Proxy {
+    /// Creates a proxy without faults. [`Link::server`] is an index into the addresses in `servers`.
+    pub fn new(servers: Vec<String>) -> Self {
+        Proxy { servers, state: Mutex::default(), changed: watch::Sender::new(()), listeners: None }
+    }
+
+    /// Also serves client programs. `resolve` maps an address that a server announces to the one to dial.
+    #[must_use]
+    pub fn with_listeners(self, resolve: impl Fn(&str) -> String + Send + Sync + 'static) -> Self {
+        Proxy { listeners: Some(Listeners::new(Box::new(resolve))), ..self }
+    }
+
+    /// Runs `future` so that its connections pass through the proxy as those of `client`.
+    pub fn scope<F: Future>(
+        self: &Arc<Self>,
+        client: u32,
+        future: F,
+    ) -> impl Future<Output = F::Output> + use<F> {
+        CALLER.scope(Caller { proxy: Arc::clone(self), client }, future)
+    }
+
+    /// Applies `rule` to current and future connections. It replaces any rule with the same `id` and
+    /// continues its effects.
+    pub fn inject(&self, id: u64, rule: Arc<dyn Rule>) {
+        let mut state = lock(&self.state);
+        let rule = Arc::new(ActiveRule::new(id, rule, state.rules.get(&id).map(Arc::as_ref)));
+        state.rules.insert(id, Arc::clone(&rule));
+        for connection in state.connections() {
+            let mut connection = lock(&connection);
+            connection.remove_rule(id);
+            connection.add_rule(&rule);
+        }
+        self.changed.send_replace(());
+    }
+
+    /// Returns what a rule has done so far.
+    pub fn effects(&self, id: u64) -> Effects {
+        lock(&self.state).rules.get(&id).map(|rule| rule.effects()).unwrap_or_default()
+    }
+
+    /// Removes a rule. When this returns, the requests that it held are delivered or discarded, unless
+    /// another rule holds them too.
+    pub async fn heal(&self, id: u64) -> Effects {
+        let (rule, mut pending) = {
+            let mut state = lock(&self.state);
+            let Some(rule) = state.rules.remove(&id) else { return Effects::default() };
+            let connections: Vec<_> = state.connections().collect();
+            connections.iter().for_each(|connection| lock(connection).remove_rule(id));
+            (rule, connections)
+        };
+        self.changed.send_replace(());
+        let deadline = Instant::now() + DELIVERY_LIMIT;
+        loop {
+            pending.retain(|connection| lock(connection).is_delivering());
+            if pending.is_empty() || Instant::now() >= deadline {
+                break;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        pending.iter().for_each(|connection| lock(connection).reset());
+        rule.effects()
+    }
+
+    /// Removes every rule, as [`Proxy::heal`] does.
+    pub async fn heal_all(&self) {
+        let ids: Vec<u64> = lock(&self.state).rules.keys().copied().collect();
+        for id in ids {
+            self.heal(id).await;
+        }
+    }
+
+    /// Discards all held messages, resets all connections and refuses new ones.
+    pub fn close(&self) {
+        let mut state = lock(&self.state);
+        state.is_closed = true;
+        state.rules.clear();
+        state.connections().for_each(|connection| lock(&connection).reset());
+        self.changed.send_replace(());
+    }
+
+    async fn connect(&self, client: u32, address: &str) -> io::Result<ClientEnd> {
+        let link = Link { client, server: self.servers.iter().position(|server| server == address) };
+        let mut changed = self.changed.subscribe();
+        while self.blocks_handshake(link) {
+            changed.changed().await.map_err(io::Error::other)?;
+        }
+        let socket = transport::connect(address).await?;
+        let mut state = lock(&self.state);
+        if state.is_closed {
+            return Err(io::Error::other("the run has ended"));
+        }
+        let rules = state.rules.values().filter(|active| active.rule.applies_to(link)).cloned().collect();
+        let connection = Arc::new(Mutex::new(Connection::new(link, socket, rules)));
+        state.connections.retain(|connection| connection.strong_count() > 0);
+        state.connections.push(Arc::downgrade(&connection));
+        Ok(ClientEnd::start(connection))
+    }
+
+    /// TCP needs both directions to connect.
+    fn blocks_handshake(&self, link: Link) -> bool {
+        let mut is_blocked = false;
+        for active in lock(&self.state).rules.values().filter(|active| active.rule.applies_to(link)) {
+            if active.rule.cuts(link, Direction::Request) || active.rule.cuts(link, Direction::Reply) {
+                active.count(link, "connection_attempts_blocked");
+                is_blocked = true;
+            }
+        }
+        is_blocked
+    }
+}
+
+/// Connects through the proxy within a client's scope, and directly otherwise.
+pub(crate) async fn connect(address: &str) -> io::Result<Box<dyn Transport>> {
+    match Caller::current() {
+        Some(Caller { proxy, client }) => Ok(Box::new(proxy.connect(client, address).await?)),
+        None => transport::connect(address).await,
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests;

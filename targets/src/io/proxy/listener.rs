@@ -1,0 +1,141 @@
+//! Loopback addresses through which client programs use the proxy. Each pair of client and server has
+//! its own port, which identifies the client.
+
+use std::collections::HashMap;
+use std::io;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::announced::Rewriter;
+use super::connection::MAX_MESSAGE;
+use super::{Caller, HOST, lock};
+use crate::io::transport::Transport;
+use crate::types::Announcements;
+
+/// Servers decide how many addresses they announce, and each takes a port for each client.
+const MAX_LISTENERS: usize = 10_000;
+/// The pause after a failed `accept`, which usually means that the process is out of files.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+type Resolve = Box<dyn Fn(&str) -> String + Send + Sync>;
+
+pub(super) struct Listeners {
+    resolve: Resolve,
+    ports: Mutex<HashMap<(u32, String), u16>>,
+}
+
+impl Listeners {
+    pub(super) fn new(resolve: Resolve) -> Self {
+        Listeners { resolve, ports: Mutex::default() }
+    }
+}
+
+/// Returns the address at which the current client's program reaches the server at `address`. That is
+/// `address` itself unless the proxy has listeners. They last as long as the current runtime.
+///
+/// # Errors
+/// Fails if no port can be opened.
+pub async fn expose(address: &str, announcements: Announcements) -> Result<String, String> {
+    let Some(caller) = Caller::current().filter(|caller| caller.proxy.listeners.is_some()) else {
+        return Ok(address.to_owned());
+    };
+    match listen(&caller, address, announcements) {
+        Ok(port) => Ok(format!("{HOST}:{port}")),
+        Err(error) => Err(format!("cannot open a proxy port for {address}: {error}; lower --concurrency")),
+    }
+}
+
+fn listen(caller: &Caller, address: &str, announcements: Announcements) -> io::Result<u16> {
+    let listeners = caller.proxy.listeners.as_ref().ok_or(io::ErrorKind::Unsupported)?;
+    let address = (listeners.resolve)(address);
+    let key = (caller.client, address.clone());
+    let mut ports = lock(&listeners.ports);
+    if let Some(port) = ports.get(&key) {
+        return Ok(*port);
+    }
+    if ports.len() >= MAX_LISTENERS {
+        return Err(io::Error::other(format!("the limit is {MAX_LISTENERS} ports")));
+    }
+    let listener = std::net::TcpListener::bind((HOST, 0))?;
+    listener.set_nonblocking(true)?;
+    let port = listener.local_addr()?.port();
+    let route = Route { caller: caller.clone(), address, announcements };
+    tokio::spawn(route.serve(TcpListener::from_std(listener)?));
+    ports.insert(key, port);
+    Ok(port)
+}
+
+/// Where the connections of one listener lead.
+#[derive(Clone)]
+struct Route {
+    caller: Caller,
+    address: String,
+    announcements: Announcements,
+}
+
+impl Route {
+    async fn serve(self, listener: TcpListener) {
+        loop {
+            let Ok((mut program, _)) = listener.accept().await else {
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+                continue;
+            };
+            let route = self.clone();
+            tokio::spawn(async move {
+                if route.relay(&mut program).await.is_err() {
+                    program.reset_on_close();
+                }
+            });
+        }
+    }
+
+    async fn relay(&self, program: &mut TcpStream) -> io::Result<()> {
+        program.set_nodelay(true)?;
+        let (mut from_program, mut to_program) = program.split();
+        let mut request = Vec::with_capacity(MAX_MESSAGE);
+        let mut connecting = std::pin::pin!(self.caller.proxy.connect(self.caller.client, &self.address));
+        let server = loop {
+            tokio::select! {
+                server = &mut connecting => break server?,
+                read = from_program.read_buf(&mut request), if request.len() < MAX_MESSAGE => {
+                    // Without the proxy, a program that gives up now would have sent nothing.
+                    if read? == 0 {
+                        return Ok(());
+                    }
+                }
+            }
+        };
+        let (mut from_server, mut to_server) = tokio::io::split(server);
+        let rewriter =
+            (self.announcements == Announcements::Redis).then(|| Mutex::new(Rewriter::new(&self.address)));
+        let requests = async {
+            while !request.is_empty() || from_program.read_buf(&mut request).await? > 0 {
+                if let Some(rewriter) = &rewriter {
+                    lock(rewriter).note_requests(&request)?;
+                }
+                to_server.write_all(&request).await?;
+                request.clear();
+            }
+            to_server.shutdown().await
+        };
+        let replies = async {
+            let mut reply = Vec::with_capacity(MAX_MESSAGE);
+            while from_server.read_buf(&mut reply).await? > 0 {
+                if let Some(rewriter) = &rewriter {
+                    let port_for = |address: &str| listen(&self.caller, address, self.announcements);
+                    lock(rewriter).rewrite_replies(&mut reply, &port_for)?;
+                }
+                to_program.write_all(&reply).await?;
+                reply.clear();
+            }
+            Ok(())
+        };
+        tokio::select! {
+            Err(error) = requests => Err(error),
+            ended = replies => ended,
+        }
+    }
+}
