@@ -157,6 +157,20 @@ impl QuotedOperation {
     ///
     /// Any other event at that position is treated as an invocation.
     pub fn at(history: &History, call: usize, keyed: bool) -> Self {
+        let unkey = |value: ValueRef<'_>| match value.as_pair() {
+            Some((_, inner)) if keyed => inner.to_value(),
+            _ => value.to_value(),
+        };
+        Self::converting(history, call, &unkey, Value::to_string)
+    }
+
+    /// Quotes an operation with its values as `convert` returns them. `word` formats one for the description.
+    pub(crate) fn converting(
+        history: &History,
+        call: usize,
+        convert: &dyn Fn(ValueRef<'_>) -> Value,
+        word: fn(&Value) -> String,
+    ) -> Self {
         let invocation = history.get(call);
         let completion = history.partner(call).map(|at| (at, history.event(at)));
         // In a history without invocations, each completion is also its own invocation.
@@ -167,20 +181,16 @@ impl QuotedOperation {
             Some(EventType::Fail) => OpStatus::Fail,
             _ => OpStatus::Info,
         };
-        let unkey = |value: ValueRef<'_>| match value.as_pair() {
-            Some((_, inner)) if keyed => inner.to_value(),
-            _ => value.to_value(),
-        };
         let process = invocation.and_then(|event| event.process.number()).unwrap_or(u32::MAX);
         let f = invocation.map(|event| event.f.to_string()).unwrap_or_default();
-        let input = invocation.map(|event| unkey(event.value)).unwrap_or_default();
-        let output = completion.filter(|_| status == OpStatus::Ok).map(|(_, event)| unkey(event.value));
+        let input = invocation.map(|event| convert(event.value)).unwrap_or_default();
+        let output = completion.filter(|_| status == OpStatus::Ok).map(|(_, event)| convert(event.value));
         let shown = output.as_ref().filter(|output| !output.is_nil() || input.is_nil()).unwrap_or(&input);
         QuotedOperation {
             call,
             ret: completion.filter(|_| status != OpStatus::Info).map(|(at, _)| at),
             process,
-            text: format!("process {process}: {f} {shown}"),
+            text: format!("process {process}: {f} {}", word(shown)),
             f,
             input,
             output,

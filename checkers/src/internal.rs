@@ -13,12 +13,15 @@ pub use crate::invariants::commit_termination::{TERMINATION_IF_LISTED, TERMINATI
 #[cfg(feature = "invariants")]
 pub use crate::invariants::counter::FinalCounter;
 #[cfg(feature = "invariants")]
-pub use crate::invariants::final_reads::{FinalRead, FinalReads as SelectedReads, LastRound, whereabouts};
+pub use crate::invariants::final_reads::{FinalRead, FinalReads as SelectedReads, LastRound};
 #[cfg(feature = "linearizability")]
 pub use crate::linearizability::unwritten::not_yet_written;
+pub use crate::particulars::{FinalAnswer, Particulars, Proof};
 #[cfg(feature = "registry")]
-pub use crate::registry::anomalies::Standing;
+pub use crate::registry::advice::System;
+#[cfg(feature = "registry")]
+pub use crate::registry::anomalies::{AnomalyFacts, Picture, Standing};
 #[cfg(feature = "registry")]
 pub use crate::registry::facts::{
-    Clients, Facts, FinalReads, Keys, ReadArgument, Requests, Stake, Subject, UndoneBy, Unique,
+    Clients, Facts, FinalReads, Guarantee, Keys, ReadArgument, Requests, Stake, Subject, UndoneBy, Unique,
 };

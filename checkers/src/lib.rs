@@ -86,6 +86,7 @@ mod mismatch;
 pub mod model;
 #[cfg(feature = "linearizability")]
 pub mod models;
+mod particulars;
 #[cfg(feature = "registry")]
 pub mod registry;
 #[cfg(any(feature = "transactions", feature = "invariants"))]

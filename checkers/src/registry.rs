@@ -8,6 +8,7 @@ use crate::sequential::{Scope, Sequential};
 use crate::transactions::history::Holds;
 use crate::transactions::isolation::{Isolation, Level};
 
+pub(crate) mod advice;
 pub(crate) mod anomalies;
 mod checkers;
 mod consistency;
@@ -21,7 +22,7 @@ pub use checkers::{CHECKERS, checker_by_name};
 pub use consistency::{OBJECT_CONSISTENCY, TRANSACTION_CONSISTENCY};
 pub use entry::Listed;
 use entry::{Entry, find};
-use facts::{Facts, Keys, UndoneBy};
+use facts::{Facts, Guarantee, Keys, UndoneBy};
 pub use formats::FORMATS;
 pub use models::{MODELS, model_by_name};
 
@@ -40,6 +41,15 @@ impl Facts {
     /// Returns the facts of a check against the named model.
     pub fn of_model(model: &str) -> Facts {
         look_up(models::TABLE, model)
+    }
+}
+
+impl Guarantee {
+    /// Returns the guarantee of the named checker, which may belong to a workload or to the harness.
+    pub fn of(checker: &str) -> Guarantee {
+        let elsewhere =
+            checkers::ELSEWHERE.iter().find(|(name, _)| *name == checker.trim_start_matches("per-key-"));
+        elsewhere.map_or(Facts::by_name(checker).guarantee, |(_, guarantee)| *guarantee)
     }
 }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::cold;
 use crate::evidence::Evidence;
 use crate::history::History;
+use crate::particulars::Proof;
 use crate::value::Value;
 use crate::verdict::{CheckResult, Verdict};
 
@@ -146,13 +147,13 @@ pub(crate) fn revealed(history: &History, calls: impl IntoIterator<Item = usize>
 
 /// Makes `strongest` the first evidence of its anomaly. If it is new, it replaces the last evidence of
 /// that anomaly, unless that is the only one.
-pub(crate) fn promote(evidence: &mut Vec<Evidence>, strongest: Evidence) {
-    let alike: Vec<usize> =
-        (0..evidence.len()).filter(|at| evidence[*at].anomaly() == strongest.anomaly()).collect();
+pub(crate) fn promote(proofs: &mut Vec<Proof>, strongest: Proof) {
+    let is_alike = |at: &usize| proofs[*at].evidence.anomaly() == strongest.evidence.anomaly();
+    let alike: Vec<usize> = (0..proofs.len()).filter(is_alike).collect();
     let Some((first, others)) = alike.split_first() else { return };
-    let same = alike.iter().find(|at| evidence[**at].positions() == strongest.positions());
+    let same = alike.iter().find(|at| proofs[**at].evidence.positions() == strongest.evidence.positions());
     if let Some(at) = same.or(others.last()) {
-        evidence.remove(*at);
+        proofs.remove(*at);
     }
-    evidence.insert(*first, strongest);
+    proofs.insert(*first, strongest);
 }

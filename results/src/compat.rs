@@ -18,6 +18,8 @@ pub(crate) mod coverage {
     pub type Demands = crate::coverage::Requirements;
 }
 
+pub(crate) mod evidence;
+
 pub(crate) mod nemesis {
     #[deprecated(note = "use `HarnessCpu`")]
     pub type Effort = crate::nemesis::HarnessCpu;

@@ -4,7 +4,7 @@ use checkers::answers::Mismatch;
 use checkers::history::{HistoryBuilder, Rules};
 use checkers::initial::State;
 use checkers::model::DecodeError;
-use checkers::{Budget, CheckResult, Checker, Event, Evidence, History, ValueRef};
+use checkers::{Budget, CheckResult, Checker, Event, History, ValueRef};
 
 /// Changes each client event, given its position. Positions stay, so evidence fits the original history.
 pub(crate) type Editor<'a> = Box<dyn FnMut(usize, &mut Event) + 'a>;
@@ -33,19 +33,6 @@ pub(crate) trait Adapter: Send + Sync {
     }
 
     fn revise(&self, history: &History, result: CheckResult) -> CheckResult;
-}
-
-/// Replaces the sentences of findings for which `new` returns one.
-pub(crate) fn reworded(mut result: CheckResult, new: fn(&str) -> Option<String>) -> CheckResult {
-    for evidence in &mut result.evidence {
-        if let Evidence::Finding(finding) = evidence
-            && let Some(sentence) = new(&finding.sentence)
-        {
-            result.reason = result.reason.replace(&finding.sentence, &sentence);
-            finding.sentence = sentence;
-        }
-    }
-    result
 }
 
 pub(crate) struct Adapted {

@@ -9,10 +9,9 @@ use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
 use checkers::transactions::history::Holds;
 use checkers::transactions::{self, Level};
-use checkers::{CheckResult, Checker, History, StatsChecker, Value};
+use checkers::{Checker, StatsChecker, Value};
 use rand::Rng;
 
-use crate::adapted::{Adapted, Adapter, reworded};
 use crate::checks::Decided;
 use crate::client::Op;
 use crate::common::{FINAL_READ_TRIES, no_option, number};
@@ -180,13 +179,13 @@ impl Workload for RwRegister {
     /// Reads reveal little about the order of writes, so this adds each order that the level implies.
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         let mut checkers = self.isolation.checkers(Holds::Registers, |promise| {
-            Adapted::with_state(ImpliedOrders(self.decided(transactions::RwRegister {
+            self.decided(transactions::RwRegister {
                 promise,
                 wfr_keys: self.isolation.forbids("G1c"),
                 sequential_keys: self.isolation.forbids("G-single-item-process"),
                 linearizable_keys: self.isolation.has_fresh_reads(),
                 ..Default::default()
-            })))
+            })
         });
         checkers.push(Box::new(StatsChecker));
         checkers
@@ -195,23 +194,5 @@ impl Workload for RwRegister {
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
         let inference = |promise| self.decided(transactions::RwRegister { promise, ..Default::default() });
         self.isolation.checkers(Holds::Registers, inference)
-    }
-}
-
-struct ImpliedOrders(Box<dyn Checker>);
-
-impl Adapter for ImpliedOrders {
-    fn inner(&self) -> &dyn Checker {
-        self.0.as_ref()
-    }
-
-    /// The checker advises to disable an option, but here the orders follow from the isolation level.
-    fn revise(&self, _history: &History, result: CheckResult) -> CheckResult {
-        reworded(result, |old| {
-            let (values, _) = old.split_once("the values ")?.1.split_once(" form a cycle")?;
-            Some(format!(
-                "the values {values} appeared in contradictory orders, as after a stale read or a lost write"
-            ))
-        })
     }
 }

@@ -12,6 +12,7 @@ use crate::event::{Event, EventRef, EventType, Process};
 use crate::evidence::{Evidence, QuotedOperation};
 use crate::hash::FastHash;
 use crate::history::{EventHead, History, HistoryBuilder, HistoryError, OpStatus, Rules};
+use crate::particulars::Proof;
 use crate::verdict::{CheckResult, Verdict};
 
 const ALGORITHM: &str = "initial-state";
@@ -141,7 +142,12 @@ impl<'a> Prepared<'a> {
         if result.verdict == Verdict::Invalid {
             result.reason.extend(self.note());
         }
-        result.evidence.iter_mut().for_each(|evidence| self.restore_evidence(evidence));
+        let mut proofs = Proof::take(&mut result);
+        for proof in &mut proofs {
+            self.restore_evidence(&mut proof.evidence);
+            proof.particulars.move_to(|at| self.position(at).unwrap_or_default());
+        }
+        Proof::put(proofs, &mut result);
         result
     }
 

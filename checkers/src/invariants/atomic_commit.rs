@@ -32,6 +32,7 @@ use crate::hash::FastHash;
 use crate::history::{History, OpStatus, Operation};
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
+use crate::particulars::Particulars;
 use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "atomic-commit";
@@ -191,7 +192,7 @@ impl AtomicCommit {
                             txn.changed = true;
                             let name = |committed| if committed { "committed" } else { "aborted" };
                             findings.add("decision-changed", &[earlier, call], || {
-                                format!(
+                                let sentence = format!(
                                     "{who} reported transaction {} as {} at event {}, but as {} at \
                                      event {}",
                                     shorten(&id),
@@ -199,7 +200,8 @@ impl AtomicCommit {
                                     history.origin(earlier),
                                     name(committed),
                                     history.origin(call)
-                                )
+                                );
+                                (sentence, Particulars::of_transaction(id.to_value()))
                             });
                         }
                     }
@@ -208,36 +210,33 @@ impl AtomicCommit {
             }
         }
         for (number, txn) in txns.iter().enumerate() {
-            let id = || shorten(&numbering.value(number));
+            let id = numbering.value(number);
+            let describe = |what: String| {
+                (format!("transaction {} {what}", shorten(&id)), Particulars::of_transaction(id.to_value()))
+            };
             if let (Some((commit, one)), Some((abort, other)), false) =
                 (&txn.committed, &txn.aborted, txn.changed)
             {
                 findings.add("split-decision", &[*commit, *abort], || {
-                    format!("transaction {} was committed by {one} and aborted by {other}", id())
+                    describe(format!("was committed by {one} and aborted by {other}"))
                 });
             }
             let committed = txn.committed.as_ref().map(|(call, _)| *call).or(txn.acknowledged);
             if let (Some(commit), Some((vote, who))) = (committed, &txn.voted_no) {
                 findings.add("committed-despite-no", &[*vote, commit], || {
-                    format!("transaction {} committed although {who} voted no", id())
+                    describe(format!("committed although {who} voted no"))
                 });
             }
             if let (Some(earlier), Some((abort, who))) = (txn.acknowledged, &txn.aborted) {
                 findings.add("acknowledged-but-aborted", &[earlier, *abort], || {
-                    format!(
-                        "transaction {} was reported to its client as committed, but {who} aborted it",
-                        id()
-                    )
+                    describe(format!("was reported to its client as committed, but {who} aborted it"))
                 });
             }
             if let (Some(earlier), Some((commit, who))) =
                 (txn.rejected.filter(|_| !txn.may_have_committed), &txn.committed)
             {
                 findings.add("refused-but-committed", &[earlier, *commit], || {
-                    format!(
-                        "transaction {} was reported to its client as aborted, but {who} committed it",
-                        id()
-                    )
+                    describe(format!("was reported to its client as aborted, but {who} committed it"))
                 });
             }
         }

@@ -19,6 +19,7 @@ use crate::evidence::{Evidence, Finding};
 use crate::exercise::Exercise;
 use crate::history::{History, OpStatus};
 use crate::model::DecodeError;
+use crate::particulars::{Particulars, Proof};
 use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "final outcomes";
@@ -94,7 +95,11 @@ impl Checker for CommitTermination {
                 .extend(reports.iter().filter(|it| it.committed == Some(true)).map(|it| (it.txn, *call)));
         }
         let begun: HashSet<ValueRef<'_>> = commits().map(|it| requested(it.invocation.value)).collect();
-        let mut evidence = Vec::new();
+        let mut proofs = Vec::new();
+        let mut add = |problem: &str, txn: ValueRef<'_>, sentence: String, calls: &[usize]| {
+            let evidence = Evidence::Finding(Finding::new(history, problem, sentence, calls));
+            proofs.push(Proof { evidence, particulars: Particulars::of_transaction(txn.to_value()) });
+        };
         for (node, (read, reports)) in &finals {
             let node = node.unwrap_or("a node");
             // The system of another tool may have had transactions before the history began.
@@ -102,21 +107,21 @@ impl Checker for CommitTermination {
             if let Some(report) = reports.iter().find(|it| is_invented(it.txn, it.committed)) {
                 let sentence =
                     format!("{node} has committed transaction {}, which no client began", report.txn);
-                evidence.push(Finding::new(history, "unwritten-value", sentence, &[*read]));
+                add("unwritten-value", report.txn, sentence, &[*read]);
             }
             if let Some(report) = reports.iter().find(|it| it.committed.is_none()) {
                 let (txn, outcome) = (report.txn, report.outcome);
                 let sentence = format!("transaction {txn} is still {outcome} at {node} after the recovery");
-                evidence.push(Finding::new(history, "stuck-transaction", sentence, &[*read]));
+                add("stuck-transaction", txn, sentence, &[*read]);
             }
             let known: HashSet<ValueRef<'_>> = reports.iter().map(|report| report.txn).collect();
             if let Some((txn, call)) = committed.iter().find(|(txn, _)| !known.contains(txn)) {
                 let sentence = format!("transaction {txn} was committed, but {node} has no record of it");
-                evidence.push(Finding::new(history, "lost", sentence, &[*call, *read]));
+                add("lost", *txn, sentence, &[*call, *read]);
             }
         }
-        if !evidence.is_empty() {
-            return CheckResult::invalid(ALGORITHM, evidence.into_iter().map(Evidence::Finding).collect());
+        if !proofs.is_empty() {
+            return Proof::invalid(ALGORITHM, proofs);
         }
         let asked = history.operations().filter(|it| it.invocation.f == "outcome");
         let mut nodes = asked.filter_map(|it| it.completion?.1.node).map(|node| node.as_str());

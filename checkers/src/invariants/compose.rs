@@ -8,6 +8,7 @@ use crate::encoding::ValueRef;
 use crate::history::History;
 use crate::initial::State;
 use crate::model::DecodeError;
+use crate::particulars::Proof;
 use crate::value::to_value;
 use crate::verdict::{CheckResult, Verdict};
 
@@ -95,7 +96,9 @@ impl Checker for Composition {
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         const ALGORITHM: &str = "composition";
-        let all = self.results(history, budget);
+        let mut all = self.results(history, budget);
+        // The combined result has the evidence, and its parts do not repeat it.
+        let proofs = all.iter_mut().flat_map(|(_, result)| Proof::take(result)).collect();
         let Some((name, worst)) = all.iter().rev().max_by_key(|(_, result)| result.verdict) else {
             return CheckResult::unknown(ALGORITHM, "the composition contains no checkers");
         };
@@ -104,18 +107,9 @@ impl Checker for Composition {
         let mut result = match worst.verdict {
             Verdict::Valid => CheckResult::valid(ALGORITHM),
             Verdict::Unknown => CheckResult::unknown(ALGORITHM, reason),
-            Verdict::Invalid => {
-                let evidence = all.iter().flat_map(|(_, result)| result.evidence.iter().cloned());
-                let invalid = CheckResult::invalid(ALGORITHM, evidence.collect());
-                CheckResult { reason, ..invalid }
-            }
+            Verdict::Invalid => CheckResult { reason, ..Proof::invalid(ALGORITHM, proofs) },
         };
-        let mut parts = BTreeMap::new();
-        for (name, mut part) in all {
-            // The combined result already contains this evidence.
-            part.evidence.clear();
-            parts.insert(name, part);
-        }
+        let parts = BTreeMap::from_iter(all);
         result.details.insert("checkers".to_owned(), to_value(&parts));
         result
     }

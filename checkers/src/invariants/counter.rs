@@ -29,6 +29,7 @@ use crate::history::{History, OpStatus};
 use crate::initial::State;
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
+use crate::particulars::Particulars;
 use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "counter";
@@ -223,23 +224,30 @@ impl CounterBounds {
                         let (low, high) = range.unwrap_or((answer, answer));
                         range = Some((low.min(answer), high.max(answer)));
                         let calls: Vec<usize> = last_change.into_iter().chain([call]).collect();
+                        let beyond = |bound: i128| Particulars {
+                            bound: i64::try_from(bound).ok(),
+                            is_first_read: reads == 1,
+                            ..Particulars::default()
+                        };
                         if i128::from(answer) < least {
                             findings.add("below-lower-bound", &calls, || {
                                 let (from, to) = (history.origin(call), history.origin(position));
-                                format!(
+                                let sentence = format!(
                                     "the read from event {from} to {to} returned {answer}, but the \
                                      counter was at least {least}, counting all acknowledged \
                                      increments and possible decrements{hint}"
-                                )
+                                );
+                                (sentence, beyond(least))
                             });
                         } else if i128::from(answer) > most {
                             findings.add("above-upper-bound", &calls, || {
                                 let (from, to) = (history.origin(call), history.origin(position));
-                                format!(
+                                let sentence = format!(
                                     "the read from event {from} to {to} returned {answer}, but the \
                                      counter was at most {most}, counting all possible increments and \
                                      acknowledged decrements{hint}"
-                                )
+                                );
+                                (sentence, beyond(most))
                             });
                         }
                     }

@@ -131,13 +131,13 @@ impl Durability {
                     let calls: Vec<usize> =
                         known.latest.into_iter().map(|(call, _)| call).chain([call, last.call]).collect();
                     findings.add("lost", &calls, || {
-                        format!(
+                        let sentence = format!(
                             "the write of {} was acknowledged at event {}, but the final read at event \
-                             {read} returned {shown}{}",
+                             {read} returned {shown}",
                             shorten(&history.event(call).value),
-                            history.origin(history.partner(call).unwrap_or(call)),
-                            finals.whereabouts(|index| acceptable(&finals.reads[index]))
-                        )
+                            history.origin(history.partner(call).unwrap_or(call))
+                        );
+                        finals.describe_loss(sentence, |index| acceptable(&finals.reads[index]))
                     });
                 }
                 (None, Some(failed)) => findings.add("aborted-read", &[failed, last.call], || {

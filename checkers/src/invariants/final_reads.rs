@@ -26,6 +26,7 @@ use super::shape::elements;
 use crate::encoding::ValueRef;
 use crate::history::{History, OpStatus, Operation};
 use crate::model::DecodeError;
+use crate::particulars::{FinalAnswer, Particulars};
 
 pub(super) use holdings::{Holdings, Losses};
 pub use last_round::LastRound;
@@ -34,16 +35,6 @@ use silence::FailedRead;
 
 /// The shortest time without reads that can be a wait for the replicas, in nanoseconds.
 const MIN_PAUSE: u64 = 1_000_000_000;
-/// A sentence names at most this many replicas in a row.
-const MAX_NAMED: usize = 8;
-const DIVERGE: &str = "the replicas diverge: ";
-const EVERYWHERE: &str = "it is lost everywhere: ";
-
-/// Returns the part of a sentence about lost data that says which replicas have the data, if it has one.
-pub fn whereabouts(sentence: &str) -> Option<&str> {
-    let find = |start| sentence.rfind(&format!("; {start}"));
-    sentence.get(find(DIVERGE).or_else(|| find(EVERYWHERE))? + 2..)
-}
 
 pub(super) fn is_read(f: &str) -> bool {
     matches!(f, "read" | "final-read")
@@ -87,11 +78,7 @@ impl FinalRead {
     }
 
     pub(super) fn replica(&self) -> String {
-        self.node.clone().unwrap_or_else(|| self.client())
-    }
-
-    fn client(&self) -> String {
-        format!("process {}", self.process)
+        self.node.clone().unwrap_or_else(|| format!("process {}", self.process))
     }
 
     /// Returns the reason for `unknown` if this read is early and `problem` describes its answer.
@@ -216,30 +203,23 @@ impl FinalReads {
         Some(read.doubt(history, "lacks data that another replica has"))
     }
 
-    /// Returns the end of a sentence about lost data. It says which replicas have the data, given the index of
-    /// their read, and is empty if only one was read.
-    pub(super) fn whereabouts(&self, has: impl Fn(usize) -> bool) -> String {
-        let sides = |name: fn(&FinalRead) -> String| {
-            let mut sides = [BTreeSet::new(), BTreeSet::new()];
-            for (index, read) in self.reads.iter().enumerate().filter(|(_, read)| !read.is_early) {
-                sides[usize::from(has(index))].insert(name(read));
-            }
-            sides
-        };
-        let [mut without, mut with] = sides(FinalRead::replica);
-        if !with.is_disjoint(&without) {
-            [without, with] = sides(FinalRead::client);
-        }
-        match (with.len(), without.len()) {
-            (_, 0) | (0, 1) => String::new(),
-            (0, _) => format!("; {EVERYWHERE}{} lack it", listed(&without)),
-            (having, lacking) => format!(
-                "; {DIVERGE}{} {} it, and {} {} it",
-                listed(&without),
-                if lacking == 1 { "lacks" } else { "lack" },
-                listed(&with),
-                if having == 1 { "has" } else { "have" }
-            ),
+    /// Adds to a sentence about lost data which replicas have the data. `has` says so for the index of a read.
+    pub(super) fn describe_loss(
+        &self,
+        sentence: String,
+        has: impl Fn(usize) -> bool,
+    ) -> (String, Particulars) {
+        let in_time = self.reads.iter().enumerate().filter(|(_, read)| !read.is_early);
+        let answers = in_time.map(|(index, read)| FinalAnswer {
+            call: read.call,
+            process: read.process,
+            node: read.node.clone(),
+            has_data: has(index),
+        });
+        let particulars = Particulars { final_reads: answers.collect(), ..Particulars::default() };
+        match particulars.whereabouts(&|process| format!("process {process}")) {
+            Some(whereabouts) => (format!("{sentence}; {whereabouts}"), particulars),
+            None => (sentence, particulars),
         }
     }
 }
@@ -262,15 +242,6 @@ fn unread(
         last.remove(&read.replica());
     }
     last.into_values().collect()
-}
-
-fn listed(names: &BTreeSet<String>) -> String {
-    let mut shown: Vec<String> = names.iter().take(MAX_NAMED).cloned().collect();
-    if names.len() > MAX_NAMED {
-        shown.push(format!("{} more", names.len() - MAX_NAMED));
-    }
-    let last = shown.pop().unwrap_or_default();
-    if shown.is_empty() { last } else { format!("{} and {last}", shown.join(", ")) }
 }
 
 fn is_flagged(operation: &Operation<'_>) -> bool {

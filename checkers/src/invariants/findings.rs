@@ -6,9 +6,9 @@ use super::shape::field;
 use crate::abbreviate::shorten;
 use crate::cold;
 use crate::encoding::{ValueRef, View};
-use crate::event::EventType;
 use crate::evidence::{Evidence, Finding, QuotedOperation};
-use crate::history::{History, OpStatus};
+use crate::history::History;
+use crate::particulars::{Particulars, Proof};
 use crate::value::Value;
 use crate::verdict::CheckResult;
 use crate::violations::{Tallies, Tally, promote, revealed};
@@ -18,10 +18,25 @@ pub(super) const MAX_REPORTED: usize = 16;
 /// The maximum encoded size, in bytes, of a value that is quoted in full.
 const MAX_QUOTED: usize = 240;
 
+/// The sentence of a finding, with the facts that it words if a report needs them.
+pub(super) struct Description(String, Particulars);
+
+impl From<String> for Description {
+    fn from(sentence: String) -> Self {
+        Description(sentence, Particulars::default())
+    }
+}
+
+impl From<(String, Particulars)> for Description {
+    fn from((sentence, particulars): (String, Particulars)) -> Self {
+        Description(sentence, particulars)
+    }
+}
+
 /// The findings of one check, in order of discovery.
 pub(super) struct Findings<'h> {
     history: &'h History,
-    reported: Vec<Evidence>,
+    reported: Vec<Proof>,
     /// The number of occurrences of each anomaly.
     counts: Vec<(&'static str, usize)>,
     tallies: Tallies,
@@ -33,21 +48,26 @@ impl<'h> Findings<'h> {
     }
 
     /// Records an anomaly shown by the operations invoked at `calls`.
-    pub(super) fn add(&mut self, problem: &'static str, calls: &[usize], sentence: impl FnOnce() -> String) {
-        self.add_about(problem, calls, &[], sentence);
+    pub(super) fn add<D: Into<Description>>(
+        &mut self,
+        problem: &'static str,
+        calls: &[usize],
+        describe: impl FnOnce() -> D,
+    ) {
+        self.add_about(problem, calls, &[], describe);
     }
 
     /// Like [`add`](Self::add), but the summary of a long read says whether it contains the values in
     /// `about`.
-    pub(super) fn add_about(
+    pub(super) fn add_about<D: Into<Description>>(
         &mut self,
         problem: &'static str,
         calls: &[usize],
         about: &[ValueRef<'_>],
-        sentence: impl FnOnce() -> String,
+        describe: impl FnOnce() -> D,
     ) {
         if self.count_one(problem, calls) {
-            self.reported.push(self.evidence(problem, calls, about, sentence()));
+            self.reported.push(self.proof(problem, calls, about, describe().into()));
         }
     }
 
@@ -68,7 +88,7 @@ impl<'h> Findings<'h> {
     /// Reports first the occurrence with the largest `gap`. It must have been added before.
     pub(super) fn set_strongest(&mut self, problem: &str, gap: u64, calls: &[usize], sentence: String) {
         self.tallies.of(problem).longest = Some(gap);
-        let strongest = self.evidence(problem, calls, &[], sentence);
+        let strongest = self.proof(problem, calls, &[], sentence.into());
         promote(&mut self.reported, strongest);
     }
 
@@ -76,18 +96,20 @@ impl<'h> Findings<'h> {
         self.tallies.of(problem)
     }
 
-    fn evidence(&self, problem: &str, calls: &[usize], about: &[ValueRef<'_>], sentence: String) -> Evidence {
+    fn proof(&self, problem: &str, calls: &[usize], about: &[ValueRef<'_>], words: Description) -> Proof {
+        let Description(sentence, particulars) = words;
         let mut calls = calls.to_vec();
         calls.sort_unstable();
         calls.dedup();
-        Evidence::Finding(Finding {
+        let evidence = Evidence::Finding(Finding {
             problem: problem.to_owned(),
             key: None,
             sentence,
             steps: Vec::new(),
             expected: None,
             operations: calls.into_iter().map(|call| quote(self.history, call, about)).collect(),
-        })
+        });
+        Proof { evidence, particulars }
     }
 
     pub(super) fn append(&mut self, other: Findings<'h>) {
@@ -108,7 +130,8 @@ impl<'h> Findings<'h> {
         allowed: &[&str],
         otherwise: impl FnOnce() -> CheckResult,
     ) -> CheckResult {
-        let unbroken = self.reported.iter().all(|evidence| is_among(evidence, allowed)).then(otherwise);
+        let unbroken =
+            self.reported.iter().all(|proof| allowed.contains(&proof.evidence.anomaly())).then(otherwise);
         self.finish(algorithm, allowed, unbroken)
     }
 
@@ -120,8 +143,8 @@ impl<'h> Findings<'h> {
         unbroken: Option<CheckResult>,
     ) -> CheckResult {
         let (tolerated, broken): (Vec<_>, Vec<_>) =
-            self.reported.into_iter().partition(|evidence| is_among(evidence, allowed));
-        let result = unbroken.unwrap_or_else(|| CheckResult::invalid(algorithm, broken));
+            self.reported.into_iter().partition(|proof| allowed.contains(&proof.evidence.anomaly()));
+        let result = unbroken.unwrap_or_else(|| Proof::invalid(algorithm, broken));
         let errors: BTreeMap<&str, usize> = cold::map(self.counts.iter().copied());
         let total: usize =
             self.counts.iter().filter(|(name, _)| !allowed.contains(name)).map(|(_, count)| count).sum();
@@ -131,7 +154,7 @@ impl<'h> Findings<'h> {
         if tolerated.is_empty() {
             return result;
         }
-        let sentences: Vec<&str> = tolerated.iter().map(Evidence::sentence).collect();
+        let sentences: Vec<&str> = tolerated.iter().map(|proof| proof.evidence.sentence()).collect();
         result.with("tolerated", sentences)
     }
 
@@ -146,10 +169,6 @@ impl<'h> Findings<'h> {
     }
 }
 
-fn is_among(evidence: &Evidence, problems: &[&str]) -> bool {
-    matches!(evidence, Evidence::Finding(finding) if problems.contains(&finding.problem.as_str()))
-}
-
 /// Returns `unknown` if there is a reason, and `valid` if not.
 pub(super) fn valid_unless(algorithm: &'static str, reason: Option<String>) -> CheckResult {
     match reason {
@@ -160,36 +179,8 @@ pub(super) fn valid_unless(algorithm: &'static str, reason: Option<String>) -> C
 
 /// Quotes the operation invoked at `call`, summarising long values.
 pub(super) fn quote(history: &History, call: usize, about: &[ValueRef<'_>]) -> QuotedOperation {
-    let invocation = history.get(call);
-    let completion = if history.completions_only() { Some(call) } else { history.partner(call) };
-    let completion = completion.and_then(|at| Some((at, history.get(at)?)));
-    let status = match completion.map(|(_, event)| event.event_type) {
-        Some(EventType::Ok) => OpStatus::Ok,
-        Some(EventType::Fail) => OpStatus::Fail,
-        _ => OpStatus::Info,
-    };
-    let process = invocation.and_then(|event| event.process.number()).unwrap_or(u32::MAX);
-    let f = invocation.map(|event| event.f.to_string()).unwrap_or_default();
-    let input = invocation.map(|event| brief(event.value, about)).unwrap_or_default();
-    let output = completion.filter(|_| status == OpStatus::Ok).map(|(_, event)| brief(event.value, about));
-    let shown = output.as_ref().filter(|output| !output.is_nil() || input.is_nil()).unwrap_or(&input);
-    let text = match shown {
-        Value::Str(text) => format!("process {process}: {f} {text}"),
-        other => format!("process {process}: {f} {other}"),
-    };
-    let ended = completion.filter(|_| status != OpStatus::Info);
-    QuotedOperation {
-        call,
-        ret: ended.map(|(at, _)| at),
-        process,
-        f,
-        input,
-        output,
-        fate: status.as_str().to_owned(),
-        call_time: invocation.map_or(0, |event| event.time),
-        ret_time: ended.map(|(_, event)| event.time),
-        text,
-    }
+    let word = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    QuotedOperation::converting(history, call, &|value| brief(value, about), word)
 }
 
 /// Returns the value, or a summary if it is long: its size and how often it contains each of `about`.

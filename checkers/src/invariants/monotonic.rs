@@ -317,13 +317,13 @@ impl Monotonic {
             let (copies, last_answered) = (row.acknowledgements as usize, row.last_answered as usize);
             if let Some(read) = holdings.find_loss(history, (number, 1), answered, &mut losses, shown) {
                 findings.add_about("lost", &[first, read.call], &[value], || {
-                    format!(
-                        "{} was acknowledged at event {}, but is missing from the read at event {}{}",
+                    let sentence = format!(
+                        "{} was acknowledged at event {}, but is missing from the read at event {}",
                         shown(),
                         history.origin(answered),
-                        history.origin(read.call),
-                        holdings.whereabouts(number, 1)
-                    )
+                        history.origin(read.call)
+                    );
+                    holdings.describe_loss(sentence, number, 1)
                 });
             } else if is_exact
                 && copies > 1
@@ -332,15 +332,15 @@ impl Monotonic {
             {
                 // After a loss of the newest rows, later adds create their values again.
                 findings.add_about("lost", &[first, row.last_call as usize, read.call], &[value], || {
-                    format!(
+                    let sentence = format!(
                         "{copies} adds of the {} were acknowledged, the first at event {} and the last at event \
-                         {}, but the final read at event {} lacks one of their rows{}",
+                         {}, but the final read at event {} lacks one of their rows",
                         shown(),
                         history.origin(answered),
                         history.origin(last_answered),
-                        history.origin(read.call),
-                        holdings.whereabouts(number, copies)
-                    )
+                        history.origin(read.call)
+                    );
+holdings.describe_loss(sentence, number, copies)
                 });
             } else {
                 unproved += usize::from(!holdings.is_held(number));

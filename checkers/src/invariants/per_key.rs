@@ -21,6 +21,7 @@ use crate::history::{EventHead, History, HistoryBuilder, OpStatus, Rules};
 use crate::initial::State;
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
+use crate::particulars::Proof;
 use crate::value::Value;
 use crate::verdict::{CheckResult, Verdict};
 use crate::violations::{Tallies, promote, recorded};
@@ -144,7 +145,7 @@ struct Totals {
     untested: usize,
     first_untested: Option<(usize, String)>,
     /// For each anomaly that has gaps: the largest one, the first key that has it, and its evidence.
-    strongest: BTreeMap<String, ((i64, Reverse<usize>), Evidence)>,
+    strongest: BTreeMap<String, ((i64, Reverse<usize>), Proof)>,
 }
 
 impl Totals {
@@ -154,9 +155,10 @@ impl Totals {
             let Some(gap) = tally.get("longest").and_then(Value::as_int) else { continue };
             let rank = (gap, Reverse(number));
             if self.strongest.get(name).is_none_or(|(best, _)| *best < rank)
-                && let Some(evidence) = result.evidence.iter().find(|evidence| evidence.anomaly() == name)
+                && let Some(proof) =
+                    Proof::take(&mut result.clone()).into_iter().find(|it| it.evidence.anomaly() == name)
             {
-                self.strongest.insert(name.to_owned(), (rank, evidence.clone()));
+                self.strongest.insert(name.to_owned(), (rank, proof));
             }
         }
     }
@@ -251,7 +253,7 @@ impl PerKeyChecker {
             }
             let key = split.keys.value(number).to_value();
             // Checks are deterministic, so a discarded result can be recomputed.
-            let result = match kept {
+            let mut result = match kept {
                 Some(kept) => *kept,
                 None => self.check_key(history, &split, number, &split.share(number, budget))?,
             };
@@ -260,7 +262,7 @@ impl PerKeyChecker {
                 &mut listed[0]
             } else {
                 let left = MAX_REPORTED.saturating_sub(evidence.len());
-                evidence.extend(result.evidence.into_iter().take(left));
+                evidence.extend(Proof::take(&mut result).into_iter().take(left));
                 &mut listed[1]
             };
             if named.len() < MAX_REPORTED {
@@ -275,7 +277,7 @@ impl PerKeyChecker {
             for (_, strongest) in totals.strongest.into_values() {
                 promote(&mut evidence, strongest);
             }
-            totals.tallies.attach(CheckResult::invalid(ALGORITHM, evidence))
+            totals.tallies.attach(Proof::invalid(ALGORITHM, evidence))
         } else if let Some(reason) = first_unknown {
             CheckResult::unknown(
                 ALGORITHM,
@@ -377,11 +379,16 @@ impl PerKeyChecker {
         let mut result = check_guarded(self.inner.as_ref(), &part, budget);
         let key = split.keys.value(number).to_value();
         let positions = &split.events[split.starts[number]..split.starts[number + 1]];
-        let evidence = std::mem::take(&mut result.evidence);
-        result.evidence = evidence
-            .into_iter()
-            .map(|evidence| evidence.lifted(&key, |at| positions.get(at).map_or(at, |at| *at as usize)))
-            .collect();
+        let origin = |at: usize| positions.get(at).map_or(at, |at| *at as usize);
+        let lift = |Proof { evidence, mut particulars }| {
+            particulars.move_to(origin);
+            if matches!(evidence, Evidence::SetElement(_)) {
+                particulars.set = Some(key.clone());
+            }
+            Proof { evidence: evidence.lifted(&key, origin), particulars }
+        };
+        let proofs = Proof::take(&mut result).into_iter().map(lift).collect();
+        Proof::put(proofs, &mut result);
         Ok(result)
     }
 }

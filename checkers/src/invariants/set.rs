@@ -160,13 +160,13 @@ impl FinalSet {
             };
             findings.tally("lost").add_acknowledgement(history.event(answered).time);
             findings.add_about("lost", &[element.added as usize, read.call], &[value], || {
-                format!(
-                    "{} was acknowledged at event {}, but is missing from the final read at event {}{}",
+                let sentence = format!(
+                    "{} was acknowledged at event {}, but is missing from the final read at event {}",
                     shown(),
                     at(element.answered),
-                    history.origin(read.call),
-                    holdings.whereabouts(number, 1)
-                )
+                    history.origin(read.call)
+                );
+                holdings.describe_loss(sentence, number, 1)
             });
         }
         let known = all.iter().map(|element| element.answered as usize).zip(0..);

@@ -32,6 +32,7 @@ use crate::evidence::Evidence;
 use crate::history::{History, OpStatus, Operation};
 use crate::initial::State;
 use crate::model::DecodeError;
+use crate::particulars::{Particulars, Proof};
 use crate::stats::Latency;
 use crate::value::Value;
 use crate::verdict::CheckResult;
@@ -419,18 +420,17 @@ impl SetFull {
         let unproved = elements.iter().filter(|element| element.unproved()).count();
         let never_read = of(|element| element.attempt != NONE && !element.seen() && !element.lost());
 
-        let mut evidence = Vec::new();
+        let mut proofs = Vec::new();
         let mut tallies = Tallies::default();
         let mut report = |affected: &[&Element], problem: Problem| {
-            let describe =
-                |element: &&Element| Evidence::SetElement(problem.evidence(history, element, holdings));
-            evidence.extend(affected.iter().take(MAX_REPORTED).map(describe));
+            let describe = |element: &&Element| problem.proof(history, element, holdings);
+            proofs.extend(affected.iter().take(MAX_REPORTED).map(describe));
             let Some(strongest) = affected.iter().rev().max_by_key(|element| problem.gap(element)) else {
                 return;
             };
             let strongest = describe(strongest);
-            *tallies.of(strongest.anomaly()) = problem.tally(history, affected);
-            promote(&mut evidence, strongest);
+            *tallies.of(strongest.evidence.anomaly()) = problem.tally(history, affected);
+            promote(&mut proofs, strongest);
         };
         report(&lost, Problem::Lost);
         report(&unexpected, Problem::NeverAdded);
@@ -439,12 +439,12 @@ impl SetFull {
             report(&stale, Problem::Stale);
         }
         if let Some(found) = order_violation {
-            let proof = Evidence::SetElement(found.evidence(history, elements));
-            tallies.add_proof(history, &proof, false);
-            evidence.push(proof);
+            let evidence = Evidence::SetElement(found.evidence(history, elements));
+            tallies.add_proof(history, &evidence, false);
+            proofs.push(Proof { evidence, particulars: Particulars::default() });
         }
-        let result = if !evidence.is_empty() {
-            tallies.attach(CheckResult::invalid(ALGORITHM, evidence))
+        let result = if !proofs.is_empty() {
+            tallies.attach(Proof::invalid(ALGORITHM, proofs))
         } else if *reads == 0 {
             CheckResult::unknown(ALGORITHM, "no read succeeded, so the set was never observed")
         } else if stable.is_empty() {

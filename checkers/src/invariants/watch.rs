@@ -43,6 +43,7 @@ use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
+use crate::particulars::Particulars;
 use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "watch";
@@ -130,14 +131,15 @@ impl<'h> Known<'h> {
         let (other, source) = *self.by_revision.entry(revision).or_insert((value, call));
         if other != value {
             findings.add("disagreement", &[source, call], || {
-                format!(
+                let sentence = format!(
                     "revision {revision} has the value {} according to the operation at event {}, but \
                      {} according to the one at event {}",
                     shorten(&other),
                     history.origin(source),
                     shorten(&value),
                     history.origin(call)
-                )
+                );
+                (sentence, Particulars::at(&[revision]))
             });
         }
         source
@@ -160,7 +162,10 @@ impl<'h> Known<'h> {
                 }
             };
             findings.add(problem, &[source], || {
-                format!("revision {revision} has the value {}, {how}", shorten(&value))
+                (
+                    format!("revision {revision} has the value {}, {how}", shorten(&value)),
+                    Particulars::at(&[*revision]),
+                )
             });
         }
     }
@@ -217,10 +222,11 @@ impl WatchDelivery {
                 if source > *ret {
                     findings.add("future-read", &[answer.call, source], || {
                         let (ended, began) = (history.origin(*ret), history.origin(source));
-                        format!(
+                        let sentence = format!(
                             "the watch that ended at event {ended} received revision {revision}, \
                              whose write began at event {began}"
-                        )
+                        );
+                        (sentence, Particulars::at(&[*revision]))
                     });
                 }
             }
@@ -313,19 +319,24 @@ impl WatchDelivery {
             }
             match last {
                 Some(last) if revision == last => findings.add("duplicated", &[call], || {
-                    format!("the watch at event {shown} received revision {revision} twice")
+                    let sentence = format!("the watch at event {shown} received revision {revision} twice");
+                    (sentence, Particulars::at(&[revision]))
                 }),
                 Some(last) if revision < last => findings.add("out-of-order", &[call], || {
-                    format!("the watch at event {shown} received revision {revision} after revision {last}")
+                    let sentence = format!(
+                        "the watch at event {shown} received revision {revision} after revision {last}"
+                    );
+                    (sentence, Particulars::at(&[revision, last]))
                 }),
                 None if start.is_some_and(|start| revision < start) => {
                     let calls: Vec<usize> = resumed_from.into_iter().chain([call]).collect();
                     let start = start.unwrap_or_default();
                     findings.add("replayed", &calls, || {
-                        format!(
+                        let sentence = format!(
                             "the watch at event {shown} began at revision {start}, but received \
                              the earlier revision {revision}"
-                        )
+                        );
+                        (sentence, Particulars::at(&[start, revision]))
                     });
                 }
                 _ => {}
@@ -345,22 +356,23 @@ impl WatchDelivery {
                 let calls = [Some(source), resumed_from.filter(|_| last.is_none()), Some(call)];
                 let calls: Vec<usize> = calls.into_iter().flatten().collect();
                 findings.add(problem, &calls, || {
-                    let received = match (last, before) {
-                        (Some(last), _) => format!("received revisions {last} and {revision}"),
+                    let (received, from) = match (last, before) {
+                        (Some(last), _) => (format!("received revisions {last} and {revision}"), missing),
                         (None, Some((before, _))) if start != Some(before.saturating_add(1)) => {
                             let start = start.unwrap_or_default();
-                            format!("began at revision {start} and first received {revision}")
+                            (format!("began at revision {start} and first received {revision}"), start)
                         }
                         (None, Some((before, _))) => {
-                            format!("resumed after revision {before} and first received {revision}")
+                            (format!("resumed after revision {before} and first received {revision}"), before)
                         }
-                        (None, None) => format!("first received revision {revision}"),
+                        (None, None) => (format!("first received revision {revision}"), revision),
                     };
-                    format!(
+                    let sentence = format!(
                         "the watch at event {shown} {received}, but missed revision {missing}, which \
                          the operation at event {} reported",
                         history.origin(source)
-                    )
+                    );
+                    (sentence, Particulars::at(&[from, missing]))
                 });
             }
             last = Some(revision);
@@ -371,11 +383,12 @@ impl WatchDelivery {
             let calls = [Some(source), resumed_from.filter(|_| last.is_none()), Some(call)];
             let calls: Vec<usize> = calls.into_iter().flatten().collect();
             findings.add("gap", &calls, || {
-                format!(
-                    "the watch at event {shown} claims to be complete up to revision {}, but missed \
-                     revision {missing}",
-                    answer.to.unwrap_or_default()
-                )
+                let to = answer.to.unwrap_or_default();
+                let sentence = format!(
+                    "the watch at event {shown} claims to be complete up to revision {to}, but missed \
+                     revision {missing}"
+                );
+                (sentence, Particulars::at(&[to, missing]))
             });
         }
     }

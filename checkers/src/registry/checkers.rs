@@ -1,7 +1,7 @@
 //! The checkers by name, and what is known about each.
 
 use super::entry::{Entry, Listed, build, listing};
-use super::facts::{Clients, Facts, FinalReads, Keys, Requests, Subject, UndoneBy, Unique};
+use super::facts::{Clients, Facts, FinalReads, Guarantee, Keys, Requests, Subject, UndoneBy, Unique};
 use crate::checker::Checker;
 use crate::invariants::{self, SetGuarantee};
 use crate::sessions::{CausalOrder, ReadYourWrites};
@@ -10,13 +10,14 @@ use crate::stats::StatsChecker;
 use crate::transactions;
 
 /// All checkers.
-pub const CHECKERS: &[Listed] = &listing::<_, _, { TABLE.len() }>(TABLE);
+pub const CHECKERS: &[Listed] = &listing::<_, { TABLE.len() }>(TABLE);
 
 pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
     Entry::name_only(
         "linearizable",
         "every operation appears to take effect atomically while it runs; needs a model",
         Facts {
+            guarantee: Guarantee::Of("linearizability"),
             subject: Subject::State,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -29,6 +30,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "sequential",
         "all operations fit one order that respects each process's order; needs a model",
         Facts {
+            guarantee: Guarantee::Of("sequential consistency"),
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -41,6 +43,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "sequential-per-key",
         "sequential consistency of each key separately, which is weaker; needs a model",
         Facts {
+            guarantee: Guarantee::Of("sequential consistency per key"),
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -53,6 +56,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "staleness",
         "measures how far reads lag, in writes and milliseconds",
         Facts {
+            guarantee: Guarantee::Of("staleness"),
             subject: Subject::Lag,
             keys: Keys::Accepted,
             undone_by: UndoneBy::Nothing,
@@ -66,6 +70,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "read-your-writes",
         "a client never reads a register value that it has overwritten",
         Facts {
+            guarantee: Guarantee::Of("read your writes"),
             subject: Subject::Other,
             keys: Keys::Pairs,
             undone_by: UndoneBy::Nothing,
@@ -79,6 +84,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "causal-order",
         "a read of a set has all that the clients who added its elements had seen",
         Facts {
+            guarantee: Guarantee::Of("causal order"),
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -92,6 +98,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "set-full",
         "no read of a set shows lost, duplicated or unexpected elements",
         Facts {
+            guarantee: Guarantee::Of("lost, duplicated and unexpected elements"),
             subject: Subject::Elements,
             keys: Keys::One,
             undone_by: UndoneBy::FinalReads,
@@ -105,6 +112,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "set-full-per-element",
         "set-full, and each read contains all elements acknowledged before it began",
         Facts {
+            guarantee: Guarantee::Of("lost elements and stale reads"),
             subject: Subject::Elements,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -118,6 +126,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "set-full-linearizable",
         "set-full-per-element, and all adds and reads take effect in one order",
         Facts {
+            guarantee: Guarantee::Of("linearizability of the set"),
             subject: Subject::Elements,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -131,6 +140,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "set",
         "the final read contains every acknowledged element and no unexpected one",
         Facts {
+            guarantee: Guarantee::Of("lost and unexpected elements in the final reads"),
             subject: Subject::FinalElements,
             keys: Keys::One,
             undone_by: UndoneBy::FinalReads,
@@ -144,6 +154,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "queue",
         "every dequeued element was enqueued, and is dequeued only once",
         Facts {
+            guarantee: Guarantee::Of("duplicated and unexpected elements"),
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -157,6 +168,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "total-queue",
         "every acknowledged enqueue is dequeued or drained at the end",
         Facts {
+            guarantee: Guarantee::Delivery,
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::FinalReads,
@@ -170,6 +182,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "counter",
         "every read lies within the bounds set by the updates",
         Facts {
+            guarantee: Guarantee::Of("counter values within their bounds"),
             subject: Subject::Totals,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -183,6 +196,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "final-counter",
         "counter, but only for the last read of each node, so replicas may lag",
         Facts {
+            guarantee: Guarantee::Of("final counter values within their bounds"),
             subject: Subject::Totals,
             keys: Keys::One,
             undone_by: UndoneBy::Anything,
@@ -196,6 +210,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "counter-order",
         "no two reads see the increments of several counters in opposite orders",
         Facts {
+            guarantee: Guarantee::Of("one order of increments"),
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -209,6 +224,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "unique-ids",
         "no id is issued twice",
         Facts {
+            guarantee: Guarantee::Of("unique ids"),
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -222,6 +238,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "bank",
         "transfers never change the sum of all balances",
         Facts {
+            guarantee: Guarantee::UpToIsolation("consistent balances"),
             subject: Subject::Totals,
             keys: Keys::One,
             undone_by: UndoneBy::FinalReads,
@@ -235,6 +252,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "growing-bank",
         "bank, but the answer to a transfer may name a new account as the destination",
         Facts {
+            guarantee: Guarantee::Of("consistent balances"),
             subject: Subject::Totals,
             keys: Keys::One,
             undone_by: UndoneBy::FinalReads,
@@ -248,6 +266,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "long-fork",
         "no two reads see two writes in opposite orders",
         Facts {
+            guarantee: Guarantee::Of("long forks"),
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -261,6 +280,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "causal",
         "a register's reads and writes keep their causal order",
         Facts {
+            guarantee: Guarantee::Of("causal consistency"),
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -274,6 +294,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "causal-reverse",
         "writes become visible in real-time order",
         Facts {
+            guarantee: Guarantee::Of("the real-time order of writes"),
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -287,6 +308,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "comments",
         "CockroachDB's name for causal-reverse",
         Facts {
+            guarantee: Guarantee::Of("the real-time order of writes"),
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -300,6 +322,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "adya-g2",
         "at most one of two conflicting conditional inserts commits",
         Facts {
+            guarantee: Guarantee::UpToIsolation("conflicting inserts"),
             subject: Subject::Other,
             keys: Keys::Pairs,
             undone_by: UndoneBy::Nothing,
@@ -313,6 +336,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "monotonic",
         "values increase in timestamp order",
         Facts {
+            guarantee: Guarantee::UpToIsolation("increasing values"),
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::FinalReads,
@@ -326,6 +350,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "sequential-writes",
         "the writes of one client become visible in order",
         Facts {
+            guarantee: Guarantee::Of("the order of each client's writes"),
             subject: Subject::Other,
             keys: Keys::Within,
             undone_by: UndoneBy::Nothing,
@@ -339,7 +364,8 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "kafka",
         "partitioned logs do not lose, duplicate, reorder or skip messages",
         Facts {
-            subject: Subject::Other,
+            guarantee: Guarantee::Of("the order and delivery of log messages"),
+            subject: Subject::Logs,
             keys: Keys::One,
             undone_by: UndoneBy::Anything,
             final_reads: FinalReads::Unused,
@@ -352,6 +378,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "lock-safety",
         "a lock has at most one holder, and stale fencing tokens are rejected",
         Facts {
+            guarantee: Guarantee::Of("lock safety"),
             subject: Subject::Holders,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -365,6 +392,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "lock-progress",
         "a lock becomes available again after its holder crashes",
         Facts {
+            guarantee: Guarantee::Of("lock progress"),
             subject: Subject::Progress,
             keys: Keys::One,
             undone_by: UndoneBy::Anything,
@@ -378,6 +406,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "lock-waits",
         "clients that take several locks do not deadlock",
         Facts {
+            guarantee: Guarantee::Of("deadlocks"),
             subject: Subject::Progress,
             keys: Keys::Pairs,
             undone_by: UndoneBy::Nothing,
@@ -391,6 +420,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "leader-election",
         "each term has at most one leader, and terms never decrease",
         Facts {
+            guarantee: Guarantee::Of("one leader per term"),
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -404,6 +434,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "convergence",
         "all replicas return the same value after the last update",
         Facts {
+            guarantee: Guarantee::Of("convergence"),
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::FinalReads,
@@ -417,6 +448,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "durability",
         "acknowledged writes survive until the final reads",
         Facts {
+            guarantee: Guarantee::Of("durability"),
             subject: Subject::State,
             keys: Keys::One,
             undone_by: UndoneBy::FinalReads,
@@ -430,7 +462,8 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "atomic-commit",
         "all participants of a transaction reach the same, final decision",
         Facts {
-            subject: Subject::Other,
+            guarantee: Guarantee::Of("atomic commit"),
+            subject: Subject::Commits,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
             final_reads: FinalReads::Unused,
@@ -443,7 +476,8 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "commit-termination",
         "at the end, every transaction is decided and known at every node",
         Facts {
-            subject: Subject::Other,
+            guarantee: Guarantee::Of("the termination of commits"),
+            subject: Subject::Commits,
             keys: Keys::One,
             undone_by: UndoneBy::Anything,
             final_reads: FinalReads::Decide,
@@ -458,7 +492,8 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "watch",
         "watchers receive every change once and in order",
         Facts {
-            subject: Subject::Other,
+            guarantee: Guarantee::Of("the order and delivery of watch events"),
+            subject: Subject::Watches,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
             final_reads: FinalReads::Unused,
@@ -471,6 +506,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "list-append",
         "finds Elle's anomalies in transactions on lists; strict serializability by default",
         Facts {
+            guarantee: Guarantee::Isolation,
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -484,6 +520,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "rw-register",
         "like list-append, for transactions that read and write registers",
         Facts {
+            guarantee: Guarantee::Isolation,
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -497,6 +534,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "closed-predicate",
         "like list-append, for predicate reads over a known set of keys",
         Facts {
+            guarantee: Guarantee::Isolation,
             subject: Subject::Other,
             keys: Keys::One,
             undone_by: UndoneBy::Nothing,
@@ -510,6 +548,7 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         "stats",
         "counts, latencies and errors; every function must succeed at least once",
         Facts {
+            guarantee: Guarantee::Nothing,
             subject: Subject::Coverage,
             keys: Keys::Accepted,
             undone_by: UndoneBy::Nothing,
@@ -519,6 +558,24 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         },
         || Box::new(StatsChecker),
     ),
+];
+
+/// The checks of workloads and of the harness, which cannot be selected by name.
+pub(super) const ELSEWHERE: &[(&str, Guarantee)] = &[
+    ("echo", Guarantee::Of("unchanged echoes")),
+    ("mismatches", Guarantee::Of("true answers of failed compare-and-sets")),
+    ("committed-offsets", Guarantee::Of("lost offsets of consumers")),
+    ("replicas", Guarantee::Of("equal replicas")),
+    ("timeouts", Guarantee::Of("operations that hang")),
+    ("server-invariants", Guarantee::Nothing),
+    ("server-assertions", Guarantee::Nothing),
+    ("server-logs", Guarantee::Nothing),
+    ("service", Guarantee::Nothing),
+    ("run", Guarantee::Nothing),
+    ("servers", Guarantee::Nothing),
+    ("clients", Guarantee::Nothing),
+    ("harness", Guarantee::Nothing),
+    ("deletes", Guarantee::Nothing),
 ];
 
 /// Returns the named checker, or `None` if the name is unknown or the checker needs a model.

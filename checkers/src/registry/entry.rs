@@ -11,26 +11,31 @@ pub struct Listed {
     pub summary: &'static str,
 }
 
-/// A named checker, model or anomaly, with what is known about it.
-pub(super) struct Entry<T, F = Facts> {
+/// A named checker or model, with what is known about it.
+pub(super) struct Entry<T> {
     pub(super) listed: Listed,
-    pub(super) facts: F,
+    pub(super) facts: Facts,
     build: Option<fn() -> T>,
 }
 
-impl<T, F> Entry<T, F> {
-    pub(super) const fn new(name: &'static str, summary: &'static str, facts: F, build: fn() -> T) -> Self {
+impl<T> Entry<T> {
+    pub(super) const fn new(
+        name: &'static str,
+        summary: &'static str,
+        facts: Facts,
+        build: fn() -> T,
+    ) -> Self {
         Entry { listed: Listed { name, summary }, facts, build: Some(build) }
     }
 
     /// Creates an entry without a constructor, such as one that needs a parameter.
-    pub(super) const fn name_only(name: &'static str, summary: &'static str, facts: F) -> Self {
+    pub(super) const fn name_only(name: &'static str, summary: &'static str, facts: Facts) -> Self {
         Entry { listed: Listed { name, summary }, facts, build: None }
     }
 }
 
 /// Returns the names and summaries of a table with `N` entries.
-pub(super) const fn listing<T, F, const N: usize>(table: &[Entry<T, F>]) -> [Listed; N] {
+pub(super) const fn listing<T, const N: usize>(table: &[Entry<T>]) -> [Listed; N] {
     let mut all = [Listed { name: "", summary: "" }; N];
     let mut index = 0;
     while index < N {
@@ -40,7 +45,7 @@ pub(super) const fn listing<T, F, const N: usize>(table: &[Entry<T, F>]) -> [Lis
     all
 }
 
-pub(super) fn find<'t, T, F>(table: &'t [Entry<T, F>], name: &str) -> Option<&'t Entry<T, F>> {
+pub(super) fn find<'t, T>(table: &'t [Entry<T>], name: &str) -> Option<&'t Entry<T>> {
     table.iter().find(|entry| entry.listed.name == name)
 }
 

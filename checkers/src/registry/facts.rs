@@ -7,6 +7,8 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Facts {
+    /// What a result says was checked.
+    pub guarantee: Guarantee,
     /// What it judges.
     pub subject: Subject,
     /// Whether it tells several objects apart.
@@ -28,6 +30,7 @@ impl Facts {
     /// Returns the facts of any check against a model. Only the keys and the requests depend on the model.
     pub(super) const fn model(keys: Keys, requests: Requests) -> Self {
         Facts {
+            guarantee: Guarantee::Unknown,
             subject: Subject::Other,
             keys,
             undone_by: UndoneBy::Nothing,
@@ -57,6 +60,23 @@ impl Facts {
     }
 }
 
+/// What a checker checks, in words that follow `checked for`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Guarantee {
+    /// Always this.
+    Of(&'static str),
+    /// The isolation levels that it was given.
+    Isolation,
+    /// This, as far as the isolation levels that it was given require.
+    UpToIsolation(&'static str),
+    /// The promise of delivery that it was given.
+    Delivery,
+    /// It judges the test, or what the servers reported.
+    Nothing,
+    /// The checker is not built in.
+    Unknown,
+}
+
 /// What a checker judges. It selects the picture in a report, and what a reference store can show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -73,6 +93,12 @@ pub enum Subject {
     Holders,
     /// Whether locks become free again.
     Progress,
+    /// The decisions of the participants in a commit.
+    Commits,
+    /// The messages in partitioned logs.
+    Logs,
+    /// The events that watchers receive.
+    Watches,
     /// How far reads lag. Without a bound, nothing is a violation.
     Lag,
     /// Whether operations succeeded, whatever their answers.

@@ -9,7 +9,7 @@ use crate::models::{
 
 /// All models. Any name can take the prefix `per-key-` for one object per key, with `[key, value]`
 /// operations. Only the two most common per-key models are listed.
-pub const MODELS: &[Listed] = &listing::<_, _, { TABLE.len() }>(TABLE);
+pub const MODELS: &[Listed] = &listing::<_, { TABLE.len() }>(TABLE);
 
 const REGISTER: Requests = Requests::of("write cas put", "read cas get").bare_reads();
 const SET: Requests = Requests::of("add", "read contains count remove");

@@ -24,7 +24,7 @@ pub(super) fn describe(
         _ => contrast.and_then(|it| it.sentence.clone()).or_else(|| pair(record, evidence, roles)),
     };
     let Some(own) = own else { return reported(record, evidence, roles, contrast) };
-    match checkers::internal::whereabouts(evidence.sentence()).map(|it| record.clients().in_text(it)) {
+    match crate::compat::evidence::whereabouts(evidence.sentence()).map(|it| record.clients().in_text(it)) {
         Some(replicas) => format!("{own} {}.", crate::words::capitalized(&clean(&replicas, 300))),
         None => own,
     }

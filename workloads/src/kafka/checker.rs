@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use checkers::evidence::Finding;
+use checkers::internal::{Particulars, Proof};
 use checkers::invariants::Kafka;
 use checkers::model::DecodeError;
 use checkers::{
@@ -13,7 +14,7 @@ use checkers::{
 use super::generator::end_of;
 use super::offsets::is_about_offsets;
 use crate::action::map;
-use crate::adapted::{Adapter, Editor, reworded};
+use crate::adapted::{Adapter, Editor};
 
 pub(super) struct Logs;
 
@@ -64,12 +65,25 @@ impl Adapter for Logs {
         };
         let is_open = has_requests(history) && (result.verdict != Verdict::Invalid || is_misnamed());
         match is_open.then(|| missing_message(history)).flatten() {
-            Some(finding) => CheckResult::invalid(result.algorithm, vec![Evidence::Finding(finding)]),
-            None => {
-                reworded(result, |old| old.starts_with(char::is_numeric).then(|| format!("message {old}")))
-            }
+            Some(proof) => Proof::invalid(result.algorithm, vec![proof]),
+            None => with_nouns(result),
         }
     }
+}
+
+/// Puts a noun before the sentences that begin with a message, because this workload's messages are numbers.
+fn with_nouns(mut result: CheckResult) -> CheckResult {
+    for evidence in &mut result.evidence {
+        if let Evidence::Finding(finding) = evidence
+            && matches!(finding.problem.as_str(), "duplicate" | "unseen" | "lost-write")
+        {
+            finding.sentence.insert_str(0, "message ");
+        }
+    }
+    if let Some(first) = result.evidence.first() {
+        result.reason = first.sentence().to_owned();
+    }
+    result
 }
 
 /// The offset after the last polled message of each key, for each process and for all (`None`).
@@ -184,7 +198,14 @@ fn is_all_polled(history: &History) -> bool {
 
 /// Finds an acknowledged message that a final poll lacks, or else one that a poll skips after the offset
 /// that it asked for. The inner checker sees neither, because it does not know that offset.
-fn missing_message(history: &History) -> Option<Finding> {
+fn missing_message(history: &History) -> Option<Proof> {
+    let proof = |problem: &str, sentence: String, calls: [usize; 2], key: ValueRef<'_>, offsets: &[i64]| {
+        let finding = Finding::new(history, problem, sentence, &calls).about(history, key.to_value(), false);
+        Proof {
+            evidence: Evidence::Finding(finding),
+            particulars: Particulars::in_log(key.to_value(), offsets),
+        }
+    };
     // The message, invocation and completion of each send, by key and offset.
     let mut sent: HashMap<ValueRef<'_>, BTreeMap<i64, _>> = HashMap::new();
     for Step { key, call, ret, kind } in steps(history).flatten() {
@@ -205,8 +226,7 @@ fn missing_message(history: &History) -> Option<Finding> {
                         "message {message} was acknowledged at event {acknowledged} with offset {offset}, but is \
                          missing from the final poll at event {ret}"
                     );
-                    let finding = Finding::new(history, "lost", sentence, &[*send, call]);
-                    return Some(finding.about(history, key.to_value(), false));
+                    return Some(proof("lost", sentence, [*send, call], key, &[*offset]));
                 }
             }
         }
@@ -220,6 +240,6 @@ fn missing_message(history: &History) -> Option<Finding> {
             "the poll from offset {from} at event {ret} reached offset {last}, but skipped message {message} at \
              offset {offset}"
         );
-        Some(Finding::new(history, "poll-skip", sentence, &[*send, call]).about(history, key.to_value(), false))
+        Some(proof("poll-skip", sentence, [*send, call], key, &[*offset, last]))
     })
 }

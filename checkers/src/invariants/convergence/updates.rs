@@ -138,16 +138,16 @@ impl<'h> Updates<'h> {
         if let Some(call) = self.lost_update(value) {
             let (history, update) = (self.history, self.history.event(call));
             findings.add("lost", &[call, read.call], || {
-                format!(
+                let sentence = format!(
                     "the {} of {} was acknowledged at event {} and nothing was deleted, but the final read at \
-                     event {} returned {}{}",
+                     event {} returned {}",
                     update.f,
                     shorten(&update.value),
                     history.origin(history.partner(call).unwrap_or(call)),
                     history.origin(read.call),
-                    shorten(&value),
-                    finals.whereabouts(|_| false)
-                )
+                    shorten(&value)
+                );
+finals.describe_loss(sentence, |_| false)
             });
         }
     }

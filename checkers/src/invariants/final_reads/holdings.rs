@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{FinalRead, FinalReads};
 use crate::history::History;
+use crate::particulars::Particulars;
 use crate::verdict::CheckResult;
 
 /// The elements of each final read, by the numbers that the checker gave them.
@@ -84,9 +85,14 @@ impl<'f> Holdings<'f> {
         Some(read)
     }
 
-    /// See [`FinalReads::whereabouts`].
-    pub(in crate::invariants) fn whereabouts(&self, element: usize, copies: usize) -> String {
-        self.finals.whereabouts(|read| self.has(read, element, copies))
+    /// See [`FinalReads::describe_loss`].
+    pub(in crate::invariants) fn describe_loss(
+        &self,
+        sentence: String,
+        element: usize,
+        copies: usize,
+    ) -> (String, Particulars) {
+        self.finals.describe_loss(sentence, |read| self.has(read, element, copies))
     }
 
     /// Adds to the details how many lost elements another replica still has, and how many each replica lacks.

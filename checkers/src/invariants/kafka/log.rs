@@ -14,6 +14,7 @@ use crate::history::{History, OpStatus, Operation};
 use crate::invariants::answers;
 use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
+use crate::particulars::Particulars;
 use crate::value::Value;
 
 /// All sends, polls and partition assignments, in invocation order.
@@ -222,6 +223,15 @@ impl<'h> Operations<'h> {
         Ok(())
     }
 
+    /// Describes a violation at these offsets of the log with the number `key`.
+    pub(super) fn at(&self, key: u32, offsets: &[i64]) -> Particulars {
+        let key = match self.keys[key as usize] {
+            Key::Int(number) => Value::Int(number),
+            Key::Other(bytes) => ValueRef::new(bytes).to_value(),
+        };
+        Particulars::in_log(key, offsets)
+    }
+
     /// Returns the invocations that prove that an operation's sends committed: its own and, if it is
     /// indeterminate, a poll that returned one of its messages.
     pub(super) fn shown(&self, number: u32) -> impl Iterator<Item = usize> + use<'_, 'h> {
@@ -321,7 +331,7 @@ impl Log {
                 Some((_, same, other, by)) if same == offset => {
                     let calls = both(by, findings.count("inconsistent-offsets"));
                     findings.add("inconsistent-offsets", &calls, || {
-                        format!(
+                        let sentence = format!(
                             "offset {offset} of key {} holds {} according to the operation at event {}, \
                              but {} according to the one at event {}",
                             name(),
@@ -329,7 +339,8 @@ impl Log {
                             history.origin(call_of(by)),
                             value(),
                             history.origin(call)
-                        )
+                        );
+                        (sentence, operations.at(key, &[offset]))
                     });
                 }
                 Some(_) => rank += 1,
@@ -346,14 +357,15 @@ impl Log {
                 let (by, first) = (first_observer[message as usize], position.offset);
                 let calls = both(by, findings.count("duplicate"));
                 findings.add("duplicate", &calls, || {
-                    format!(
+                    let sentence = format!(
                         "{} appears twice in the log of key {}: at offset {first} (seen at event {}) \
                          and at offset {offset} (seen at event {})",
                         value(),
                         name(),
                         history.origin(call_of(by)),
                         history.origin(call)
-                    )
+                    );
+                    (sentence, operations.at(key, &[first, offset]))
                 });
             }
             position.last = rank;

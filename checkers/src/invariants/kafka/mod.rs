@@ -175,11 +175,12 @@ impl Kafka {
                 if self.complete {
                     findings.add("unseen", &[writer], || {
                         let sent = history.origin(writer);
-                        format!(
+                        let sentence = format!(
                             "{} was sent to key {} by the operation at event {sent}, but was never polled",
                             shown(),
                             key()
-                        )
+                        );
+                        (sentence, operations.at(message.key, &[]))
                     });
                 }
                 continue;
@@ -192,7 +193,7 @@ impl Kafka {
             let calls: Vec<usize> =
                 shows.take(if reported { 2 } else { 0 }).chain([reader as usize]).collect();
             findings.add_about("lost-write", &calls, &[message.value], || {
-                format!(
+                let sentence = format!(
                     "{} was sent to key {} by the operation at event {}, at offset {}, but was never \
                      polled, although the operation at event {} polled a later offset",
                     shown(),
@@ -200,7 +201,8 @@ impl Kafka {
                     history.origin(writer),
                     position.offset,
                     history.origin(reader as usize)
-                )
+                );
+                (sentence, operations.at(message.key, &[position.offset]))
             });
         }
         let reason = if maybe_lost > 0 {
@@ -235,28 +237,28 @@ fn reads(history: &History, operations: &Operations<'_>, findings: &mut Findings
         let shown = history.origin(call);
         for poll in &operations.polls[operation.polls.clone()] {
             let message = &operations.messages[poll.message as usize];
-            let what = || {
+            let describe = |why: &str| {
                 let key = operations.keys[poll.key as usize];
-                format!("the operation at event {shown} polls {} from key {key}", shorten(&message.value))
+                let value = shorten(&message.value);
+                let sentence = format!("the operation at event {shown} polls {value} from key {key}, {why}");
+                (sentence, operations.at(poll.key, &[]))
             };
             match (message.writer, message.failed) {
                 (Some(writer), _) => {
                     if operations.all[writer as usize].call == operation.call {
-                        findings.add("precommitted-read", &[call], || {
-                            format!("{}, which it sent itself", what())
-                        });
+                        findings.add("precommitted-read", &[call], || describe("which it sent itself"));
                     }
                 }
                 (None, Some(failed)) => {
                     let failed = operations.all[failed as usize].call as usize;
                     findings.add_about("G1a", &[failed, call], &[message.value], || {
-                        format!("{}, whose send failed", what())
+                        describe("whose send failed")
                     });
                 }
                 // A history without sends may be an excerpt, so it proves nothing about senders.
                 (None, None) if any_send => {
                     findings.add_about("never-sent", &[call], &[message.value], || {
-                        format!("{}, which no client sent{HINT}", what())
+                        describe(&format!("which no client sent{HINT}"))
                     });
                 }
                 (None, None) => {}

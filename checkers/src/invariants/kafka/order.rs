@@ -61,10 +61,11 @@ pub(super) fn within(history: &History, operations: &Operations<'_>, log: &Log, 
                     let (one, next) = (message_text(operations, before), message_text(operations, *part));
                     let key = operations.keys[part.key as usize];
                     let movement = movement(distance);
-                    format!(
+                    let sentence = format!(
                         "the operation at event {shown} {verb} {one} and then {next} on key {key}, \
                          which {movement}"
-                    )
+                    );
+                    (sentence, operations.at(part.key, &[]))
                 });
             }
         }
@@ -131,7 +132,7 @@ pub(super) fn between(
                     _ => continue,
                 };
                 findings.add(problem, &[other as usize, call], || {
-                    format!(
+                    let sentence = format!(
                         "process {} {verb} {} on key {} at event {}, and then {} at event {}, which {}",
                         operation.process,
                         message_text(operations, before),
@@ -140,7 +141,8 @@ pub(super) fn between(
                         message_text(operations, next),
                         history.origin(call),
                         movement(distance)
-                    )
+                    );
+                    (sentence, operations.at(part.key, &[]))
                 });
             }
             // The polls of an uncommitted transaction are rolled back.

@@ -1,9 +1,10 @@
 //! Describes and counts the anomalies of single elements.
 
 use super::{Element, Holdings, NONE};
-use crate::evidence::{QuotedOperation, SetElementEvidence, time_between};
+use crate::evidence::{Evidence, QuotedOperation, SetElementEvidence, time_between};
 use crate::history::History;
 use crate::initial::HINT;
+use crate::particulars::{Particulars, Proof};
 use crate::value::Value;
 use crate::violations::{Tally, revealed};
 
@@ -39,12 +40,7 @@ impl Problem {
         tally
     }
 
-    pub(super) fn evidence(
-        self,
-        history: &History,
-        element: &Element,
-        holdings: &Holdings<'_>,
-    ) -> SetElementEvidence {
+    pub(super) fn proof(self, history: &History, element: &Element, holdings: &Holdings<'_>) -> Proof {
         let Element { value, .. } = element;
         let add = element.add();
         let known = if element.known == element.answered { "acknowledged" } else { "read" };
@@ -65,7 +61,7 @@ impl Problem {
                         at(element.known),
                         at(element.last_absent)
                     ),
-                } + &holdings.whereabouts(element.number as usize, 1),
+                },
                 vec![add, element.witness(), element.last_present, element.last_absent],
             ),
             Problem::Stale => (
@@ -109,7 +105,14 @@ impl Problem {
                 vec![element.first_present, element.attempt],
             ),
         };
-        about(history, value, problem, sentence, calls)
+        let (sentence, mut particulars) = match self {
+            Problem::Lost => holdings.describe_loss(sentence, element.number as usize, 1),
+            _ => (sentence, Particulars::default()),
+        };
+        if matches!(self, Problem::Lost | Problem::Stale) {
+            particulars.lacking_read = Some(element.last_absent as usize);
+        }
+        Proof { evidence: Evidence::SetElement(about(history, value, problem, sentence, calls)), particulars }
     }
 }
 

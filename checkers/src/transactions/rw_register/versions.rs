@@ -266,8 +266,8 @@ fn cyclic_keys(
             .collect();
         log.record(CYCLIC_VERSIONS, Some(history.keys[key as usize].clone()), &calls, |_| {
             format!(
-                "according to {sources}, the values {} of key {} form a cycle; if the database does not \
-                 guarantee that order for a single key, disable the option that assumes it",
+                "the values {} of key {} appeared in contradictory orders according to {sources}, as after a \
+                 stale read or a lost write",
                 values.join(", "),
                 quoted_value(&history.keys[key as usize]),
             )

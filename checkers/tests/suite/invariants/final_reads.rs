@@ -2,7 +2,7 @@
 
 use checkers::Verdict::{self, Invalid, Unknown, Valid};
 use checkers::initial::Initial;
-use checkers::internal::{LastRound, whereabouts};
+use checkers::internal::{LastRound, Particulars};
 use checkers::invariants::{Convergence, CounterBounds};
 use checkers::{Budget, Checker, History, Value};
 
@@ -121,7 +121,9 @@ fn the_result_says_which_nodes_lack_the_data() {
     for checker in ["set", "set-full", "monotonic"] {
         let reads = read(1, "[]", "@n1") + &read(2, "[1]", "@n2") + &read(3, "[1]", "@n3");
         let result = run_checker(checker, &script(&(changes("add") + &reads)));
-        let sentences: Vec<_> = result.evidence.iter().filter_map(|it| whereabouts(it.sentence())).collect();
+        let all = Particulars::of_each(&result.evidence, &result.details[Particulars::DETAIL]);
+        let sentences: Vec<_> = all.iter().filter_map(|it| it.whereabouts(&|n| n.to_string())).collect();
+        assert!(result.evidence.iter().zip(&sentences).all(|(it, end)| it.sentence().ends_with(end)));
         let expected = [
             "the replicas diverge: n1 lacks it, and n2 and n3 have it",
             "it is lost everywhere: n1, n2 and n3 lack it",
