@@ -12,11 +12,11 @@ use std::time::{Duration, SystemTime};
 use checkers::Verdict;
 use checkers::internal::cold;
 use serde::Serialize;
-use serde_json::Value;
 
 pub use self::row::Row;
 use crate::run_results::RunResults;
 use crate::store::file;
+use crate::stored_plan::StoredPlan;
 use crate::suite::Shard;
 use crate::text::{shorten, visible};
 
@@ -329,19 +329,18 @@ impl Entry {
         }
     }
 
-    fn fill_from_plan(&mut self, plan: &Value) {
-        let text = |field: &str| plan[field].as_str().map(|text| visible(&shorten(text, 100)).into_owned());
-        self.target = text("target").unwrap_or_default();
-        self.workload = text("workload").unwrap_or_default();
-        self.seed = plan["seed"].as_u64().map(|seed| seed.to_string()).or(self.seed.take());
-        let names = |field: &str| plan[field].as_array().into_iter().flatten().filter_map(Value::as_str);
+    fn fill_from_plan(&mut self, plan: &StoredPlan) {
+        let text = |text: &str| visible(&shorten(text, 100)).into_owned();
+        self.target = text(&plan.target);
+        self.workload = text(&plan.workload);
+        self.seed = plan.seed.map(|seed| seed.to_string()).or(self.seed.take());
         // `fault_kinds` has only the varieties that were requested by name.
-        let is_whole = |class: &&str| {
-            plan["faults_typed"].as_str().is_some_and(|typed| typed.split(',').any(|name| name == *class))
-                || !names("fault_kinds").any(|kind| kind.split([':', '@']).next() == Some(*class))
+        let is_whole = |class: &&String| {
+            plan.faults_typed.as_ref().is_some_and(|typed| typed.split(',').any(|name| name == *class))
+                || !plan.fault_kinds.iter().any(|kind| kind.split([':', '@']).next() == Some(class.as_str()))
         };
-        self.faults =
-            names("fault_kinds").chain(names("faults").filter(is_whole)).map(clean).take(100).collect();
+        let faults = plan.fault_kinds.iter().chain(plan.faults.iter().filter(is_whole));
+        self.faults = faults.map(|name| clean(name)).take(100).collect();
     }
 
     fn fill_from_results(&mut self, results: &RunResults) {

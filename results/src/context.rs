@@ -1,9 +1,9 @@
 //! Where and why a run was executed: its commit, host, pipeline and suite.
 
 mod frequency;
+mod stored;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value as Json;
 
 use crate::expectation::Expectation;
 use crate::run_results::RunResults;
@@ -94,15 +94,6 @@ fn public_url(url: &str) -> Option<String> {
 }
 
 impl Context {
-    /// Reads the context from the contents of `plan.json`. Older runs recorded only the commit and branch.
-    pub fn of(plan: &Json) -> Self {
-        let read = |field| Context::deserialize(&plan[field]);
-        let mut context = read(FIELD).or_else(|_| read("git")).unwrap_or_default();
-        // Pages link to this address, and the file may come from another person.
-        context.pipeline = context.pipeline.map(|it| Pipeline::new(it.system, it.name, it.url.as_deref()));
-        context
-    }
-
     /// Like [`Context::of`], but omits the frequency if a later check did not find its violation.
     pub fn of_results(results: &RunResults) -> Self {
         let mut context = Context::of(&results.plan);
@@ -120,7 +111,7 @@ pub fn is_expected_failure(results: &RunResults) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value as Json, json};
 
     use super::*;
 

@@ -12,11 +12,12 @@ pub use crate::hunt::{
 pub use crate::log_errors::is_complaint;
 pub use crate::log_errors::stable::{source_position, stable};
 pub use crate::messages::{CLIENT, Claim, Entry, Kind, MESSAGES};
-pub use crate::overview::timeouts::{TimeoutScope, Timeouts};
-pub use crate::promise::{CHECKED_LEVEL, CLIENT_ISOLATION, DEFAULT_LEVEL, line as promise};
+pub use crate::overview::timeouts::Timeouts;
+pub use crate::promise::{DEFAULT_LEVEL, line as promise};
 pub use crate::run_results::ENDED_AT_PROOF;
 pub use crate::service::locks::lease;
 pub use crate::stack_trace::last_with_traces;
+pub use crate::stored_plan::{ChangedSetting, LogRules, Shrunk, SimulationSummary, StoredPlan, TimeoutScope};
 pub use crate::suite_run::reported_anomalies;
 
 /// A run's figures and history in Maelstrom's formats.
@@ -51,7 +52,7 @@ pub fn with_clients(
     history: &checkers::History,
 ) -> String {
     if text.contains("process ") {
-        crate::lanes::Clients::of(&results.plan, history).in_text(text)
+        crate::lanes::Clients::of(results, history).in_text(text)
     } else {
         text.to_owned()
     }

@@ -80,10 +80,8 @@ fn facts(results: &RunResults) -> Vec<String> {
     let mut facts =
         vec![format!("Test: {} ({}, exit code {})", results.title(), results.verdict, results.exit_code)];
     facts.extend(crate::promise::line(results));
-    let versions = results.plan["versions"].as_object().into_iter().flatten().take(10);
-    facts.extend(
-        versions.filter_map(|(name, version)| Some(format!("Version of {name}: {}", version.as_str()?))),
-    );
+    let versions = results.plan().versions.into_iter().take(10);
+    facts.extend(versions.map(|(name, version)| format!("Version of {name}: {version}")));
     facts.extend(context.commit.map(|commit| format!("Commit: {commit}")));
     facts.extend(context.pipeline.map(|it| format!("Pipeline: {}", it.url.unwrap_or(it.name))));
     facts.extend(context.suite.map(|it| format!("Suite: {}, case {}", it.name, it.case)));

@@ -6,15 +6,15 @@ use checkers::{EventType, History};
 use serde::Serialize;
 
 use crate::hash::FastMap;
+use crate::run_results::RunResults;
 
 /// The number of clients, if it is known. As in Jepsen, client `c` of `n` has the processes `c`, `c + n` and so on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct Clients(Option<u32>);
 
 impl Clients {
-    pub(crate) fn of(plan: &serde_json::Value, history: &History) -> Self {
-        let planned = plan["concurrency"].as_u64().and_then(|count| u32::try_from(count).ok());
-        Clients(planned.filter(|count| *count > 0).or_else(|| Self::infer(history)))
+    pub(crate) fn of(results: &RunResults, history: &History) -> Self {
+        Clients(results.plan().concurrency.filter(|count| *count > 0).or_else(|| Self::infer(history)))
     }
 
     /// Finds the count with which each new process follows one that ended with `info`. If there is none,

@@ -8,6 +8,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`run_results`] | the schema of `results.json` |
+//! | `stored_plan` | the schema of `plan.json` |
 //! | [`compose`] | the overall verdict and exit code of a run |
 //! | `failures` | the list of a run's failures and harmless gaps, which every command reads |
 //! | [`coverage`] | whether the run exercised the system enough |
@@ -107,6 +108,7 @@ mod stack_trace;
 pub mod start_failure;
 pub mod stats;
 pub mod store;
+mod stored_plan;
 pub mod suite;
 mod suite_run;
 pub mod summary;

@@ -49,13 +49,13 @@ pub fn is_complaint(line: &str) -> bool {
 }
 
 /// Returns a sentence that quotes the error which a log in the run `dir` repeats most often from the load on.
-pub(crate) fn repeated(dir: &Path, plan: &Json, log: &NemesisLog) -> Option<String> {
+pub(crate) fn repeated(dir: &Path, nodes: &[String], log: &NemesisLog) -> Option<String> {
     let load = log.phases.iter().find(|it| it.name == phase::LOAD)?.time;
     let samples = read_file(&dir.join(file::LOG_TIMES)).unwrap_or_default();
     let samples =
         samples.split(|byte| *byte == b'\n').filter_map(|it| serde_json::from_slice::<Json>(it).ok());
     let before: Vec<Json> = samples.take_while(|it| it["time"].as_u64() <= Some(load)).collect();
-    let nodes = plan["nodes"].as_array()?.iter().filter_map(Json::as_str);
+    let nodes = nodes.iter().map(String::as_str);
     let found =
         nodes.filter(|node| node.chars().all(char::is_alphanumeric)).take(MAX_NODES).filter_map(|node| {
             let start_up = before.iter().rev().find_map(|it| it["bytes"][node].as_u64()).unwrap_or(0);
@@ -121,7 +121,7 @@ mod tests {
             fs::write(dir.path().join("nodes/n1/server.log"), text).unwrap();
             let sample = json!({"time": 4, "bytes": {"n1": start_up.len()}});
             fs::write(dir.path().join(file::LOG_TIMES), sample.to_string()).unwrap();
-            assert_eq!(repeated(dir.path(), &json!({"nodes": ["n1", "n2"]}), &log).as_deref(), expected);
+            assert_eq!(repeated(dir.path(), &["n1", "n2"].map(String::from), &log).as_deref(), expected);
         }
     }
 }

@@ -70,7 +70,9 @@ fn few_operations(results: &RunResults) -> Option<String> {
 /// Clients that wait for a timeout send few requests, so a system that hangs has few failures.
 fn little_time(results: &RunResults) -> Option<String> {
     // The whole run is no measure, because clients are idle while the system starts and settles.
-    let (rate, load) = (results.plan["rate"].as_f64()?, results.plan["time_limit_ms"].as_f64()? / 1e3);
+    let plan = results.plan();
+    let rate = plan.rate?;
+    let load = plan.time_limit_ms? as f64 / 1e3;
     let (served, what) = if results.stats.operations.by_f.contains_key("acquire") {
         (results.checker(SERVICE)?.details.get(LOCK_SECONDS)?.as_u64()?, "The lock was granted or held")
     } else {

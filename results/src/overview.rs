@@ -89,7 +89,7 @@ impl Overview {
         }
         let clock = WallClock::of(&log);
         let answers = Answers::of(history, &log);
-        warnings.extend(timeouts::warning(&answers, &log, &results.plan));
+        warnings.extend(timeouts::warning(&answers, &log, &results.plan()));
         let mut outages = outages::find(&answers, &log, &addresses, clock);
         let outages_omitted = outages.len().saturating_sub(MAX_OUTAGES);
         cold::sort_by_key(&mut outages, |outage| std::cmp::Reverse(outage.to - outage.from));
@@ -124,18 +124,19 @@ impl Overview {
     #[doc(hidden)]
     pub fn of_stored(dir: &Path, results: &RunResults, history: &History) -> Self {
         let mut overview = Self::of(results, history);
+        let plan = results.plan();
         if results.exit_code != exit_code::VALID || LowService::of(results).is_some() {
             overview.explanation.notes.extend(log_errors::repeated(
                 dir,
-                &results.plan,
+                &plan.nodes,
                 &NemesisLog::of(history),
             ));
         }
-        let clients = LazyCell::new(|| Clients::of(&results.plan, history));
+        let clients = LazyCell::new(|| Clients::of(results, history));
         for label in overview.outages.iter_mut().flat_map(|outage| &mut outage.faults) {
             *label = clients.in_text(label);
         }
-        overview.liars = liars::find(dir, &results.plan);
+        overview.liars = liars::find(dir, &plan.nodes);
         if overview.explanation.anomaly.is_some() {
             let note = |node: &String| {
                 format!("The server on {} is Byzantine: it lies on purpose.", clean(node, 30))
@@ -146,7 +147,7 @@ impl Overview {
             overview.explanation.avoid_empty_logs(dir);
             return overview;
         };
-        let clients = results.plan["concurrency"].as_u64().map_or(u32::MAX, |count| count as u32);
+        let clients = plan.concurrency.unwrap_or(u32::MAX);
         let explanation = &mut overview.explanation;
         let cause = Cause::of(&journal, explanation, clients);
         if let Some(cause) = &cause {

@@ -6,12 +6,9 @@ use checkers::Verdict;
 use checkers::registry::TRANSACTION_CONSISTENCY;
 
 use crate::run_results::RunResults;
+use crate::stored_plan::StoredPlan;
 use crate::words::{capitalized, clean, list};
 
-/// The field of `plan.json` with the isolation level that the clients asked the database for.
-pub const CLIENT_ISOLATION: &str = "client_isolation";
-/// The field of a plan for the isolation level that the flags of `check` imply.
-pub const CHECKED_LEVEL: &str = "checked_level";
 /// The isolation level that is checked unless an option names another.
 pub const DEFAULT_LEVEL: &str = "strict-serializable";
 const MAX_LISTED: usize = 8;
@@ -70,6 +67,7 @@ const GUARANTEES: [(&str, &str); 34] = [
 /// Returns sentences such as `Ran at repeatable read; checked for snapshot isolation.`
 pub(crate) fn sentence(results: &RunResults) -> Option<String> {
     let (mut checked, mut undecided) = (Vec::new(), Vec::new());
+    let plan = results.plan();
     let has_operations = results.stats.operations.all.count > 0;
     for (name, result) in results.checkers.0.iter().filter(|_| has_operations) {
         // Without a bound, which the results do not record, `staleness` only measures.
@@ -78,7 +76,7 @@ pub(crate) fn sentence(results: &RunResults) -> Option<String> {
             continue;
         }
         let names = if result.verdict == Verdict::Unknown { &mut undecided } else { &mut checked };
-        for guarantee in guarantees(results, name, result.algorithm == crate::headline::PROGRAM) {
+        for guarantee in guarantees(&plan, name, result.algorithm == crate::headline::PROGRAM) {
             if !names.contains(&guarantee) && names.len() < MAX_LISTED {
                 names.push(guarantee);
             }
@@ -88,11 +86,10 @@ pub(crate) fn sentence(results: &RunResults) -> Option<String> {
     checked.sort_unstable();
     undecided.sort_unstable();
     checked.retain(|name| !undecided.contains(name));
-    let level = results.plan_text(CLIENT_ISOLATION).or_else(|| option(results, "options", "isolation"));
-    let level =
-        level.filter(|_| has_operations && option(results, "workload_options", "isolation").is_some());
+    let level = plan.client_isolation.as_deref().or_else(|| plan.option("isolation"));
+    let level = level.filter(|_| has_operations && plan.workload_option("isolation").is_some());
     let clauses = [
-        is_simulated(&results.plan).then(|| "simulated run".to_owned()),
+        plan.is_simulated().then(|| "simulated run".to_owned()),
         level.map(|level| format!("ran at {}", clean(level, 40).to_lowercase().replace(['-', '_'], " "))),
         (!checked.is_empty()).then(|| format!("checked for {}", list(&checked))),
         (!undecided.is_empty()).then(|| format!("no verdict on {}", list(&undecided))),
@@ -111,42 +108,25 @@ pub fn line(results: &RunResults) -> Option<String> {
 }
 
 /// Returns each setting that the target changed as `name=value`, with the server's default.
-pub(crate) fn changed_settings(results: &RunResults) -> impl Iterator<Item = (String, &str)> {
-    results.plan["changed_settings"].as_array().into_iter().flatten().filter_map(|setting| {
-        let text = |field: &str| setting[field].as_str();
-        Some((format!("{}={}", text("name")?, text("value")?), text("default")?))
-    })
-}
-
-pub(crate) fn is_simulated(plan: &serde_json::Value) -> bool {
-    plan["backend"] == "simulated"
-}
-
-fn values<'a>(results: &'a RunResults, field: &str, name: &'a str) -> impl Iterator<Item = &'a str> {
-    let all = results.plan[field].as_array().into_iter().flatten();
-    all.filter_map(move |text| text.as_str()?.strip_prefix(name)?.strip_prefix('='))
-}
-
-fn option<'a>(results: &'a RunResults, field: &str, name: &'a str) -> Option<&'a str> {
-    values(results, field, name).last()
+pub(crate) fn changed_settings(results: &RunResults) -> impl Iterator<Item = (String, String)> {
+    results.plan().changed_settings.into_iter().map(|it| (format!("{}={}", it.name, it.value), it.default))
 }
 
 /// Returns whether the options of the workload configured the checkers. A workload file or a flag of `check` can
 /// replace them.
-fn follows_options(results: &RunResults) -> bool {
-    let plan = &results.plan;
-    plan["workload"].is_string()
-        && plan["workload_definition"].is_null()
-        && plan["check"].as_array().is_none_or(Vec::is_empty)
+fn follows_options(plan: &StoredPlan) -> bool {
+    !plan.workload.is_empty()
+        && plan.workload_definition.is_none()
+        && plan.check.as_ref().is_none_or(Vec::is_empty)
 }
 
 /// Returns the isolation levels that the checkers were given, as far as they are known.
-fn levels(results: &RunResults) -> Vec<&str> {
-    let mut given: Vec<&str> = values(results, "check", "--consistency").collect();
-    if follows_options(results) {
-        given.push(option(results, "workload_options", "isolation").unwrap_or(DEFAULT_LEVEL));
+fn levels(plan: &StoredPlan) -> Vec<&str> {
+    let mut given: Vec<&str> = plan.check_values("--consistency").collect();
+    if follows_options(plan) {
+        given.push(plan.workload_option("isolation").unwrap_or(DEFAULT_LEVEL));
     } else {
-        given.extend(results.plan_text(CHECKED_LEVEL));
+        given.extend(plan.checked_level.as_deref());
     }
     given.into_iter().flat_map(|text| text.split(['+', ','])).collect()
 }
@@ -159,11 +139,11 @@ fn level_name(level: &str) -> String {
     }
 }
 
-fn guarantees(results: &RunResults, checker: &str, is_program: bool) -> Vec<String> {
+fn guarantees(plan: &StoredPlan, checker: &str, is_program: bool) -> Vec<String> {
     let name = checker.strip_prefix("per-key-").unwrap_or(checker);
-    let levels: Vec<String> = levels(results).into_iter().map(level_name).collect();
+    let levels: Vec<String> = levels(plan).into_iter().map(level_name).collect();
     let known = GUARANTEES.iter().find(|(known, _)| *known == name).map(|(_, text)| *text);
-    let delivery = option(results, "workload_options", "promise").filter(|_| follows_options(results));
+    let delivery = plan.workload_option("promise").filter(|_| follows_options(plan));
     let text = match (name, known, delivery) {
         _ if is_program => format!("the rules of {}", clean(checker, 60)),
         ("list-append" | "rw-register" | "closed-predicate", ..) if !levels.is_empty() => return levels,

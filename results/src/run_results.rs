@@ -106,8 +106,9 @@ impl RunResults {
 
     /// Returns a title such as `raft-kv · register`, or the name of the checked file.
     pub fn title(&self) -> String {
-        let parts: Vec<&str> =
-            ["target", "workload", "file"].iter().filter_map(|field| self.plan_text(field)).collect();
+        let plan = self.plan();
+        let mut parts = vec![plan.target, plan.workload, plan.file];
+        parts.retain(|part| !part.is_empty());
         if parts.is_empty() { "History".to_owned() } else { parts.join(" · ") }
     }
 

@@ -24,6 +24,7 @@ use crate::coverage::{Coverage, CoverageVerdict, Requirements, capitalized, inst
 use crate::nemesis::NemesisLog;
 use crate::nemesis::events::phase;
 use crate::run_results::RunResults;
+use crate::stored_plan::StoredPlan;
 pub(crate) use contention::is_contention;
 pub use measure::{ProgressMeasure, ProgressRules};
 use successes::{Load, Success};
@@ -118,6 +119,7 @@ impl Service {
     /// Analyzes the history of a run. Returns `None` if the load never began. `plan` holds the contents
     /// of `plan.json`.
     pub fn of(history: &History, log: &NemesisLog, requirements: &Requirements, plan: &Json) -> Option<Self> {
+        let plan = StoredPlan::read(plan);
         let load = Load::of(history, log)?;
         let windows = Window::all(history, log, load.end);
         let under = |class: Option<&str>| {
@@ -129,7 +131,7 @@ impl Service {
             by_fault.entry(window.class().to_owned()).or_insert_with(|| under(Some(window.class())));
         }
         let shortfall =
-            too_few(&load, requirements).or_else(|| untested(&load, &windows, log, requirements, plan));
+            too_few(&load, requirements).or_else(|| untested(&load, &windows, log, requirements, &plan));
         let shortfall = shortfall.map(|shortfall| match load.most_frequent_error(history) {
             Some(error) => format!("{shortfall} (most frequent error: {error})"),
             None => shortfall,
@@ -137,7 +139,7 @@ impl Service {
         Some(Service {
             load: Served::count(load.successes.iter()),
             span: load_span(history, log),
-            is_single_server: plan["nodes"].as_array().is_some_and(|nodes| nodes.len() == 1),
+            is_single_server: plan.nodes.len() == 1,
             under_faults: under(None),
             by_fault,
             progress: load.progress().count(),
@@ -222,7 +224,7 @@ fn untested(
     windows: &[Window<'_>],
     log: &NemesisLog,
     requirements: &Requirements,
-    plan: &Json,
+    plan: &StoredPlan,
 ) -> Option<String> {
     let noun = load.noun();
     let faults: Vec<&Window<'_>> = windows.iter().filter(|window| window.is_installed).collect();
@@ -245,9 +247,8 @@ fn untested(
                 format!("no {noun} succeeded before the first fault or while faults were active")
             });
         }
-        let nodes: Vec<&str> =
-            plan["nodes"].as_array().into_iter().flatten().filter_map(Json::as_str).collect();
-        let failover = FAILOVER.max(plan["op_timeout_ms"].as_u64().unwrap_or(0).saturating_mul(1_000_000));
+        let nodes: Vec<&str> = plan.nodes.iter().map(String::as_str).collect();
+        let failover = FAILOVER.max(plan.op_timeout_ms.unwrap_or(0).saturating_mul(1_000_000));
         let intervals = windows::with_untouched_majority(windows, &nodes);
         let tolerable: u64 = intervals.iter().map(Tolerable::length).sum();
         if intervals.iter().map(|it| it.length().saturating_sub(failover)).sum::<u64>() >= PROGRESS_DEADLINE {

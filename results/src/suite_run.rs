@@ -64,8 +64,7 @@ fn one() -> usize {
 
 impl From<&RunResults> for SuiteRun {
     fn from(results: &RunResults) -> Self {
-        let versions = results.plan.get("versions").and_then(|versions| versions.as_object());
-        let versions = versions.into_iter().flatten();
+        let plan = results.plan();
         SuiteRun {
             seed: results.seed.unwrap_or_default(),
             attempt: 1,
@@ -75,10 +74,8 @@ impl From<&RunResults> for SuiteRun {
             seconds: detection_time(results),
             ok_count: results.stats.operations.all.ok.count,
             count: results.stats.operations.all.count,
-            rerun: results.rerun().unwrap_or_default().to_owned(),
-            versions: versions
-                .map(|(name, v)| (name.clone(), v.as_str().unwrap_or_default().to_owned()))
-                .collect(),
+            rerun: plan.rerun,
+            versions: plan.versions,
             ..SuiteRun::default()
         }
     }

@@ -12,7 +12,6 @@ use results::compose::exit_code;
 use results::internal::FailureKind;
 use results::store::file::REPORT;
 use results::text::visible;
-use serde_json::json;
 
 use crate::commands::cli::{self, Command, ExploreArgs};
 use crate::commands::run;
@@ -22,7 +21,6 @@ use crate::drivers::failure_search::sample::store_simulated;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::failure_search::sighting::{in_report, is_failure_name};
 use crate::drivers::failure_search::{pool, repeat};
-use crate::engine::backend::simulated;
 use crate::engine::flags::RunArgs;
 use crate::engine::flags::shell::shell_words;
 use crate::engine::lookup::is_stepped;
@@ -148,7 +146,7 @@ fn store(found: &mut Exploration) -> Result<Vec<Failure>, Box<dyn std::error::Er
             // A seed whose plan is invalid has no run.
             let Ok(_) = scenario.plan() else { continue };
             let Stored { dir, results, overview, .. } = store_simulated(&scenario)?;
-            if results.plan[simulated::FIELD]["trace"] != json!(failure.trace) {
+            if results.plan().simulation.is_none_or(|it| it.trace != failure.trace) {
                 differing.push(failure.clone());
             }
             place.insert((display_path(dir.path()), overview));

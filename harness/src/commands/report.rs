@@ -32,7 +32,7 @@ pub fn report(args: &ReportArgs) -> Exit {
 fn write_report(args: &ReportArgs) -> Result<String, AnyError> {
     let dir = RunDir::open(&args.run)?;
     let Loaded { history, results, damage } = load(&dir, &args.run)?;
-    if history.is_none() && results.plan[super::check::CHECK_FLAGS_FIELD].is_array() {
+    if history.is_none() && results.plan().check.is_some() {
         return Err("this is a result stored by `check`, without its history; run that check again".into());
     }
     if let Some(damage) = damage.filter(|_| dir.join(results::store::file::REPORT).exists()) {

@@ -150,7 +150,7 @@ impl Plan {
 
     /// Returns the content of `plan.json`: the settings, versions, Git state and kernel details.
     pub fn record(&self, network: &str, sandbox: &Json) -> Json {
-        self.current().record(network, sandbox)
+        self.current().record(network, sandbox).to_json()
     }
 }
 

@@ -25,7 +25,7 @@ use checkers::{CheckResult, Evidence, History, Verdict};
 use results::compose::RunError;
 use results::coverage::Coverage;
 use results::headline::Headline;
-use results::internal::{Failure, FailureKind, Gap};
+use results::internal::{Failure, FailureKind, Gap, StoredPlan};
 use results::low_service::LowService;
 use results::nemesis::NemesisLog;
 use results::nemesis::events::{FromValue, Replica, ReplicasEvent, phase};
@@ -81,6 +81,7 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
     let log = NemesisLog::of(input.history);
     let is_finished = log.phases.iter().any(|phase| phase.name == phase::DONE);
     let history = input.history;
+    let plan = StoredPlan::read(&input.plan);
     let before_loss = input.is_run.then(|| unfinished::before_loss(history, &log)).flatten();
     // A new binding, because `before_loss` does not live as long as the caller's history.
     let mut input = input;
@@ -96,10 +97,10 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
     if let Some(result) = check_replicas(history, &log).filter(|_| before_loss.is_none()) {
         checker_results.0.push(entry(REPLICAS, result));
     }
-    if let Some(result) = availability::check(history, &input.plan).filter(|_| is_finished || !input.is_run) {
+    if let Some(result) = availability::check(history, &plan).filter(|_| is_finished || !input.is_run) {
         checker_results.0.push(entry(availability::NAME, result));
     }
-    if let Some(result) = timeouts::check(input.history, &log, &input.plan) {
+    if let Some(result) = timeouts::check(input.history, &log, &plan) {
         checker_results.0.push(entry(timeouts::NAME, result));
     }
     input.history = history;
@@ -109,7 +110,7 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
     }
     late::retract(&log, &mut checker_results);
     evictions::retract(&log, &mut checker_results);
-    check_run(&input, &log, &options.server_output, &mut checker_results, &mut coverage);
+    check_run(&input, &plan, &log, &options.server_output, &mut checker_results, &mut coverage);
     checker_results.0.extend(options.server_output.check(&log));
     let mut results = RunResults {
         headline: Headline::of(&checker_results, input.history, &log),
@@ -147,6 +148,7 @@ fn entry(name: &str, result: CheckResult) -> (String, CheckerResult) {
 /// Adds results about the run itself: crashes, missing phases and insufficient service.
 fn check_run(
     input: &CheckInput<'_>,
+    plan: &StoredPlan,
     log: &NemesisLog,
     server_output: &ServerOutput,
     checker_results: &mut CheckerResults,
@@ -154,9 +156,8 @@ fn check_run(
 ) {
     let mut found = Vec::from_iter(server_output.check_crashes(log));
     if input.is_run {
-        let unfinished = phases::incomplete(log, &input.plan);
-        let omitted =
-            unfinished.is_none().then(|| phases::untested(input.history, log, &input.plan)).flatten();
+        let unfinished = phases::incomplete(log, (!input.plan.is_null()).then_some(plan));
+        let omitted = unfinished.is_none().then(|| phases::untested(input.history, log, plan)).flatten();
         found.extend(unfinished.map(|result| entry(phases::NAME, result)));
         if let Some(service) = Service::of(input.history, log, &input.demands, &input.plan) {
             service.refine(coverage);

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use network::PartitionError;
+use results::internal::LogRules;
 use targets::Target;
 use thiserror::Error;
 use workloads::Workload;
@@ -100,4 +101,11 @@ pub fn workload_by_name(name: &str) -> Result<Box<dyn Workload>, PlanError> {
     let known: Vec<&str> = workloads::all().iter().map(|entry| entry.name).collect();
     let entry = workloads::by_name(name).ok_or_else(|| PlanError::unknown("workload", name, &known))?;
     Ok((entry.build)())
+}
+
+/// Returns which lines in the logs of the target's servers are errors.
+pub(crate) fn log_rules(target: &dyn Target) -> LogRules {
+    let hunting = target.adapter().and_then(|adapter| adapter.capabilities().hunting);
+    let settings = hunting.map(|it| it.hunt_settings()).unwrap_or_default();
+    LogRules { errors: settings.log_errors, ignore: settings.log_ignore, fail: false }
 }

@@ -5,14 +5,13 @@
 //! | `perform` | **start here**: the one function that performs a run |
 //! | `flags` | the flags that describe a run |
 //! | `lookup`, `secrets` | finds targets and workloads by name; masks passwords in arguments |
-//! | `plan`, `plan_fields` | the validated settings of a run; `plan.json` |
+//! | `plan` | the validated settings of a run; `plan.json` |
 //! | `inputs` | copies of the user's files, which a stored run keeps |
 //! | `doctor` | probes what this machine can do |
 //! | `workload_file` | workloads from files, and their generator and checker programs |
 //! | `backend` | selects and prepares a backend; the simulated one |
 //! | `run` | the phases of a run: deployment, load, recovery, final reads |
 //! | `check` | runs the checkers, finds the other failures, and computes the verdict |
-//! | `log_rules` | which lines of a server's log are errors |
 //! | `memory` | memory limits, and the verdict when memory runs out |
 //! | `result_files` | writes `results.json`, the report and the summary |
 //! | `metrics` | metrics for Prometheus |
@@ -22,13 +21,11 @@ pub mod check;
 pub mod doctor;
 pub(crate) mod flags;
 pub(crate) mod inputs;
-pub(crate) mod log_rules;
 pub(crate) mod lookup;
 pub mod memory;
 pub(crate) mod metrics;
 pub(crate) mod perform;
 pub(crate) mod plan;
-pub(crate) mod plan_fields;
 pub(crate) mod result_files;
 pub(crate) mod run;
 pub(crate) mod secrets;

@@ -10,6 +10,7 @@ mod host_names;
 pub(crate) mod initial;
 mod options;
 mod proxy;
+mod record;
 mod resilience;
 mod simulated;
 mod waits;
@@ -21,30 +22,27 @@ use std::time::Duration;
 
 use checkers::initial::Initial;
 use machines::nodes::kept::Keeping;
-use results::internal::{TimeoutScope, Timeouts};
-use serde_json::{Value as Json, json};
+use results::internal::{LogRules, TimeoutScope};
 use targets::endpoints::redact;
 use targets::target::Contact;
 use targets::{Target, TargetOptions};
 use workloads::{Workload, WorkloadOptions};
 
-use super::lookup::{PlanError, is_stepped, target_by_name};
+use super::lookup::{PlanError, is_stepped, log_rules, target_by_name};
 use crate::engine::backend::{Backend, BackendKind, routed};
 use crate::engine::flags::defaults::{backend_kind, default_nodes};
 use crate::engine::flags::opt_file::OptFile;
 use crate::engine::flags::shell::{quote, shell_words};
 use crate::engine::flags::{Concurrency, RunArgs, rerun};
-use crate::engine::log_rules::LogRules;
 use crate::engine::secrets::mask_secret;
 use crate::engine::workload_file::Custom;
 use crate::faults::{FaultClass, Schedule};
 use endpoints::Servers;
 pub(crate) use options::workload_option;
 use options::{SplitOptions, split_options};
+pub use record::FORMAT;
 use workload::Chosen;
 
-/// The version of `plan.json` that this program writes.
-pub const FORMAT: u32 = 1;
 /// More clients than this would measure the machine, not the system.
 const MAX_CONCURRENCY: u32 = 10_000;
 /// Recovery and the final reads need operations from every client, which would take days at a lower rate.
@@ -271,7 +269,7 @@ impl Plan {
         Ok(Plan {
             resilience,
             stop_at: may_stop.then(|| args.stop_at.clone()),
-            log_rules: LogRules { fail: args.fail_on_log_errors, ..LogRules::of_target(target.as_ref()) },
+            log_rules: LogRules { fail: args.fail_on_log_errors, ..log_rules(target.as_ref()) },
             uses_proxy: proxy::is_used(backend_kind, args.no_proxy, &fault_plan)?,
             backend,
             target,
@@ -353,67 +351,6 @@ impl Plan {
             nodes: self.nodes.len() as u32,
             compare_and_set: self.target.compares_and_sets(&self.options),
         }
-    }
-
-    /// Returns the content of `plan.json`: the settings, versions, Git state and kernel details.
-    pub(crate) fn record(&self, network: &str, sandbox: &Json) -> Json {
-        let mut record = self.settings_record();
-        (record["git"], record["kernel"]) =
-            (json!(machines::host_info::git()), json!(machines::host_info::kernel()));
-        (record["network"], record["sandbox"]) = (network.into(), sandbox.clone());
-        record
-    }
-
-    /// Returns the part of `plan.json` that does not depend on the machine.
-    pub(crate) fn settings_record(&self) -> Json {
-        let ms = |time: Duration| time.as_millis() as u64;
-        let mut record = json!({
-            "format": FORMAT,
-            "target": self.target.name(),
-            "workload": self.workload.name(),
-            "nodes": self.nodes,
-            "endpoints": self.endpoints,
-            "concurrency": self.concurrency,
-            "rate": self.rate,
-            "time_limit_ms": ms(self.time_limit),
-            "faults": self.class_names(),
-            "fault_kinds": self.fault_kinds,
-            "faults_typed": self.faults_arg,
-            "fault_interval_ms": ms(self.fault_timing.recorded_interval()),
-            "impossible": self.impossible,
-            "bugs": self.options.bugs,
-            "options": self.options.options.iter().map(|(name, value)| {
-                mask_secret(self.target.as_ref(), &format!("{name}={value}"))
-            }).collect::<Vec<_>>(),
-            "workload_options": self.settings,
-            "op_timeout_ms": ms(self.op_timeout),
-            "connect_timeout_ms": ms(self.connect_timeout),
-            "recovery_limit_ms": ms(self.recovery_limit),
-            "check_limit_ms": ms(self.check_limit),
-            "seed": self.seed,
-            "rerun": self.rerun,
-            "versions": {"stormglass": env!("CARGO_PKG_VERSION")},
-            "backend": self.backend.kind().name(),
-        });
-        if let Some(scope) = self.fail_on_timeout {
-            record[Timeouts::PLAN_FIELD] = json!(scope);
-        }
-        let installation = self.target.adapter().and_then(|adapter| adapter.capabilities().installation);
-        let changed = installation.map(|it| it.changed_settings(&self.options)).unwrap_or_default();
-        if !changed.is_empty() && self.backend.kind() != BackendKind::Simulated {
-            record["changed_settings"] = json!(changed);
-        }
-        // A program from `--client` chooses the level itself.
-        if (self.client.is_none() || self.target.has_client_program())
-            && let Some(level) = installation.and_then(|it| it.client_isolation(&self.options))
-        {
-            record[results::internal::CLIENT_ISOLATION] = level.into();
-        }
-        if let Some(custom) = &self.custom {
-            custom.record(&mut record);
-        }
-        self.log_rules.record(&mut record);
-        initial::record(&self.initial, record)
     }
 }
 

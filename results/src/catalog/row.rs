@@ -16,6 +16,7 @@ use crate::low_service::LowService;
 use crate::run_results::{FORMAT, RunResults};
 use crate::start_failure::StartFailure;
 use crate::store::{RunDir, file, read_file};
+use crate::stored_plan::StoredPlan;
 use crate::suite::{Expectation, RunOutcome, SuiteRun};
 
 /// The result of a run, compared with what its suite expects.
@@ -177,12 +178,12 @@ impl Row {
         }
     }
 
-    fn fill_from_plan(&mut self, plan: &Value) {
-        self.entry.fill_from_plan(plan);
-        self.labels.simulated = crate::promise::is_simulated(plan);
-        let bugs = plan["bugs"].as_array().into_iter().flatten().filter_map(Value::as_str);
-        self.labels.bugs = bugs.take(20).map(clean).collect();
-        let context = Context::of(plan);
+    fn fill_from_plan(&mut self, stored: &Value) {
+        let plan = StoredPlan::read(stored);
+        self.entry.fill_from_plan(&plan);
+        self.labels.simulated = plan.is_simulated();
+        self.labels.bugs = plan.bugs.iter().take(20).map(|bug| clean(bug)).collect();
+        let context = Context::of(stored);
         self.labels.commit = context.commit.as_deref().map(clean);
         if let Some(suite) = context.suite {
             self.may_move = true;

@@ -13,7 +13,6 @@ use crate::headline::{GENERATOR_PROGRAM, PROGRAM, WORKLOAD_ENDED};
 use crate::low_service::LowService;
 use crate::nemesis::Crash;
 use crate::nemesis::events::{ProofEvent, phase};
-use crate::promise::is_simulated;
 use crate::run_results::RunResults;
 use crate::stack_trace::abridged;
 use crate::start_failure::StartFailure;
@@ -35,7 +34,7 @@ fn plain(outcome: Outcome, title: &str, text: &str, next_step: Option<&str>) -> 
 
 /// `serving::stepped` words these failures.
 fn is_of_stepped_program(results: &RunResults, cause: &str) -> bool {
-    is_simulated(&results.plan) && ["in seed ", "the program "].iter().any(|it| cause.starts_with(it))
+    results.plan().is_simulated() && ["in seed ", "the program "].iter().any(|it| cause.starts_with(it))
 }
 
 pub(super) fn explain(record: &Record<'_>) -> Explanation {
@@ -146,12 +145,12 @@ fn tail(lines: &[impl AsRef<str>]) -> Vec<String> {
 
 fn not_started(record: &Record<'_>, failure: &StartFailure) -> Explanation {
     let next = match (&failure.node, &failure.log) {
-        (_, Some(log)) if record.results.plan["target"] == "maelstrom" => {
-            let has_topology = record.results.plan["workload"] == "broadcast";
+        (_, Some(log)) if record.plan.is_maelstrom() => {
+            let has_topology = record.plan.workload == "broadcast";
             let topology = if has_topology { ", and then `topology` with `topology_ok`" } else { "" };
             format!("Read {log}, and make the program answer `init` with `init_ok`{topology}")
         }
-        (_, Some(log)) if record.results.plan["backend"] == "simulated" && !failure.log_tail.is_empty() => {
+        (_, Some(log)) if record.plan.is_simulated() && !failure.log_tail.is_empty() => {
             format!("Read {log}, and correct the code or the option that its last lines name")
         }
         (_, Some(log)) if !failure.log_tail.is_empty() => {
@@ -287,9 +286,9 @@ fn unknown(record: &Record<'_>) -> Explanation {
         return Explanation { log_tail: tail(&lines), ..plain(Outcome::Unknown, &undecided, text, next) };
     }
     // More load cannot make up for a fault that this backend or machine does not have.
-    let lacks_fault = results.plan["impossible"].as_array().is_some_and(|all| !all.is_empty())
+    let lacks_fault = !record.plan.impossible.is_empty()
         && results.coverage.faults.iter().any(|fault| fault.requested && fault.installed == 0);
-    let more_load = match (lacks_fault, is_simulated(&results.plan)) {
+    let more_load = match (lacks_fault, record.plan.is_simulated()) {
         (true, true) => "Remove the unavailable fault from --faults, or use real nodes",
         (true, false) => "Remove the unavailable fault from --faults, or follow `stormglass doctor`",
         (false, _) => MORE_LOAD,

@@ -11,11 +11,13 @@ use crate::headline::quoted;
 use crate::lanes::Clients;
 use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
+use crate::stored_plan::StoredPlan;
 use crate::words::{clean, moment};
 
 /// Everything that a run recorded. The history is empty if it is not at hand.
 pub(super) struct Record<'a> {
     pub(super) results: &'a RunResults,
+    pub(super) plan: StoredPlan,
     pub(super) history: &'a History,
     pub(super) log: &'a NemesisLog,
     addresses: Addresses,
@@ -33,6 +35,7 @@ impl<'a> Record<'a> {
         };
         Record {
             results,
+            plan: results.plan(),
             history,
             log,
             addresses: Addresses::of(log),
@@ -43,7 +46,7 @@ impl<'a> Record<'a> {
     }
 
     pub(super) fn clients(&self) -> Clients {
-        *self.clients.get_or_init(|| Clients::of(&self.results.plan, self.history))
+        *self.clients.get_or_init(|| Clients::of(self.results, self.history))
     }
 
     pub(super) fn client(&self, operation: &QuotedOperation) -> u32 {
@@ -59,11 +62,11 @@ impl<'a> Record<'a> {
     }
 
     pub(super) fn is_run(&self) -> bool {
-        self.results.plan_text("target").is_some() || !self.log.phases.is_empty()
+        !self.plan.target.is_empty() || !self.log.phases.is_empty()
     }
 
     pub(super) fn nodes(&self) -> usize {
-        self.results.plan["nodes"].as_array().map_or(0, Vec::len)
+        self.plan.nodes.len()
     }
 
     /// Discards a time if the history has no real ones.
@@ -83,8 +86,7 @@ impl<'a> Record<'a> {
 
     /// Returns the node that answered. An operation with an unknown outcome has none.
     pub(super) fn node_name(&self, operation: &QuotedOperation) -> Option<&'a str> {
-        // These clients ask every server, but earlier versions recorded their home node.
-        if self.results.plan_text("target") == Some("redis-lock") && self.nodes() > 1 {
+        if !self.plan.records_answering_node() {
             return None;
         }
         Some(self.history.get(operation.ret?)?.node?.as_str())

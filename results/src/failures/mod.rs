@@ -84,8 +84,8 @@ fn anomalies(results: &RunResults, history: &History) -> Vec<Failure> {
         names.push(headline.anomaly.clone());
     }
     cold::sort_by_key(&mut names, |name| *name != headline.anomaly);
-    let workload = results.plan_text("workload").unwrap_or_default();
-    let clients = Clients::of(&results.plan, history);
+    let workload = &results.plan().workload;
+    let clients = Clients::of(results, history);
     let describe = |(rank, name): (usize, &String)| {
         let is_strongest = rank == 0;
         let own = results.evidence().find(|(_, evidence)| !is_strongest && anomaly(evidence) == name);

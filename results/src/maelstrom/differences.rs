@@ -24,10 +24,11 @@ struct Run<'a> {
 
 /// Returns the warnings for a run of a Maelstrom program, and none for other targets.
 pub(crate) fn warnings(results: &RunResults, history: &History, log: &NemesisLog) -> Vec<String> {
-    if results.plan_text("target") != Some("maelstrom") {
+    let plan = results.plan();
+    if !plan.is_maelstrom() {
         return Vec::new();
     }
-    let run = Run { results, history, log, workload: results.plan_text("workload").unwrap_or_default() };
+    let run = Run { results, history, log, workload: &plan.workload };
     let traffic = history.nemesis().filter(|(_, it)| it.f == Traffic::NAME).last().map(|(_, it)| it.value);
     let of_verdict = match workload::verdict(results) {
         Verdict::Invalid => run.stricter().map(|rule| format!("Maelstrom may miss this violation: {rule}")),
@@ -119,7 +120,7 @@ impl<'a> Run<'a> {
             return Some("Maelstrom rejects a run in which any `echo` gets an error or no reply".to_owned());
         }
         let (f, _) = stats.by_f.iter().find(|(_, outcomes)| outcomes.ok.count == 0)?;
-        let f = super::history::function(self.results, f);
+        let f = super::history::function(self.workload, f);
         Some(format!("no `{f}` succeeded; Maelstrom rejects such a run as invalid, with exit code 1"))
     }
 
@@ -162,11 +163,12 @@ impl<'a> Run<'a> {
     }
 
     fn low_rate(&self) -> Option<String> {
-        let rate = self.results.plan["rate"].as_f64()?;
+        let plan = self.results.plan();
+        let rate = plan.rate?;
         let start = self.phase(phase::LOAD)?.time;
         // A run that ended early has no rate, and the last replies may take long after the time limit.
         self.phase(phase::DONE)?;
-        let limit = self.results.plan["time_limit_ms"].as_u64()?.saturating_mul(1_000_000);
+        let limit = plan.time_limit_ms?.saturating_mul(1_000_000);
         let end = self.phase(phase::HEAL)?.time.min(start.saturating_add(limit));
         let expected = rate * end.saturating_sub(start) as f64 / 1e9;
         let begun = self.history.operations().filter(|it| (start..end).contains(&it.invocation.time)).count();

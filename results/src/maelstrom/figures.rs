@@ -54,7 +54,8 @@ pub struct Figures {
 impl Figures {
     /// Computes the figures.
     pub fn of(results: &RunResults, history: &History) -> Self {
-        let name = results.plan_text("workload").unwrap_or_default();
+        let plan = results.plan();
+        let name = plan.workload.as_str();
         let elements = matches!(name, "broadcast" | "g-set").then(|| Elements::of(history));
         let workload = match &elements {
             Some(elements) => elements.entries(),
@@ -127,8 +128,9 @@ fn stats(results: &RunResults) -> String {
     };
     let verdict = |outcomes: &Outcomes| if outcomes.ok.count > 0 { Verdict::Valid } else { Verdict::Unknown };
     let stats = &results.stats.operations;
+    let workload = results.plan().workload;
     let by_f: Vec<_> = (stats.by_f.iter())
-        .map(|(f, it)| (super::history::function(results, f), edn::block(&counts(verdict(it), it))))
+        .map(|(f, it)| (super::history::function(&workload, f), edn::block(&counts(verdict(it), it))))
         .collect();
     let mut entries =
         counts(results.checker("stats").map_or(verdict(&stats.all), |it| it.verdict), &stats.all);

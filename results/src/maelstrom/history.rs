@@ -15,13 +15,14 @@ pub const WORKLOAD_EVENT: &str = "workload";
 pub const POLL_REQUEST: &str = "position";
 
 /// Returns Maelstrom's name for a function of the run's workload.
-pub(super) fn function<'a>(results: &RunResults, f: &'a str) -> &'a str {
-    if f == "add" && results.plan_text("workload") == Some("broadcast") { "broadcast" } else { f }
+pub(super) fn function<'a>(workload: &str, f: &'a str) -> &'a str {
+    if f == "add" && workload == "broadcast" { "broadcast" } else { f }
 }
 
 /// Returns the contents of `history.edn`.
 pub fn history_edn(results: &RunResults, history: &History) -> String {
-    let workload = results.plan_text("workload").unwrap_or_default();
+    let plan = results.plan();
+    let workload = plan.workload.as_str();
     let final_phase = super::final_phase(history);
     let mut text = String::new();
     for (at, event) in history.events().enumerate() {
@@ -43,7 +44,7 @@ pub fn history_edn(results: &RunResults, history: &History) -> String {
                 ("append" | "rw-register", _) => transaction(&value),
                 _ => None,
             };
-            entries.push(("f", edn::keyword(function(results, f))));
+            entries.push(("f", edn::keyword(function(workload, f))));
             entries.push(("value", shaped.unwrap_or_else(|| edn::value(&value))));
             entries.extend((f == "poll" && event.is_invoke()).then(|| (POLL_REQUEST, edn::value(&value))));
             entries.extend((call > final_phase).then(|| ("final?", true.to_string())));
@@ -52,13 +53,11 @@ pub fn history_edn(results: &RunResults, history: &History) -> String {
         text += &(edn::record(&entries) + "\n");
     }
     let end = history.events().next_back().map_or(0, |event| event.time);
-    let options = edn::value(&to_value(&results.plan["workload_options"]));
+    let options = edn::value(&to_value(&plan.workload_options));
     let mut entries = head(history.len(), end, EventType::Info, None);
     entries.push(("f", edn::keyword(WORKLOAD_EVENT)));
     let mut test = vec![("name", edn::value(&workload.into())), ("options", options)];
-    let of_target = results.plan["options"].as_array().into_iter().flatten();
-    let availability = of_target.rev().find_map(|option| option.as_str()?.strip_prefix("availability="));
-    test.extend(availability.map(|share| ("availability", edn::value(&share.into()))));
+    test.extend(plan.option("availability").map(|share| ("availability", edn::value(&share.into()))));
     entries.push(("value", edn::record(&test)));
     text + &edn::record(&entries) + "\n"
 }

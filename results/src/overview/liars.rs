@@ -4,15 +4,13 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use serde_json::Value as Json;
-
 use crate::store::file::NODES;
 
 const CONFESSION: &str = "this server lies on purpose";
 const HEAD_BYTES: u64 = 4096;
 const MAX_NODES: usize = 40;
 
-pub(super) fn find(dir: &Path, plan: &Json) -> Vec<String> {
+pub(super) fn find(dir: &Path, nodes: &[String]) -> Vec<String> {
     let lies = |node: &&str| {
         let (path, mut head) = (dir.join(NODES).join(node).join("server.log"), Vec::new());
         // Opening a named pipe would block.
@@ -20,6 +18,6 @@ pub(super) fn find(dir: &Path, plan: &Json) -> Vec<String> {
             && File::open(path).and_then(|log| log.take(HEAD_BYTES).read_to_end(&mut head)).is_ok()
             && String::from_utf8_lossy(&head).contains(CONFESSION)
     };
-    let nodes = plan["nodes"].as_array().into_iter().flatten().filter_map(Json::as_str).take(MAX_NODES);
+    let nodes = nodes.iter().map(String::as_str).take(MAX_NODES);
     nodes.filter(|node| node.chars().all(char::is_alphanumeric)).filter(lies).map(str::to_owned).collect()
 }

@@ -3,38 +3,17 @@
 use std::ops::RangeInclusive;
 
 use checkers::History;
-use serde::{Deserialize, Serialize};
-use serde_json::Value as Json;
 
 use super::answers::{Answers, Problem};
 use crate::nemesis::events::phase;
 use crate::nemesis::{NemesisLog, Outcome};
+use crate::stored_plan::{StoredPlan, TimeoutScope};
 use crate::words::{clean, counted, moment};
 
 /// Built-in clients give up at 75 % of `--op-timeout`, and their timers are not exact.
 const TIMEOUT_PERCENT: u64 = 74;
 /// These operations wait for other clients by design.
 const BLOCKING: [&str; 3] = ["acquire", "watch", "leader"];
-
-/// Which timeouts count.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum TimeoutScope {
-    /// Those that no fault or crash explains.
-    WithoutFault,
-    /// Also those during a fault.
-    Any,
-}
-
-impl TimeoutScope {
-    /// Returns the value of `--fail-on-timeout`.
-    pub fn name(self) -> &'static str {
-        match self {
-            TimeoutScope::WithoutFault => "without-fault",
-            TimeoutScope::Any => "any",
-        }
-    }
-}
 
 /// The operations of a run that timed out.
 pub struct Timeouts {
@@ -45,21 +24,23 @@ pub struct Timeouts {
 }
 
 impl Timeouts {
-    /// The field of `plan.json` with the [`TimeoutScope`] that fails the run.
-    pub const PLAN_FIELD: &str = "fail_on_timeout";
-
     /// Returns `None` if no operation in `scope` timed out.
-    pub fn of(history: &History, log: &NemesisLog, plan: &Json, scope: TimeoutScope) -> Option<Self> {
+    pub fn of(history: &History, log: &NemesisLog, plan: &StoredPlan, scope: TimeoutScope) -> Option<Self> {
         Self::among(&Answers::of(history, log).problems, log, plan, scope)
     }
 
-    fn among(problems: &[Problem<'_>], log: &NemesisLog, plan: &Json, scope: TimeoutScope) -> Option<Self> {
-        let nanoseconds = |field: &str| Some(plan[field].as_u64()?.saturating_mul(1_000_000));
-        let least = nanoseconds("op_timeout_ms")? / 100 * TIMEOUT_PERCENT;
+    fn among(
+        problems: &[Problem<'_>],
+        log: &NemesisLog,
+        plan: &StoredPlan,
+        scope: TimeoutScope,
+    ) -> Option<Self> {
+        let nanoseconds = |ms: u64| ms.saturating_mul(1_000_000);
+        let least = nanoseconds(plan.op_timeout_ms?) / 100 * TIMEOUT_PERCENT;
         let load = log.phases.iter().find(|it| it.name == phase::LOAD)?.time;
         let (excused, condition) = match scope {
             TimeoutScope::WithoutFault => {
-                (disturbed(log, nanoseconds("recovery_limit_ms")?), " without a fault")
+                (disturbed(log, nanoseconds(plan.recovery_limit_ms?)), " without a fault")
             }
             TimeoutScope::Any => (Vec::new(), ""),
         };
@@ -95,14 +76,14 @@ fn disturbed(log: &NemesisLog, recovery_limit: u64) -> Vec<RangeInclusive<u64>> 
 }
 
 /// Warns of timeouts without a fault, unless they fail the run.
-pub(super) fn warning(answers: &Answers<'_>, log: &NemesisLog, plan: &Json) -> Option<String> {
-    if !plan[Timeouts::PLAN_FIELD].is_null() {
+pub(super) fn warning(answers: &Answers<'_>, log: &NemesisLog, plan: &StoredPlan) -> Option<String> {
+    if plan.fail_on_timeout.is_some() {
         return None;
     }
     let Timeouts { sentence, .. } =
         Timeouts::among(&answers.problems, log, plan, TimeoutScope::WithoutFault)?;
     // `maelstrom test` has neither flag.
-    if plan["target"] == "maelstrom" {
+    if plan.is_maelstrom() {
         return Some(sentence);
     }
     Some(format!(

@@ -61,7 +61,7 @@ fn resolve_alias(mut object: Value, field: &str) -> Value {
 pub(super) fn value<'o>(input: &ReportInput<'_>, overview: impl FnOnce() -> &'o Overview) -> Value {
     let ReportInput { results, history, .. } = input;
     let evidence: Vec<&Evidence> = results.evidence().map(|(_, evidence)| evidence).collect();
-    let clients = Clients::of(&results.plan, history);
+    let clients = Clients::of(results, history);
     let encode = || table(history, clients, &evidence, TimeScale::of(history));
     // Encoding the operations takes about as long as everything else.
     std::thread::scope(|scope| {
@@ -180,7 +180,8 @@ fn assemble(
     data["has_log_error"] = json!(crate::failures::passes_with_log_error(results));
     data["low_service"] = json!(crate::low_service::LowService::of(results));
     data["files"] = input.files.iter().map(|file| json!(file)).collect();
-    let nodes = Nodes::of(&results.plan);
+    let plan = results.plan();
+    let nodes = Nodes::of(&plan);
     data["nodes"] = data["plan"]["nodes"].clone();
     data["errors"] = errors::json(history, &nodes);
     data["overview"] = super::overview::json(results, overview, &nodes);

@@ -10,6 +10,7 @@ use checkers::internal::cold;
 use serde_json::{Value, json};
 
 use super::trim::{Limits, trimmed};
+use crate::stored_plan::StoredPlan;
 use crate::text::{natural_key, shorten};
 
 /// Errors that contain unique numbers would otherwise fill the memory.
@@ -43,9 +44,9 @@ pub(super) struct Nodes<'a> {
 }
 
 impl<'a> Nodes<'a> {
-    pub(super) fn of(plan: &'a Value) -> Self {
-        let names = plan["nodes"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-        Nodes { names, is_local: plan["backend"] == "local" && plan["endpoints"][0].is_null() }
+    pub(super) fn of(plan: &'a StoredPlan) -> Self {
+        let names = plan.nodes.iter().map(String::as_str).collect();
+        Nodes { names, is_local: plan.backend == "local" && plan.endpoints.is_empty() }
     }
 
     /// Runs do not record the addresses of local nodes. They follow `harness/network/src/address.rs`.
@@ -204,7 +205,7 @@ mod tests {
         }
         let plan =
             json!({"backend": backend, "nodes": (1..=12).map(|n| format!("n{n}")).collect::<Vec<_>>()});
-        let data = json(&history(&lines), &Nodes::of(&plan));
+        let data = json(&history(&lines), &Nodes::of(&StoredPlan::read(&plan)));
         let line = |group: &Value| format!("{}× {}", group["count"], group["error"].as_str().unwrap());
         data["groups"].as_array().unwrap().iter().map(line).collect()
     }

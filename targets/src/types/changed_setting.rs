@@ -1,14 +1,15 @@
 //! How the configuration of a run differs from the server's own.
 
-use serde::Serialize;
-
 /// A setting of the server that the target changes, for the results of a run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ChangedSetting {
-    name: String,
-    value: String,
-    default: String,
+    /// The server's name for the setting.
+    pub name: String,
+    /// The value in the run.
+    pub value: String,
+    /// The server's own value.
+    pub default: String,
 }
 
 impl ChangedSetting {

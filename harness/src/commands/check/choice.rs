@@ -5,7 +5,7 @@ use checkers::internal::{Facts, Keys};
 use checkers::model::DecodeError;
 use checkers::registry::checker_by_name;
 use checkers::{Checker, History};
-use results::internal::DEFAULT_LEVEL;
+use results::internal::{DEFAULT_LEVEL, StoredPlan};
 use serde_json::Value as Json;
 use workloads::Workload;
 use workloads::checks::{CheckerOptions, Selection, SelectionError, is_checker};
@@ -89,9 +89,9 @@ fn missing_key(history: &History, understood: bool) -> Option<DecodeError> {
     })
 }
 
-/// Builds the checkers that the flags select, defaulting to the workload in `plan`. `is_exported` says
+/// Builds the checkers that the flags select, defaulting to the workload in the `stored` plan. `is_exported` says
 /// that the history is a file that a run recorded.
-pub(super) fn choose(args: &CheckArgs, plan: &Json, is_exported: bool) -> Result<Chosen, PlanError> {
+pub(super) fn choose(args: &CheckArgs, stored: &Json, is_exported: bool) -> Result<Chosen, PlanError> {
     let mut choice = Choice {
         args,
         taken: vec![Group::General],
@@ -100,7 +100,8 @@ pub(super) fn choose(args: &CheckArgs, plan: &Json, is_exported: bool) -> Result
         left_out: Vec::new(),
         level: None,
     };
-    let of_run = plan["workload"].as_str();
+    let plan = &StoredPlan::read(stored);
+    let of_run = Some(plan.workload.as_str()).filter(|name| !name.is_empty());
     let (name, checkers) = match (
         custom::select(args, plan)?,
         &args.model,
@@ -110,7 +111,7 @@ pub(super) fn choose(args: &CheckArgs, plan: &Json, is_exported: bool) -> Result
         (Some(custom), ..) => {
             choice.taken.push(Group::Workload);
             let name = format!("workload `{}`", custom.workload.name());
-            let (checkers, left_out) = custom::checkers(custom, &args.opt, plan, is_exported)?;
+            let (checkers, left_out) = custom::checkers(custom, &args.opt, stored, is_exported)?;
             choice.left_out = left_out;
             (name, checkers)
         }
@@ -197,7 +198,7 @@ impl Choice<'_> {
     fn of_workload(
         &mut self,
         name: &str,
-        plan: Option<&Json>,
+        plan: Option<&StoredPlan>,
         is_recorded: bool,
     ) -> Result<Checkers, PlanError> {
         let mut workload = match workload_by_name(name) {
@@ -248,10 +249,10 @@ impl Choice<'_> {
     fn configure(
         &self,
         workload: &mut dyn Workload,
-        plan: Option<&Json>,
+        plan: Option<&StoredPlan>,
     ) -> Result<Option<String>, PlanError> {
-        let recorded = plan.and_then(|plan| plan["workload_options"].as_array()).into_iter().flatten();
-        let recorded = recorded.filter_map(Json::as_str).map(|text| ("plan.json", text));
+        let recorded = plan.into_iter().flat_map(|plan| &plan.workload_options);
+        let recorded = recorded.map(|text| ("plan.json", text.as_str()));
         let mut isolation = None;
         for (origin, text) in recorded.chain(self.args.opt.iter().map(|text| ("--opt", text.as_str()))) {
             let bad = |reason| PlanError::Bad(format!("{origin}: {reason}"));

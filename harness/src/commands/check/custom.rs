@@ -1,5 +1,6 @@
 //! Builds the checkers of a workload from a file or from a stored run.
 
+use results::internal::StoredPlan;
 use serde_json::Value as Json;
 use workloads::Workload;
 
@@ -10,8 +11,8 @@ use crate::engine::plan::workload_option;
 use crate::engine::workload_file::Custom;
 
 /// Returns the workload that the flags select, unless they select something built in.
-pub(super) fn select(args: &CheckArgs, plan: &Json) -> Result<Option<Custom>, PlanError> {
-    let of_run = plan["workload"].as_str();
+pub(super) fn select(args: &CheckArgs, plan: &StoredPlan) -> Result<Option<Custom>, PlanError> {
+    let of_run = Some(plan.workload.as_str()).filter(|name| !name.is_empty());
     match args.workload.as_deref() {
         _ if args.model.is_some() || args.checker.is_some() => Ok(None),
         Some(reference) => match Custom::named(reference, of_run)? {
@@ -27,12 +28,13 @@ pub(super) fn select(args: &CheckArgs, plan: &Json) -> Result<Option<Custom>, Pl
 pub(super) fn checkers(
     mut custom: Custom,
     typed: &[String],
-    plan: &Json,
+    stored: &Json,
     is_exported: bool,
 ) -> Result<(Checkers, Vec<String>), PlanError> {
-    let is_of_run = custom.is_of(plan);
-    let recorded = plan["workload_options"].as_array().filter(|_| is_of_run).into_iter().flatten();
-    let recorded = recorded.filter_map(Json::as_str).map(|text| ("plan.json", text));
+    let plan = StoredPlan::read(stored);
+    let is_of_run = custom.is_of(&plan);
+    let recorded =
+        plan.workload_options.iter().filter(|_| is_of_run).map(|text| ("plan.json", text.as_str()));
     let commands = |custom: &Custom| -> Vec<_> {
         custom.workload.checker_programs().iter().map(|program| program.command.clone()).collect()
     };
@@ -52,5 +54,5 @@ pub(super) fn checkers(
     }
     custom.find(custom.workload.checker_programs())?;
     let (named, left_out) = for_origin(&custom.workload, is_of_run || is_exported);
-    Ok((custom.with_programs(named, plan), left_out))
+    Ok((custom.with_programs(named, stored), left_out))
 }

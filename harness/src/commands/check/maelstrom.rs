@@ -11,9 +11,9 @@ use checkers::history::{HistoryBuilder, HistoryError, Rules};
 use checkers::invariants::Kafka;
 use checkers::{EventType, History, OpStatus, Value, ValueRef};
 use machines::output;
+use results::internal::StoredPlan;
 use results::internal::maelstrom::{POLL_REQUEST, WORKLOAD_EVENT};
 use results::text::visible;
-use serde_json::{Value as Json, json};
 
 use super::choice::Chosen;
 use crate::commands::cli::CheckArgs;
@@ -107,10 +107,10 @@ impl Origin {
     }
 
     /// Demands the test's availability, in the fields that a run's plan has for it.
-    pub(super) fn fit_plan(&self, plan: &mut Json, chosen: &Chosen) {
+    pub(super) fn fit_plan(&self, plan: &mut StoredPlan, chosen: &Chosen) {
         if let Some(share) = self.availability.as_ref().filter(|_| chosen.is_workload) {
-            plan["target"] = targets::internal::maelstrom::NAME.into();
-            plan["options"] = json!([format!("availability={share}")]);
+            plan.target = targets::internal::maelstrom::NAME.into();
+            plan.options = vec![format!("availability={share}")];
         }
     }
 

@@ -11,6 +11,7 @@ use checkers::initial::Initial;
 use machines::exit::Exit;
 use machines::output::{self, print_error};
 use results::compose::RunError;
+use results::internal::StoredPlan;
 use results::nemesis::NemesisLog;
 use results::nemesis::events::phase;
 use results::overview::Overview;
@@ -42,10 +43,6 @@ use outputs::Outputs;
 
 type AnyError = Box<dyn std::error::Error>;
 
-/// The field of `plan` in the results that lists the flags of a check. A run's original results lack it.
-pub(super) const CHECK_FLAGS_FIELD: &str = "check";
-/// The field of `plan` in the results that lists the workload's checks that were not made.
-const LEFT_OUT_FIELD: &str = "left_out";
 /// The default of `--check-limit`. With less time a check may find less evidence than the run has stored.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(5 * 60);
 
@@ -122,14 +119,15 @@ impl Subject {
         let args = &origin.complete(args);
         let history = file::fit_names(file::fit_keys(history, args)?, args);
         let is_exported = NemesisLog::of(&history).phases.iter().any(|it| it.name == phase::LOAD);
-        let mut plan = json!({"file": path.file_name().map(|name| name.to_string_lossy())});
-        if !history.warnings().is_empty() {
-            plan["warnings"] = json!(history.warnings());
-        }
+        let mut plan = json!({});
+        StoredPlan::edit(&mut plan, |plan| {
+            plan.file = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            plan.warnings = history.warnings().to_vec();
+        });
         let history = maelstrom::fit_shapes(history, args)?;
         let mut chosen = choose(args, &plan, is_exported)?;
         origin.fit_checkers(&mut chosen, &history);
-        origin.fit_plan(&mut plan, &chosen);
+        StoredPlan::edit(&mut plan, |plan| origin.fit_plan(plan, &chosen));
         if !is_exported && args.workload.as_deref() == Some("counter") {
             chosen.fit_single_counter(&history);
         }
@@ -142,7 +140,7 @@ impl Subject {
     fn validated_initial(&self, args: &CheckArgs) -> Result<Initial, AnyError> {
         let Chosen { name, checkers, .. } = &self.chosen;
         let given = if args.initial.is_empty() {
-            initial::recorded(&self.plan)?
+            initial::recorded(&StoredPlan::read(&self.plan))?
         } else {
             let typed = initial::parse(&args.initial)?;
             initial::validate(&typed, checkers, name)?;
@@ -167,14 +165,16 @@ impl Subject {
     /// Runs the chosen checkers, which uses them up.
     fn judge(&mut self, limit: Duration, mut options: Options) -> CheckOutput {
         if let Some(run) = &self.run {
-            options.server_output = ServerOutput::read(run.path(), &self.plan);
+            let rules = StoredPlan::read(&self.plan).log_rules.unwrap_or_default();
+            options.server_output = ServerOutput::read(run.path(), rules);
             self.stored.iter().for_each(|stored| options.server_output.remember(stored));
         }
         // Older histories do not record that the harness failed.
         let failure = self.stored.as_ref().and_then(RunResults::harness_failure);
         let trouble = failure.map_or(RunError::None, |reason| RunError::Failed(reason.to_owned()));
         let checkers = std::mem::take(&mut self.chosen.checkers);
-        let plan = initial::record(&options.initial, self.plan.clone());
+        let mut plan = self.plan.clone();
+        StoredPlan::edit(&mut plan, |plan| plan.initial = initial::record(&options.initial));
         let input = match self.run {
             Some(_) => CheckInput::of_run(&self.history, checkers, limit, plan, trouble),
             None => CheckInput::of_history(&self.history, checkers, limit).with_plan(plan),
@@ -195,15 +195,14 @@ impl Subject {
             output::err(format_args!(
                 "note: no run of the {name} recorded this history; not checked: {checks}"
             ));
-            if let Json::Object(plan) = plan {
-                plan.insert(LEFT_OUT_FIELD.to_owned(), json!(chosen.left_out));
-            }
+            StoredPlan::edit(plan, |plan| plan.left_out.clone_from(&chosen.left_out));
         }
         let outputs = Outputs { args, run: run.as_ref() };
         outputs.validate(path)?;
+        let of_run = StoredPlan::read(plan).workload;
         let is_default = |flag: &flags::Flag| {
             let name = workloads::by_name(&flag.value).map_or(flag.value.as_str(), |entry| entry.name);
-            flag.name == "--workload" && (plan["workload"] == flag.value || plan["workload"] == name)
+            flag.name == "--workload" && (of_run == flag.value || of_run == name)
         };
         let given = flags::given(args).into_iter().filter(|flag| !is_default(flag));
         let check_flags: Vec<String> = given.map(|flag| flag.to_arg()).collect();
@@ -215,11 +214,15 @@ impl Subject {
         let mut checked = self.judge(args.check_limit, Options { detail, initial, ..Options::default() });
         let Subject { history, run, stored, .. } = &self;
         let outputs = Outputs { args, run: run.as_ref() };
-        if !is_original_check && let plan @ (Json::Null | Json::Object(_)) = &mut checked.results.plan {
-            plan[CHECK_FLAGS_FIELD] = json!(check_flags);
-            if let Some(level) = &self.chosen.level {
-                plan[results::internal::CHECKED_LEVEL] = json!(level);
+        if !is_original_check {
+            // A run without plan.json must not look as if it had its original results either.
+            if checked.results.plan.is_null() {
+                checked.results.plan = json!({});
             }
+            StoredPlan::edit(&mut checked.results.plan, |plan| {
+                plan.check = Some(check_flags);
+                plan.checked_level.clone_from(&self.chosen.level);
+            });
         }
 
         crate::engine::flags::rerun::modernize(&mut checked.results);

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use checkers::{History, Verdict};
 use machines::output;
+use results::internal::StoredPlan;
 use results::overview::Overview;
 use results::report::{self, ReportInput};
 use results::store::{RunDir, file, write_atomic};
@@ -70,7 +71,7 @@ impl Outputs<'_> {
                 .ok()
                 .map(|text| serde_json::from_slice::<serde_json::Value>(&text));
             if earlier.is_some_and(|results| {
-                !results.is_ok_and(|results| results["plan"][super::CHECK_FLAGS_FIELD].is_array())
+                !results.is_ok_and(|results| StoredPlan::read(&results["plan"]).check.is_some())
             }) {
                 let out = out.display();
                 return Err(format!(

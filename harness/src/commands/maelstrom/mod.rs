@@ -118,7 +118,7 @@ fn add_files(
     dir.write_file("results.edn", Figures::of(results, history).results_edn(results).as_bytes())?;
     dir.write_file("history.edn", history_edn(results, history).as_bytes())?;
     std::fs::create_dir_all(dir.join("node-logs"))?;
-    for node in results.plan["nodes"].as_array().into_iter().flatten().filter_map(|node| node.as_str()) {
+    for node in results.plan().nodes {
         symlink(format!("../{}/{node}/{LOG}", file::NODES), dir.join(format!("node-logs/{node}.log")))?;
     }
     symlink(file::LOG, dir.join("jepsen.log"))?;

@@ -30,8 +30,7 @@ use crate::engine::backend::BackendKind;
 use crate::engine::check::failures::ServerOutput;
 use crate::engine::check::failures::assertions::Assertions;
 use crate::engine::flags::defaults::backend_kind;
-use crate::engine::log_rules::LogRules;
-use crate::engine::lookup::target_by_name;
+use crate::engine::lookup::{log_rules, target_by_name};
 use crate::engine::metrics::Exporter;
 use crate::engine::perform::Performed;
 use crate::engine::perform::directory::{Role, Stored, perform_stored};
@@ -72,10 +71,9 @@ impl Sample {
         scenario: &Scenario,
     ) -> Self {
         let mut results = results.clone();
-        if let Ok(target) = target_by_name(&scenario.args.target) {
-            LogRules::of_target(target.as_ref()).record(&mut results.plan);
-        }
-        ServerOutput::read(dir, &results.plan).complete(&mut results, &NemesisLog::of(history));
+        let of_target = || Some(log_rules(target_by_name(&scenario.args.target).ok()?.as_ref()));
+        let rules = results.plan().log_rules.or_else(of_target).unwrap_or_default();
+        ServerOutput::read(dir, rules).complete(&mut results, &NemesisLog::of(history));
         Sample::of(&results, history, Some(dir))
     }
 

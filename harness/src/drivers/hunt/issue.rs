@@ -95,20 +95,18 @@ impl Issue<'_> {
         let servers = log.marks_of::<ServerEvent>().filter_map(|mark| ServerEvent::from_value(&mark.value));
         let versions: BTreeSet<String> =
             servers.filter_map(|it| Some(format!("{} {}", it.product?, it.version?))).collect();
-        let plan = &self.case_run.results.plan;
+        let plan = self.case_run.results.plan();
         let system = match Vec::from_iter(versions).join(", ") {
             _ if self.hunter.base.repeats_exactly() => "simulated servers".to_owned(),
             versions if versions.is_empty() => "an unknown version".to_owned(),
             versions => versions,
         };
-        let list = |field: &str| {
-            Vec::from_iter(plan[field].as_array().into_iter().flatten().filter_map(|it| it.as_str()))
-                .join(", ")
-        };
-        let options =
-            Some(list("options")).filter(|text| !text.is_empty()).map(|text| format!(" Options: {text}."));
-        let bugs =
-            Some(list("bugs")).filter(|text| !text.is_empty()).map(|text| format!(" Seeded bugs: {text}."));
+        let options = Some(plan.options.join(", "))
+            .filter(|text| !text.is_empty())
+            .map(|text| format!(" Options: {text}."));
+        let bugs = Some(plan.bugs.join(", "))
+            .filter(|text| !text.is_empty())
+            .map(|text| format!(" Seeded bugs: {text}."));
         escaped(&format!(
             "Found by Stormglass {} in {system}.{}{}",
             env!("CARGO_PKG_VERSION"),
@@ -119,12 +117,11 @@ impl Issue<'_> {
 
     fn promise(&self) -> String {
         let CaseRun { results, failure, .. } = self.case_run;
-        let workload = results.plan_text("workload").unwrap_or_default();
+        let plan = results.plan();
+        let workload = &plan.workload;
         let summary = workloads::by_name(workload)
             .map_or("is defined in a workload file", |entry| (entry.build)().summary());
-        let settings =
-            results.plan["workload_options"].as_array().into_iter().flatten().filter_map(|it| it.as_str());
-        let settings = Some(settings.collect::<Vec<_>>().join(", ")).filter(|text| !text.is_empty());
+        let settings = Some(plan.workload_options.join(", ")).filter(|text| !text.is_empty());
         let guarantee = match failure.is_anomaly() {
             // The summary of a workload names its strongest guarantee.
             true if let Some(text) = settings.as_ref().filter(|text| text.contains("promise=")) => {

@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use checkers::Verdict;
+use results::internal::StoredPlan;
 use results::run_results::RunResults;
 use results::store::{file, read_file, write_atomic};
 
@@ -13,7 +14,6 @@ use super::case::Case;
 use super::process::{THIS_PROGRAM, printed_json};
 use super::run_files::RUNS;
 use super::signals;
-use crate::engine::plan_fields::{DEFINITION, SOURCE};
 use crate::engine::workload_file::{Custom, is_withheld};
 
 /// `check` has its own time limit, so this one only catches a hung process.
@@ -87,10 +87,11 @@ fn check_once(run: &Path, trusted: &[&[String]]) -> io::Result<Option<RunResults
 
 /// Returns the `--workload` of a run, if one of the `trusted` runs has the same.
 fn trusted_workload(run: &Path, trusted: &[&[String]]) -> Option<String> {
-    let plan: serde_json::Value = serde_json::from_slice(&read_file(&run.join(file::PLAN)).ok()?).ok()?;
-    let source = plan[SOURCE].as_str()?;
+    let plan = StoredPlan::read(&serde_json::from_slice(&read_file(&run.join(file::PLAN)).ok()?).ok()?);
+    let source = plan.workload_source?;
+    let definition = plan.workload_definition?;
     let mut workloads = trusted.iter().filter_map(|words| Custom::of_words(words));
-    Some(workloads.find(|custom| custom.source == source && custom.to_json() == plan[DEFINITION])?.source)
+    Some(workloads.find(|custom| custom.source == source && custom.to_json() == definition)?.source)
 }
 
 fn check(run: &Path, workload: Option<String>) -> io::Result<RunResults> {

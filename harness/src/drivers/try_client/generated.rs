@@ -115,7 +115,7 @@ fn is_read_only(subject: &Subject<'_>, op: &Op) -> bool {
 
 fn check(subject: &Subject<'_>) -> Vec<(String, CheckerResult)> {
     let Ok(history) = History::new(subject.events.borrow().iter()) else { return Vec::new() };
-    let plan = subject.plan.record("", &Json::Null);
+    let plan = subject.plan.record("", &Json::Null).to_json();
     let input = CheckInput::of_history(&history, subject.plan.checkers(&plan), CHECK_LIMIT).with_plan(plan);
     check_history_with(&Options { detail: Detail::Summary, ..Options::default() }, input).results.checkers.0
 }

@@ -2,14 +2,12 @@
 
 use checkers::evidence::Finding;
 use checkers::{CheckResult, Evidence, History, OpStatus};
-use serde_json::Value as Json;
+use results::internal::StoredPlan;
 
 pub(super) const NAME: &str = "availability";
 
-pub(super) fn check(history: &History, plan: &Json) -> Option<CheckResult> {
-    let options =
-        plan["options"].as_array().filter(|_| plan["target"] == targets::internal::maelstrom::NAME)?;
-    let demanded = options.iter().rev().find_map(|option| option.as_str()?.strip_prefix("availability="))?;
+pub(super) fn check(history: &History, plan: &StoredPlan) -> Option<CheckResult> {
+    let demanded = plan.option("availability").filter(|_| plan.is_maelstrom())?;
     let demanded: f64 = if demanded == "total" { 1.0 } else { demanded.parse().ok()? };
     let missed: Vec<usize> =
         history.operations().filter(|it| it.status() != OpStatus::Ok).map(|it| it.call).collect();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use checkers::{Checker, History};
 use results::compose::RunError;
 use results::coverage::Requirements;
+use results::internal::StoredPlan;
 use serde_json::Value as Json;
 
 /// The input to a check.
@@ -42,8 +43,7 @@ impl<'a> CheckInput<'a> {
         plan: Json,
         trouble: RunError,
     ) -> Self {
-        let demands =
-            Requirements::of_run(plan["faults"].as_array().into_iter().flatten().filter_map(Json::as_str));
+        let demands = Requirements::of_run(StoredPlan::read(&plan).faults);
         CheckInput {
             demands,
             is_run: true,
@@ -54,7 +54,7 @@ impl<'a> CheckInput<'a> {
 
     /// Adds the settings that the results show, and takes the seed from them.
     pub(crate) fn with_plan(self, plan: Json) -> Self {
-        CheckInput { seed: plan["seed"].as_u64(), plan, ..self }
+        CheckInput { seed: StoredPlan::read(&plan).seed, plan, ..self }
     }
 
     /// Says whether Stormglass recorded the history, which must then have all phases to be `valid`.

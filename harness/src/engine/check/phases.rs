@@ -1,15 +1,15 @@
 //! Checks that a run went through all its phases, and that each tested what it should.
 
 use checkers::{CheckResult, History};
-use results::internal::{ENDED_AT_PROOF, Failure, FailureKind, Gap, SeveralPrimariesEvent, Unproven, stable};
+use results::internal::{
+    ENDED_AT_PROOF, Failure, FailureKind, Gap, SeveralPrimariesEvent, StoredPlan, Unproven, stable,
+};
 use results::nemesis::events::{FromValue, ProofEvent, SettleEvent, StrictString, phase};
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::Recovery;
-use serde_json::Value as Json;
 
 use super::final_reads::{failed_final_read, has_final_read};
 use super::recovery;
-use crate::engine::plan_fields::DEFINITION;
 
 /// The name of this check in the results.
 pub(super) const NAME: &str = "run";
@@ -30,8 +30,8 @@ fn unknown_after_wait(detail: &str, reason: String) -> CheckResult {
 }
 
 /// Returns why the run is too incomplete to be `valid`, or `None` if it is complete.
-pub(super) fn incomplete(log: &NemesisLog, plan: &Json) -> Option<CheckResult> {
-    if plan.is_null() {
+pub(super) fn incomplete(log: &NemesisLog, plan: Option<&StoredPlan>) -> Option<CheckResult> {
+    if plan.is_none() {
         return Some(unknown("there is no plan.json, so the requested faults are unknown"));
     }
     if let Some(ProofEvent { anomaly, .. }) = log.first() {
@@ -56,7 +56,7 @@ pub(super) fn incomplete(log: &NemesisLog, plan: &Json) -> Option<CheckResult> {
 }
 
 /// Returns what a finished run failed to test. The harmless reason comes last, so that it hides no other.
-pub(super) fn untested(history: &History, log: &NemesisLog, plan: &Json) -> Option<CheckResult> {
+pub(super) fn untested(history: &History, log: &NemesisLog, plan: &StoredPlan) -> Option<CheckResult> {
     unsettled(log).or_else(|| unread(history, log, plan)).or_else(|| fault_without_effect(log, plan))
 }
 
@@ -72,10 +72,10 @@ fn unsettled(log: &NemesisLog) -> Option<CheckResult> {
     Some(Failure::attach(&[failure], unknown(reason)))
 }
 
-fn unread(history: &History, log: &NemesisLog, plan: &Json) -> Option<CheckResult> {
+fn unread(history: &History, log: &NemesisLog, plan: &StoredPlan) -> Option<CheckResult> {
     let what = if has_final_read(history, log)? {
         // Built-in workloads read a sample, each key once. A file's final reads are repeated, and all are needed.
-        plan.get(DEFINITION)?;
+        plan.workload_definition.as_ref()?;
         format!("the final {} failed at every attempt", failed_final_read(history, log)?)
     } else {
         "none of the final reads succeeded".to_owned()
@@ -83,13 +83,12 @@ fn unread(history: &History, log: &NemesisLog, plan: &Json) -> Option<CheckResul
     Some(unknown_after_wait("final reads failed", format!("{what}, so lost writes cannot be ruled out")))
 }
 
-fn fault_without_effect(log: &NemesisLog, plan: &Json) -> Option<CheckResult> {
+fn fault_without_effect(log: &NemesisLog, plan: &StoredPlan) -> Option<CheckResult> {
     let took_effect = |wanted: &str| {
         let mut installed = log.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Installed);
         installed.any(|it| wanted == format!("{}:{}", it.class, it.kind.as_deref().unwrap_or_default()))
     };
-    let mut kinds = plan["fault_kinds"].as_array()?.iter().filter_map(Json::as_str);
-    let kind = kinds.find(|kind| !took_effect(kind))?;
+    let kind = plan.fault_kinds.iter().find(|kind| !took_effect(kind))?;
     Some(
         Gap::FaultWithoutEffect
             .attach(unknown(format!("the fault `{kind}` was requested but never took effect"))),

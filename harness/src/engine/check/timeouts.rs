@@ -2,16 +2,14 @@
 
 use checkers::evidence::Finding;
 use checkers::{CheckResult, Evidence, History};
-use results::internal::{TimeoutScope, Timeouts};
+use results::internal::{StoredPlan, Timeouts};
 use results::nemesis::NemesisLog;
-use serde::Deserialize;
-use serde_json::Value as Json;
 
 pub(super) const NAME: &str = "timeouts";
 const ALGORITHM: &str = "counting";
 
-pub(super) fn check(history: &History, log: &NemesisLog, plan: &Json) -> Option<CheckResult> {
-    let scope = TimeoutScope::deserialize(plan.get(Timeouts::PLAN_FIELD)?).ok()?;
+pub(super) fn check(history: &History, log: &NemesisLog, plan: &StoredPlan) -> Option<CheckResult> {
+    let scope = plan.fail_on_timeout?;
     let Some(Timeouts { calls, sentence }) = Timeouts::of(history, log, plan, scope) else {
         return Some(CheckResult::valid(ALGORITHM));
     };

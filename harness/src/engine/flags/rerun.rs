@@ -5,6 +5,7 @@
 use std::sync::LazyLock;
 
 use clap::{Arg, Args, Command, FromArgMatches};
+use results::internal::StoredPlan;
 use results::run_results::RunResults;
 
 use super::args::RunArgs;
@@ -50,11 +51,13 @@ pub(crate) fn program() -> String {
 
 /// Shortens the command of a run of version 0.1, which spelled out the defaults and gave times in ms.
 pub(crate) fn modernize(results: &mut RunResults) {
-    if results.plan["versions"]["stormglass"] == "0.1.0"
-        && let Some(command) = results.rerun().and_then(shortened)
-    {
-        results.plan["rerun"] = command.into();
-    }
+    StoredPlan::edit(&mut results.plan, |plan| {
+        if plan.versions.get("stormglass").is_some_and(|version| version == "0.1.0")
+            && let Some(command) = shortened(&plan.rerun)
+        {
+            plan.rerun = command;
+        }
+    });
 }
 
 fn shortened(command: &str) -> Option<String> {

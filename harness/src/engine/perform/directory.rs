@@ -9,11 +9,12 @@ use machines::exit::Exit;
 use machines::interrupt::Interrupt;
 use machines::output::{self, display_path};
 use results::compose::RunError;
+use results::internal::StoredPlan;
 use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::{RunDir, RunName};
 use results::text::visible;
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 use serving::simulator::Trace;
 use tracing::subscriber::DefaultGuard;
 
@@ -164,17 +165,20 @@ impl Storage for Directory<'_> {
         Ok(std::path::absolute(self.dir.node_dir(node)?)?)
     }
 
-    fn describe(&self, plan: &Plan, network: &str, sandbox: &Json) -> Json {
-        let mut record = plan.record(network, sandbox);
-        record[results::context::FIELD] = json!(context::collect());
-        record
+    fn describe(&self, plan: &Plan, network: &str, sandbox: &Json) -> StoredPlan {
+        StoredPlan { context: Some(context::collect()), ..plan.record(network, sandbox) }
     }
 
-    fn begin(&self, plan: &Plan, record: &Json, simulation: Option<&Simulation>) -> Result<(), AnyError> {
+    fn begin(
+        &self,
+        plan: &Plan,
+        record: &StoredPlan,
+        simulation: Option<&Simulation>,
+    ) -> Result<(), AnyError> {
         if let Some(simulation) = simulation {
             simulation.keep_journal();
         }
-        self.dir.write_plan(record)?;
+        self.dir.write_plan(&record.to_json())?;
         self.dir.write_schedule(&serde_json::to_value(&plan.schedule)?)?;
         if let Err(error) = inputs::keep(self.dir.path(), &plan.inputs, &plan.all_secrets()) {
             tracing::warn!(%error, "cannot keep copies of the input files");
@@ -185,21 +189,22 @@ impl Storage for Directory<'_> {
     fn end(
         &mut self,
         plan: &Plan,
-        record: &mut Json,
+        record: &mut StoredPlan,
         recorder: &Recorder,
         simulated: Option<(&Simulation, &Trace)>,
     ) -> Result<(), AnyError> {
         if let Some((simulation, trace)) = simulated {
-            record[simulated::FIELD] = simulated::summary(trace);
+            let summary = simulated::summary(trace);
+            record.simulation = Some(summary.clone());
             simulation.write_logs(self.dir)?;
             simulation.write_journal(self.dir)?;
-            self.dir.write_plan(record)?;
-            let (seconds, trace) = (recorder.now() as f64 / 1e9, record[simulated::FIELD]["trace"].as_str());
-            self.progress.println(&format!("simulated {seconds:.1} s; trace {}", trace.unwrap_or_default()));
+            self.dir.write_plan(&record.to_json())?;
+            let seconds = recorder.now() as f64 / 1e9;
+            self.progress.println(&format!("simulated {seconds:.1} s; trace {}", summary.trace));
         }
         if let Some(&outcome) = plan.keeping.outcome.get() {
-            record["kept_cluster"] = outcome.into();
-            if let Err(error) = self.dir.write_plan(record) {
+            record.kept_cluster = Some(outcome.to_owned());
+            if let Err(error) = self.dir.write_plan(&record.to_json()) {
                 tracing::warn!(%error, "cannot update the plan");
             }
         }
@@ -224,8 +229,11 @@ impl Storage for Directory<'_> {
         Ok(history)
     }
 
-    fn check_options(&mut self, record: &Json) -> Options {
-        Options { server_output: ServerOutput::read(self.dir.path(), record), ..Options::default() }
+    fn check_options(&mut self, plan: &Plan) -> Options {
+        Options {
+            server_output: ServerOutput::read(self.dir.path(), plan.log_rules.clone()),
+            ..Options::default()
+        }
     }
 }
 

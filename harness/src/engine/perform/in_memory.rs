@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use checkers::History;
 use machines::interrupt::Interrupt;
+use results::internal::StoredPlan;
 use serde_json::Value as Json;
 use serving::simulator::Trace;
 
@@ -50,11 +51,11 @@ impl Storage for Memory<'_> {
         Ok(PathBuf::new())
     }
 
-    fn describe(&self, plan: &Plan, _: &str, _: &Json) -> Json {
+    fn describe(&self, plan: &Plan, _: &str, _: &Json) -> StoredPlan {
         plan.settings_record()
     }
 
-    fn begin(&self, plan: &Plan, _: &Json, simulation: Option<&Simulation>) -> Result<(), AnyError> {
+    fn begin(&self, plan: &Plan, _: &StoredPlan, simulation: Option<&Simulation>) -> Result<(), AnyError> {
         // Logs cost time, and a server in this process cannot panic without crashing.
         let may_log_errors = is_stepped(plan.target.as_ref()) || !plan.log_rules.errors.is_empty();
         if let Some(simulation) = simulation.filter(|_| may_log_errors) {
@@ -66,7 +67,7 @@ impl Storage for Memory<'_> {
     fn end(
         &mut self,
         _: &Plan,
-        _: &mut Json,
+        _: &mut StoredPlan,
         _: &Recorder,
         simulated: Option<(&Simulation, &Trace)>,
     ) -> Result<(), AnyError> {
@@ -83,8 +84,8 @@ impl Storage for Memory<'_> {
         Ok(History::new(recorder.take_events())?)
     }
 
-    fn check_options(&mut self, record: &Json) -> Options {
-        let server_output = ServerOutput::of_logs(std::mem::take(&mut self.logs), record);
+    fn check_options(&mut self, plan: &Plan) -> Options {
+        let server_output = ServerOutput::of_logs(std::mem::take(&mut self.logs), plan.log_rules.clone());
         Options { detail: Detail::Summary, is_inline: true, server_output, ..Options::default() }
     }
 }

@@ -83,17 +83,17 @@ pub(super) fn perform(
         Err(error) => (Err(error), None),
     };
     let network = environment.as_ref().map_or("", |environment| &environment.description);
-    let mut plan_json = storage.describe(plan, network, &sandbox);
+    let mut record = storage.describe(plan, network, &sandbox);
 
     // The plan is stored even if the nodes could not be created.
     let mut cleanup = Ok(());
-    let ran = storage.begin(plan, &plan_json, simulation.as_ref()).and_then(|()| {
+    let ran = storage.begin(plan, &record, simulation.as_ref()).and_then(|()| {
         let ran;
         (ran, cleanup) = execute(plan, environment?, &runtime, &recorder, crashes, progress, interrupt);
         ran.map_err(AnyError::from)
     });
     let trace = simulation.as_ref().map(|simulation| simulation.finish(&recorder));
-    storage.end(plan, &mut plan_json, &recorder, simulation.as_ref().zip(trace.as_ref()))?;
+    storage.end(plan, &mut record, &recorder, simulation.as_ref().zip(trace.as_ref()))?;
     drop(simulation);
     // Any other error is a consequence of the defect.
     let ran = trace.as_ref().and_then(|trace| trace.defect.clone()).map_or(ran, |defect| Err(defect.into()));
@@ -117,9 +117,10 @@ pub(super) fn perform(
     }
     storage.progress().phase("checking");
     let history = Arc::new(storage.history(&recorder)?);
-    let mut options = storage.check_options(&plan_json);
+    let mut options = storage.check_options(plan);
     options.shared = Some(Arc::clone(&history));
     options.initial = plan.initial.clone();
+    let plan_json = record.to_json();
     let input =
         CheckInput::of_run(&history, plan.checkers(&plan_json), plan.check_limit, plan_json, run_error);
     let checked = check_history_with(&options, input);

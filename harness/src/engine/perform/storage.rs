@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use checkers::History;
 use machines::interrupt::Interrupt;
+use results::internal::StoredPlan;
 use serde_json::Value as Json;
 use serving::simulator::Trace;
 
@@ -33,16 +34,21 @@ pub(super) trait Storage {
     fn node_dir(&self, node: &str) -> Result<PathBuf, AnyError>;
 
     /// Returns the content of `plan.json`.
-    fn describe(&self, plan: &Plan, network: &str, sandbox: &Json) -> Json;
+    fn describe(&self, plan: &Plan, network: &str, sandbox: &Json) -> StoredPlan;
 
     /// Stores the plan and the schedule, before the first phase.
-    fn begin(&self, plan: &Plan, record: &Json, simulation: Option<&Simulation>) -> Result<(), AnyError>;
+    fn begin(
+        &self,
+        plan: &Plan,
+        record: &StoredPlan,
+        simulation: Option<&Simulation>,
+    ) -> Result<(), AnyError>;
 
     /// Keeps what is known after the last phase, and adds it to `record`.
     fn end(
         &mut self,
         plan: &Plan,
-        record: &mut Json,
+        record: &mut StoredPlan,
         recorder: &Recorder,
         simulated: Option<(&Simulation, &Trace)>,
     ) -> Result<(), AnyError>;
@@ -54,5 +60,5 @@ pub(super) trait Storage {
     fn history(&self, recorder: &Recorder) -> Result<History, AnyError>;
 
     /// Returns the servers' output, and how much detail and how many threads the check gets.
-    fn check_options(&mut self, record: &Json) -> Options;
+    fn check_options(&mut self, plan: &Plan) -> Options;
 }

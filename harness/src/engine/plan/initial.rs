@@ -4,15 +4,13 @@ use std::collections::BTreeMap;
 
 use checkers::initial::{Initial, State};
 use checkers::{Checker, Value};
+use results::internal::StoredPlan;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use workloads::Workload;
 
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
-
-/// The field of `plan.json`.
-const FIELD: &str = "initial";
 
 /// Parses the `--initial` values of a run and validates them against its target and workload.
 pub(super) fn for_run(
@@ -96,20 +94,15 @@ pub(crate) fn validate(
 }
 
 /// Returns the initial state recorded in a plan.
-pub(crate) fn recorded(plan: &Json) -> Result<Initial, PlanError> {
-    let initial = Option::<Initial>::deserialize(&plan[FIELD]);
-    Ok(initial
-        .map_err(|error| PlanError::Bad(format!("plan.json: `{FIELD}` is damaged: {error}")))?
-        .unwrap_or_default())
+pub(crate) fn recorded(plan: &StoredPlan) -> Result<Initial, PlanError> {
+    let Some(initial) = &plan.initial else { return Ok(Initial::default()) };
+    Initial::deserialize(initial)
+        .map_err(|error| PlanError::Bad(format!("plan.json: `initial` is damaged: {error}")))
 }
 
-/// Returns `plan` with this initial state. An empty state is omitted.
-pub(crate) fn record(initial: &Initial, mut plan: Json) -> Json {
-    if let Some(fields) = plan.as_object_mut() {
-        fields.remove(FIELD);
-        fields.extend((!initial.is_empty()).then(|| (FIELD.to_owned(), json!(initial))));
-    }
-    plan
+/// Returns the initial state as a plan records it. An empty state is omitted.
+pub(crate) fn record(initial: &Initial) -> Option<Json> {
+    (!initial.is_empty()).then(|| json!(initial))
 }
 
 #[cfg(test)]
@@ -124,7 +117,8 @@ mod tests {
     fn initial_state_round_trips_through_the_plan() {
         let initial = parsed(&["\"a=b\"", ":x=-1", "7=free", "y=nil"]).unwrap();
         assert_eq!(initial, Initial::of("a=b").with_key("x", -1).with_key("7", "free").with_key("y", ()));
-        assert_eq!(recorded(&record(&initial, json!({}))).unwrap(), initial);
+        let plan = StoredPlan { initial: record(&initial), ..StoredPlan::default() };
+        assert_eq!(recorded(&StoredPlan::read(&plan.to_json())).unwrap(), initial);
     }
 
     #[test]

@@ -6,7 +6,8 @@
 
 use std::path::Path;
 
-use results::context::{self, Context, Frequency, Pipeline, SuiteCase, Tally};
+use results::context::{Context, Frequency, Pipeline, SuiteCase, Tally};
+use results::internal::StoredPlan;
 use results::run_results::RunResults;
 use results::suite::SuiteRun;
 use results::text::{shorten, visible};
@@ -133,8 +134,9 @@ pub(crate) fn add_frequency(results: &mut RunResults, dir: &Path) -> bool {
         Some(suite) => Frequency::in_suite(anomaly, &suite.earlier),
         None => Frequency::among_stored(anomaly, &results.plan, dir),
     });
-    results.plan[context::FIELD]["frequency"] = json!(frequency);
-    frequency.is_some()
+    let is_known = frequency.is_some();
+    StoredPlan::edit(&mut results.plan, |plan| plan.context.get_or_insert_default().frequency = frequency);
+    is_known
 }
 
 #[cfg(test)]

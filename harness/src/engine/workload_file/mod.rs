@@ -19,13 +19,13 @@ use std::path::{Path, PathBuf};
 
 use checkers::Checker;
 use results::headline::WORKLOAD_ENDED;
+use results::internal::StoredPlan;
 use serde_json::{Value as Json, json};
 use targets::target::is_installed;
 use workloads::Workload;
 use workloads::file::{Definition, FileWorkload, Program};
 
 use super::lookup::PlanError;
-use super::plan_fields::{DEFINITION, SOURCE};
 use crate::engine::flags::shell::shell_words;
 use crate::engine::secrets::mask_urls;
 use checker::CheckerProgram;
@@ -54,24 +54,23 @@ impl Custom {
     }
 
     /// Returns the workload that a run has stored. Its programs never run.
-    pub(crate) fn stored(plan: &Json) -> Result<Option<Self>, PlanError> {
-        let Some(stored) = plan.get(DEFINITION) else { return Ok(None) };
-        let definition =
-            Definition::from_json(plan["workload"].as_str().unwrap_or_default(), "plan.json", stored);
-        let source = plan[SOURCE].as_str().unwrap_or("FILE").to_owned();
+    pub(crate) fn stored(plan: &StoredPlan) -> Result<Option<Self>, PlanError> {
+        let Some(stored) = &plan.workload_definition else { return Ok(None) };
+        let definition = Definition::from_json(&plan.workload, "plan.json", stored);
+        let source = plan.workload_source.as_deref().unwrap_or("FILE").to_owned();
         Ok(Some(Custom::new(definition.map_err(bad)?, source, None)))
     }
 
     /// Returns whether a run used this workload or another version of it.
-    pub(crate) fn is_of(&self, plan: &Json) -> bool {
-        plan.get(DEFINITION).is_some() && plan["workload"] == self.workload.name()
+    pub(crate) fn is_of(&self, plan: &StoredPlan) -> bool {
+        plan.workload_definition.is_some() && plan.workload == self.workload.name()
     }
 
     /// Adds the definition to the contents of `plan.json`.
-    pub(crate) fn record(&self, plan: &mut Json) {
-        plan[SOURCE] = json!(self.source);
-        plan[DEFINITION] = self.to_json();
-        mask_commands(&mut plan["workload_options"], true);
+    pub(crate) fn record(&self, plan: &mut StoredPlan) {
+        plan.workload_source = Some(self.source.clone());
+        plan.workload_definition = Some(self.to_json());
+        plan.workload_options.iter_mut().for_each(|option| *option = mask_urls(option));
     }
 
     pub(crate) fn to_json(&self) -> Json {

@@ -34,11 +34,10 @@ const MIN_OPERATIONS: usize = 4;
 pub(super) fn attach(data: &mut Json, input: &ReportInput<'_>, addresses: &Addresses, clients: Clients) {
     let ReportInput { results, history, .. } = input;
     let mut source = Source::new(history, addresses, &results.evidence().collect::<Vec<_>>());
-    // These clients ask every server, but earlier versions recorded their home node.
-    source.has_nodes =
-        results.plan_text("target") != Some("redis-lock") || results.stats.availability.nodes.len() < 2;
+    let plan = results.plan();
+    source.has_nodes = plan.records_answering_node();
     // A model can be replayed only from its own initial state.
-    let steps = if results.plan["initial"].is_null() { states::MAX_STEPS } else { 0 };
+    let steps = if plan.initial.is_none() { states::MAX_STEPS } else { 0 };
     let mut scenes = Scenes { source: &source, losses: Vec::new(), steps };
     let checkers = data["checkers"].as_array_mut().into_iter().flatten();
     for ((name, result), checker) in results.checkers.0.iter().zip(checkers) {

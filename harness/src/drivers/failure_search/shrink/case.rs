@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use checkers::History;
-use results::internal::FailureKind;
+use results::internal::{FailureKind, Shrunk, StoredPlan};
 use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::{RunDir, file, write_atomic};
@@ -205,12 +205,14 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
         failure.failure.sentence = sentence;
     }
     let story = story::tell(&best.scenario, &results, &history, &failure);
-    results.plan["rerun"] = json!(best.scenario.spelled_out(&out.join(SCHEDULE))?.command());
-    if is_shrunk {
-        let Rate { failures, runs, .. } = if best.is_measured { best.rate } else { Rate::default() };
-        results.plan["shrunk"] =
-            json!({"story": story, "size": best.size(), "failures": failures, "runs": runs});
-    }
+    let rerun = best.scenario.spelled_out(&out.join(SCHEDULE))?.command();
+    StoredPlan::edit(&mut results.plan, |plan| {
+        plan.rerun = rerun;
+        if is_shrunk {
+            let Rate { failures, runs, .. } = if best.is_measured { best.rate } else { Rate::default() };
+            plan.shrunk = Some(Shrunk { story: story.clone(), size: best.size(), failures, runs });
+        }
+    });
     dir.write_plan(&results.plan)?;
     dir.write_file(file::RESULTS, &results_json(&results, &overview)?)?;
     write_pages(&dir, &results, || &overview, &history)?;

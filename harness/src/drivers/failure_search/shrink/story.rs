@@ -25,8 +25,9 @@ pub(super) fn tell(
     failure: &Sighting,
 ) -> Vec<String> {
     let (log, mut events) = (NemesisLog::of(history), Vec::new());
-    let nodes = count(results.plan["nodes"].as_array().map_or(0, Vec::len), "node");
-    let clients = count(results.plan["concurrency"].as_u64().unwrap_or(0) as usize, "client");
+    let plan = results.plan();
+    let nodes = count(plan.nodes.len(), "node");
+    let clients = count(plan.concurrency.unwrap_or(0) as usize, "client");
     if let Some(load) = log.phases.iter().find(|it| it.name == phase::LOAD) {
         events.push((load.time, format!("The load begins, with {clients} on {nodes}.")));
     }

@@ -14,11 +14,11 @@ use machines::backend::{Environment, Teardown};
 use machines::nodes::OnCrash;
 use machines::nodes::cluster::NodeHandle;
 use machines::nodes::local::{DATA, LOG};
-use results::internal::BrokenInvariantEvent;
+use results::internal::{BrokenInvariantEvent, SimulationSummary};
 use results::nemesis::events::WarningEvent;
 use results::store::RunDir;
 use results::store::file::LOG_TIMES;
-use serde_json::{Value as Json, json};
+use serde_json::json;
 use serving::simulator::{Digest, Entered, Party, Trace, World};
 use targets::{NodeAddress, Target, TargetOptions};
 
@@ -27,9 +27,6 @@ use super::message_links::MessageLinks;
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 use node::SimulatedNode;
-
-/// The field of `plan.json` that has [`summary`].
-pub(crate) const FIELD: &str = "simulation";
 
 /// What to simulate.
 #[derive(Clone)]
@@ -151,6 +148,10 @@ impl Simulation {
 }
 
 /// Describes a trace for `plan.json`.
-pub(crate) fn summary(trace: &Trace) -> Json {
-    json!({"trace": format!("{:016x}", trace.hash), "events": trace.events, "messages": trace.messages})
+pub(crate) fn summary(trace: &Trace) -> SimulationSummary {
+    SimulationSummary {
+        trace: format!("{:016x}", trace.hash),
+        events: trace.events,
+        messages: trace.messages,
+    }
 }

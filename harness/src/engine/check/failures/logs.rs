@@ -3,10 +3,8 @@
 use std::io::Read;
 
 use memchr::{memmem, memrchr};
-use results::internal::{is_complaint, source_position, stable};
+use results::internal::{LogRules, is_complaint, source_position, stable};
 use results::text::shorten;
-
-use crate::engine::log_rules::LogRules;
 
 /// A log of any length is read in blocks of this size.
 const BLOCK_BYTES: usize = 1 << 20;

@@ -19,14 +19,12 @@ use std::path::Path;
 use checkers::evidence::Finding;
 use checkers::{CheckResult, Evidence, History};
 use machines::nodes::local::LOG;
-use results::internal::{Failure, FailureKind};
+use results::internal::{Failure, FailureKind, LogRules};
 use results::nemesis::NemesisLog;
 use results::run_results::{CheckerResult, RunResults};
 use results::store::file::NODES;
-use serde_json::Value as Json;
 
 use super::entry;
-use crate::engine::log_rules::LogRules;
 use assertions::Assertions;
 use logs::LogError;
 
@@ -48,8 +46,7 @@ pub(crate) struct ServerOutput {
 
 impl ServerOutput {
     /// Reads the files of the run in `dir`.
-    pub(crate) fn read(dir: &Path, plan: &Json) -> Self {
-        let rules = LogRules::of_plan(plan);
+    pub(crate) fn read(dir: &Path, rules: LogRules) -> Self {
         let mut errors = BTreeMap::new();
         for node in dir.join(NODES).read_dir().into_iter().flatten().flatten() {
             let path = node.path().join(LOG);
@@ -64,8 +61,7 @@ impl ServerOutput {
     }
 
     /// Takes the name and the log of each node of a run without files.
-    pub(crate) fn of_logs(all: Vec<(String, String)>, plan: &Json) -> Self {
-        let rules = LogRules::of_plan(plan);
+    pub(crate) fn of_logs(all: Vec<(String, String)>, rules: LogRules) -> Self {
         let errors = all.into_iter().map(|(node, log)| (node, logs::find(log.as_bytes(), &rules))).collect();
         ServerOutput { rules, errors, failures: Vec::new() }
     }
