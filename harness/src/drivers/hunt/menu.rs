@@ -170,6 +170,11 @@ impl Menu {
             .filter(|entry| !promised.contains(entry));
         choices.extend(others.map(|entry| Choice { entry, is_promised: false }));
         self.varieties.push(NO_FAULTS.to_owned());
+        // Servers that do not talk to each other have no traffic that a `network` fault could touch.
+        if self.plan().target.has_independent_servers() {
+            let is_named = self.settings.survives.iter().any(|entry| entry.starts_with("network"));
+            choices.retain(|choice| is_named || choice.class() != "network");
+        }
         for choice in choices {
             let name = choice.variety().filter(|name| !self.varieties.contains(name));
             let reason = match (is_available(&choice.entry), choice.is_promised) {
