@@ -7,29 +7,29 @@ use rand::Rng;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
-use super::menu::{Choice, Menu};
+use super::choice::{Choice, on_nodes};
+use super::menu::Menu;
 use crate::drivers::failure_search::scenario::Scenario;
-use crate::faults::{FaultClass, Step};
-
-const PARTITION: &str = "partition:rolling";
-const DELAY: &str = "network:delay";
+use crate::faults::{FaultClass, FaultSpec, PartitionKind, Step};
 
 /// Draws the faults of such a run, if the target promises to survive them. `failover` is in seconds.
 pub(super) fn faults(menu: &Menu, failover: f64, random: &mut ChaCha8Rng) -> Option<Vec<Choice>> {
-    if !menu.promises(PARTITION) || !menu.promises(DELAY) || menu.settings.max_faults.is_some() {
+    let partition = menu.promised(&FaultSpec::Partition(PartitionKind::Rolling))?;
+    let delay = menu.promised(&on_nodes(FaultClass::Network, Some("delay"), None))?;
+    if menu.settings.max_faults.is_some() {
         return None;
     }
     // A target lists its drills one by one, and `membership` stands for three varieties.
     let weigh = |choice: &Choice| match choice.class() {
-        "drill" => 6,
-        "membership" => 1,
+        Some(FaultClass::Drill) => 6,
+        Some(FaultClass::Membership) => 1,
         _ => 0,
     };
     let change = menu.faults.choose_weighted(random, weigh).ok()?.clone();
     // An election takes a few round trips, and must still succeed.
-    let delay = format!("{DELAY}={:.0}ms@all", failover * random.random_range(10.0..40.0));
-    let promised = |entry| Choice { entry, is_promised: true };
-    Some(vec![promised(PARTITION.to_owned()), promised(delay), change])
+    let delay_ms = failover * random.random_range(10.0..40.0);
+    let delay = Choice::parse(&format!("{}={delay_ms:.0}ms@all", delay.entry)).ok()?;
+    Some(vec![partition, delay, change])
 }
 
 /// Moves the faults of a scenario so that each partition has a delay around it and a change at its start.

@@ -6,20 +6,22 @@ use rand::Rng;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
-use super::menu::{Choice, Menu};
+use super::choice::{Choice, on_nodes};
+use super::menu::Menu;
 use crate::drivers::failure_search::scenario::Scenario;
-use crate::faults::{FaultClass, Step};
+use crate::faults::{FaultClass, FaultSpec, NodeSelector, PartitionKind, Step};
 
-const PARTITIONS: [&str; 3] = ["partition:primaries", "partition:primary-minority", "partition:rolling"];
+const SHAPES: [PartitionKind; 3] =
+    [PartitionKind::Primaries, PartitionKind::PrimaryMinority, PartitionKind::Rolling];
 /// The varieties with their weights. The older a message is, the more state it can undo.
 const DISORDERS: [(&str, u32); 4] = [("replay", 3), ("hold-message", 2), ("duplicate", 1), ("reorder", 1)];
 
 /// Draws the faults of such a run, if the target promises to survive them.
 pub(super) fn faults(menu: &Menu, random: &mut ChaCha8Rng) -> Option<Vec<Choice>> {
     let (variety, _) = DISORDERS.choose_weighted(random, |(_, weight)| *weight).ok()?;
-    let entries = [(*PARTITIONS.choose(random)?).to_owned(), format!("network:{variety}@all")];
-    let is_promised = entries.iter().all(|entry| menu.promises(entry));
-    is_promised.then(|| entries.map(|entry| Choice { entry, is_promised }).into())
+    let partition = menu.promised(&FaultSpec::Partition(*SHAPES.choose(random)?))?;
+    let disorder = menu.promised(&on_nodes(FaultClass::Network, Some(variety), Some(NodeSelector::All)))?;
+    Some(vec![partition, disorder])
 }
 
 /// Fills the load with rounds of disorder and then a partition. `failover` is in seconds.

@@ -22,14 +22,15 @@ use rand_chacha::ChaCha8Rng;
 use results::internal::{Measured, NO_FAULTS};
 
 use super::appeal::Appeal;
-use super::menu::{Choice, Menu};
+use super::choice::{Choice, POWER_FAILURE, on_nodes};
+use super::menu::Menu;
 use super::{contest, disorder};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::engine::flags::Concurrency;
 use crate::engine::plan::Plan;
-use crate::faults::Trigger;
 use crate::faults::kinds::network::HOLDS_LINKS;
+use crate::faults::{FaultClass, FaultSpec, NodeSelector, PartitionKind, Pattern, Trigger};
 
 /// The random stream of the flags. The schedule and the load use others of the same seed.
 const STREAM: u64 = 200;
@@ -52,7 +53,8 @@ const SIMULATED_OPERATIONS: f64 = 3000.0;
 /// A run of a slow system lasts until it could have served this many operations, but at most this many seconds.
 const MIN_OPERATIONS: f64 = 60.0;
 const MAX_STRETCHED: f64 = 30.0;
-const POWER_FAILURE: &str = "disk:lose-unsynced";
+/// A server can hide these faults of a disk until its cache is lost.
+const FAILED_CALLS: [&str; 4] = ["full", "write-error", "read-error", "fsync-error"];
 /// Options that change how clients contend, and not what is checked.
 const WORKLOAD_OPTIONS: [(&str, &[&str]); 7] = [
     ("keys", &["1", "2", "5", "20", "50"]),
@@ -83,12 +85,24 @@ impl Drawn {
 #[derive(Clone)]
 pub(super) struct Classic {
     workload: usize,
-    pub(super) faults: String,
+    fault: Option<Choice>,
+}
+
+impl Classic {
+    /// Returns the length of its fault in failovers, if the fault must outlast one.
+    pub(super) fn failovers(&self) -> Option<f64> {
+        match self.fault.as_ref()?.spec {
+            FaultSpec::Partition(_) => Some(2.5),
+            FaultSpec::Named(_) => Some(3.0),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq)]
 enum Style {
-    Classic,
+    /// With the length of its fault in failovers, if that must outlast one.
+    Classic(Option<f64>),
     /// See [`contest`].
     Contested,
     /// See [`disorder`].
@@ -109,20 +123,23 @@ pub(super) struct Drawer<'a> {
 
 /// Returns the runs that find the most failures in real systems, and then each workload without faults.
 pub(super) fn classics(menu: &Menu) -> Vec<Classic> {
-    let isolation = if menu.has_primary() { "partition:primaries" } else { "partition:one" };
+    let shape = if menu.has_primary() { PartitionKind::Primaries } else { PartitionKind::One };
+    let isolation = FaultSpec::Partition(shape);
+    let power_failure = on_nodes(FaultClass::Disk, Some(POWER_FAILURE), Some(NodeSelector::All));
+    let crash_loop = on_nodes(FaultClass::CrashLoop, None, Some(NodeSelector::Majority));
     let set = surest_workload(menu);
-    let mut all = vec![(0, isolation), (set, "disk:lose-unsynced@all"), (set, "crash-loop@majority")];
+    let promised = |workload, spec| Some(Classic { workload, fault: Some(menu.promised(spec)?) });
+    let mut all = Vec::from_iter(promised(0, &isolation));
     // A system that starts slowly has time for only a few runs.
-    all.splice(1..1, menu.own_faults().map(|faults| (set, faults)));
-    all.extend((set > 0).then_some((set, isolation)));
-    all.retain(|(_, faults)| menu.promises(faults));
-    all.extend((1..menu.workloads.len()).map(|workload| (workload, NO_FAULTS)));
-    all.into_iter().map(|(workload, faults)| Classic { workload, faults: faults.to_owned() }).collect()
-}
-
-/// Returns whether the faults of a classic run must last longer than a failover.
-pub(super) fn outlasts_failover(menu: &Menu, faults: &str) -> bool {
-    faults.starts_with("partition") || menu.own_faults().any(|it| it == faults)
+    all.extend(menu.own_faults().map(|fault| Classic { workload: set, fault: Some(fault.clone()) }));
+    all.extend(promised(set, &power_failure));
+    all.extend(promised(set, &crash_loop));
+    // The first workload has had its isolation already.
+    if set > 0 {
+        all.extend(promised(set, &isolation));
+    }
+    all.extend((1..menu.workloads.len()).map(|workload| Classic { workload, fault: None }));
+    all
 }
 
 /// No workload shows a lost write as surely as `set`.
@@ -154,13 +171,30 @@ fn time(seconds: f64) -> Duration {
 }
 
 /// Weighs a class by the share of published failures that it causes.
-fn weight(class: &str) -> f64 {
-    match class {
-        "partition" => 6.0,
-        "disk" | "network" => 4.0,
-        "kill" | "clock" | "membership" | "drill" | "command" | "wipe" => 2.0,
-        "pause" | "crash-loop" | "isolate-leader-kill-rest" | "old-primary-returns" => 1.5,
-        _ => 0.5,
+fn weight(choice: &Choice) -> f64 {
+    use FaultClass::*;
+    match choice.class() {
+        Some(Partition) => 6.0,
+        Some(Disk | Network) => 4.0,
+        Some(Pause | CrashLoop) => 1.5,
+        Some(Slow | Terminate | Limit | Failpoint | Rolling) => 0.5,
+        Some(_) => 2.0,
+        None if choice.spec == FaultSpec::Pattern(Pattern::HalfOpen) => 0.5,
+        None => 1.5,
+    }
+}
+
+/// Returns the selectors to draw from, for a choice that leaves its nodes open.
+fn aims(choice: &Choice, leader: NodeSelector) -> Vec<NodeSelector> {
+    use FaultClass::*;
+    use NodeSelector::{All, Majority, One};
+    match choice.class().filter(|_| choice.takes_aim()) {
+        Some(Network) if choice.is_any_of(Network, &HOLDS_LINKS) => vec![leader, leader, One, Majority],
+        Some(Network | Clock) => vec![All, All, leader],
+        Some(Kill | Pause | Terminate | CrashLoop | Slow) => vec![leader, leader, One, Majority, All],
+        // No system tolerates damaged files on a majority.
+        Some(Disk) if choice.is_promised => vec![leader, One, Majority, All],
+        _ => Vec::new(),
     }
 }
 
@@ -236,15 +270,14 @@ impl Drawer<'_> {
             .then(|| disorder::faults(menu, random))
             .flatten();
         let (style, workload) = match classic {
-            Some(classic) => (Style::Classic, classic.workload),
+            Some(classic) => (Style::Classic(classic.failovers()), classic.workload),
             None if disordered.is_some() => (Style::Disordered, any),
             None if contested.is_none() => (Style::Swarm, any),
             None => (Style::Contested, if random.random() { surest_workload(menu) } else { any }),
         };
         let (workload, plan) = &menu.workloads[workload];
         let faults = match classic {
-            Some(classic) if classic.faults == NO_FAULTS => Vec::new(),
-            Some(classic) => vec![Choice { entry: classic.faults.clone(), is_promised: true }],
+            Some(classic) => Vec::from_iter(classic.fault.clone()),
             None => disordered.or(contested).unwrap_or_else(|| self.faults(random)),
         };
         let args = &mut scenario.args;
@@ -258,7 +291,7 @@ impl Drawer<'_> {
             let sizes = self.sizes();
             let even = sizes.iter().find(|size| size.is_multiple_of(2));
             args.nodes = match style {
-                Style::Classic => sizes.first(),
+                Style::Classic(_) => sizes.first(),
                 // Half of an even cluster is a majority once one member is gone.
                 Style::Contested if even.is_some() && random.random_ratio(2, 3) => even,
                 Style::Contested | Style::Disordered | Style::Swarm => sizes.choose(random),
@@ -283,7 +316,7 @@ impl Drawer<'_> {
         } else if style == Style::Disordered {
             scenario = disorder::staged(&scenario, self.failover_seconds(), random).unwrap_or(scenario);
         }
-        let classes = faults.iter().map(Choice::class).chain(faults.is_empty().then_some(NO_FAULTS));
+        let classes = faults.iter().map(Choice::name).chain(faults.is_empty().then_some(NO_FAULTS));
         Drawn {
             scenario,
             classes: classes.map(str::to_owned).collect(),
@@ -294,42 +327,37 @@ impl Drawer<'_> {
     /// Draws one to three varieties. One run in ten has none, and one in ten many.
     fn faults(&self, random: &mut ChaCha8Rng) -> Vec<Choice> {
         let menu = &self.menu.faults;
+        let power_failure = on_nodes(FaultClass::Disk, Some(POWER_FAILURE), None);
         let share = |choice: &Choice| {
-            let siblings = menu.iter().filter(|other| other.class() == choice.class()).count();
+            let siblings = menu.iter().filter(|other| other.name() == choice.name()).count();
             // Most partition failures need a leader to be cut off, and most disk failures a loss of power.
-            let is_classic =
-                ["primaries", "rolling", "lose-unsynced"].iter().any(|name| choice.entry.ends_with(name));
-            weight(choice.class()) / siblings as f64 * if is_classic { 3.0 } else { 1.0 }
+            let is_classic = matches!(
+                choice.spec,
+                FaultSpec::Partition(PartitionKind::Primaries | PartitionKind::Rolling)
+            ) || choice.aim() == Some(NodeSelector::Primaries)
+                || choice.spec == power_failure;
+            weight(choice) / siblings as f64 * if is_classic { 3.0 } else { 1.0 }
         };
         let count = *[0, 1, 1, 1, 2, 2, 2, 3, 3, 8].choose(random).unwrap_or(&1);
         let mut chosen: Vec<Choice> = Vec::new();
         for _ in 0..count {
             let choice = menu.choose_weighted(random, share).ok();
-            chosen.extend(choice.filter(|new| chosen.iter().all(|known| known.entry != new.entry)).cloned());
+            chosen.extend(choice.filter(|new| chosen.iter().all(|known| known.spec != new.spec)).cloned());
         }
-        // A server can hide a failed write until its cache is lost.
-        let hides_damage = |choice: &Choice| choice.entry.ends_with("-error") || choice.entry == "disk:full";
-        if chosen.iter().any(hides_damage)
-            && chosen.iter().all(|it| it.entry != POWER_FAILURE)
+        if chosen.iter().any(|choice| choice.is_any_of(FaultClass::Disk, &FAILED_CALLS))
+            && chosen.iter().all(|choice| choice.spec != power_failure)
             && random.random_ratio(2, 3)
         {
-            chosen.extend(menu.iter().find(|choice| choice.entry == POWER_FAILURE).cloned());
+            chosen.extend(menu.iter().find(|choice| choice.spec == power_failure).cloned());
         }
-        let leader = if self.menu.has_primary() { "primaries" } else { "one" };
-        for choice in chosen.iter_mut().filter(|choice| !choice.entry.contains('@')) {
-            let aims: &[&str] = match choice.class() {
-                "network" if HOLDS_LINKS.contains(&choice.kind()) => &[leader, leader, "one", "majority"],
-                "network" | "clock" => &["all", "all", leader],
-                "kill" | "pause" | "terminate" | "crash-loop" | "slow" => {
-                    &[leader, leader, "one", "majority", "all"]
-                }
-                // No system tolerates damaged files on a majority.
-                "disk" if choice.is_promised => &[leader, "one", "majority", "all"],
-                _ => &[],
-            };
+        let leader = if self.menu.has_primary() { NodeSelector::Primaries } else { NodeSelector::One };
+        for choice in &mut chosen {
             // Otherwise each fault draws its own nodes.
-            if let Some(aim) = aims.choose(random).filter(|_| random.random_bool(0.6)) {
-                choice.entry = format!("{}@{aim}", choice.entry);
+            if let Some(aim) = aims(choice, leader).choose(random)
+                && random.random_bool(0.6)
+                && let Some(aimed) = choice.at(*aim)
+            {
+                *choice = aimed;
             }
         }
         chosen
@@ -377,16 +405,12 @@ impl Drawer<'_> {
         let own_speed = scenario.args.workload.as_ref().and_then(|name| self.speeds.get(name));
         let capacity = own_speed.copied().unwrap_or(operations_per_second);
         let (is_simulated, args) = (scenario.repeats_exactly(), &mut scenario.args);
-        let (failover, is_classic) = (self.failover_seconds(), style == Style::Classic);
+        let failover = self.failover_seconds();
+        let is_classic = matches!(style, Style::Classic(_));
         // A fault lasts from 0.4 to 1.2 intervals, so it causes a failover from about two upwards.
         let interval = match random.random_range(0..10) {
             _ if !self.is_free("fault_interval") => args.fault_interval.as_secs_f64(),
-            _ if is_classic && args.faults.as_ref().is_some_and(|it| it.starts_with("partition")) => {
-                2.5 * failover
-            }
-            _ if is_classic && args.faults.as_ref().is_some_and(|it| outlasts_failover(self.menu, it)) => {
-                3.0 * failover
-            }
+            _ if let Style::Classic(Some(failovers)) = style => failovers * failover,
             _ if is_classic => 2.5 * failover.min(UNKNOWN_FAILOVER),
             // Several leaders follow each other in one partition.
             _ if style == Style::Contested => log_uniform(random, 3.0 * failover, 6.0 * failover),

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use super::choice::on_nodes;
 use super::draw::{Drawer, Drawn};
-use crate::faults::{Fault, NodeSelector, Step};
+use crate::faults::{Fault, FaultClass, FaultSpec, NodeSelector, PartitionKind, Step};
 
 /// The first fault lasts this long. A system that shows no failover in it gets the long one.
 const SHORT_FAULT: Duration = Duration::from_secs(4);
@@ -41,10 +42,15 @@ impl Drawer<'_> {
     /// Returns a run in which the system loses its primary, or else any node, if it promises to survive that.
     fn failover(&self, seed: u64, length: Duration) -> Option<Drawn> {
         let fault = match self.menu.has_primary() {
-            true if self.menu.promises("partition:primaries") => {
+            true if self.menu.promised(&FaultSpec::Partition(PartitionKind::Primaries)).is_some() => {
                 Fault::Partition { kind: "primaries".to_owned(), grudge: None }
             }
-            false if self.menu.promises("kill@one") => {
+            false
+                if self
+                    .menu
+                    .promised(&on_nodes(FaultClass::Kill, None, Some(NodeSelector::One)))
+                    .is_some() =>
+            {
                 Fault::Kill { aim: NodeSelector::One, nodes: Some(vec!["n1".to_owned()]) }
             }
             _ => return None,

@@ -6,61 +6,20 @@ use results::internal::NO_FAULTS;
 use targets::adapter::HuntSettings;
 use targets::internal::maelstrom;
 
-use crate::drivers::failure_search::activity::variety;
+use super::choice::{Choice, Varieties, on_nodes};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::engine::doctor;
+use crate::engine::lookup::{PlanError, excluded_varieties};
 use crate::engine::plan::Plan;
-use crate::faults::kinds::network::{HOLDS_LINKS, HOLDS_MESSAGES};
-use crate::faults::spec::NamedSpec;
-use crate::faults::{FaultClass, PartitionKind, Pattern};
+use crate::faults::kinds::network::HOLDS_MESSAGES;
+use crate::faults::spec::FaultError;
+use crate::faults::{FaultClass, FaultSpec, NodeFaultSpec, PartitionKind, Pattern};
 
-/// What the word `default` stands for. Clocks, disk errors and limits are left out, because many correct systems
-/// assume leases or stop on purpose.
-const DEFAULT: [&str; 12] = [
-    "partition",
-    "kill",
-    "pause",
-    "network",
-    "slow",
-    "terminate",
-    "crash-loop",
-    "disk:lose-unsynced",
-    "disk:torn",
-    "disk:slow-fsync",
-    "failpoint",
-    "membership",
-];
 /// The flags that choose the faults.
 const FAULT_FLAGS: [&str; 4] = ["faults", "profile", "schedule", "grudge"];
 const UNPROMISED: &str = "not promised by the target";
 const UNAVAILABLE: &str = "unavailable here";
-
-/// One choice of fault.
-#[derive(Clone, Debug)]
-pub(super) struct Choice {
-    /// An entry of `--faults`.
-    pub(super) entry: String,
-    pub(super) is_promised: bool,
-}
-
-impl Choice {
-    /// Returns the class, or the name of a pattern.
-    pub(super) fn class(&self) -> &str {
-        self.entry.split([':', '=', '@']).next().unwrap_or_default()
-    }
-
-    /// Returns the word after the colon, which may be empty.
-    pub(super) fn kind(&self) -> &str {
-        self.entry.split(['=', '@', '(']).next().and_then(|name| name.split_once(':')).map_or("", |it| it.1)
-    }
-
-    /// Returns its row in the table. A pattern has none, since it consists of a partition and a kill.
-    fn variety(&self) -> Option<String> {
-        let kind = Some(self.kind()).filter(|kind| !kind.is_empty());
-        FaultClass::named(self.class()).map(|class| variety(class.name(), kind))
-    }
-}
 
 pub(super) struct Menu {
     /// Each workload with a plan of it.
@@ -101,7 +60,8 @@ impl Menu {
         };
         menu.unavailable = lacking_classes(menu.plan());
         if !has_fixed_faults {
-            menu.add_faults(args, &calm)?;
+            let located = |error| format!("{}: hunt.survives: {error}", args.run.target);
+            menu.add_faults(args, &calm).map_err(located)?;
         }
         Ok(menu)
     }
@@ -123,97 +83,99 @@ impl Menu {
         &self.workloads[0].1
     }
 
-    fn add_faults(&mut self, args: &HuntArgs, calm: &Scenario) -> Result<(), String> {
-        let mut sizes = vec![calm.args.nodes];
-        sizes.extend((calm.args.nodes.is_none() && calm.args.hosts.is_empty()).then_some(Some(5)));
-        let plan = |entry: &str, nodes: Option<usize>| {
-            let mut scenario = calm.clone();
-            (scenario.args.faults, scenario.args.nodes) = (Some(entry.to_owned()), nodes);
-            scenario.plan().map_err(|error| {
-                (matches!(error, crate::engine::lookup::PlanError::Fault(_)), error.to_string())
-            })
-        };
-        let is_available = |entry: &str| {
-            sizes.iter().any(|nodes| {
-                plan(entry, *nodes).is_ok_and(|plan| plan.impossible.is_empty() && plan.refusal.is_none())
-            })
-        };
-        let mut promised: Vec<String> =
-            self.settings.survives.iter().flat_map(|entry| expand(entry)).collect();
-        let excluded = crate::engine::lookup::excluded_varieties(self.plan().target.as_ref());
-        promised.retain(|entry| {
-            let variety = entry.strip_prefix("network:").and_then(|rest| rest.split('@').next());
-            self.settings.survives.contains(entry) || variety.is_none_or(|it| !excluded.contains(&it))
-        });
-        if let Some((_, error)) =
-            promised.iter().filter_map(|entry| plan(entry, None).err()).find(|(is_syntax, _)| *is_syntax)
-        {
-            return Err(format!(
-                "{}: hunt.survives: {}",
-                args.run.target,
-                error.trim_start_matches("--faults: ")
-            ));
+    /// Returns every fault that the target could get, the promised ones first.
+    fn candidates(&self) -> Result<Vec<Choice>, FaultError> {
+        let target = self.plan().target.as_ref();
+        let mut all = Vec::new();
+        for entry in &self.settings.survives {
+            let mut choices = Choice::expand(entry)?;
+            if choices.len() > 1 {
+                choices.retain(|choice| !choice.is_any_of(FaultClass::Network, excluded_varieties(target)));
+            }
+            all.extend(choices);
         }
-        let has_patterns = ["partition:primaries", "partition:one", "kill"]
-            .iter()
-            .all(|entry| promised.iter().any(|it| it == entry));
-        let patterns = Pattern::ALL.iter().filter(|_| has_patterns && self.settings.max_faults.is_none());
-        let mut choices: Vec<Choice> = promised
-            .iter()
-            .cloned()
-            .chain(patterns.map(|it| it.name().to_owned()))
-            .map(|entry| Choice { entry, is_promised: true })
-            .collect();
-        let others = every_variety(false)
-            .into_iter()
-            .chain([FaultClass::Wipe.to_string()])
-            .filter(|entry| !promised.contains(entry));
-        choices.extend(others.map(|entry| Choice { entry, is_promised: false }));
-        self.varieties.push(NO_FAULTS.to_owned());
+        let has = |all: &[Choice], spec: &FaultSpec| all.iter().any(|choice| choice.spec == *spec);
+        let parts = [
+            FaultSpec::Partition(PartitionKind::Primaries),
+            FaultSpec::Partition(PartitionKind::One),
+            on_nodes(FaultClass::Kill, None, None),
+        ];
+        if self.settings.max_faults.is_none() && parts.iter().all(|part| has(&all, part)) {
+            for pattern in Pattern::ALL {
+                all.push(Choice::parse(pattern.name())?);
+            }
+        }
+        let mut others = Choice::standard(Varieties::All);
+        others.push(Choice::parse(FaultClass::Wipe.name())?);
+        others.retain(|other| !has(&all, &other.spec));
+        all.extend(others.into_iter().map(|other| Choice { is_promised: false, ..other }));
         // Servers that do not talk to each other have no traffic that a `network` fault could touch.
-        if self.plan().target.has_independent_servers() {
-            let is_named = self.settings.survives.iter().any(|entry| entry.starts_with("network"));
-            choices.retain(|choice| is_named || choice.class() != "network");
+        if target.has_independent_servers() {
+            let is_network = |choice: &Choice| choice.class() == Some(FaultClass::Network);
+            let is_named =
+                self.settings.survives.iter().flat_map(|it| Choice::parse(it)).any(|it| is_network(&it));
+            all.retain(|choice| is_named || !is_network(choice));
         }
-        for choice in choices {
-            let name = choice.variety().filter(|name| !self.varieties.contains(name));
-            let reason = match (is_available(&choice.entry), choice.is_promised) {
+        Ok(all)
+    }
+
+    fn add_faults(&mut self, args: &HuntArgs, calm: &Scenario) -> Result<(), FaultError> {
+        let mut sizes = vec![calm.args.nodes];
+        if calm.args.nodes.is_none() && calm.args.hosts.is_empty() {
+            sizes.push(Some(5));
+        }
+        self.varieties.push(NO_FAULTS.to_owned());
+        let is_possible = |plan: &Plan| plan.impossible.is_empty() && plan.refusal.is_none();
+        for choice in self.candidates()? {
+            let mut plans = Vec::new();
+            for nodes in &sizes {
+                let mut scenario = calm.clone();
+                scenario.args.faults = Some(choice.entry.clone());
+                scenario.args.nodes = *nodes;
+                match scenario.plan() {
+                    Ok(plan) => plans.push(plan),
+                    // Only a plan knows whether an unknown word is the name of a process.
+                    Err(PlanError::Fault(error)) if choice.is_promised => return Err(error),
+                    Err(_) => {}
+                }
+                if plans.iter().any(is_possible) {
+                    break;
+                }
+            }
+            let row = choice.row().filter(|row| !self.varieties.contains(row));
+            let reason = match (plans.iter().any(is_possible), choice.is_promised) {
                 // No real node has these, so their absence says nothing about this machine.
-                (false, true) if HOLDS_MESSAGES.contains(&choice.kind()) => continue,
+                (false, true) if choice.is_any_of(FaultClass::Network, &HOLDS_MESSAGES) => continue,
                 (false, true) => {
-                    for plan in sizes.iter().filter_map(|nodes| plan(&choice.entry, *nodes).ok()) {
-                        self.unavailable.extend(lacking_classes(&plan));
-                    }
+                    self.unavailable.extend(plans.iter().flat_map(lacking_classes));
                     UNAVAILABLE
                 }
                 (false, false) => continue,
                 (true, false) if !args.unpromised => UNPROMISED,
                 (true, _) => {
-                    self.varieties.extend(name);
+                    self.varieties.extend(row);
                     self.faults.push(choice);
                     continue;
                 }
             };
-            self.left_out.entry(reason.to_owned()).or_default().extend(name);
+            self.left_out.entry(reason.to_owned()).or_default().extend(row);
         }
         Ok(())
     }
 
     /// Returns the promised faults that occur only by name, such as drills. The target has a reason to list each.
-    pub(super) fn own_faults(&self) -> impl Iterator<Item = &str> {
-        let is_named = |entry: &&str| {
-            matches!(NamedSpec::parse(entry), Ok(Some(_)))
-                || matches!(NamedSpec::parse_process(entry), Ok(Some(_)))
-        };
-        self.faults.iter().filter(|it| it.is_promised).map(|it| it.entry.as_str()).filter(is_named)
+    pub(super) fn own_faults(&self) -> impl Iterator<Item = &Choice> {
+        self.faults.iter().filter(|it| it.is_promised && matches!(it.spec, FaultSpec::Named(_)))
     }
 
-    /// Returns whether the target promises to survive this entry at any of its nodes.
-    pub(super) fn promises(&self, entry: &str) -> bool {
-        let unaimed = entry.split('@').next();
-        self.faults
-            .iter()
-            .any(|it| it.is_promised && (it.entry == entry || Some(it.entry.as_str()) == unaimed))
+    /// Returns the choice for a fault, if the target promises to survive it on the selected nodes or on any.
+    pub(super) fn promised(&self, wanted: &FaultSpec) -> Option<Choice> {
+        let find = |spec: &FaultSpec| self.faults.iter().find(|it| it.is_promised && it.spec == *spec);
+        find(wanted).cloned().or_else(|| {
+            let FaultSpec::OnNodes(aimed) = wanted else { return None };
+            let unaimed = FaultSpec::OnNodes(NodeFaultSpec { aim: None, ..aimed.clone() });
+            find(&unaimed)?.at(aimed.aim?)
+        })
     }
 }
 
@@ -272,42 +234,5 @@ fn workloads(args: &HuntArgs, calm: &Scenario) -> Result<Vec<(String, Plan)>, St
         Err(error.unwrap_or_else(|| "the target offers no workload".to_owned()))
     } else {
         Ok(possible)
-    }
-}
-
-/// Returns an entry for each variety that an entry of `survives` includes.
-fn expand(entry: &str) -> Vec<String> {
-    let (name, aim) = entry.find('@').map_or((entry, ""), |at| entry.split_at(at));
-    match (entry, FaultClass::named(name)) {
-        ("default", _) => DEFAULT.into_iter().flat_map(expand).collect(),
-        ("all", _) => every_variety(true),
-        (_, Some(class)) => varieties(class, true).into_iter().map(|variety| variety + aim).collect(),
-        (_, None) => vec![entry.to_owned()],
-    }
-}
-
-fn every_variety(only_fair: bool) -> Vec<String> {
-    FaultClass::standard().flat_map(|class| varieties(class, only_fair)).collect()
-}
-
-fn varieties(class: FaultClass, only_fair: bool) -> Vec<String> {
-    // Holds are as harmless as delays. `--faults network` omits them only so that its seeds keep their schedules.
-    let is_hold =
-        |name| class == FaultClass::Network && [&HOLDS_LINKS[..], &HOLDS_MESSAGES].concat().contains(&name);
-    let kinds: Vec<&str> = match class {
-        FaultClass::Partition => {
-            PartitionKind::ALL.iter().filter(|kind| kind.is_drawn()).map(|kind| kind.name()).collect()
-        }
-        _ => class
-            .varieties()
-            .iter()
-            .filter(|it| it.fair || !only_fair || is_hold(it.name))
-            .map(|it| it.name)
-            .collect(),
-    };
-    if kinds.is_empty() {
-        vec![class.to_string()]
-    } else {
-        kinds.iter().map(|kind| format!("{class}:{kind}")).collect()
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `menu` | the workloads and faults to choose from |
+//! | `choice`, `menu` | one fault that a hunt can choose; the workloads and faults to choose from |
 //! | `measure`, `draw` | the first runs, which set the time scales; the flags of each later run |
 //! | `contest` | the runs with a planned change during elections |
 //! | `disorder` | the runs in which old messages arrive just before a failover |
@@ -17,6 +17,7 @@
 //! | `display`, `summary` | the progress, and the end |
 
 mod appeal;
+mod choice;
 mod contest;
 mod disorder;
 mod display;

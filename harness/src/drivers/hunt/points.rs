@@ -13,11 +13,13 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use results::internal::Hunt;
 
+use super::choice::{POWER_FAILURE, on_nodes};
 use super::draw::{Drawer, Drawn};
 use crate::drivers::failure_search::sample::Sample;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::engine::plan::Plan;
-use crate::faults::{FaultSpec, Step, Trigger};
+use crate::faults::kinds::disk::{FAIL_CALL, LOSE_NAMES, STALL_CALL};
+use crate::faults::{FaultClass, FaultSpec, NodeSelector, Step, Trigger};
 
 const STREAM: u64 = 201;
 /// The share of runs that try points. A single node has few other faults.
@@ -75,6 +77,12 @@ fn ms(seconds: f64) -> u64 {
     (seconds * 10.0).round() as u64 * 100
 }
 
+/// Returns a variety of `disk` on these nodes, or else `kill`.
+fn crash(variety: Option<&str>, aim: NodeSelector) -> FaultSpec {
+    let class = if variety.is_some() { FaultClass::Disk } else { FaultClass::Kill };
+    on_nodes(class, variety, Some(aim))
+}
+
 impl Points {
     /// Returns a run that records or tries points, if it is their turn and the target allows it.
     pub(super) fn draw(&mut self, seed: u64, drawer: &Drawer<'_>, hunt: &Hunt) -> Option<Drawn> {
@@ -115,8 +123,9 @@ impl Points {
             scenario.args.rate = (drawer.measured.operations_per_second / 2.0).clamp(5.0, 1000.0).round();
         }
         let nodes = scenario.plan().ok()?.nodes;
-        let entry = ["kill@one", "disk:lose-unsynced@one"].into_iter().find(|it| drawer.menu.promises(it))?;
-        let fault = entry.parse::<FaultSpec>().ok()?.draw(&nodes, 0, &[], random);
+        let crashes = [None, Some(POWER_FAILURE)].map(|variety| crash(variety, NodeSelector::One));
+        let spec = crashes.iter().find(|spec| drawer.menu.promised(spec).is_some())?;
+        let fault = spec.draw(&nodes, 0, &[], random);
         let down = if nodes.len() == 1 { BRIEF } else { CATCH_UP };
         let (after, within_ms) = (Some(Trigger::File("after:write".parse().ok()?)), Some(ms(CATCH_UP)));
         scenario.args.time_limit = Duration::from_millis(ms(down + 2.0 * CATCH_UP + PAUSE));
@@ -226,43 +235,39 @@ fn step_at(
 ) -> Option<Step> {
     let (point, menu) = (&seen.point, drawer.menu);
     let error = match point.operation {
-        Operation::Fsync => Some("disk:fsync-error"),
-        Operation::Write => Some("disk:write-error"),
+        Operation::Fsync => Some("fsync-error"),
+        Operation::Write => Some("write-error"),
         _ => None,
     };
-    // Each fault, with the promise that covers it.
-    let same = |fault| Some((fault, fault));
+    // Each variety of `crash`, with the promise that covers it.
+    let same = |variety| Some((variety, variety));
     let mut faults = [
-        same("disk:lose-unsynced"),
-        same("disk:lose-names"),
-        same("disk:torn"),
-        same("disk:reordered"),
-        (nodes.len() > 1).then_some(("disk:stall-call", "disk:slow-fsync")),
-        error.filter(|_| !point.is_after).map(|error| ("disk:fail-call", error)),
-        same("kill"),
+        same(Some(POWER_FAILURE)),
+        same(Some(LOSE_NAMES)),
+        same(Some("torn")),
+        same(Some("reordered")),
+        (nodes.len() > 1).then_some((Some(STALL_CALL), Some("slow-fsync"))),
+        error.filter(|_| !point.is_after).map(|error| (Some(FAIL_CALL), Some(error))),
+        same(None),
     ];
     // A crash before a call is much like one after the previous call, so the two begin with different faults.
     faults.rotate_right(if point.is_after { 0 } else { 2 });
-    let aims: &[&str] = match menu.plan().target.elects_primary() && nodes.len() > 1 {
-        true => &["all", "all", "primaries", "one"],
-        false => &["all", "one"],
+    let aims: &[NodeSelector] = match menu.plan().target.elects_primary() && nodes.len() > 1 {
+        true => &[NodeSelector::All, NodeSelector::All, NodeSelector::Primaries, NodeSelector::One],
+        false => &[NodeSelector::All, NodeSelector::One],
     };
-    let mut aimed = |(fault, promise): (&str, &str)| {
-        let promises = |entry: &str, aim: &str| menu.promises(&format!("{entry}@{aim}"));
+    let mut specs = Vec::new();
+    for (variety, promise) in faults.into_iter().flatten() {
         // A restart and the healing of a failed call kill servers too.
-        let kills = point.restarts || fault == "disk:fail-call";
-        let promised = Vec::from_iter(aims.iter().filter(|aim| {
-            promises(promise, aim) && (!kills || promises("kill", aim) || promises("disk:lose-unsynced", aim))
-        }));
-        Some(format!("{fault}@{}", promised.choose(random)?))
-    };
-    let entries = Vec::from_iter(faults.into_iter().flatten().filter_map(&mut aimed));
-    let fault = entries.get(tries as usize % entries.len().max(1))?.parse::<FaultSpec>().ok()?.draw(
-        nodes,
-        0,
-        &[],
-        random,
-    );
+        let kills = point.restarts || variety == Some(FAIL_CALL);
+        let is_promised = |aim: &&NodeSelector| {
+            let promises = |variety| menu.promised(&crash(variety, **aim)).is_some();
+            promises(promise) && (!kills || promises(None) || promises(Some(POWER_FAILURE)))
+        };
+        let promised = Vec::from_iter(aims.iter().filter(is_promised));
+        specs.extend(promised.choose(random).map(|aim| crash(variety, **aim)));
+    }
+    let fault = specs.get(tries as usize % specs.len().max(1))?.draw(nodes, 0, &[], random);
     let most = if point.restarts { seen.calls } else { seen.calls * MAX_WAIT / 6.0 }
         .clamp(1.0, MAX_OCCURRENCE) as u32;
     let occurrence = if tries < 2 { most.min(tries as u32 + 1) } else { random.random_range(1..=most) };

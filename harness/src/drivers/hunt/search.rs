@@ -11,7 +11,7 @@ use results::compose::exit_code;
 use results::internal::{CutOffRun, Gap, Hunt, Measured};
 
 use super::appeal::Appeal;
-use super::draw::{Classic, Drawn, classics, outlasts_failover};
+use super::draw::{Classic, Drawn, classics};
 use super::findings::{self, MAX_FINDINGS};
 use super::second_look::{Repetition, SecondLook};
 use super::{Hunter, Stop};
@@ -207,8 +207,7 @@ impl Search for Searcher<'_, '_> {
         if purpose == Purpose::Failover && hunt.measured.is_some_and(|it| it.failover_seconds.is_some()) {
             // The runs that began beside a slow failover had to guess its time, so their faults were too short.
             let begun = self.next_classic().min(self.classics.len());
-            let menu = self.hunter.menu;
-            let again = self.classics[..begun].iter().filter(|it| outlasts_failover(menu, &it.faults));
+            let again = self.classics[..begun].iter().filter(|it| it.failovers().is_some());
             self.classics.splice(begun..begun, Vec::from_iter(again.cloned()));
         }
         let is_over = self.result.is_err() || self.hunter.has_first || self.hunter.interrupt.is_raised();

@@ -1,0 +1,189 @@
+//! A fault that a hunt can choose, and the choices that an entry of `hunt.survives` stands for.
+
+use results::internal::NO_FAULTS;
+
+use crate::drivers::failure_search::activity::variety;
+use crate::faults::kinds::network::{HOLDS_LINKS, HOLDS_MESSAGES};
+use crate::faults::spec::{FaultError, NamedSpec, OLD_PRIMARY_RETURNS, Placement};
+use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, PartitionKind};
+
+pub(super) const POWER_FAILURE: &str = "lose-unsynced";
+
+/// What the word `default` stands for. Clocks, disk errors and limits are left out, because many correct systems
+/// assume leases or stop on purpose.
+const DEFAULT: &str = "partition,kill,pause,network,slow,terminate,crash-loop,disk:lose-unsynced,disk:torn,\
+                       disk:slow-fsync,failpoint,membership";
+
+#[derive(Clone, Debug)]
+pub(super) struct Choice {
+    /// How `--faults` spells it.
+    pub(super) entry: String,
+    pub(super) spec: FaultSpec,
+    pub(super) is_promised: bool,
+}
+
+/// Which varieties a class stands for.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Varieties {
+    /// Those that a correct system survives.
+    Fair,
+    All,
+}
+
+/// Returns the request for a class that affects nodes, or for one of its varieties.
+pub(super) fn on_nodes(class: FaultClass, kind: Option<&str>, aim: Option<NodeSelector>) -> FaultSpec {
+    FaultSpec::OnNodes(NodeFaultSpec { kind: kind.map(str::to_owned), aim, ..NodeFaultSpec::any(class) })
+}
+
+impl Choice {
+    /// Parses one entry of `--faults` as a promised fault.
+    pub(super) fn parse(entry: &str) -> Result<Self, FaultError> {
+        let spec = match (NamedSpec::parse(entry)?, entry.parse()) {
+            (Some(named), _) => FaultSpec::Named(named),
+            (None, Ok(standard)) => standard,
+            (None, Err(error)) => FaultSpec::Named(NamedSpec::parse_process(entry)?.ok_or(error)?),
+        };
+        Ok(Choice { entry: entry.to_owned(), spec, is_promised: true })
+    }
+
+    /// Returns a choice for each variety that an entry of `hunt.survives` includes.
+    pub(super) fn expand(entries: &str) -> Result<Vec<Self>, FaultError> {
+        let mut all = Vec::new();
+        for entry in entries.split(',').map(str::trim) {
+            match entry {
+                "default" => all.extend(Choice::expand(DEFAULT)?),
+                "all" => all.extend(Choice::standard(Varieties::Fair)),
+                NO_FAULTS => {}
+                _ => all.extend(Choice::parse(entry)?.varieties(Varieties::Fair)),
+            }
+        }
+        Ok(all)
+    }
+
+    /// Returns the varieties of all classes that need no definition.
+    pub(super) fn standard(which: Varieties) -> Vec<Self> {
+        let classes = FaultClass::standard().filter_map(|class| Choice::parse(class.name()).ok());
+        classes.flat_map(|class| class.varieties(which)).collect()
+    }
+
+    /// Splits a whole class into its varieties. Any other choice stays as it is.
+    fn varieties(self, which: Varieties) -> Vec<Self> {
+        let kinds: Vec<&str> = match &self.spec {
+            FaultSpec::AnyPartition => {
+                PartitionKind::ALL.iter().filter(|kind| kind.is_drawn()).map(|kind| kind.name()).collect()
+            }
+            FaultSpec::OnNodes(NodeFaultSpec { class, kind: None, amount: None, files: None, .. }) => {
+                // Holds are as harmless as delays. `--faults network` omits them only so that its seeds keep their
+                // schedules.
+                let is_hold = |name| {
+                    *class == FaultClass::Network
+                        && (HOLDS_LINKS.contains(&name) || HOLDS_MESSAGES.contains(&name))
+                };
+                let all = class.varieties().iter();
+                all.filter(|it| it.fair || which == Varieties::All || is_hold(it.name))
+                    .map(|it| it.name)
+                    .collect()
+            }
+            _ => Vec::new(),
+        };
+        if kinds.is_empty() {
+            return vec![self];
+        }
+        let narrowed = kinds.iter().filter_map(|kind| Choice::parse(&format!("{}:{kind}", self.name())).ok());
+        narrowed.map(|choice| self.aim().and_then(|aim| choice.at(aim)).unwrap_or(choice)).collect()
+    }
+
+    /// Returns the same fault on these nodes, unless it has a selector already.
+    pub(super) fn at(&self, aim: NodeSelector) -> Option<Self> {
+        let aimed = Choice::parse(&format!("{}@{}", self.entry, aim.name())).ok()?;
+        Some(Choice { is_promised: self.is_promised, ..aimed })
+    }
+
+    /// Returns `None` for a pattern, which consists of several faults.
+    pub(super) fn class(&self) -> Option<FaultClass> {
+        match &self.spec {
+            FaultSpec::Pattern(_) => None,
+            FaultSpec::Named(named) if named.placement == Placement::BeforeTheOthers => None,
+            FaultSpec::Named(named) => Some(named.fault.class()),
+            FaultSpec::OnNodes(spec) => Some(spec.class),
+            FaultSpec::AnyPartition | FaultSpec::Partition(_) | FaultSpec::Custom(_) => {
+                Some(FaultClass::Partition)
+            }
+        }
+    }
+
+    /// Returns the name of the class or of the pattern.
+    pub(super) fn name(&self) -> &'static str {
+        match (self.class(), &self.spec) {
+            (Some(class), _) => class.name(),
+            (None, FaultSpec::Pattern(pattern)) => pattern.name(),
+            (None, _) => OLD_PRIMARY_RETURNS,
+        }
+    }
+
+    /// Returns whether it is one of these varieties of a class that affects nodes.
+    pub(super) fn is_any_of(&self, class: FaultClass, kinds: &[&str]) -> bool {
+        let FaultSpec::OnNodes(spec) = &self.spec else { return false };
+        spec.class == class && spec.kind.as_deref().is_some_and(|kind| kinds.contains(&kind))
+    }
+
+    pub(super) fn aim(&self) -> Option<NodeSelector> {
+        match &self.spec {
+            FaultSpec::OnNodes(spec) => spec.aim,
+            _ => None,
+        }
+    }
+
+    /// Returns whether the choice may leave its nodes open.
+    pub(super) fn takes_aim(&self) -> bool {
+        match &self.spec {
+            FaultSpec::OnNodes(spec) => spec.aim.is_none(),
+            FaultSpec::Named(named) => matches!(named.fault, Fault::Process(_)),
+            _ => false,
+        }
+    }
+
+    /// Returns its row in the table of a hunt. A pattern has none.
+    pub(super) fn row(&self) -> Option<String> {
+        let kind = self.spec.narrowed().map(|(_, kind)| kind);
+        Some(variety(self.class()?.name(), kind.as_deref()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_stands_for_the_fair_varieties_of_its_class() {
+        let entries = |text| Vec::from_iter(Choice::expand(text).unwrap().into_iter().map(|it| it.entry));
+        assert_eq!(entries("kill@minority, none,disk:torn"), ["kill@minority", "disk:torn"]);
+        assert_eq!(entries("clock:primaries"), entries("clock@primaries"));
+        assert!(entries("network@one").contains(&"network:hold@one".to_owned()));
+        assert!(!entries("all").contains(&"disk:flip".to_owned()));
+        assert!(entries("default").contains(&"membership:remove".to_owned()));
+    }
+
+    #[test]
+    fn names_in_an_entry_do_not_change_what_it_is() {
+        for (entry, name, row) in [
+            ("disk:flip(partition:a@b)=3", "disk", Some("disk:flip")),
+            ("command:network-error", "command", Some("command:network-error")),
+            ("kill:worker@one", "kill", Some("kill")),
+            ("rolling", "rolling", Some("rolling:restart")),
+            ("old-primary-returns=4s", "old-primary-returns", None),
+            ("half-open", "half-open", None),
+        ] {
+            let choice = Choice::parse(entry).unwrap();
+            assert_eq!((choice.name(), choice.row().as_deref()), (name, row));
+        }
+    }
+
+    #[test]
+    fn a_promise_for_some_nodes_is_not_widened() {
+        let widened = |entry| Choice::parse(entry).unwrap().at(NodeSelector::All).map(|it| it.entry);
+        assert_eq!(widened("kill:worker").as_deref(), Some("kill:worker@all"));
+        assert_eq!(widened("kill:worker@one"), None);
+        assert_eq!(widened("kill@minority"), None);
+    }
+}
