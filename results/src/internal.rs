@@ -1,6 +1,7 @@
 //! Items for the other crates of Stormglass. They can change in any release.
 
 pub use crate::check_results::MISTAKE;
+pub use crate::explanation::account::Account;
 pub use crate::explanation::titles::is_built_in_anomaly;
 pub use crate::failures::{
     BrokenInvariantEvent, Failure, FailureKind, Gap, Judgement, SeveralPrimariesEvent,
@@ -13,6 +14,7 @@ pub use crate::log_errors::is_complaint;
 pub use crate::log_errors::stable::{source_position, stable};
 pub use crate::messages::{CLIENT, Claim, Entry, Kind, MESSAGES};
 pub use crate::overview::timeouts::Timeouts;
+pub use crate::power_failures::power_failures;
 pub use crate::promise::{DEFAULT_LEVEL, line as promise};
 pub use crate::run_results::ENDED_AT_PROOF;
 pub use crate::service::locks::lease;
@@ -33,6 +35,11 @@ pub const CONFIRMED_AFTER: &str = crate::nemesis::CONFIRMED_AFTER;
 /// Returns a time as in the names of run directories.
 pub fn stamp(time: std::time::SystemTime) -> String {
     crate::store::stamp(time)
+}
+
+/// Formats a time of the run as every explanation does.
+pub fn moment(ns: u64) -> String {
+    crate::words::moment(ns)
 }
 
 /// Escapes text to one line of Markdown.

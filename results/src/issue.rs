@@ -42,6 +42,17 @@ impl Explanation {
     /// Returns the text of an issue about the run with these `results`.
     pub fn markdown(&self, results: &RunResults) -> String {
         let mut blocks = vec![format!("## {}", escaped(&self.title))];
+        blocks.extend(self.markdown_blocks());
+        if let Some(command) = results.rerun() {
+            blocks.push(format!("Run it again:\n\n{}", fenced("sh", &visible_command(command)).trim_end()));
+        }
+        blocks.push(facts(results).iter().map(|fact| format!("- {}\n", escaped(fact))).collect());
+        blocks.join("\n\n")
+    }
+
+    /// Returns the paragraphs and tables that say what happened.
+    pub(crate) fn markdown_blocks(&self) -> Vec<String> {
+        let mut blocks = Vec::new();
         let sentences = [&self.sentence]
             .into_iter()
             .chain(&self.invariant)
@@ -67,11 +78,7 @@ impl Explanation {
         });
         blocks.extend(table(["Violation", "How many", "Longest"], groups).filter(|_| self.groups.len() > 1));
         blocks.extend(self.next_step.iter().map(|step| format!("**Next step:** {}", escaped(step))));
-        if let Some(command) = results.rerun() {
-            blocks.push(format!("Run it again:\n\n{}", fenced("sh", &visible_command(command)).trim_end()));
-        }
-        blocks.push(facts(results).iter().map(|fact| format!("- {}\n", escaped(fact))).collect());
-        blocks.join("\n\n")
+        blocks
     }
 }
 

@@ -18,6 +18,7 @@
 //! | `final_wait` | whether the wait at the end of a run proves that missing data is lost |
 //! | [`explanation`] | the result in plain words, for every output |
 //! | `promise` | what was checked, and under which conditions |
+//! | `power_failures` | what each power failure lost, for `ISSUE.md` |
 //! | `log_errors`, `stack_trace` | the errors that a server's log repeats, and the traces at its end |
 //! | [`headline`] | the strongest violation, as its checker reported it |
 //! | [`impact`] | the effect of each fault on clients |
@@ -99,6 +100,7 @@ mod messages;
 pub mod nemesis;
 pub mod overview;
 mod page;
+mod power_failures;
 mod promise;
 pub mod report;
 pub mod run_results;

@@ -5,7 +5,7 @@ pub(crate) mod stable;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
 
@@ -37,6 +37,8 @@ const ABOUT_PEERS: [&str; 12] = [
 ];
 /// The built-in SQL clients create their tables when a statement first misses them, and compete in doing so.
 const ABOUT_TABLES: [&str; 2] = ["relation \"stormglass_", "duplicate key"];
+/// A server that recovers from damaged files often only warns.
+const DOUBTS: [&str; 6] = ["warn", "unexpected", "truncat", "invalid", "missing", "checksum"];
 /// Structured logs have a field `error` at these levels too.
 const ROUTINE: [&str; 6] = ["level=info", "level=debug", "\"info\"", "\"debug\"", "[info]", "[debug]"];
 
@@ -51,15 +53,11 @@ pub fn is_complaint(line: &str) -> bool {
 /// Returns a sentence that quotes the error which a log in the run `dir` repeats most often from the load on.
 pub(crate) fn repeated(dir: &Path, nodes: &[String], log: &NemesisLog) -> Option<String> {
     let load = log.phases.iter().find(|it| it.name == phase::LOAD)?.time;
-    let samples = read_file(&dir.join(file::LOG_TIMES)).unwrap_or_default();
-    let samples =
-        samples.split(|byte| *byte == b'\n').filter_map(|it| serde_json::from_slice::<Json>(it).ok());
-    let before: Vec<Json> = samples.take_while(|it| it["time"].as_u64() <= Some(load)).collect();
+    let before = samples_until(dir, load);
     let nodes = nodes.iter().map(String::as_str);
     let found =
         nodes.filter(|node| node.chars().all(char::is_alphanumeric)).take(MAX_NODES).filter_map(|node| {
-            let start_up = before.iter().rev().find_map(|it| it["bytes"][node].as_u64()).unwrap_or(0);
-            let (text, is_cut) = tail(&dir.join(file::NODES).join(node).join("server.log"), start_up)?;
+            let (text, is_cut) = tail(&server_log(dir, node), last_length(&before, node))?;
             let (count, line) = most_frequent(&text, !log.attempts.is_empty())?;
             Some((count, node, is_cut, clean(line.trim(), MAX_QUOTE_BYTES)))
         });
@@ -68,25 +66,60 @@ pub(crate) fn repeated(dir: &Path, nodes: &[String], log: &NemesisLog) -> Option
     Some(format!("The log of {node} repeats this error {least}{} times: \"{line}\".", number(count)))
 }
 
+/// Returns the first line after `time` in a node's log that reports a problem, or that names one of the `files`.
+pub(crate) fn first_complaint(dir: &Path, node: &str, time: u64, files: &[&str]) -> Option<String> {
+    let from = last_length(&samples_until(dir, time), node);
+    let text = read_from(&server_log(dir, node), from)?;
+    let line = text.lines().find(|line| {
+        let lower = line.to_lowercase();
+        let has = |parts: &[&str]| parts.iter().any(|part| lower.contains(part));
+        let names_file = files.iter().any(|file| line.contains(file));
+        let is_problem = (is_complaint(line) || has(&DOUBTS)) && !has(&ABOUT_PEERS);
+        (names_file || is_problem) && !is_routine(line)
+    })?;
+    Some(clean(line.trim(), MAX_QUOTE_BYTES))
+}
+
+fn server_log(dir: &Path, node: &str) -> PathBuf {
+    dir.join(file::NODES).join(node).join("server.log")
+}
+
+/// Returns the samples of the logs' lengths up to `time`.
+fn samples_until(dir: &Path, time: u64) -> Vec<Json> {
+    let text = read_file(&dir.join(file::LOG_TIMES)).unwrap_or_default();
+    let samples = text.split(|byte| *byte == b'\n').filter_map(|it| serde_json::from_slice::<Json>(it).ok());
+    samples.take_while(|it| it["time"].as_u64() <= Some(time)).collect()
+}
+
+fn last_length(samples: &[Json], node: &str) -> u64 {
+    samples.iter().rev().find_map(|it| it["bytes"][node].as_u64()).unwrap_or(0)
+}
+
+fn is_routine(line: &str) -> bool {
+    let lower = line.to_lowercase();
+    line.contains(" INFO ") || line.contains(" DEBUG ") || ROUTINE.iter().any(|part| lower.contains(part))
+}
+
 /// Returns the text from the offset `from` on, and whether its beginning is missing.
 fn tail(path: &Path, from: u64) -> Option<(String, bool)> {
     let length = fs::metadata(path).ok().filter(fs::Metadata::is_file)?.len();
-    let (start, mut bytes) = (from.max(length.saturating_sub(MAX_BYTES)), Vec::new());
+    let start = from.max(length.saturating_sub(MAX_BYTES));
+    Some((read_from(path, start)?, start > from))
+}
+
+fn read_from(path: &Path, start: u64) -> Option<String> {
+    let mut bytes = Vec::new();
     let mut log = File::open(path).ok()?;
     log.seek(SeekFrom::Start(start)).and_then(|_| log.take(MAX_BYTES).read_to_end(&mut bytes)).ok()?;
-    Some((String::from_utf8_lossy(&bytes).into_owned(), start > from))
+    Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 fn most_frequent(text: &str, has_faults: bool) -> Option<(u64, &str)> {
     let mut counts = BTreeMap::<String, (u64, &str)>::new();
-    for line in text.lines().filter(|line| is_complaint(line)) {
-        if line.contains(" INFO ") || line.contains(" DEBUG ") {
-            continue;
-        }
+    for line in text.lines().filter(|line| is_complaint(line) && !is_routine(line)) {
         let lower = line.to_lowercase();
         let has = |parts: &[&str]| parts.iter().any(|part| lower.contains(part));
-        if !(is_contention(&lower) || has(&ROUTINE) || has(&ABOUT_TABLES) || has_faults && has(&ABOUT_PEERS))
-        {
+        if !(is_contention(&lower) || has(&ABOUT_TABLES) || has_faults && has(&ABOUT_PEERS)) {
             counts.entry(stable::stable(line)).or_insert((0, line)).0 += 1;
         }
     }

@@ -205,6 +205,10 @@ pub struct NemesisLog {
 }
 
 impl Attempt {
+    pub(crate) fn is_power_failure(&self) -> bool {
+        !self.value["disk"]["power-failure"].is_nil()
+    }
+
     /// Returns a label such as `clock (strobe): n2` or `partition (primaries): n1 cut off`.
     pub fn label(&self) -> String {
         if self.kind.as_deref() == Some("all") && self.nodes.len() > 1 {

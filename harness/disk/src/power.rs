@@ -1,5 +1,6 @@
 //! Simulates a power failure.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -29,6 +30,9 @@ pub struct Lost {
     pub names: usize,
     /// The first few of those paths, relative to the data directory.
     pub examples: Vec<PathBuf>,
+    /// The few files that lost the most, with their lost bytes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    by_file: Vec<(String, u64)>,
 }
 
 impl Layer {
@@ -45,9 +49,14 @@ impl Layer {
             let mut lost = Lost::default();
             for file in files {
                 let gone = file.content().lose(&file.backing.open(true)?, &mut survivors)?;
-                lost.files += usize::from(gone != LostContent::default());
-                lost.bytes += gone.bytes;
+                if gone != LostContent::default() {
+                    lost.files += 1;
+                    lost.bytes += gone.bytes;
+                    lost.by_file.push((self.relative(&file.backing.location()), gone.bytes));
+                }
             }
+            lost.by_file.sort_by_key(|(_, bytes)| Reverse(*bytes));
+            lost.by_file.truncate(EXAMPLES);
             let changed = names.lose(&survivors)?;
             lost.names = changed.len();
             let from_root = |path: PathBuf| path.strip_prefix(&root).map(Path::to_owned).unwrap_or(path);

@@ -223,7 +223,7 @@ impl Layer {
         cached.as_ref().map(|(_, place)| Arc::clone(place))
     }
 
-    fn relative(&self, location: &Path) -> String {
+    pub(super) fn relative(&self, location: &Path) -> String {
         let path = location.strip_prefix(&self.location).unwrap_or(location).to_string_lossy();
         if path.is_empty() { ".".to_owned() } else { path.trim_end_matches(" (deleted)").to_owned() }
     }

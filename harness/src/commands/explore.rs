@@ -5,11 +5,12 @@ use std::collections::btree_map::Entry;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use checkers::registry::anomaly_name;
 use machines::exit::Exit;
 use machines::interrupt::Interrupt;
 use machines::output::{self, display_path, print_error, print_json};
 use results::compose::exit_code;
-use results::internal::FailureKind;
+use results::internal::{Account, FailureKind};
 use results::store::file::REPORT;
 use results::text::visible;
 
@@ -19,7 +20,7 @@ pub use crate::compat::cli::functions::explore;
 use crate::drivers::failure_search::explore::{self, Exploration, Failure, RECENT_SEEDS, Settings};
 use crate::drivers::failure_search::sample::store_simulated;
 use crate::drivers::failure_search::scenario::Scenario;
-use crate::drivers::failure_search::sighting::{in_report, is_failure_name};
+use crate::drivers::failure_search::sighting::is_failure_name;
 use crate::drivers::failure_search::{pool, repeat};
 use crate::engine::flags::RunArgs;
 use crate::engine::flags::shell::shell_words;
@@ -145,18 +146,22 @@ fn store(found: &mut Exploration) -> Result<Vec<Failure>, Box<dyn std::error::Er
                 failure.scenario.spelled_out(&failure.scenario.args.out.join("schedules").join(name))?;
             // A seed whose plan is invalid has no run.
             let Ok(_) = scenario.plan() else { continue };
-            let Stored { dir, results, overview, .. } = store_simulated(&scenario)?;
+            let Stored { dir, results, overview, history } = store_simulated(&scenario)?;
             if results.plan().simulation.is_none_or(|it| it.trace != failure.trace) {
                 differing.push(failure.clone());
             }
-            place.insert((display_path(dir.path()), overview));
+            let mut lines = Vec::new();
+            for listed in &overview.judgement().failures {
+                lines.push((listed.name.clone(), Account::of(listed, &overview, &results, &history).line));
+            }
+            place.insert((display_path(dir.path()), lines));
         }
-        if let Some((run, overview)) = stored.get(&failure.seed) {
+        if let Some((run, lines)) = stored.get(&failure.seed) {
             failure.run = Some(run.clone());
-            if let Some(sentence) = in_report(name, overview) {
-                failure.reason = sentence;
-                failure.is_in_title =
-                    overview.judgement().failures.first().is_some_and(|first| first.name == *name);
+            if let Some(at) = lines.iter().position(|(listed, _)| anomaly_name(listed) == anomaly_name(name))
+            {
+                failure.reason = lines[at].1.clone();
+                failure.is_in_title = at == 0;
             }
         }
     }

@@ -43,6 +43,12 @@ impl<'a> Faults<'a> {
         Faults(if active.is_empty() { before } else { active })
     }
 
+    /// Returns the faults that an explanation lists.
+    pub(super) fn of_listed(record: &Record<'a>, listed: &[RelatedFault]) -> Self {
+        let attempt = |fault: &RelatedFault| injected(record).find(|it| it.position == fault.position);
+        Faults(listed.iter().filter_map(|fault| Some((attempt(fault)?, fault.relation))).collect())
+    }
+
     pub(super) fn listed(&self, record: &Record<'_>) -> Vec<RelatedFault> {
         let listed = self.0.iter().take(MAX_FAULTS).map(|&(attempt, relation)| RelatedFault {
             position: attempt.position,
@@ -60,16 +66,17 @@ impl<'a> Faults<'a> {
         let confirmed = || self.0.iter().filter(|(attempt, _)| attempt.outcome == Outcome::Installed);
         let (first, relation) = confirmed().next()?;
         let is_instant =
-            is_power_failure(first) || ["kill", "terminate", "wipe"].contains(&first.class.as_str());
+            first.is_power_failure() || ["kill", "terminate", "wipe"].contains(&first.class.as_str());
         let when = if *relation == Relation::During && !is_instant { "during" } else { "after" };
         let name = noun(record, first);
         // With different faults, naming only one would suggest that it is the cause.
-        let others = confirmed()
-            .filter(|(other, it)| (when == "after" || it == relation) && noun(record, other) != name);
-        Some(match others.count() as u64 {
-            0 => format!("{when} {name}"),
-            others => format!("{when} {name}, and {}", counted(others, "other fault")),
-        })
+        let differs =
+            confirmed().any(|(other, it)| (when == "after" || it == relation) && noun(record, other) != name);
+        if !differs {
+            return Some(format!("{when} {name}"));
+        }
+        // The count agrees with that of `sentence`.
+        Some(format!("{when} {name}, and {}", counted(self.0.len() as u64 - 1, "other fault")))
     }
 
     /// Names the faults with their times, or says that there was none at `time`.
@@ -115,10 +122,6 @@ impl<'a> Faults<'a> {
     }
 }
 
-fn is_power_failure(attempt: &Attempt) -> bool {
-    !attempt.value["disk"]["power-failure"].is_nil()
-}
-
 fn kind(attempt: &Attempt) -> String {
     // Outside partitions, these say how the nodes were chosen, and `kill (majority): n1` confuses.
     let is_selector =
@@ -139,7 +142,7 @@ fn affected(record: &Record<'_>, attempt: &Attempt, most: usize) -> Option<Strin
     }
 }
 
-fn label(record: &Record<'_>, attempt: &Attempt) -> String {
+pub(super) fn label(record: &Record<'_>, attempt: &Attempt) -> String {
     let verb = if attempt.class == "partition" { " cut off" } else { "" };
     let nodes = affected(record, attempt, 2 * MAX_NODES).map(|nodes| format!(": {nodes}{verb}"));
     let doubt = if attempt.outcome == Outcome::Indeterminate { " (indeterminate)" } else { "" };
@@ -149,7 +152,7 @@ fn label(record: &Record<'_>, attempt: &Attempt) -> String {
 fn noun(record: &Record<'_>, attempt: &Attempt) -> String {
     let other = format!("the fault {}", kind(attempt));
     let (noun, link) = match attempt.class.as_str() {
-        _ if is_power_failure(attempt) => ("a power failure", "on"),
+        _ if attempt.is_power_failure() => ("a power failure", "on"),
         _ if attempt.cuts_only_clients() => return "a client partition".to_owned(),
         "partition" => {
             // In a ring, bridge or moving partition, no node is cut off from the rest all the time.

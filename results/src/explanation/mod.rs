@@ -3,6 +3,7 @@
 //! Start at [`Explanation::of`]. An explanation follows from the stored results and the history, and
 //! never affects the verdict.
 
+pub(crate) mod account;
 mod case;
 mod faults;
 mod groups;
@@ -21,6 +22,7 @@ use checkers::{History, Verdict};
 
 pub use crate::brief::{BriefFormat, brief_of_suite};
 use crate::failures::Failure;
+use crate::headline::strongest;
 use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
 use record::Record;
@@ -47,7 +49,9 @@ impl Explanation {
         let by_servers = invalid.and_then(|(_, result)| Failure::attached(result).into_iter().next());
         let mut explanation = match (&by_servers, invalid) {
             (Some(failure), _) => reported::explain(&record, failure),
-            (None, Some((checker, result))) => violation::explain(&record, checker, result),
+            (None, Some((checker, result))) => {
+                violation::explain(&record, checker, result, strongest(result))
+            }
             (None, None) => outcomes::explain(&record),
         };
         reported::add_others(&record, by_servers.as_ref(), &mut explanation);

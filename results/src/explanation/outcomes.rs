@@ -137,7 +137,7 @@ impl Explanation {
     }
 }
 
-fn tail(lines: &[impl AsRef<str>]) -> Vec<String> {
+pub(super) fn tail(lines: &[impl AsRef<str>]) -> Vec<String> {
     let lines = abridged(&lines.iter().map(AsRef::as_ref).collect::<Vec<_>>());
     let last = &lines[lines.len().saturating_sub(LOG_LINES)..];
     last.iter().map(|line| clean(&line.replace('\t', " "), 300)).collect()
@@ -169,7 +169,7 @@ fn not_started(record: &Record<'_>, failure: &StartFailure) -> Explanation {
     }
 }
 
-fn not_recovered(record: &Record<'_>) -> Explanation {
+pub(super) fn not_recovered(record: &Record<'_>) -> Explanation {
     let results = record.results;
     let began = record.log.phases.iter().find(|it| it.name == phase::RECOVERY).map(|it| it.time);
     let last_ok = record.history.events().rfind(|it| it.event_type == EventType::Ok).map(|it| it.time);

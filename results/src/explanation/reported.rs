@@ -4,7 +4,7 @@ use super::faults::Faults;
 use super::record::Record;
 use super::{Explanation, Outcome};
 use crate::failures::{self, Failure, FailureKind};
-use crate::words::{clean, counted, list, sentence};
+use crate::words::{capitalized, clean, counted, list, sentence};
 
 /// `results.json` has all failures.
 const MAX_NOTES: usize = 3;
@@ -89,7 +89,28 @@ fn title(failure: &Failure) -> String {
     match failure.kind {
         FailureKind::BrokenInvariant => format!("Broken invariant: {nodes} disagree on {subject}"),
         FailureKind::Assertion => format!("Failed assertion \"{subject}\" on {nodes}"),
-        _ => format!("Error in the log of {nodes}"),
+        FailureKind::LogError => format!("Error in the log of {nodes}"),
+        _ => capitalized(&statement(failure)),
+    }
+}
+
+/// Says what went wrong, in a sentence without its capital and full stop.
+pub(super) fn statement(failure: &Failure) -> String {
+    let subject = clean(failure.subject.as_deref().unwrap_or("a fact"), MAX_SUBJECT_BYTES);
+    let nodes = nodes(failure);
+    match failure.kind {
+        FailureKind::Anomaly => format!("a checker found the anomaly {}", clean(&failure.name, 60)),
+        FailureKind::BrokenInvariant => format!("the servers gave {subject} two values"),
+        FailureKind::Assertion => format!("the assertion \"{subject}\" failed on {nodes}"),
+        FailureKind::NoRestart => format!("the server on {nodes} could not restart"),
+        FailureKind::ServerCrash => format!("the server on {nodes} crashed"),
+        FailureKind::FailedStart => "a server did not start".to_owned(),
+        FailureKind::CorruptAnswer => "an answer did not fit its request".to_owned(),
+        FailureKind::SeveralPrimaries => format!("{nodes} each claimed to be primary"),
+        FailureKind::NotRecovered => "the system did not recover".to_owned(),
+        FailureKind::LogError => format!("the log of {nodes} has an error"),
+        FailureKind::NotJudged => "a run has no verdict".to_owned(),
+        FailureKind::HarnessFailure => "the harness failed".to_owned(),
     }
 }
 

@@ -17,8 +17,20 @@ use crate::words::{clean, distinct, list, name, sentence, value};
 const MAX_OPERATIONS: usize = 8;
 const MAX_NAMES: usize = 3;
 
-pub(super) fn explain<'a>(record: &Record<'a>, checker: &str, result: &'a CheckerResult) -> Explanation {
-    let groups = groups::by_checker(record);
+/// `shown` is the evidence to describe, with its index in `result`.
+pub(super) fn explain<'a>(
+    record: &Record<'a>,
+    checker: &str,
+    result: &'a CheckerResult,
+    shown: Option<(usize, &'a Evidence)>,
+) -> Explanation {
+    let mut groups = groups::by_checker(record);
+    if shown.map(|(index, _)| index) != strongest(result).map(|(index, _)| index) {
+        // The extent of the other violations says nothing about this one.
+        let name = shown.map(|(_, evidence)| anomaly_name(anomaly(evidence)));
+        let own = groups.into_iter().flatten().find(|group| Some(group.anomaly.as_str()) == name);
+        groups = vec![Vec::from_iter(own)];
+    }
     let general = Explanation {
         outcome: Outcome::Violation,
         title: format!("Violation found by the checker {}", clean(checker, 60)),
@@ -27,7 +39,7 @@ pub(super) fn explain<'a>(record: &Record<'a>, checker: &str, result: &'a Checke
         groups: groups.into_iter().flatten().collect(),
         ..Explanation::default()
     };
-    let Some((index, evidence)) = strongest(result) else { return general };
+    let Some((index, evidence)) = shown else { return general };
     let Placed { mut case, roles, contrast, faults, interval } = place(record, checker, index, evidence);
     let element = match (roles.shape, evidence) {
         (Shape::NotInSet(element) | Shape::NotInQueue(element), _) => Some(value(element)),

@@ -269,6 +269,15 @@ values! {
         pub role: Option<String>,
     }
 
+    /// The command line of a server that Stormglass has started.
+    #[doc(hidden)]
+    pub struct CommandEvent = "server-command" {
+        /// The name of the server's node.
+        pub node: String,
+        /// The program and its arguments, without secrets.
+        pub words: Vec<String>,
+    }
+
     /// An existing server answered from a new process.
     #[doc(hidden)]
     pub struct RestartEvent = "server-restart" {

@@ -13,7 +13,7 @@ use super::trim::{Limits, last_lines, trimmed, trimmed_text};
 use crate::impact::while_active;
 use crate::lanes::Clients;
 use crate::nemesis::events::{
-    OperationsEvent, PacingEvent, Payload, ServerEvent, WallClockEvent, WarningEvent,
+    CommandEvent, OperationsEvent, PacingEvent, Payload, ServerEvent, WallClockEvent, WarningEvent,
 };
 use crate::nemesis::{Attempt, NemesisLog};
 use crate::overview::{Addresses, Overview};
@@ -30,8 +30,14 @@ const FAULTS_WITH_EVIDENCE: usize = 400;
 /// The maximum number of nemesis events of each type.
 const MARKS_SHOWN: usize = 5000;
 /// Events that have their own section, or are too frequent for a line across the timeline.
-const UNDRAWN_MARKS: [&str; 5] =
-    [OperationsEvent::NAME, WallClockEvent::NAME, ServerEvent::NAME, WarningEvent::NAME, "client"];
+const UNDRAWN_MARKS: [&str; 6] = [
+    OperationsEvent::NAME,
+    WallClockEvent::NAME,
+    ServerEvent::NAME,
+    CommandEvent::NAME,
+    WarningEvent::NAME,
+    "client",
+];
 /// The parts of the data that contain node names. The sentences of the results already have addresses.
 const WITH_NODES: [&str; 8] = [
     "/bands",

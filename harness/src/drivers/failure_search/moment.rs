@@ -13,8 +13,6 @@ use super::activity::variety;
 /// Times are in milliseconds since the start of the load.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Moment {
-    /// In ns since the start of the run, or `None` if the failure has no known time and so counts as the end.
-    pub(crate) time: Option<u64>,
     pub(crate) at_ms: u64,
     /// When the system last behaved correctly, as far as the evidence shows.
     pub(crate) since_ms: u64,
@@ -33,12 +31,12 @@ pub(crate) struct Moment {
 impl Moment {
     pub(super) fn of_headline(history: &History, log: &NemesisLog, headline: &Headline) -> Self {
         let events = headline.position.map_or(usize::MAX, |position| position + 1);
-        Moment { time: headline.time, ..Moment::after(history, log, events, headline.since) }
+        Moment::after(history, log, events, headline.since)
     }
 
     pub(super) fn at(history: &History, log: &NemesisLog, time: Option<u64>) -> Self {
         let events = history.events().take_while(|event| time.is_none_or(|time| event.time <= time)).count();
-        Moment { time, ..Moment::after(history, log, events, None) }
+        Moment::after(history, log, events, None)
     }
 
     fn after(history: &History, log: &NemesisLog, events: usize, since: Option<u64>) -> Self {
@@ -66,7 +64,6 @@ impl Moment {
         Moment {
             faults: faults.into_iter().collect(),
             crashed_at: installed.clone().filter_map(crashed_at).flatten().collect(),
-            time: None,
             at_ms: ms(last),
             since_ms: ms(since.unwrap_or(last)),
             operations,

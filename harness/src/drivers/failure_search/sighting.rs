@@ -4,11 +4,8 @@ use std::cell::LazyCell;
 use std::ops::Deref;
 
 use checkers::History;
-use checkers::registry::anomaly_name;
-use results::explanation::Outcome;
 use results::internal::{Failure, FailureKind, is_built_in_anomaly};
 use results::nemesis::NemesisLog;
-use results::overview::Overview;
 use results::run_results::RunResults;
 
 use super::moment::Moment;
@@ -65,25 +62,4 @@ pub(crate) fn is_failure_name(name: &str) -> bool {
 /// Returns the names of the failures that are no anomalies.
 pub(crate) fn kind_names() -> Vec<&'static str> {
     FailureKind::ALL.iter().filter(|kind| **kind != FailureKind::Anomaly).map(|kind| kind.name()).collect()
-}
-
-/// Returns what the report of a stored run says about the failure with this name or fingerprint.
-pub(crate) fn in_report(wanted: &str, overview: &Overview) -> Option<String> {
-    let explanation = overview.explanation();
-    match FailureKind::of_name(wanted) {
-        FailureKind::Anomaly => {
-            let name = anomaly_name(wanted.split(':').next().unwrap_or(wanted));
-            if explanation.anomaly.as_deref().map(anomaly_name) == Some(name) {
-                return Some(explanation.line());
-            }
-            let group = explanation.groups.iter().find(|group| anomaly_name(&group.anomaly) == name)?;
-            Some(format!("{}. {}", group.title, group.cases.first()?.sentence))
-        }
-        FailureKind::NotRecovered if explanation.outcome == Outcome::NotRecovered => Some(explanation.line()),
-        // Only a stored run has the values of a broken invariant.
-        _ => {
-            let mut failures = overview.judgement().failures.iter();
-            Some(failures.find(|it| it.fingerprint == wanted || it.name == wanted)?.sentence.clone())
-        }
-    }
 }

@@ -17,7 +17,6 @@ use crate::drivers::failure_search::sample::{Sample, Sampler};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::failure_search::shrink::start::Start;
 use crate::drivers::failure_search::shrink::{Best, Shrinker, case};
-use crate::drivers::failure_search::sighting::in_report;
 use crate::drivers::suite::rate::Rate;
 use crate::drivers::suite::shrunk::RUN;
 use crate::engine::secrets::Secrets;
@@ -78,9 +77,7 @@ pub(super) fn create(
     let best = Best::new(kept.clone(), start.moment.clone());
     case::write(&out, &start.wanted, &best, Some(rate(hunter, finding)))?;
     let case_run = case::tell(&out, &start.wanted, &best, false)?;
-    if let Some(sentence) = in_report(finding.failure(), &case_run.overview) {
-        finding.sentence = secrets(hunter).starred(&sentence);
-    }
+    finding.sentence = secrets(hunter).starred(&case_run.account.line);
     if scenario.args.replayed.is_some() {
         finding.rerun = case_run.results.rerun().unwrap_or_default().to_owned();
     }

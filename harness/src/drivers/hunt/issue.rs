@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use checkers::History;
-use results::explanation::Explanation;
-use results::headline::quoted;
-use results::internal::{Finding, escaped, fenced, reported_anomalies, with_clients};
-use results::nemesis::events::{FromValue, ProofEvent, ServerEvent, WarningEvent, phase};
+use results::headline::{anomaly, quoted};
+use results::internal::{Finding, escaped, fenced, moment, power_failures, promise, reported_anomalies};
+use results::nemesis::events::{CommandEvent, FromValue, ProofEvent, ServerEvent, phase};
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::RunResults;
 use results::store::write_atomic;
@@ -16,6 +15,7 @@ use results::text::visible_lines;
 use super::Hunter;
 use crate::drivers::failure_search::shrink::case::CaseRun;
 use crate::drivers::suite::shrunk::RUN;
+use crate::engine::flags::shell::shell_words;
 use crate::engine::inputs::Index;
 
 /// The anomalies that only the final reads can prove, so that healing has not undone them.
@@ -35,16 +35,15 @@ pub(super) struct Issue<'a> {
 /// Says whether the damage lasts after healing, or returns `None` if the run ended before that.
 pub(super) fn aftermath(results: &RunResults, history: &History) -> Option<String> {
     let log = NemesisLog::of(history);
-    let healed = log
-        .phases
-        .iter()
-        .find(|it| it.name == phase::RECOVERY)
-        .filter(|_| log.first::<ProofEvent>().is_none())?
-        .time;
-    let mut evidence =
-        results.evidence().map(|(_, evidence)| evidence).filter(|_| results.headline.is_some());
-    let late =
-        evidence.find(|evidence| quoted(evidence).iter().any(|operation| operation.call_time >= healed));
+    if log.first::<ProofEvent>().is_some() {
+        return None;
+    }
+    let healed = log.phases.iter().find(|it| it.name == phase::RECOVERY)?.time;
+    let mut evidence = results.evidence().filter(|_| results.headline.is_some());
+    let late = evidence.find_map(|(_, evidence)| {
+        let operation = quoted(evidence).iter().rfind(|it| it.call_time >= healed)?;
+        Some((anomaly(evidence), operation.ret_time.unwrap_or(operation.call_time)))
+    });
     let lasting = reported_anomalies(results).into_iter().find(|name| LASTING.contains(&name.as_str()));
     let has_faults = log.attempts.iter().any(|attempt| attempt.outcome != Outcome::Skipped);
     let when = if has_faults { "After all faults were healed" } else { "After the load" };
@@ -53,11 +52,12 @@ pub(super) fn aftermath(results: &RunResults, history: &History) -> Option<Strin
             "For as long as the run waited. {when}, the system did not recover within --recovery-limit: {}.",
             results.recovery.reason.trim_end_matches('.')
         ),
-        (_, Some(evidence), _) => format!(
-            "Yes. {when}: {}.",
-            with_clients(evidence.sentence().trim_end_matches('.'), results, history)
-        ),
-        (_, _, Some(name)) => format!("Yes. The run has the anomaly {name}, which healing does not undo."),
+        (_, Some((name, time)), _) => {
+            format!("Yes. {when}, an operation showed the anomaly \"{name}\" at {}.", moment(time))
+        }
+        (_, _, Some(name)) => {
+            format!("Yes. The run has the anomaly \"{name}\", which healing does not undo.")
+        }
         _ if log.crashes.iter().any(|crash| crash.time >= healed && crash.excuse.is_none()) => {
             format!("Yes. {when}, a server crashed.")
         }
@@ -70,127 +70,103 @@ pub(super) fn aftermath(results: &RunResults, history: &History) -> Option<Strin
 
 impl Issue<'_> {
     pub(super) fn write(&self, folder: &Path) -> Result<(), Box<dyn std::error::Error>> {
+        let CaseRun { account, history, results, .. } = self.case_run;
+        let log = NemesisLog::of(history);
         let unknown =
             "Not known: the run ended when the violation was proven. Add --keep-going to see what follows.";
-        let blocks = [
-            format!("# {}: {}", escaped(&self.hunter.hunt.target), escaped(&self.finding.fingerprint)),
-            self.versions(),
-            "## What was promised".to_owned(),
-            self.promise() + &self.warnings(),
-            "## What happened".to_owned(),
-            self.events(),
-            "## Steps".to_owned(),
-            self.steps(),
-            "## Does the damage last?".to_owned(),
-            escaped(self.aftermath.as_deref().unwrap_or(unknown)),
-            "## How to repeat it".to_owned(),
-            self.repetition(folder),
+        let until = account.explanation.time.filter(|_| results.recovery.recovered != Some(false));
+        let sections = [
+            ("What was promised", Some(self.promise())),
+            ("What happened", Some(account.markdown())),
+            ("Steps", Some(self.steps())),
+            ("What the power failures lost", power_failures(&folder.join(RUN), history, until)),
+            ("Does the damage last?", Some(escaped(self.aftermath.as_deref().unwrap_or(unknown)))),
+            ("How to repeat it", Some(self.repetition(folder))),
         ];
-        let text = blocks.iter().map(|block| block.trim_end()).collect::<Vec<_>>().join("\n\n") + "\n";
+        let title = escaped(&format!("In {}, {}", self.hunter.hunt.target, account.statement));
+        let mut blocks = vec![format!("# {title}"), self.versions(&log)];
+        blocks.extend(server_command(&log));
+        for (heading, text) in sections {
+            blocks.extend(text.map(|text| format!("## {heading}\n\n{text}")));
+        }
+        let text = Vec::from_iter(blocks.iter().map(|block| block.trim_end())).join("\n\n") + "\n";
         Ok(write_atomic(folder, "ISSUE.md", text.as_bytes())?)
     }
 
-    fn versions(&self) -> String {
-        let log = NemesisLog::of(&self.case_run.history);
+    fn versions(&self, log: &NemesisLog) -> String {
         let servers = log.marks_of::<ServerEvent>().filter_map(|mark| ServerEvent::from_value(&mark.value));
         let versions: BTreeSet<String> =
             servers.filter_map(|it| Some(format!("{} {}", it.product?, it.version?))).collect();
-        let plan = self.case_run.results.plan();
         let system = match Vec::from_iter(versions).join(", ") {
             _ if self.hunter.base.repeats_exactly() => "simulated servers".to_owned(),
             versions if versions.is_empty() => "an unknown version".to_owned(),
             versions => versions,
         };
-        let options = Some(plan.options.join(", "))
-            .filter(|text| !text.is_empty())
-            .map(|text| format!(" Options: {text}."));
-        let bugs = Some(plan.bugs.join(", "))
-            .filter(|text| !text.is_empty())
-            .map(|text| format!(" Seeded bugs: {text}."));
-        escaped(&format!(
-            "Found by Stormglass {} in {system}.{}{}",
-            env!("CARGO_PKG_VERSION"),
-            options.unwrap_or_default(),
-            bugs.unwrap_or_default()
-        ))
+        let mut text = format!("Found by Stormglass {} in {system}.", env!("CARGO_PKG_VERSION"));
+        let plan = self.case_run.results.plan();
+        for (name, values) in [("Options", &plan.options), ("Seeded bugs", &plan.bugs)] {
+            if !values.is_empty() {
+                text += &format!(" {name}: {}.", values.join(", "));
+            }
+        }
+        escaped(&format!("{text} Fingerprint: \"{}\".", self.finding.fingerprint))
     }
 
     fn promise(&self) -> String {
-        let CaseRun { results, failure, .. } = self.case_run;
-        let plan = results.plan();
-        let workload = &plan.workload;
-        let summary = workloads::by_name(workload)
-            .map_or("is defined in a workload file", |entry| (entry.build)().summary());
-        let settings = Some(plan.workload_options.join(", ")).filter(|text| !text.is_empty());
-        let guarantee = match failure.is_anomaly() {
-            // The summary of a workload names its strongest guarantee.
-            true if let Some(text) = settings.as_ref().filter(|text| text.contains("promise=")) => {
-                format!("The workload {workload} checks the guarantee that its options name ({text}).")
+        let CaseRun { results, failure, account, .. } = self.case_run;
+        let mut text = match failure.is_anomaly() {
+            true => guarantee(results),
+            false => {
+                "The servers keep running, keep their own invariants, and serve again once all faults are \
+                      healed."
+                    .to_owned()
             }
-            true => format!("The workload {workload} {summary}{}.", settings.map(|text| format!(" ({text})")).unwrap_or_default()),
-            false => "The servers keep running, keep their own invariants, and serve again once all faults are healed.".to_owned(),
         };
-        let faults = match self.finding.remark().filter(|_| self.finding.known.is_none()) {
-            Some(remark) => format!("This finding is listed apart: {remark}."),
-            None => "The test assumes that this holds under the faults below. Compare that with the system's documentation.".to_owned(),
+        text += &match self.finding.remark().filter(|_| self.finding.known.is_none()) {
+            Some(remark) => format!(" This finding is listed apart: {remark}."),
+            None => {
+                " The test assumes that this holds under the faults below. Compare that with the system's \
+                     documentation."
+                    .to_owned()
+            }
         };
-        escaped(&format!("{guarantee} {faults}"))
-    }
-
-    /// A warning can name an assumption on which the finding rests.
-    fn warnings(&self) -> String {
-        let log = NemesisLog::of(&self.case_run.history);
-        let warnings =
-            log.marks_of::<WarningEvent>().filter_map(|mark| WarningEvent::from_value(&mark.value));
-        let distinct: BTreeSet<String> =
-            warnings.map(|it| format!("\n\nWarning: {}", escaped(&it.text))).collect();
-        distinct.into_iter().take(MAX_WARNINGS).collect()
-    }
-
-    fn events(&self) -> String {
-        let CaseRun { results, history, failure, .. } = self.case_run;
-        if failure.is_anomaly() {
-            let explained = Explanation::of(results, history).markdown(results);
-            // The later sections replace its command and its facts.
-            return format!("#{}", explained.split("\n\nRun it again:").next().unwrap_or_default());
+        let mut text = escaped(&text);
+        for warning in account.warnings.iter().take(MAX_WARNINGS) {
+            text += &format!("\n\nWarning: {}", escaped(warning));
         }
-        let excerpt = Some(&failure.excerpt).filter(|text| !text.trim().is_empty());
-        let last = self.case_run.story.last().map_or("", |step| step.trim_start_matches("At the end: "));
-        format!(
-            "{}\n\n{}",
-            escaped(last),
-            excerpt.map(|text| fenced("text", visible_lines(text).trim_end())).unwrap_or_default()
-        )
+        text
     }
 
     fn steps(&self) -> String {
-        let story = &self.case_run.story;
-        let omitted = story.len().saturating_sub(MAX_STEPS);
-        let note = if omitted > 0 {
-            format!("The report has the first {omitted} steps.\n\n")
-        } else {
-            String::new()
-        };
-        story
-            .iter()
-            .zip(1..)
-            .skip(omitted)
-            .fold(note, |text, (step, number)| format!("{text}{number}. {}\n", escaped(step)))
+        let steps = &self.case_run.steps;
+        let omitted = steps.len().saturating_sub(MAX_STEPS);
+        let mut text = String::new();
+        if omitted > 0 {
+            text += &format!("The report has the first {omitted} steps.\n\n");
+        }
+        for (step, number) in steps.iter().zip(1..).skip(omitted) {
+            text += &format!("{number}. {}\n", escaped(step));
+        }
+        text
     }
 
     fn repetition(&self, folder: &Path) -> String {
-        let case = self
-            .shrunk
-            .map_or("The case is not shrunk.".to_owned(), |shrunk| format!("The shrunk case has {shrunk}."));
+        let inputs = Index::read(&folder.join(RUN));
+        let mut words = vec!["stormglass".to_owned(), "run".to_owned()];
+        words.extend(inputs.with_copies(Path::new(RUN), self.case_run.arguments.clone()));
+        let command = shell_words(&words);
+        let case = match self.shrunk {
+            Some(shrunk) => format!("The shrunk case has {shrunk}."),
+            None => "The case is not shrunk.".to_owned(),
+        };
         let mut text = format!(
             "Install the system and Stormglass, and run this in the folder. It says `not fixed` until the failure is gone.\n\n\
-             {}\n{} The hunt first saw the failure in this run:\n\n{}\n\
+             {}\n{} This makes one run of it, also in the folder:\n\n{}\n\
              `run/report.html` shows the case, and `run/nodes/` has the logs; read them before you pass this on.",
             fenced("sh", "stormglass confirm ."),
             escaped(&case),
-            fenced("sh", &visible_lines(&self.finding.rerun)),
+            fenced("sh", &visible_lines(&command)),
         );
-        let inputs = Index::read(&folder.join(RUN));
         if !inputs.named.is_empty() {
             text += " `run/inputs/` has copies of the target's files.";
         }
@@ -198,8 +174,34 @@ impl Issue<'_> {
             text += &escaped(&format!(" The file {} is left out, because {reason}.", file.display()));
         }
         if self.finding.rerun.contains("***") {
-            text += " Replace `***` in `case.toml` by your own secrets.";
+            text += " Replace `***` in `case.toml` and in that command by your own secrets.";
         }
         text
     }
+}
+
+fn guarantee(results: &RunResults) -> String {
+    let plan = results.plan();
+    let mut text = format!("The workload {}", plan.workload);
+    text += &match workloads::by_name(&plan.workload) {
+        None => " is defined in a workload file".to_owned(),
+        // The summary of a workload names its strongest guarantee.
+        Some(_) if plan.workload_option("promise").is_some() => {
+            " checks the guarantee that its options name".to_owned()
+        }
+        Some(entry) => format!(" {}", (entry.build)().summary()),
+    };
+    if !plan.workload_options.is_empty() {
+        text += &format!(" ({})", plan.workload_options.join(", "));
+    }
+    text.push('.');
+    text.extend(promise(results).map(|line| format!(" {line}")));
+    text
+}
+
+/// A flag of the server can be the whole promise, such as one that makes it sync every write.
+fn server_command(log: &NemesisLog) -> Option<String> {
+    let CommandEvent { node, words } = log.first::<CommandEvent>()?;
+    let command = fenced("sh", &visible_lines(&shell_words(&words)));
+    Some(format!("The server on {} ran as:\n\n{command}", escaped(&node)))
 }

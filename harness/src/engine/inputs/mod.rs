@@ -109,7 +109,7 @@ fn reason_to_withhold(file: &Path, number: usize, secrets: &[String]) -> io::Res
 }
 
 /// Recognizes `password = "text"`, `--token text` and URLs with passwords, unless the text is a placeholder.
-fn spells_password(line: &str, is_code: bool) -> bool {
+pub(crate) fn spells_password(line: &str, is_code: bool) -> bool {
     let is_literal =
         |text: &str| !text.contains(['{', '$', '%']) && !text.contains("env:") && !text.contains("file:");
     let lower = line.to_lowercase();
@@ -148,30 +148,39 @@ impl Index {
     pub(crate) fn read(run: &Path) -> Self {
         serde_json::from_slice(&read_file(&run.join(INDEX)).unwrap_or_default()).unwrap_or_default()
     }
+
+    /// Replaces the paths among the arguments of a run by their copies in `run`.
+    pub(crate) fn with_copies(&self, run: &Path, mut words: Vec<String>) -> Vec<String> {
+        let replaced = |word: &str| {
+            let (place, _) = split_reference(word);
+            Some(format!(
+                "{}{}",
+                run.join(INPUTS).join(self.named.get(place)?).display(),
+                &word[place.len()..]
+            ))
+        };
+        for at in 0..words.len() {
+            if at > 0 && words[at - 1] == "--client" {
+                let parts = shlex::split(&words[at]).unwrap_or_default();
+                if parts.iter().any(|part| replaced(part).is_some()) {
+                    words[at] = shell_words(&Vec::from_iter(
+                        parts.into_iter().map(|part| replaced(&part).unwrap_or(part)),
+                    ));
+                }
+            } else if let Some(copy) = replaced(&words[at]) {
+                words[at] = copy;
+            }
+        }
+        words
+    }
 }
 
 /// Replaces the paths that do not exist on this machine by the copies in `run`. The originals come first, so that
 /// a fix in them is tested.
-pub(crate) fn with_copies(run: &Path, mut words: Vec<String>) -> Vec<String> {
+pub(crate) fn with_copies(run: &Path, words: Vec<String>) -> Vec<String> {
     let mut index = Index::read(run);
     index.named.retain(|path, _| !Path::new(path).exists());
-    let replaced = |word: &str| {
-        let (place, _) = split_reference(word);
-        Some(format!("{}{}", run.join(INPUTS).join(index.named.get(place)?).display(), &word[place.len()..]))
-    };
-    for at in 0..words.len() {
-        if at > 0 && words[at - 1] == "--client" {
-            let parts = shlex::split(&words[at]).unwrap_or_default();
-            if parts.iter().any(|part| replaced(part).is_some()) {
-                words[at] = shell_words(&Vec::from_iter(
-                    parts.into_iter().map(|part| replaced(&part).unwrap_or(part)),
-                ));
-            }
-        } else if let Some(copy) = replaced(&words[at]) {
-            words[at] = copy;
-        }
-    }
-    words
+    index.with_copies(run, words)
 }
 
 #[cfg(test)]

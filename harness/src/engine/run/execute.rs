@@ -125,6 +125,9 @@ pub(crate) fn execute(
         progress.println(&counts.to_string());
     }
     servers.note_addresses();
+    if !plan.backend.kind().has_virtual_time() {
+        servers.note_command(&plan.all_secrets());
+    }
     if let Some(traffic) = links.traffic() {
         runner::record(recorder, Traffic::NAME, traffic, None, None);
     }

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use machines::nodes::Cluster;
 use machines::nodes::cluster::futures_all;
-use results::nemesis::events::{RestartEvent, ServerEvent};
+use results::nemesis::events::{CommandEvent, RestartEvent, ServerEvent};
 use results::text::shorten;
-use targets::{NodeAddress, ServerInfo};
+use targets::internal::spellings;
+use targets::{NodeAddress, Program, ServerInfo};
 use tokio::time::{sleep, timeout};
 
+use crate::engine::inputs::spells_password;
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 
@@ -113,6 +115,20 @@ impl ServerLog {
         nodes
     }
 
+    /// Records the command line of the first server that was started. No word of it has one of the `secrets`.
+    pub(super) fn note_command(&self, secrets: &[String]) {
+        let mut names = self.cluster.names().iter();
+        let Some((node, process)) = names.find_map(|name| Some((name, self.cluster.last_process(name)?)))
+        else {
+            return;
+        };
+        // The arguments of a built-in server follow from the plan.
+        let (Program::Path(program) | Program::Brought(program)) = process.program else { return };
+        let mut words = vec![program.display().to_string()];
+        words.extend(without_secrets(&process.args, secrets));
+        record_event(&self.recorder, &CommandEvent { node: node.clone(), words });
+    }
+
     fn note(&self, node: &NodeAddress, change: impl FnOnce(&mut ServerEvent)) {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let server = known.entry(node.name.to_string()).or_default();
@@ -125,9 +141,33 @@ impl ServerLog {
     }
 }
 
+fn without_secrets(arguments: &[String], secrets: &[String]) -> Vec<String> {
+    let spelled = Vec::from_iter(secrets.iter().filter(|it| !it.is_empty()).flat_map(|it| spellings(it)));
+    let mut previous = "";
+    let mut words = Vec::new();
+    for word in arguments {
+        let follows_flag = previous.starts_with("--") && !previous.contains('=');
+        let phrase = if follows_flag { format!("{previous} {word}") } else { word.clone() };
+        let is_secret = spells_password(&phrase, false) || spelled.iter().any(|secret| word.contains(secret));
+        words.push(if is_secret { "***".to_owned() } else { word.clone() });
+        previous = word;
+    }
+    words
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_command_line_keeps_its_flags_and_no_secret() {
+        let arguments = "-f 0 --password x1 --password=x2 --port 7 --requirepass abc --peer redis://u:x3@db";
+        let arguments = Vec::from_iter(arguments.split(' ').map(str::to_owned));
+        assert_eq!(
+            without_secrets(&arguments, &["abc".to_owned(), String::new()]).join(" "),
+            "-f 0 --password *** *** --port 7 --requirepass *** --peer ***"
+        );
+    }
 
     #[test]
     fn only_a_new_and_young_process_is_a_restart() {

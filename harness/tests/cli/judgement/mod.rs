@@ -2,7 +2,10 @@
 
 mod known;
 mod searches;
+mod snapshots;
 mod table;
+
+use std::os::unix::process::CommandExt;
 
 use serde_json::Value as Json;
 
@@ -32,6 +35,8 @@ impl Project {
     #[track_caller]
     fn execute(&self, args: &str) -> Ended {
         let mut command = stormglass(args.split_whitespace());
+        // Commands in the output begin with this name, which therefore decides their line breaks.
+        command.arg0("stormglass");
         command.current_dir(self.0.path());
         finish(command)
     }

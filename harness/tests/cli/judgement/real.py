@@ -20,6 +20,8 @@ def answer(path):
     global reads
     if path != b"/":
         elements.append(int(path[1:]))
+        if "never-syncs" in behaviors:
+            log.write(path + b"\n")
         if "quits" in behaviors and not os.path.exists("has-quit"):
             open("has-quit", "w").close()
             os._exit(0)
@@ -41,6 +43,13 @@ class Handler(socketserver.StreamRequestHandler):
 
 if "cannot-start" in behaviors:
     sys.exit("panic: the header is missing")
+if "never-syncs" in behaviors:
+    if os.path.exists("data/elements.log"):
+        print("elements.log has no end marker", flush=True)
+    log = open("data/elements.log", "ab+", buffering=0)  # noqa: SIM115
+    os.fsync(log.fileno())
+    log.seek(0)
+    elements = [int(line[1:]) for line in log]
 if "true-assertions" in behaviors:
     report("the log has no gaps", "always", True)
     report("a snapshot is sent", "sometimes", False)

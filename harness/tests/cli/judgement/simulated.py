@@ -74,6 +74,8 @@ class Set(Server):
             self.answer(self.waiting.pop(name))
 
     def answer(self, request):
+        if request.f != "add" and self.has("garbles") and self.requests < 10:
+            return self.io.ok(request.id, "\0\0\0")
         if request.f != "add":
             return self.io.ok(request.id, self.elements)
         if not (self.has("drops") and self.requests % 2):

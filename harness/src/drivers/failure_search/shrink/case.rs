@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use checkers::History;
-use results::internal::{FailureKind, Shrunk, StoredPlan};
+use results::internal::{Account, FailureKind, Shrunk, StoredPlan};
 use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::{RunDir, file, write_atomic};
@@ -14,7 +14,7 @@ use targets::internal::holds_assertions;
 use super::{Best, story};
 use crate::drivers::failure_search::sample::{Sample, store_simulated};
 use crate::drivers::failure_search::scenario::Scenario;
-use crate::drivers::failure_search::sighting::{Sighting, in_report};
+use crate::drivers::failure_search::sighting::Sighting;
 use crate::drivers::suite::rate::Rate;
 use crate::drivers::suite::shrunk::{ESTIMATE, HEADER, ORIGINAL_SCHEDULE, RUN, SCHEDULE};
 use crate::engine::flags::shell::shell_words;
@@ -177,11 +177,16 @@ pub(crate) fn keep_simulated(out: &Path, scenario: &Scenario) -> Result<(), AnyE
 
 /// The stored run of a case, with its failure and its story.
 pub(crate) struct CaseRun {
+    /// The steps up to the failure, of which the last is its title.
+    pub(crate) steps: Vec<String>,
+    /// The same, followed by the failure's sentence.
     pub(crate) story: Vec<String>,
+    pub(crate) account: Account,
+    /// The arguments of one run of the case, from within its directory.
+    pub(crate) arguments: Vec<String>,
     pub(crate) report: PathBuf,
     pub(crate) failure: Sighting,
     pub(crate) results: RunResults,
-    pub(crate) overview: Overview,
     pub(crate) history: History,
 }
 
@@ -199,13 +204,19 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
     let mut results = dir.read_results()?.ok_or("the smallest run has no results")?;
     let (history, _) = dir.read_history()?.unwrap_or_default();
     let sample = Sample::of_stored(&results, &history, dir.path(), &best.scenario);
-    let mut failure = sample.shown(wanted).ok_or("the stored run does not show the failure")?.clone();
+    let failure = sample.shown(wanted).ok_or("the stored run does not show the failure")?.clone();
     let overview = Overview::of_stored(dir.path(), &results, &history);
-    if let Some(sentence) = in_report(&failure.fingerprint, &overview) {
-        failure.failure.sentence = sentence;
+    let account = Account::of(&failure, &overview, &results, &history);
+    let steps = story::tell(&best.scenario, &results, &history, &account);
+    let mut story = steps.clone();
+    if let Some(last) = story.last_mut() {
+        *last += &format!(" {}", account.explanation.sentence);
     }
-    let story = story::tell(&best.scenario, &results, &history, &failure);
-    let rerun = best.scenario.spelled_out(&out.join(SCHEDULE))?.command();
+    let mut scenario = best.scenario.spelled_out(&out.join(SCHEDULE))?;
+    let rerun = scenario.command();
+    scenario.args.schedule = scenario.args.schedule.map(|_| SCHEDULE.into());
+    let mut arguments = scenario.public_words();
+    arguments.extend(["--seed".to_owned(), scenario.seed().to_string()]);
     StoredPlan::edit(&mut results.plan, |plan| {
         plan.rerun = rerun;
         if is_shrunk {
@@ -216,7 +227,16 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
     dir.write_plan(&results.plan)?;
     dir.write_file(file::RESULTS, &results_json(&results, &overview)?)?;
     write_pages(&dir, &results, || &overview, &history)?;
-    Ok(CaseRun { story, report: dir.join(file::REPORT), failure, results, overview, history })
+    Ok(CaseRun {
+        steps,
+        story,
+        account,
+        arguments,
+        report: dir.join(file::REPORT),
+        failure,
+        results,
+        history,
+    })
 }
 
 #[cfg(test)]

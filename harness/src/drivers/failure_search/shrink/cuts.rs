@@ -381,7 +381,6 @@ mod tests {
         let began_ms = vec![(0, 1000), (1, 2000), (2, 8000)];
         Moment {
             faults: Vec::new(),
-            time: None,
             at_ms: 4000,
             since_ms: 2500,
             operations: 4000,

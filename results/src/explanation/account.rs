@@ -1,0 +1,142 @@
+//! The account of one failure of a run, from which `explore`, `shrink` and `ISSUE.md` take their words.
+//!
+//! The explanation of a run describes its strongest failure. A search reports each failure apart, so the title, the
+//! time, the faults and the steps must all belong to that one.
+
+use checkers::internal::cold;
+use checkers::registry::{anomaly_name, anomaly_summary};
+use checkers::{History, Verdict};
+
+use super::faults::{Faults, injected, label};
+use super::record::Record;
+use super::{Explanation, Outcome, outcomes, reported, violation, waits};
+use crate::failures::{Failure, FailureKind};
+use crate::headline::{anomaly, is_violation, ranked};
+use crate::nemesis::events::phase;
+use crate::nemesis::{Attempt, NemesisLog};
+use crate::overview::Overview;
+use crate::run_results::RunResults;
+use crate::words::{counted, moment, sentence};
+
+/// The later elections are left out of the steps.
+const MAX_ELECTIONS: usize = 6;
+
+/// One failure in plain words.
+#[derive(Clone, Debug)]
+pub struct Account {
+    /// Its title, time, operations and faults.
+    pub explanation: Explanation,
+    /// A sentence without its capital and full stop: `an update was lost after a kill of n2`.
+    pub statement: String,
+    /// What happened, for a list of failures.
+    pub line: String,
+    /// The warnings of the run, which can name an assumption on which the failure rests.
+    pub warnings: Vec<String>,
+}
+
+impl Account {
+    /// Describes a `failure` of the run that has this `overview`.
+    pub fn of(failure: &Failure, overview: &Overview, results: &RunResults, history: &History) -> Self {
+        let log = NemesisLog::of(history);
+        let record = Record::new(results, history, &log);
+        let explanation = explain(&record, failure, &overview.explanation);
+        let faults = Faults::of_listed(&record, &explanation.faults);
+        let mut statement = statement(failure);
+        if let Some(phrase) = faults.phrase(&record) {
+            statement += &format!(" {phrase}");
+        }
+        let line = match failure.kind {
+            FailureKind::Anomaly | FailureKind::NotRecovered => explanation.line(),
+            _ => failure.sentence.clone(),
+        };
+        Account { explanation, statement, line, warnings: overview.warnings.clone() }
+    }
+
+    /// Returns the steps up to the failure, which is the last. `trigger` says what a fault has waited for.
+    pub fn steps(
+        &self,
+        results: &RunResults,
+        history: &History,
+        trigger: &dyn Fn(&Attempt) -> Option<String>,
+    ) -> Vec<String> {
+        let log = NemesisLog::of(history);
+        let record = Record::new(results, history, &log);
+        let mut events = Vec::from_iter(start_of_load(&record));
+        events.extend(elections(&log));
+        for attempt in injected(&record) {
+            let when = trigger(attempt).map(|text| format!(", {text}")).unwrap_or_default();
+            events.push((attempt.time, format!("Fault{when}: {}.", label(&record, attempt))));
+            if let Some(heal) = &attempt.heal {
+                let end = if heal.healed { "is healed" } else { "could not be healed" };
+                events.push((heal.time, format!("The {} fault {end}.", attempt.class)));
+            }
+        }
+        // An outage is dated from the last success, but it is a failure only once all faults are healed.
+        let time = self.explanation.time.filter(|_| self.explanation.outcome != Outcome::NotRecovered);
+        events.retain(|(at, _)| time.is_none_or(|time| *at <= time));
+        cold::sort_by_key(&mut events, |(at, _)| *at);
+        let mut steps = Vec::from_iter(events.iter().map(|(at, text)| format!("{}: {text}", moment(*at))));
+        let when = time.map_or("At the end".to_owned(), moment);
+        steps.push(format!("{when}: {}", sentence(&self.explanation.title)));
+        steps
+    }
+
+    /// Returns what happened as Markdown, without a heading.
+    pub fn markdown(&self) -> String {
+        self.explanation.markdown_blocks().join("\n\n")
+    }
+}
+
+fn explain(record: &Record<'_>, failure: &Failure, of_run: &Explanation) -> Explanation {
+    let mut own = match failure.kind {
+        FailureKind::Anomaly => of_anomaly(record, failure),
+        FailureKind::NotRecovered => outcomes::not_recovered(record),
+        FailureKind::FailedStart if of_run.outcome == Outcome::NotStarted => return of_run.clone(),
+        _ => reported::explain(record, failure),
+    };
+    waits::amend(record, &mut own);
+    if failure.kind.is_violation() && own.anomaly == of_run.anomaly && own.time == of_run.time {
+        // Only the run's explanation has read the logs and the messages.
+        return Explanation { title: own.title, ..of_run.clone() };
+    }
+    if failure.kind == FailureKind::BrokenInvariant && Some(&own.sentence) == of_run.invariant.as_ref() {
+        own.cause = of_run.cause.clone();
+    }
+    if own.log_tail.is_empty() {
+        own.log_tail = outcomes::tail(&Vec::from_iter(failure.excerpt.lines()));
+    }
+    own
+}
+
+fn of_anomaly(record: &Record<'_>, failure: &Failure) -> Explanation {
+    let invalid = record.results.checkers.0.iter().filter(|(_, result)| result.verdict == Verdict::Invalid);
+    for (checker, result) in invalid {
+        let mut names = result.evidence.iter().map(anomaly).filter(|name| is_violation(result, name));
+        if let Some(name) = names.find(|name| anomaly_name(name) == anomaly_name(&failure.name)) {
+            return violation::explain(record, checker, result, ranked(result, name).first().copied());
+        }
+    }
+    // A checker can count an anomaly without keeping evidence of it.
+    reported::explain(record, failure)
+}
+
+fn statement(failure: &Failure) -> String {
+    let summary = anomaly_summary(&failure.name).filter(|_| failure.is_anomaly());
+    summary.map_or_else(|| reported::statement(failure), str::to_owned)
+}
+
+fn start_of_load(record: &Record<'_>) -> Option<(u64, String)> {
+    let load = record.log.phases.iter().find(|it| it.name == phase::LOAD)?;
+    let clients = counted(record.results.plan().concurrency.unwrap_or(0).into(), "client");
+    let nodes = counted(record.nodes() as u64, "node");
+    Some((load.time, format!("The load begins, with {clients} on {nodes}.")))
+}
+
+fn elections(log: &NemesisLog) -> Vec<(u64, String)> {
+    let mut events = Vec::new();
+    for pair in log.primaries.windows(2).take(2 * MAX_ELECTIONS) {
+        let elected = pair[1].claims.iter().filter(|claim| !pair[0].claims.contains(claim));
+        events.extend(elected.map(|(node, _)| (pair[1].time, format!("{node} reports that it leads."))));
+    }
+    events
+}
