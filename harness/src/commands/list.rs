@@ -212,7 +212,7 @@ fn faults() -> Vec<Entry> {
 }
 
 /// Lists the faults that no profile includes.
-fn named_faults() -> [Entry; 5] {
+fn named_faults() -> impl Iterator<Item = Entry> {
     let entry = |class: FaultClass| Entry::new(class.name(), class.summary());
     let command = entry(FaultClass::Command)
         .with(
@@ -231,12 +231,13 @@ fn named_faults() -> [Entry; 5] {
     let rolling = entry(FaultClass::Rolling)
         .with("variety", "rolling:restart: with the same program")
         .with("variety", "rolling:upgrade: with the second program of --opt binary=OLD,NEW");
-    let wipe = entry(FaultClass::Wipe).with("aims", "wipe@…: any selector (default: one)");
+    let on_nodes = FaultClass::named_on_nodes()
+        .map(move |class| entry(class).with("aims", format!("{class}@…: any selector (default: one)")));
     let returns = Entry::new(
         crate::faults::spec::OLD_PRIMARY_RETURNS,
         "pattern: kills the primary's server, and all others just before it restarts; only when named",
     );
-    [command, drills, rolling, wipe, returns]
+    [command, drills, rolling].into_iter().chain(on_nodes).chain([returns])
 }
 
 /// Lists all anomalies, with transaction anomalies last.

@@ -48,6 +48,8 @@ struct Description {
     amount: Option<Unit>,
     restarts_servers: bool,
     is_standard: bool,
+    /// Creates the fault of a class that is not standard and takes only a selector.
+    aimed: Option<fn(NodeSelector) -> Fault>,
 }
 
 impl Description {
@@ -59,6 +61,7 @@ impl Description {
             amount: None,
             restarts_servers: false,
             is_standard: true,
+            aimed: None,
         }
     }
 
@@ -76,6 +79,12 @@ impl Description {
 
     const fn only_when_named(self) -> Self {
         Description { is_standard: false, ..self }
+    }
+
+    /// Makes `NAME[=duration][@selector]` request a fault on whole nodes. The parser, the schedule, the runner,
+    /// `list faults` and hunts need no more.
+    const fn named_on_nodes(self, aimed: fn(NodeSelector) -> Fault) -> Self {
+        Description { aimed: Some(aimed), ..self.only_when_named() }
     }
 }
 
@@ -176,13 +185,23 @@ impl FaultClass {
                 "kills servers, deletes their data and restarts them as the same members; only when named",
             )
             .restarting()
-            .only_when_named(),
+            .named_on_nodes(|aim| Fault::Wipe { aim, nodes: None }),
         }
     }
 
     /// Returns the classes that `--faults all` includes. The others are injected only when named.
     pub(crate) fn standard() -> impl Iterator<Item = Self> {
         FaultClass::ALL.into_iter().filter(|class| class.description().is_standard)
+    }
+
+    /// Returns the other classes that affect whole nodes. They need no definition.
+    pub(crate) fn named_on_nodes() -> impl Iterator<Item = Self> {
+        FaultClass::ALL.into_iter().filter(|class| class.description().aimed.is_some())
+    }
+
+    /// Returns the function that creates a fault, for one of [`named_on_nodes`](Self::named_on_nodes).
+    pub(super) const fn aimed(self) -> Option<fn(NodeSelector) -> Fault> {
+        self.description().aimed
     }
 
     /// Returns the name used on the command line, in schedules and in histories.
@@ -354,7 +373,7 @@ impl Fault {
     /// Returns whether the runner resolves the fault's selector to whole nodes or their links. The mechanisms of the
     /// other faults choose what they affect.
     pub(crate) const fn is_on_nodes(&self) -> bool {
-        self.is_standard() || matches!(self, Fault::Wipe { .. })
+        self.is_standard() || self.class().aimed().is_some()
     }
 
     /// Returns `class:kind`.

@@ -116,6 +116,21 @@ impl Mechanism<'_> {
         }
     }
 
+    /// Returns whether the mechanism works while a server waits at a file operation. The others need the server's
+    /// help, or its disk's.
+    pub(super) fn strikes_waiting_server(&self) -> bool {
+        match self {
+            Mechanism::Stop(task) => *task == Task::Kill,
+            Mechanism::Process(process) => process.class != ProcessClass::Terminate,
+            Mechanism::StopAndAlterFiles { .. }
+            | Mechanism::Wipe
+            | Mechanism::Pause
+            | Mechanism::Partition(_)
+            | Mechanism::Links(_) => true,
+            _ => false,
+        }
+    }
+
     /// Returns whether the mechanism is known to affect only nodes with a running server.
     pub(super) fn needs_servers(&self) -> bool {
         match self {

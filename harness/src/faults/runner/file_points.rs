@@ -19,8 +19,7 @@ use super::outcome::{Answers, Healing, Injection};
 use super::{FaultRunner, NO_PRIMARY, selection};
 use crate::faults::kinds::disk::fate;
 use crate::faults::kinds::named::NamedFault;
-use crate::faults::kinds::process::{ProcessClass, ProcessFault};
-use crate::faults::mechanism::Mechanism;
+use crate::faults::kinds::process::ProcessFault;
 use crate::faults::{Fault, Step};
 
 /// The file of a run that says how often each server made each kind of call during the load.
@@ -91,7 +90,9 @@ impl FaultRunner {
                 released.retain(|other| other != node);
                 step.fault = step.fault.clone().on(vec![node.clone()]);
             }
-            Some(_) if strikes_waiting_server(&step.fault) => std::mem::swap(&mut held, &mut released),
+            Some(_) if step.fault.mechanism().strikes_waiting_server() => {
+                std::mem::swap(&mut held, &mut released)
+            }
             _ => {}
         }
         self.watch_files(&released, FileTask::Resolve(Some(step.id), Fate::Proceed)).await;
@@ -240,18 +241,4 @@ fn restart_event(step: &Step, action: Action, nodes: &[String]) -> FaultEvent {
 
 fn acts_on_call(fault: &Fault) -> Option<Fate> {
     if let Fault::Disk { kind, .. } = fault { fate(kind) } else { None }
-}
-
-/// The other faults need the server's help, or its disk's.
-fn strikes_waiting_server(fault: &Fault) -> bool {
-    match fault.mechanism() {
-        Mechanism::Stop(task) => task == Task::Kill,
-        Mechanism::Process(process) => process.class != ProcessClass::Terminate,
-        Mechanism::StopAndAlterFiles { .. }
-        | Mechanism::Wipe
-        | Mechanism::Pause
-        | Mechanism::Partition(_)
-        | Mechanism::Links(_) => true,
-        _ => false,
-    }
 }

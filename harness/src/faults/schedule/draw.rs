@@ -183,7 +183,10 @@ fn avoid_down_nodes(steps: &mut [Step], nodes: &[String], seed: u64) {
 fn named_track(spec: &NamedSpec) -> u64 {
     match &spec.fault {
         _ if spec.placement == Placement::WithIsolation => 71,
-        Fault::Wipe { .. } => 70,
+        // Each such class has its own track, on the even streams from 70 up.
+        fault if fault.is_on_nodes() => {
+            70 + 2 * FaultClass::named_on_nodes().take_while(|class| *class != fault.class()).count() as u64
+        }
         Fault::PauseClient(_) => 61,
         Fault::KillClient(_) => 62,
         Fault::Process(fault) => 63 + fault.class as u64,

@@ -81,10 +81,10 @@ impl NamedSpec {
             (_, Some(CLIENTS)) => return Err(bad("only `pause` and `kill` can select `clients`")),
             (Some(FaultClass::Command), _) => Fault::Command(named()?),
             (Some(FaultClass::Drill), _) => Fault::Drill(named()?),
-            (Some(FaultClass::Wipe), _) => {
-                let (name, aim) =
-                    (name.map(parse_selector).transpose()?, aim.map(parse_selector).transpose()?);
-                Fault::Wipe { aim: aim.or(name).unwrap_or(NodeSelector::One), nodes: None }
+            (Some(class), _) if let Some(aimed) = class.aimed() => {
+                let after_colon = name.map(parse_selector).transpose()?;
+                let aim = aim.map(parse_selector).transpose()?;
+                aimed(aim.or(after_colon).unwrap_or(NodeSelector::One))
             }
             (Some(FaultClass::Rolling), Some(_)) => {
                 return Err(bad("this fault restarts every node; remove the selector"));
@@ -126,12 +126,16 @@ impl NamedSpec {
     /// Draws every part of the fault that can be chosen before the run.
     pub(crate) fn draw(&self, nodes: &[String], rng: &mut ChaCha8Rng) -> Fault {
         let mut fault = self.fault.clone();
+        if fault.is_on_nodes()
+            && let Some(selected) = fault.selector().and_then(|aim| aim.draw(nodes, rng))
+        {
+            return fault.on(selected);
+        }
         match &mut fault {
             Fault::Command(fault) | Fault::Drill(fault) => {
                 fault.nodes = fault.aim.and_then(|aim| aim.draw(nodes, rng));
                 fault.choice = rng.random();
             }
-            Fault::Wipe { aim, nodes: selected } => *selected = aim.draw(nodes, rng),
             Fault::Rolling(fault) => {
                 fault.nodes = nodes.to_vec();
                 fault.nodes.shuffle(rng);
@@ -182,6 +186,23 @@ mod tests {
         }
         for other in ["pause@one", "partition:clients", "partition:rolling"] {
             assert_eq!(NamedSpec::parse(other), Ok(None));
+        }
+    }
+
+    #[test]
+    fn a_class_on_nodes_is_parsed_and_drawn_from_its_description() {
+        let nodes = ["n1", "n2", "n3"].map(String::from);
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        assert!(FaultClass::named_on_nodes().any(|class| class == FaultClass::Wipe));
+        for class in FaultClass::named_on_nodes() {
+            for (aim, count) in
+                [("", Some(1)), ("@all", Some(3)), (":majority", Some(2)), ("@primaries", None)]
+            {
+                let spec = NamedSpec::parse(&format!("{class}{aim}")).unwrap().unwrap();
+                let fault = spec.draw(&nodes, &mut rng);
+                assert_eq!((fault.class(), fault.nodes().map(<[_]>::len)), (class, count), "{aim}");
+                assert!(fault.is_on_nodes() && !fault.is_standard());
+            }
         }
     }
 
