@@ -12,10 +12,10 @@ use serving::server::ServerError;
 use serving::simulator::World;
 use workloads::Client;
 
-use super::{Adapter, Basis};
+use super::{Adapter, Basis, no_client_programs};
 use crate::adapter::formation::Formation;
 use crate::adapter::membership::Membership;
-use crate::adapter::target::{Target, no_client_programs, no_failpoint};
+use crate::adapter::target::{Target, no_failpoint};
 use crate::existing_servers::footprint::Footprint;
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::fault_command::CommandContext;
@@ -143,7 +143,12 @@ impl<A: Adapter> Target for A {
     }
 
     fn settings(&self, workload: &str) -> &'static [(&'static str, &'static str)] {
-        fixed_settings(defaults(self, workload, &TargetOptions::default(), Basis::Design))
+        fixed_settings(<dyn Adapter>::workload_defaults(
+            self,
+            workload,
+            &TargetOptions::default(),
+            Basis::Design,
+        ))
     }
 
     fn implied_settings(
@@ -151,11 +156,11 @@ impl<A: Adapter> Target for A {
         workload: &str,
         options: &TargetOptions,
     ) -> &'static [(&'static str, &'static str)] {
-        fixed_settings(defaults(self, workload, options, Basis::OwnClients))
+        fixed_settings(<dyn Adapter>::workload_defaults(self, workload, options, Basis::OwnClients))
     }
 
     fn workload_defaults(&self, workload: &str, options: &TargetOptions) -> Vec<(String, String)> {
-        defaults(self, workload, options, Basis::Configuration)
+        <dyn Adapter>::workload_defaults(self, workload, options, Basis::Configuration)
     }
 
     fn validate_workload(&self, workload: &str, options: &TargetOptions) -> Result<(), OptionError> {
@@ -312,17 +317,6 @@ impl<A: Adapter> Target for A {
     fn adapter(&self) -> Option<&dyn Adapter> {
         Some(self)
     }
-}
-
-/// Returns the names and values of the workload defaults that have this basis.
-fn defaults(
-    adapter: &dyn Adapter,
-    workload: &str,
-    options: &TargetOptions,
-    basis: Basis,
-) -> Vec<(String, String)> {
-    let all = adapter.capabilities().guarantees.map(|it| it.workload_defaults(workload, options));
-    all.into_iter().flatten().filter(|it| it.basis == basis).map(|it| (it.name, it.value)).collect()
 }
 
 #[cfg(test)]

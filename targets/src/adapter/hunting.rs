@@ -1,9 +1,17 @@
 //! What `stormglass hunt` may do to a system.
 
+use crate::types::TargetOptions;
+
 /// A system that promises other faults than most, or has options that change its behavior but not its guarantees.
 pub trait Hunting: Send + Sync {
     /// Returns the settings, which are those of the `[hunt]` table in a target file.
     fn hunt_settings(&self) -> HuntSettings;
+
+    /// Returns the settings for a hunt with these values of `--opt`, which are not validated yet.
+    #[doc(hidden)]
+    fn hunt_settings_with(&self, _options: &TargetOptions) -> HuntSettings {
+        self.hunt_settings()
+    }
 }
 
 /// The faults that a system must survive, and the options that a hunt may vary.

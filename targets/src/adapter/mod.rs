@@ -10,6 +10,7 @@
 //! | `formation`, `membership` | how started servers become a cluster, and how its members change |
 //! | `guarantees`, `hunting` | what the system promises, and what a hunt may do to it |
 //! | `election` | a client that polls any target's node for its leader |
+//! | `queries` | what the harness asks, with the answers for an adapter that lacks the capability |
 //! | `target`, `as_target` | the released trait, and its implementation for every adapter |
 //!
 //! This adapter runs one Redis server, and has one capability:
@@ -94,6 +95,7 @@ pub(crate) mod formation;
 mod guarantees;
 mod hunting;
 pub(crate) mod membership;
+mod queries;
 pub(crate) mod target;
 
 use std::path::Path;
@@ -110,6 +112,7 @@ pub use capabilities::{
 };
 pub use guarantees::{Basis, Guarantees, WorkloadDefault};
 pub use hunting::{HuntSettings, Hunting};
+pub(crate) use queries::no_client_programs;
 
 /// Connects a system under test to the harness: how to start a server, query it and open a client.
 #[async_trait]

@@ -12,9 +12,9 @@ use serving::server::ServerError;
 use serving::simulator::World;
 use workloads::Client;
 
-use crate::adapter::Adapter;
 use crate::adapter::formation::Formation;
 use crate::adapter::membership::Membership;
+use crate::adapter::{Adapter, no_client_programs};
 use crate::existing_servers::footprint::Footprint;
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::fault_command::CommandContext;
@@ -310,8 +310,4 @@ pub trait Target: Send + Sync {
 
 pub(crate) fn no_failpoint(target: &str, failpoint: &str) -> String {
     format!("{target} has no failpoint {failpoint:?}")
-}
-
-pub(crate) fn no_client_programs(target: &str) -> String {
-    format!("{target} does not support --client")
 }

@@ -3,6 +3,7 @@
 //! Each inner module holds the former items of one module, which re-exports them with a glob.
 #![allow(deprecated, missing_docs)]
 
+mod as_adapter;
 pub(crate) mod paths;
 
 use crate::clients::stream::{Stream, TlsConfig};
