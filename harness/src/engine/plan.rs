@@ -29,7 +29,7 @@ use targets::{Target, TargetOptions};
 use workloads::{Workload, WorkloadOptions};
 
 use super::lookup::{PlanError, is_stepped, log_rules, target_by_name};
-use crate::engine::backend::{Backend, BackendKind, routed};
+use crate::engine::backend::Backend;
 use crate::engine::flags::defaults::{backend_kind, default_nodes};
 use crate::engine::flags::opt_file::OptFile;
 use crate::engine::flags::shell::{quote, shell_words};
@@ -190,8 +190,9 @@ impl Plan {
             options.nodes = contact.addresses.len();
         }
         let node_count = options.nodes;
-        let routed = backend::routed_settings(args, target.as_ref(), &options)?;
-        let nodes = routed.as_ref().map_or_else(|| node_names(node_count), |it| it.names.clone());
+        let backend_kind = backend_kind(args);
+        let capabilities = backend_kind.capabilities();
+        let nodes = backend::node_names(args, backend_kind, target.as_ref(), &options)?;
         let concurrency = match args.concurrency {
             Concurrency::Clients(count) => u64::from(count),
             Concurrency::PerNode(count) => u64::from(count) * node_count as u64,
@@ -214,15 +215,14 @@ impl Plan {
             ));
         }
         let seed = options.seed;
-        let backend_kind = backend_kind(args);
-        if backend_kind == BackendKind::Simulated {
+        if capabilities.has_virtual_time() {
             simulated::validate(args, target.as_ref(), &options, workload.custom(), has_programs)?;
         } else if is_stepped(target.as_ref()) {
             return bad(format!(
                 "{} names a program for the simulator; use `run` or `explore` without another backend",
                 args.target
             ));
-        } else if let Some(missing) = target.missing(&options).filter(|_| backend_kind == BackendKind::Local)
+        } else if let Some(missing) = target.missing(&options).filter(|_| capabilities.has_local_processes())
         {
             return Err(PlanError::Missing(missing));
         }
@@ -241,7 +241,6 @@ impl Plan {
             new_binary: new_binary.as_deref(),
             fault_files: &args.fault_file,
             schedule: args.replayed.as_ref(),
-            routed: routed.as_ref(),
             seed,
         };
         let fault_plan = faults::plan(args, &cluster)?;
@@ -249,28 +248,26 @@ impl Plan {
         target.expect_clients(concurrency);
         let partitioned_clients =
             faults::partitioned_clients(target.as_ref(), &fault_plan.classes, concurrency);
-        let backend =
-            backend::configure(args, backend_kind, &target, &options, &fault_plan, partitioned_clients)?;
-        let backend = match (backend, routed) {
-            (Backend::Local(local), Some(settings)) => Backend::Routed(routed::Options {
-                local,
-                target: Arc::clone(&target),
-                settings,
-                workload: workload.name(),
-            }),
-            (backend, _) => backend,
-        };
+        let backend = backend::configure(
+            args,
+            backend_kind,
+            &target,
+            &options,
+            workload.name(),
+            &fault_plan,
+            partitioned_clients,
+        )?;
         let host_name_warning =
             host_names::warning(&backend, has_programs).filter(|_| target.uses_host_names());
         let rerun = rerun_command(program, typed_args, target.as_ref(), seed);
         let initial = initial::for_run(args, &args.initial, workload.as_ref())?;
-        let may_stop = !args.keep_going && backend_kind.can_end_early();
-        let backoff = backoff::allowance(backend_kind, &fault_plan.classes, args.time_limit);
+        let may_stop = !args.keep_going && capabilities.can_end_early();
+        let backoff = backoff::allowance(capabilities, &fault_plan.classes, args.time_limit);
         Ok(Plan {
             resilience,
             stop_at: may_stop.then(|| args.stop_at.clone()),
             log_rules: LogRules { fail: args.fail_on_log_errors, ..log_rules(target.as_ref()) },
-            uses_proxy: proxy::is_used(backend_kind, args.no_proxy, &fault_plan)?,
+            uses_proxy: proxy::is_used(capabilities, args.no_proxy, &fault_plan)?,
             backend,
             target,
             workload: Arc::from(workload),
@@ -352,10 +349,6 @@ impl Plan {
             compare_and_set: self.target.compares_and_sets(&self.options),
         }
     }
-}
-
-fn node_names(count: usize) -> Vec<String> {
-    (1..=count).map(|n| format!("n{n}")).collect()
 }
 
 /// Returns the arguments with the contents of `--opt-file` added.

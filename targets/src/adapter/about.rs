@@ -29,6 +29,12 @@ pub struct About<'a> {
     /// Whether the system has a primary. If not, the cluster is ready once every node responds, and faults cannot
     /// select the primary.
     pub elects_primary: bool,
+    /// Whether a status names a primary if there is one, although the system need not elect one.
+    #[doc(hidden)]
+    pub may_have_primary: bool,
+    /// Whether the system has recovered as soon as one node serves its clients.
+    #[doc(hidden)]
+    pub may_serve_on_one_node: bool,
     /// Whether a status reports the leader and its term atomically. If not, the `election` workload has the
     /// clients elect a leader among themselves.
     pub tells_leaders: bool,
@@ -68,6 +74,8 @@ impl<'a> About<'a> {
             ready_within: READY_WITHIN,
             redelivers_within: Duration::ZERO,
             elects_primary: true,
+            may_have_primary: false,
+            may_serve_on_one_node: false,
             tells_leaders: true,
             has_independent_servers: false,
             uses_disk: true,
@@ -79,5 +87,11 @@ impl<'a> About<'a> {
             is_stepped: false,
             excluded_varieties: &[],
         }
+    }
+
+    /// Returns whether a fault can select the primary.
+    #[doc(hidden)]
+    pub fn has_primary(&self) -> bool {
+        self.elects_primary || self.may_have_primary
     }
 }

@@ -26,6 +26,12 @@ pub trait Guarantees: Send + Sync {
     fn deduplicates(&self, _options: &TargetOptions) -> bool {
         false
     }
+
+    /// Returns whether the guarantees hold when servers restart. If not, profiles restart none.
+    #[doc(hidden)]
+    fn survives_restarts(&self, _options: &TargetOptions) -> bool {
+        true
+    }
 }
 
 /// The value of a workload's setting unless the user chooses another.

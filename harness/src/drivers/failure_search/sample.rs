@@ -26,7 +26,6 @@ use super::scenario::Scenario;
 use super::sighting::Sighting;
 use crate::drivers::suite::process::{THIS_PROGRAM, printed_json_until};
 use crate::drivers::suite::signals;
-use crate::engine::backend::BackendKind;
 use crate::engine::check::failures::ServerOutput;
 use crate::engine::check::failures::assertions::Assertions;
 use crate::engine::flags::defaults::backend_kind;
@@ -213,7 +212,7 @@ fn in_child(
     command.args(["--seed", &scenario.seed().to_string(), "--json", "--quiet", "--out"]).arg(root.path());
     let args = &scenario.args;
     // The kernel removes a sandbox at once. Other nodes need the run to clean up.
-    let is_local = backend_kind(args) == BackendKind::Local;
+    let is_local = backend_kind(args).capabilities().has_local_processes();
     let signal = || if is_local && !is_wanted() { Signal::SIGKILL } else { signals::for_runs() };
     let final_wait = scenario.plan().map(|plan| plan.longest_final_wait()).unwrap_or_default();
     let printed = printed_json_until(

@@ -1,8 +1,32 @@
-//! The names of the backends, and what follows from the choice of one.
+//! The backends, and what each one can do.
 
 use clap::ValueEnum;
 
-/// Where the nodes of a run are.
+use crate::faults::FaultClass;
+use crate::faults::kinds::network;
+use crate::faults::simulated::UNSIMULATED;
+
+/// The fault kinds that need the user-space switch, which only local nodes have.
+pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
+    (FaultClass::Partition, "one-client"),
+    (FaultClass::Network, "duplicate"),
+    (FaultClass::Network, "mixed"),
+    (FaultClass::Network, network::HOLD),
+    (FaultClass::Network, network::HOLD_LINK),
+    // The name of `mixed` in older schedule files.
+    (FaultClass::Network, "foul"),
+];
+
+/// A Maelstrom program gets the partitions that Maelstrom lacks only by name.
+const NOT_DRAWN_FOR_MAELSTROM: &[(FaultClass, &str)] = &[
+    (FaultClass::Network, "tamper"),
+    (FaultClass::Partition, "one-way"),
+    (FaultClass::Partition, "flapping"),
+    (FaultClass::Partition, "swizzle"),
+    (FaultClass::Partition, "bridge"),
+];
+
+/// Where the nodes of a run are. Ask for its [`capabilities`](Self::capabilities) instead of comparing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum BackendKind {
     /// Sandboxed processes on this machine
@@ -16,13 +40,50 @@ pub(crate) enum BackendKind {
     /// Existing servers, given with --endpoint
     #[value(skip)]
     Endpoints,
+    /// Maelstrom's programs on this machine
+    #[value(skip)]
+    Routed,
+}
+
+/// What a backend can do.
+#[derive(Clone, Copy)]
+pub(crate) struct Capabilities {
+    pub(crate) servers: ServerPlace,
+    pub(crate) links: LinkControl,
+    /// The kinds that a whole class of faults does not include here.
+    pub(crate) not_drawn: &'static [(FaultClass, &'static str)],
+}
+
+/// Where the servers run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ServerPlace {
+    ChildProcesses,
+    Containers,
+    OtherHosts,
+    Simulator,
+    /// The servers run already, and have other users.
+    Unmanaged,
+}
+
+/// What injects partitions and `network` faults.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LinkControl {
+    /// The user-space switch, which passes every packet.
+    Switch,
+    /// The firewall of each node.
+    Firewall,
+    /// A proxy between the clients and the servers.
+    Proxy,
+    /// Queues of whole messages in this process.
+    Messages,
 }
 
 impl BackendKind {
     /// Returns the name used on the command line and in stored runs.
     pub(crate) const fn name(self) -> &'static str {
         match self {
-            BackendKind::Local => "local",
+            // Users select both with `--backend local`, and the target decides between them.
+            BackendKind::Local | BackendKind::Routed => "local",
             BackendKind::Docker => "docker",
             BackendKind::Ssh => "ssh",
             BackendKind::Simulated => "simulated",
@@ -30,15 +91,60 @@ impl BackendKind {
         }
     }
 
+    pub(crate) const fn capabilities(self) -> Capabilities {
+        use LinkControl::{Firewall, Messages, Proxy, Switch};
+        use ServerPlace::{ChildProcesses, Containers, OtherHosts, Simulator, Unmanaged};
+        let (servers, links, not_drawn) = match self {
+            BackendKind::Local => (ChildProcesses, Switch, [].as_slice()),
+            BackendKind::Docker => (Containers, Firewall, SWITCH_ONLY_FAULTS),
+            BackendKind::Ssh => (OtherHosts, Firewall, SWITCH_ONLY_FAULTS),
+            BackendKind::Simulated => (Simulator, Messages, UNSIMULATED),
+            BackendKind::Endpoints => (Unmanaged, Proxy, SWITCH_ONLY_FAULTS),
+            BackendKind::Routed => (ChildProcesses, Messages, NOT_DRAWN_FOR_MAELSTROM),
+        };
+        Capabilities { servers, links, not_drawn }
+    }
+
+    pub(crate) fn has_virtual_time(self) -> bool {
+        self.capabilities().has_virtual_time()
+    }
+}
+
+impl Capabilities {
     /// Returns whether time jumps to the next timer. One thread then runs everything, and a seed repeats a run
     /// exactly.
-    pub(crate) const fn has_virtual_time(self) -> bool {
-        matches!(self, BackendKind::Simulated)
+    pub(crate) fn has_virtual_time(self) -> bool {
+        self.servers == ServerPlace::Simulator
+    }
+
+    /// Returns whether Stormglass starts and stops the servers.
+    pub(crate) fn manages_servers(self) -> bool {
+        self.servers != ServerPlace::Unmanaged
+    }
+
+    /// Returns whether the servers are programs of this machine. They can have a FUSE disk, and end with the run's
+    /// process.
+    pub(crate) fn has_local_processes(self) -> bool {
+        self.servers == ServerPlace::ChildProcesses
+    }
+
+    pub(crate) fn uses_this_kernel(self) -> bool {
+        matches!(self.servers, ServerPlace::ChildProcesses | ServerPlace::Containers)
     }
 
     /// Returns whether a run ends when a violation is proven. Existing servers cannot be frozen, and may yet
     /// turn out to have evicted keys. A simulation is over before a proof could save time.
-    pub(crate) const fn can_end_early(self) -> bool {
-        matches!(self, BackendKind::Local | BackendKind::Docker | BackendKind::Ssh)
+    pub(crate) fn can_end_early(self) -> bool {
+        self.manages_servers() && !self.has_virtual_time()
+    }
+
+    /// Returns whether faults reach only the clients' connections.
+    pub(crate) fn has_proxy(self) -> bool {
+        self.links == LinkControl::Proxy
+    }
+
+    /// Returns whether the traffic between nodes passes through this process.
+    pub(crate) fn sees_traffic(self) -> bool {
+        matches!(self.links, LinkControl::Switch | LinkControl::Messages)
     }
 }

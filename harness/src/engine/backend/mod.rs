@@ -24,7 +24,7 @@ use serde_json::{Value as Json, json};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::faults::FaultClass;
-pub(crate) use kind::BackendKind;
+pub(crate) use kind::{BackendKind, Capabilities, LinkControl, SWITCH_ONLY_FAULTS, ServerPlace};
 use simulated::Simulation;
 
 /// A [`BackendKind`] with its options.
@@ -71,11 +71,12 @@ impl Backend {
     /// Returns the kind of this backend, without its options.
     pub(crate) const fn kind(&self) -> BackendKind {
         match self {
-            Backend::Local(_) | Backend::Routed(_) => BackendKind::Local,
+            Backend::Local(_) => BackendKind::Local,
             Backend::Docker(_) => BackendKind::Docker,
             Backend::Ssh { .. } => BackendKind::Ssh,
             Backend::Endpoints => BackendKind::Endpoints,
             Backend::Simulated(_) => BackendKind::Simulated,
+            Backend::Routed(_) => BackendKind::Routed,
         }
     }
 

@@ -7,20 +7,9 @@ use machines::nodes::links::NO_MESSAGES;
 use serde::Serialize;
 
 use super::{Finding, missing_reason};
-use crate::engine::backend::BackendKind;
+use crate::engine::backend::{BackendKind, LinkControl, SWITCH_ONLY_FAULTS, ServerPlace};
 use crate::faults::kinds::network;
 use crate::faults::{FaultClass, PartitionKind, simulated};
-
-/// The fault kinds that need the user-space switch, which only local nodes have.
-pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
-    (FaultClass::Partition, "one-client"),
-    (FaultClass::Network, "duplicate"),
-    (FaultClass::Network, "mixed"),
-    (FaultClass::Network, network::HOLD),
-    (FaultClass::Network, network::HOLD_LINK),
-    // The name of `mixed` in older schedule files.
-    (FaultClass::Network, "foul"),
-];
 
 /// Returns the kinds of a class that the proxy injects between clients and existing servers.
 pub(crate) fn kinds_on_endpoints(class: FaultClass) -> Vec<&'static str> {
@@ -64,7 +53,7 @@ type Needs = &'static [&'static [&'static str]];
 
 /// Returns the capabilities that a fault class needs on a backend, or why the backend never supports it.
 const fn needs(backend: BackendKind, class: FaultClass) -> Result<Needs, &'static str> {
-    use BackendKind::{Docker, Endpoints, Local, Simulated, Ssh};
+    use BackendKind::{Docker, Endpoints, Local, Routed, Simulated, Ssh};
     use FaultClass::*;
     Ok(match (class, backend) {
         // A kernel bridge supports partitions, though not link conditions.
@@ -74,15 +63,14 @@ const fn needs(backend: BackendKind, class: FaultClass) -> Result<Needs, &'stati
         (Network, Local) => &[&["sandbox"], &["TAP", "AF_PACKET"]],
         (Network, Docker) => &[&["Docker"], &["nftables"], &["packet queue"]],
         (Network, Ssh) => &[&["root"], &["nftables", "iptables"], &["packet queue"]],
-        (Clock, Local) => &[&["sandbox"], &["ptrace"]],
+        (Clock, Local | Routed) => &[&["sandbox"], &["ptrace"]],
         (Clock, Docker) => &[&["Docker"], &["ptrace"]],
         (Clock, Ssh) => &[&["ptrace"]],
-        (Disk, Local) => &[&["sandbox"], &["FUSE"]],
+        (Disk, Local | Routed) => &[&["sandbox"], &["FUSE"]],
         (Disk, Docker | Ssh) => return Err("disk faults need the local backend"),
-        (_, Local) => &[&["sandbox"]],
+        (Partition | Network, Routed | Endpoints) | (_, Ssh | Simulated) => &[],
+        (_, Local | Routed) => &[&["sandbox"]],
         (_, Docker) => &[&["Docker"]],
-        (_, Ssh) => &[],
-        (Partition | Network, Endpoints) | (_, Simulated) => &[],
         (_, Endpoints) => return Err(FAULTS_UNSUPPORTED),
     })
 }
@@ -140,8 +128,14 @@ pub(crate) fn unavailable_reason(
     kind: Option<&str>,
     backend: BackendKind,
 ) -> Option<String> {
-    if backend == BackendKind::Simulated {
+    let capabilities = backend.capabilities();
+    if capabilities.has_virtual_time() {
         return simulated::unavailable_reason(class, kind).map(str::to_owned);
+    }
+    if capabilities.links == LinkControl::Messages
+        && matches!(class, FaultClass::Partition | FaultClass::Network)
+    {
+        return (kind == Some("tamper")).then(|| "the router passes whole messages".to_owned());
     }
     if class == FaultClass::Network && kind.is_some_and(|kind| network::HOLDS_MESSAGES.contains(&kind)) {
         return Some(NO_MESSAGES.to_owned());
@@ -149,7 +143,7 @@ pub(crate) fn unavailable_reason(
     if let Err(reason) = needs(backend, class) {
         return Some(reason.to_owned());
     }
-    if backend == BackendKind::Endpoints {
+    if capabilities.has_proxy() {
         let possible = kinds_on_endpoints(class);
         let mut others = class.varieties().iter().filter(|variety| !possible.contains(&variety.name));
         return others.any(|variety| Some(variety.name) == kind).then(|| {
@@ -159,7 +153,9 @@ pub(crate) fn unavailable_reason(
             )
         });
     }
-    if backend != BackendKind::Local && kind.is_some_and(|kind| SWITCH_ONLY_FAULTS.contains(&(class, kind))) {
+    if capabilities.links != LinkControl::Switch
+        && kind.is_some_and(|kind| SWITCH_ONLY_FAULTS.contains(&(class, kind)))
+    {
         return Some("it needs the local backend".to_owned());
     }
     lack_of_machine(class, backend)
@@ -168,10 +164,11 @@ pub(crate) fn unavailable_reason(
 /// Returns what this machine lacks for a class that the backend has, with the remedy.
 pub(crate) fn lack_of_machine(class: FaultClass, backend: BackendKind) -> Option<String> {
     let needs = needs(backend, class).ok()?;
+    let place = backend.capabilities().servers;
     // SSH hosts probe themselves. A missing sandbox or Docker fails the run with a separate error.
-    let needs = needs.iter().filter(|_| backend != BackendKind::Ssh);
+    let needs = needs.iter().filter(|_| place != ServerPlace::OtherHosts);
     // Containers may have privileges that an ordinary user lacks.
-    let is_conclusive = backend != BackendKind::Docker || nix::unistd::geteuid().is_root();
+    let is_conclusive = place != ServerPlace::Containers || nix::unistd::geteuid().is_root();
     let needs = needs.filter(|any| is_conclusive || matches!(any, ["ptrace"]));
     needs.filter(|any| !matches!(any, ["sandbox"] | ["Docker"])).find_map(|any| {
         let lacking: Option<Vec<String>> = any.iter().map(|name| missing_reason(name)).collect();

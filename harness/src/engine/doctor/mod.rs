@@ -19,7 +19,7 @@ mod table;
 use serde::Serialize;
 
 pub use faults::{Backend, FaultFinding, faults, faults_on_host, render_faults};
-pub(crate) use faults::{SWITCH_ONLY_FAULTS, kinds_on_endpoints, lack_of_machine, unavailable_reason};
+pub(crate) use faults::{kinds_on_endpoints, lack_of_machine, unavailable_reason};
 pub use table::render;
 
 /// The result of probing one capability.

@@ -1,7 +1,7 @@
 //! The values of flags whose default depends on the target or on other flags.
 
 use targets::Target;
-use targets::internal::is_stepped;
+use targets::internal::{is_stepped, maelstrom};
 
 use super::args::RunArgs;
 use crate::engine::backend::BackendKind;
@@ -16,7 +16,7 @@ pub(crate) fn default_nodes(target: &dyn Target) -> usize {
 }
 
 /// Returns the selected backend. `--endpoint`, `--node` and `--image` each imply one, and so does a target file
-/// with a `[simulation]` table.
+/// with a `[simulation]` table. Local nodes get a router if the target needs one.
 pub(crate) fn backend_kind(args: &RunArgs) -> BackendKind {
     if args.backend == Some(BackendKind::Simulated) {
         return BackendKind::Simulated;
@@ -24,12 +24,13 @@ pub(crate) fn backend_kind(args: &RunArgs) -> BackendKind {
     if !args.endpoint.is_empty() {
         return BackendKind::Endpoints;
     }
-    args.backend.unwrap_or_else(|| match (args.hosts.is_empty(), &args.image) {
+    let kind = args.backend.unwrap_or_else(|| match (args.hosts.is_empty(), &args.image) {
         (false, _) => BackendKind::Ssh,
         (true, Some(_)) => BackendKind::Docker,
         (true, None) if is_file_name(&args.target) && is_stepped(args.target.as_ref()) => {
             BackendKind::Simulated
         }
         (true, None) => BackendKind::Local,
-    })
+    });
+    if kind == BackendKind::Local && args.target == maelstrom::NAME { BackendKind::Routed } else { kind }
 }

@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::engine::backend::BackendKind;
+use crate::engine::backend::Capabilities;
 use crate::faults::FaultClass;
 
 const CAP: &str = "/proc/sys/net/ipv4/tcp_rto_max_ms";
@@ -14,9 +14,9 @@ const CAP: &str = "/proc/sys/net/ipv4/tcp_rto_max_ms";
 const MAX_BACKOFF: Duration = Duration::from_secs(120);
 
 /// Returns the time to add to `--recovery-limit`.
-pub(super) fn allowance(backend: BackendKind, classes: &[FaultClass], time_limit: Duration) -> Duration {
-    let uses_this_kernel = matches!(backend, BackendKind::Local | BackendKind::Docker);
-    if uses_this_kernel && !Path::new(CAP).exists() { uncapped(classes, time_limit) } else { Duration::ZERO }
+pub(super) fn allowance(backend: Capabilities, classes: &[FaultClass], time_limit: Duration) -> Duration {
+    let is_uncapped = backend.uses_this_kernel() && !Path::new(CAP).exists();
+    if is_uncapped { uncapped(classes, time_limit) } else { Duration::ZERO }
 }
 
 /// Successive faults can drop every retransmission, so a connection may have been cut for the whole load.

@@ -13,10 +13,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use network::address::MAX_LANES;
-use targets::internal::maelstrom::Settings;
 use targets::{Target, TargetOptions};
 
-use crate::engine::backend::BackendKind;
+use crate::engine::backend::{BackendKind, Capabilities};
 use crate::engine::doctor;
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::{PlanError, excluded_varieties};
@@ -35,15 +34,6 @@ const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
 const INTERVALS_PER_RUN: u32 = 4;
 /// The default interval is not shortened below this.
 const MIN_INTERVAL: Duration = Duration::from_millis(20);
-
-/// A Maelstrom program gets the partitions that Maelstrom lacks only by name.
-const NOT_DRAWN_FOR_MAELSTROM: &[(FaultClass, &str)] = &[
-    (FaultClass::Network, "tamper"),
-    (FaultClass::Partition, "one-way"),
-    (FaultClass::Partition, "flapping"),
-    (FaultClass::Partition, "swizzle"),
-    (FaultClass::Partition, "bridge"),
-];
 
 /// The part of a plan that concerns faults.
 pub(super) struct FaultPlan {
@@ -108,14 +98,16 @@ pub(super) struct ClusterInfo<'a> {
     pub(super) fault_files: &'a [PathBuf],
     /// Takes the place of a file for `--schedule`.
     pub(super) schedule: Option<&'a Schedule>,
-    /// The options of a Maelstrom program, if that is the target.
-    pub(super) routed: Option<&'a Settings>,
 }
 
 impl ClusterInfo<'_> {
+    fn backend(&self) -> Capabilities {
+        self.backend_kind.capabilities()
+    }
+
     /// Existing servers report their roles, although a run does not wait for them to elect a primary.
     fn has_primaries(&self) -> bool {
-        self.target.elects_primary() || self.backend_kind == BackendKind::Endpoints || self.routed.is_some()
+        self.target.adapter().is_some_and(|it| it.about().has_primary()) || !self.backend().manages_servers()
     }
 }
 
@@ -131,14 +123,14 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
             replayed(schedule.clone(), cluster, definitions)?
         }
         (Some(path), _) => replayed(Schedule::read(path, cluster.nodes)?, cluster, definitions)?,
-        _ if cluster.backend_kind == BackendKind::Endpoints && !is_requested => without_faults(),
+        _ if !cluster.backend().manages_servers() && !is_requested => without_faults(),
         _ => drawn(args, cluster, definitions)?,
     };
     planned.kinds.extend(kinds_sharing_a_class(&planned.schedule));
     connections::validate(&planned.schedule, cluster)?;
     file_points::validate(&planned.schedule, cluster)?;
     triggers::validate_links(&planned.schedule, cluster)?;
-    if cluster.backend_kind == BackendKind::Simulated {
+    if cluster.backend().has_virtual_time() {
         let named = planned.schedule.faults().filter(|fault| !fault.is_standard());
         let refused = named.filter_map(|fault| Some((fault.label(), simulated::refusal(fault)?)));
         planned
@@ -244,7 +236,7 @@ fn drawn(
     cluster: &ClusterInfo<'_>,
     definitions: FaultDefinitions,
 ) -> Result<FaultPlan, PlanError> {
-    let ClusterInfo { target, nodes, backend_kind, clients, seed, .. } = *cluster;
+    let ClusterInfo { target, nodes, clients, seed, .. } = *cluster;
     let FaultRequest { mut specs, strictness, is_profile } = request(args, cluster)?;
     for spec in &mut specs {
         if let FaultSpec::Named(spec) = spec {
@@ -272,7 +264,7 @@ fn drawn(
         if let Some(why) = &why {
             let kind = kind.map_or_else(String::new, |kind| format!(":{kind}"));
             let message = unavailable_message(&format!("{}{kind}", spec.classes()[0]), why);
-            if backend_kind == BackendKind::Endpoints && !is_profile {
+            if !cluster.backend().manages_servers() && !is_profile {
                 return Err(PlanError::Bad(format!("--faults: {message}")));
             }
             unavailable.push(message);
@@ -296,19 +288,7 @@ fn drawn(
         most_at_once: args.max_faults.map(|most| most as usize).or(profile.most_at_once()),
         clients,
         has_primaries: target.elects_primary(),
-        impossible: match backend_kind {
-            BackendKind::Simulated => simulated::UNSIMULATED,
-            _ if cluster.routed.is_some() => NOT_DRAWN_FOR_MAELSTROM,
-            BackendKind::Local if is_profile && !target.restarts_after_fsync_error() => {
-                &[(FaultClass::Disk, "fsync-error")]
-            }
-            BackendKind::Local => &[],
-            BackendKind::Docker | BackendKind::Ssh | BackendKind::Endpoints => doctor::SWITCH_ONLY_FAULTS,
-        }
-        .iter()
-        .copied()
-        .chain(excluded_varieties(target).iter().map(|variety| (FaultClass::Network, *variety)))
-        .collect(),
+        impossible: not_drawn(cluster, is_profile),
         failpoints: target.failpoints().iter().map(|point| point.name.to_owned()).collect(),
     };
     let kinds: Vec<String> = narrowed.iter().map(|(class, kind)| format!("{class}:{kind}")).collect();
@@ -348,13 +328,26 @@ fn drawn(
     })
 }
 
+/// Returns the kinds that a request for their whole class does not include.
+fn not_drawn(cluster: &ClusterInfo<'_>, is_profile: bool) -> Vec<(FaultClass, &'static str)> {
+    let mut kinds = cluster.backend().not_drawn.to_vec();
+    if is_profile && cluster.backend().has_local_processes() && !cluster.target.restarts_after_fsync_error() {
+        kinds.push((FaultClass::Disk, "fsync-error"));
+    }
+    kinds.extend(excluded_varieties(cluster.target).iter().map(|variety| (FaultClass::Network, *variety)));
+    kinds
+}
+
 /// Returns whether this class would have no effect. Profiles omit such classes, as they omit partitions
 /// for a single node.
 fn has_no_effect(class: FaultClass, args: &RunArgs, cluster: &ClusterInfo<'_>) -> bool {
     use FaultClass::*;
     match class {
-        // Most Maelstrom programs keep nothing on disk, so a restart says nothing about them.
-        Kill | Terminate | CrashLoop | Limit | Disk => cluster.routed.is_some_and(|it| !it.is_durable),
+        Kill | Terminate | CrashLoop | Limit | Disk => cluster
+            .target
+            .adapter()
+            .and_then(|it| it.capabilities().guarantees)
+            .is_some_and(|it| !it.survives_restarts(cluster.options)),
         Network => cluster.target.has_independent_servers(),
         // Servers reach failpoints only when they write.
         Failpoint => {
@@ -417,19 +410,15 @@ fn request(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultRequest, Pl
         .as_deref()
         .map_or(args.profile.is_some() || !replaces_default, |list| list.trim() == "all");
     let possible = |specs: Vec<FaultSpec>| -> Vec<FaultSpec> {
-        let is_possible = |spec: &FaultSpec| match cluster.backend_kind {
-            BackendKind::Endpoints => connections::uses_proxy(spec, cluster),
-            BackendKind::Local | BackendKind::Docker | BackendKind::Ssh | BackendKind::Simulated => {
-                nodes.len() >= spec.min_nodes()
-            }
+        let is_possible = |spec: &FaultSpec| match cluster.backend().has_proxy() {
+            true => connections::uses_proxy(spec, cluster),
+            false => nodes.len() >= spec.min_nodes(),
         };
         specs.into_iter().filter(is_possible).collect()
     };
     let (mut specs, strictness) = match (args.faults.as_deref().map(str::trim), args.profile) {
         (None, None) if replaces_default => (Vec::new(), Strictness::Required),
-        (None, Some(profile @ (Profile::Clock | Profile::Disk)))
-            if cluster.backend_kind == BackendKind::Endpoints =>
-        {
+        (None, Some(profile @ (Profile::Clock | Profile::Disk))) if !cluster.backend().manages_servers() => {
             return Err(PlanError::Bad(format!(
                 "--profile {} needs servers that Stormglass starts; with --endpoint, use gentle, default or brutal",
                 profile.name()
@@ -513,9 +502,6 @@ fn validate(spec: &FaultSpec, target: &dyn Target, nodes: &[String]) -> Result<(
 /// depends on the hosts.
 fn unavailable_reason(class: FaultClass, kind: Option<&str>, cluster: &ClusterInfo<'_>) -> Option<String> {
     use FaultClass::*;
-    if cluster.routed.is_some() && matches!(class, Partition | Network) {
-        return (kind == Some("tamper")).then(|| "the router passes whole messages".to_owned());
-    }
     let target = cluster.target;
     let target_limitation = match class {
         Membership => target.membership().is_none().then_some("does not support membership changes"),

@@ -7,19 +7,19 @@ use targets::proxy::{Announcements, Proxy};
 
 use super::Plan;
 use super::faults::FaultPlan;
-use crate::engine::backend::BackendKind;
+use crate::engine::backend::Capabilities;
 use crate::engine::lookup::PlanError;
 use crate::faults::Fault;
 
 /// Returns whether the run has a proxy.
-pub(super) fn is_used(backend: BackendKind, no_proxy: bool, faults: &FaultPlan) -> Result<bool, PlanError> {
-    match (backend, no_proxy, faults.classes.first()) {
-        (BackendKind::Endpoints, true, Some(class)) => {
+pub(super) fn is_used(backend: Capabilities, no_proxy: bool, faults: &FaultPlan) -> Result<bool, PlanError> {
+    match (backend.has_proxy(), no_proxy, faults.classes.first()) {
+        (true, true, Some(class)) => {
             Err(PlanError::Bad(format!("the fault `{class}` needs the proxy; remove --no-proxy")))
         }
-        (BackendKind::Endpoints, ..) => Ok(!no_proxy),
-        (_, true, _) => Err(PlanError::Bad("--no-proxy applies only with --endpoint".to_owned())),
-        (_, false, _) => Ok(false),
+        (true, ..) => Ok(!no_proxy),
+        (false, true, _) => Err(PlanError::Bad("--no-proxy applies only with --endpoint".to_owned())),
+        (false, false, _) => Ok(false),
     }
 }
 

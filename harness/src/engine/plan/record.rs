@@ -7,7 +7,6 @@ use results::internal::{ChangedSetting, LogRules, StoredPlan};
 use serde_json::Value as Json;
 
 use super::{Plan, initial};
-use crate::engine::backend::BackendKind;
 use crate::engine::secrets::mask_secret;
 
 /// The version of `plan.json` that this program writes.
@@ -61,7 +60,7 @@ impl Plan {
             ..StoredPlan::default()
         };
         if let Some(installation) = self.target.adapter().and_then(|it| it.capabilities().installation) {
-            if self.backend.kind() != BackendKind::Simulated {
+            if !self.backend.kind().has_virtual_time() {
                 let changed = installation.changed_settings(&self.options).into_iter();
                 record.changed_settings = changed
                     .map(|it| ChangedSetting { name: it.name, value: it.value, default: it.default })

@@ -42,7 +42,6 @@ use super::settle::Settled;
 use super::setup::SetUp;
 use super::shared::SharedServers;
 use super::{monitor, proxied, support};
-use crate::engine::backend::Backend;
 use crate::engine::plan::Plan;
 use crate::engine::workload_file::Generators;
 use crate::faults::runner::expected_crashes::ExpectedCrashes;
@@ -512,8 +511,7 @@ impl Phases<'_> {
         let asked = if self.plan.workload.takes_turns() { all.min(names.len() as u32) } else { all };
         let required = (0..asked).filter(|thread| home_node(thread).is_none_or(|home| !lost.contains(home)));
         let mut until_serving = UntilServing::new(generator, required).with_changes(changes);
-        // Maelstrom accepts programs in which only the leader serves.
-        let needs_one = matches!(self.plan.backend, Backend::Routed(_));
+        let needs_one = self.plan.target.adapter().is_some_and(|it| it.about().may_serve_on_one_node);
         if needs_one {
             until_serving = until_serving.taking_one();
         } else if self.plan.workload.takes_turns() {

@@ -91,7 +91,7 @@ impl FaultRunner {
                 step.fault = step.fault.clone().on(vec![node.clone()]);
             }
             Some(_) if step.fault.mechanism().strikes_waiting_server() => {
-                std::mem::swap(&mut held, &mut released)
+                std::mem::swap(&mut held, &mut released);
             }
             _ => {}
         }

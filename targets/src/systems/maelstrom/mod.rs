@@ -85,6 +85,10 @@ impl Adapter for Maelstrom {
         About {
             ready_within: READY_WITHIN,
             elects_primary: false,
+            // The router guesses it from the messages.
+            may_have_primary: true,
+            // Maelstrom accepts programs in which only the leader serves.
+            may_serve_on_one_node: true,
             tells_leaders: false,
             ..About::new(NAME, "your program for Maelstrom's protocol, given with --opt bin=FILE", WORKLOADS)
         }
@@ -144,6 +148,11 @@ impl Guarantees for Maelstrom {
             "rw-register" => vec![WorkloadDefault::new("weak-levels", "maelstrom", Basis::OwnClients)],
             _ => Vec::new(),
         }
+    }
+
+    /// Most programs keep nothing on disk, so a restart says nothing about them.
+    fn survives_restarts(&self, options: &TargetOptions) -> bool {
+        settings::is_durable(options).unwrap_or(false)
     }
 }
 

@@ -49,8 +49,6 @@ pub struct Settings {
     pub(super) latency_us: f64,
     pub(super) distribution: Distribution,
     pub(super) topology: Topology,
-    /// Whether faults may restart the program without being named.
-    pub is_durable: bool,
     pub(super) storm: u64,
     /// The words of the option `log`.
     pub log: Vec<String>,
@@ -74,6 +72,7 @@ impl Settings {
                 .ok_or_else(|| bad(name, text, &format!("expected a number from 0 to {most}"))),
         };
         number("availability", 1.0, 0.0)?;
+        is_durable(options)?;
         let distributions = [
             ("constant", Distribution::Constant),
             ("uniform", Distribution::Uniform),
@@ -92,12 +91,15 @@ impl Settings {
             latency_us: number("latency", MAX_LATENCY_MS, 0.0)? * 1000.0,
             distribution: options.choice("latency-dist", &distributions)?.unwrap_or(Distribution::Constant),
             topology: options.choice("topology", &Topology::ALL)?.unwrap_or(Topology::Grid),
-            is_durable: options.choice("durable", &[("true", true), ("false", false)])?.unwrap_or(false),
             storm: number("storm", 1e9, 2000.0)? as u64,
             log,
             seed: options.seed,
         })
     }
+}
+
+pub(super) fn is_durable(options: &TargetOptions) -> Result<bool, OptionError> {
+    Ok(options.choice("durable", &[("true", true), ("false", false)])?.unwrap_or(false))
 }
 
 fn list(text: &str) -> Vec<String> {

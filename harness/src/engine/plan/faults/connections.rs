@@ -3,7 +3,6 @@
 use ::network::{Conditions, client_number};
 
 use super::{ClusterInfo, PlanError, unavailable_message};
-use crate::engine::backend::BackendKind;
 use crate::faults::kinds::network::{self, CUT, HALF_OPEN, LATE, RESET};
 use crate::faults::spec::CUSTOM;
 use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, PartitionKind, Schedule};
@@ -14,7 +13,7 @@ const BETWEEN_SERVERS: &str = "it cuts links between servers, and with --endpoin
 
 /// Returns whether the proxy injects this fault. It then needs only one server.
 pub(super) fn uses_proxy(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> bool {
-    cluster.backend_kind == BackendKind::Endpoints
+    cluster.backend().has_proxy()
         && match spec {
             FaultSpec::AnyPartition | FaultSpec::Custom(_) => true,
             FaultSpec::Partition(shape) => !shape.is_drawn(),
@@ -46,13 +45,12 @@ pub(super) fn drawable(specs: &[FaultSpec], cluster: &ClusterInfo<'_>) -> Vec<Fa
 
 /// Rejects a shape that separates servers, before the number of nodes is held against it.
 pub(super) fn validate_spec(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
-    let needs_clients =
-        cluster.backend_kind == BackendKind::Endpoints && !cluster.target.has_independent_servers();
+    let needs_clients = cluster.backend().has_proxy() && !cluster.target.has_independent_servers();
     let name = match spec {
         FaultSpec::Partition(shape) if needs_clients && shape.is_drawn() => {
             format!("partition:{}", shape.name())
         }
-        FaultSpec::Pattern(pattern) if cluster.backend_kind == BackendKind::Endpoints => {
+        FaultSpec::Pattern(pattern) if cluster.backend().has_proxy() => {
             let why = "it partitions and kills servers; with --endpoint, use network:half-open or a `command` fault";
             return Err(PlanError::Bad(unavailable_message(pattern.name(), why)));
         }
@@ -64,11 +62,9 @@ pub(super) fn validate_spec(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> Resu
 /// Rejects the steps that need the proxy if there is none, and those that it cannot inject if there is.
 pub(super) fn validate(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
     for fault in schedule.faults().filter(|fault| fault.is_standard()) {
-        let problem = match cluster.backend_kind {
-            BackendKind::Endpoints => problem_on_endpoints(fault, cluster),
-            BackendKind::Local | BackendKind::Docker | BackendKind::Ssh | BackendKind::Simulated => {
-                problem_elsewhere(fault)
-            }
+        let problem = match cluster.backend().has_proxy() {
+            true => problem_on_endpoints(fault, cluster),
+            false => problem_elsewhere(fault),
         };
         if let Some(why) = unknown_end(fault, cluster).or(problem) {
             return Err(PlanError::Bad(unavailable_message(&fault.label(), &why)));

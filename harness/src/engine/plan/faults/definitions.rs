@@ -6,7 +6,6 @@ use targets::TargetOptions;
 use targets::fault_command::FaultCommand;
 
 use super::{ClusterInfo, unavailable_message};
-use crate::engine::backend::BackendKind;
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
 use crate::faults::kinds::named::NamedFault;
@@ -64,6 +63,7 @@ impl FaultDefinitions {
         let (target, label) = (cluster.target, fault.label());
         let unavailable = |why: &str| Err(PlanError::Bad(unavailable_message(&label, why)));
         let is_upgrade = fault.is_upgrade();
+        let needs_nodes = fault.is_on_nodes() || matches!(fault, Fault::Rolling(_));
         match fault {
             Fault::Command(NamedFault { name, aim, .. }) => {
                 let known: Vec<&str> = self.commands.iter().map(|command| command.name.as_str()).collect();
@@ -97,7 +97,7 @@ impl FaultDefinitions {
                 }
             }
             Fault::Process(fault) => super::processes::complete(fault, cluster)?,
-            Fault::Rolling(_) | Fault::Wipe { .. } if cluster.backend_kind == BackendKind::Endpoints => {
+            _ if needs_nodes && !cluster.backend().manages_servers() => {
                 return unavailable(
                     "Stormglass restarts only servers that it has started; use a `command` fault",
                 );

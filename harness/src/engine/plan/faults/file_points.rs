@@ -3,16 +3,15 @@
 use disk::internal::Fate;
 
 use super::{ClusterInfo, unavailable_reason};
-use crate::engine::backend::BackendKind;
 use crate::engine::lookup::PlanError;
 use crate::faults::kinds::disk::fate;
 use crate::faults::{Fault, FaultClass, Schedule, Step};
 
 pub(super) fn validate(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
     let unavailable = |point| {
-        let why = match cluster.backend_kind {
-            BackendKind::Local => unavailable_reason(FaultClass::Disk, None, cluster)?,
-            _ => "only local nodes show their file operations; use `--backend local`".to_owned(),
+        let why = match cluster.backend().has_local_processes() {
+            true => unavailable_reason(FaultClass::Disk, None, cluster)?,
+            false => "only local nodes show their file operations; use `--backend local`".to_owned(),
         };
         Some(format!("the trigger `{point}` is unavailable: {why}"))
     };

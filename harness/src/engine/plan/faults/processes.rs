@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use targets::target::Launch;
 
 use super::{ClusterInfo, unavailable_message};
-use crate::engine::backend::BackendKind;
 use crate::engine::lookup::PlanError;
 use crate::faults::NodeSelector;
 use crate::faults::kinds::process::ProcessFault;
@@ -48,7 +47,7 @@ pub(super) fn complete(fault: &mut ProcessFault, cluster: &ClusterInfo<'_>) -> R
     let label = format!("{}:{process}", class.name());
     let unavailable = |why: &str| Err(PlanError::Bad(unavailable_message(&label, why)));
     let names = names(cluster);
-    if names.is_empty() || cluster.backend_kind == BackendKind::Endpoints {
+    if names.is_empty() || !cluster.backend().manages_servers() {
         return unavailable(
             "the nodes have no named processes; omit the name, or define [node.process.NAME] in the target file",
         );

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::{ClusterInfo, FaultPlan, unavailable_message, unavailable_reason};
-use crate::engine::backend::BackendKind;
 use crate::engine::doctor;
 use crate::faults::{FaultClass, simulated};
 
@@ -13,9 +12,9 @@ pub(in crate::engine::plan) fn reason(planned: &FaultPlan, cluster: &ClusterInfo
         return None;
     }
     // The nodes would not start, because their data directories are mounted through FUSE.
-    if cluster.backend_kind == BackendKind::Local
+    if cluster.backend().has_local_processes()
         && planned.classes.contains(&FaultClass::Disk)
-        && let Some(why) = doctor::unavailable_reason(FaultClass::Disk, None, BackendKind::Local)
+        && let Some(why) = doctor::unavailable_reason(FaultClass::Disk, None, cluster.backend_kind)
     {
         return Some(format!("{}; or choose other --faults", unavailable_message("disk", &why)));
     }
@@ -23,7 +22,7 @@ pub(in crate::engine::plan) fn reason(planned: &FaultPlan, cluster: &ClusterInfo
     let standard = planned.schedule.faults().filter(|fault| fault.is_standard());
     let kinds: BTreeSet<_> = standard.map(|fault| (fault.class(), fault.kind())).collect();
     let mut named = planned.schedule.faults().filter(|fault| !fault.is_standard());
-    let is_simulated = cluster.backend_kind == BackendKind::Simulated;
+    let is_simulated = cluster.backend().has_virtual_time();
     let has_no_fault = named.all(|fault| is_simulated && simulated::refusal(fault).is_some())
         && kinds.iter().all(|(class, kind)| unavailable_reason(*class, Some(kind), cluster).is_some());
     has_no_fault.then(|| without_any_fault(&planned.impossible))

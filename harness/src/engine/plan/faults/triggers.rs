@@ -1,7 +1,6 @@
 //! Rejects triggers that would never fire and node selectors that would never match.
 
 use super::{ClusterInfo, unavailable_reason};
-use crate::engine::backend::BackendKind;
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
 use crate::faults::{FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, Schedule, Trigger};
@@ -64,14 +63,14 @@ pub(super) fn validate_links(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> 
     else {
         return Ok(());
     };
-    let why = match cluster.backend_kind {
-        BackendKind::Docker | BackendKind::Ssh | BackendKind::Endpoints => Some(
+    let why = if !cluster.backend().sees_traffic() {
+        Some(
             "Stormglass sees the traffic between nodes only with `--backend local` or `simulated`".to_owned(),
-        ),
-        _ if cluster.nodes.len() < 2 || cluster.target.has_independent_servers() => Some(
-            "no server of this cluster talks to another; use another trigger, such as `log:TEXT`".to_owned(),
-        ),
-        BackendKind::Local | BackendKind::Simulated => unavailable_reason(FaultClass::Network, None, cluster),
+        )
+    } else if cluster.nodes.len() < 2 || cluster.target.has_independent_servers() {
+        Some("no server of this cluster talks to another; use another trigger, such as `log:TEXT`".to_owned())
+    } else {
+        unavailable_reason(FaultClass::Network, None, cluster)
     };
     why.map_or(Ok(()), |why| Err(PlanError::Bad(format!("the trigger `{trigger}` is unavailable: {why}"))))
 }

@@ -4,7 +4,6 @@ use targets::TargetOptions;
 use targets::target::is_installed;
 
 use super::ClusterInfo;
-use crate::engine::backend::BackendKind;
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
 
@@ -40,11 +39,8 @@ pub(super) fn options(cluster: &ClusterInfo<'_>) -> Result<Option<TargetOptions>
     options.options.retain(|(name, _)| name != BINARY);
     options.options.push((BINARY.to_owned(), new.to_owned()));
     cluster.target.validate(&options).map_err(|error| PlanError::Bad(error.to_string()))?;
-    match cluster
-        .target
-        .missing(&options)
-        .filter(|_| matches!(cluster.backend_kind, BackendKind::Local | BackendKind::Simulated))
-    {
+    let runs_here = cluster.backend().has_local_processes() || cluster.backend().has_virtual_time();
+    match cluster.target.missing(&options).filter(|_| runs_here) {
         Some(missing) => Err(PlanError::Missing(missing)),
         None => Ok(Some(options)),
     }
