@@ -25,7 +25,7 @@ const TARGETS_LAYERS: &[&str] = &[
 ];
 
 /// The files of a cycle can be understood only together.
-const MAX_FILE_CYCLES: usize = 5;
+const MAX_FILE_CYCLES: usize = 4;
 
 /// Returns the directory and the modules of each library of the workspace.
 fn crates() -> Vec<(PathBuf, Crate)> {

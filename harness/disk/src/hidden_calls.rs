@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 
 use super::disk::Disk;
 use super::inode::ROOT;
-use super::layer::{SyncCall, errno};
+use super::layer::{Extent, SyncCall, errno};
 use super::seccomp::{self, InterceptedCall, Listener};
-use super::sync::{Extent, SyncRequest};
+use super::sync::SyncRequest;
 
 /// What the disk could not observe on this machine. A power failure then differs from a real one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

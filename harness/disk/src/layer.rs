@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
@@ -24,8 +25,7 @@ use super::inode::{Inode, Inodes, ROOT};
 use super::names::Names;
 use super::pending::{Cause, PendingRequests};
 use super::remount;
-use super::sync::Extent;
-use super::trap::Watch;
+use super::watch::Watch;
 
 /// The state of a disk that persists across power failures.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ pub(super) struct Device {
     pub helper_thread: HelperThread,
     /// The number of blocked fsyncs of scratch files.
     pub waiting_observers: AtomicUsize,
-    pub watch: Mutex<Watch>,
+    watch: Mutex<Watch>,
     /// Whether a process was started whose `sync` and `syncfs` are not intercepted.
     pub misses_syncfs: AtomicBool,
     /// Whether a sync has covered its whole file because its range could not be read.
@@ -78,6 +78,10 @@ impl Device {
             // A file that no longer exists has no cached pages.
             let _ = openat(&*directory, file.to_string().as_str(), flags, Mode::empty());
         }
+    }
+
+    pub(super) fn watch(&self) -> MutexGuard<'_, Watch> {
+        self.watch.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the scratch directory, or `None` while the disk is unmounted.
@@ -115,6 +119,15 @@ pub(super) enum SyncCall {
     Fsync,
     /// Skips metadata that is not needed to read the data back, such as timestamps.
     Fdatasync,
+}
+
+/// The data that a sync covers.
+#[derive(Clone, Debug)]
+pub(super) enum Extent {
+    /// The pages of the file that these ranges touch.
+    Ranges(Vec<Range<u64>>),
+    File,
+    Disk,
 }
 
 /// How a server has written data.

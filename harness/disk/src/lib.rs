@@ -61,7 +61,8 @@
 //! | `content`, `names` | undo logs of unsynced changes |
 //! | `power`, `survivors`, `undelete` | power failures |
 //! | `conditions`, `pending` | disk conditions and their effects; delayed requests |
-//! | `point`, `calls`, `trap` | moments among file operations; their record; stopping a server at one |
+//! | `point`, `calls` | moments among file operations; their record |
+//! | `watch`, `trap`, `trap_control` | stopping a server at such a moment: the state, the held calls, the harness's side |
 //! | `evidence`, `scratch`, `probe` | verification that faults take effect |
 //! | `damage`, `snapshot`, `walk` | damage to files at rest |
 
@@ -97,9 +98,11 @@ mod snapshot;
 mod survivors;
 mod sync;
 mod trap;
+mod trap_control;
 mod tree;
 mod undelete;
 mod walk;
+mod watch;
 
 pub use conditions::{DiskConditions, DiskCounts, FsyncError};
 pub use damage::Damaged;
@@ -120,5 +123,5 @@ pub mod internal {
     pub use crate::calls::CallCount;
     pub use crate::hidden_calls::{SyncObserver, Unobserved};
     pub use crate::point::{FilePoint, Operation};
-    pub use crate::trap::{Fate, LastCalls};
+    pub use crate::trap_control::{Fate, LastCalls};
 }

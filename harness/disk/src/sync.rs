@@ -8,19 +8,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::caller::{self, SystemCall};
 use super::conditions::{Completion, Event, FsyncOutcome};
 use super::inode::Inode;
-use super::layer::{Layer, SyncCall, errno};
+use super::layer::{Extent, Layer, SyncCall, errno};
 use super::pending::{Cause, Release};
 use super::point::Operation;
 use super::trap::{Change, Reply, Subject};
-
-/// The data that a sync covers.
-#[derive(Clone, Debug)]
-pub(super) enum Extent {
-    /// The pages of the file that these ranges touch.
-    Ranges(Vec<Range<u64>>),
-    File,
-    Disk,
-}
 
 /// A sync that a server waits for.
 pub(super) struct SyncRequest {
