@@ -14,7 +14,8 @@ use serde_json::Value as Json;
 /// Each crate of the workspace, with the crates that it may depend on.
 const LAYERS: &[(&str, &[&str])] = &[
     ("checkers", &[]),
-    ("serving", &[]),
+    ("durations", &[]),
+    ("serving", &["durations"]),
     ("network", &[]),
     ("disk", &[]),
     ("clock", &[]),
@@ -22,15 +23,28 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("quorum-kv", &["serving"]),
     ("primary-backup", &["serving"]),
     ("textbook", &["serving"]),
-    ("workloads", &["checkers"]),
+    ("workloads", &["checkers", "durations"]),
     ("results", &["checkers"]),
     ("stormglass-test", &["checkers"]),
-    ("targets", &["checkers", "workloads", "serving", "raft-kv", "quorum-kv", "primary-backup", "textbook"]),
+    (
+        "targets",
+        &[
+            "checkers",
+            "durations",
+            "workloads",
+            "serving",
+            "raft-kv",
+            "quorum-kv",
+            "primary-backup",
+            "textbook",
+        ],
+    ),
     ("machines", &["checkers", "workloads", "results", "targets", "network", "disk", "clock"]),
     (
         "harness",
         &[
             "checkers",
+            "durations",
             "workloads",
             "results",
             "targets",

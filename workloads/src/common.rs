@@ -24,7 +24,7 @@ pub(crate) fn number(name: &str, value: &str, range: RangeInclusive<i64>) -> Res
 /// The option for the wait before the final reads.
 pub(crate) const SETTLE: &str = "settle";
 /// A longer wait would leave no time for the final reads.
-const MAX_SETTLE_SECONDS: i64 = 20;
+const MAX_SETTLE: Duration = Duration::from_secs(20);
 
 /// How long Maelstrom's workloads wait before their final reads.
 pub(crate) const MAELSTROM_SETTLE: Duration = Duration::from_secs(10);
@@ -32,7 +32,8 @@ pub(crate) const SETTLE_SETTING: Setting =
     Setting { name: SETTLE, summary: "seconds to wait before the final reads (default: 10)" };
 
 pub(crate) fn settle_time(value: &str) -> Result<Duration, String> {
-    number(SETTLE, value, 0..=MAX_SETTLE_SECONDS).map(|seconds| Duration::from_secs(seconds.cast_unsigned()))
+    durations::parse_or_seconds(value, Duration::ZERO..=MAX_SETTLE)
+        .map_err(|error| format!("{SETTLE}: {error}"))
 }
 
 /// Makes final reads wait, if the system needs time to settle.

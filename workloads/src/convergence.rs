@@ -20,8 +20,6 @@ const REGISTERS: u32 = 50;
 const READ_ONE_IN: u32 = 4;
 /// A thread abandons its final reads after this many consecutive failures.
 const FINAL_READ_TRIES: u32 = 20;
-/// The longest `settle` that leaves time for the final reads.
-const MAX_SETTLE: Duration = Duration::from_secs(20);
 
 /// The `convergence` workload.
 #[derive(Debug)]
@@ -77,10 +75,7 @@ impl Workload for Convergence {
         if name != "settle" {
             return Err(format!("the workload `convergence` has no option `{name}`"));
         }
-        let seconds = value.parse().ok().map(Duration::from_secs).filter(|time| *time <= MAX_SETTLE);
-        let most = MAX_SETTLE.as_secs();
-        self.settle =
-            seconds.ok_or(format!("{name}={value}: expected a number of seconds, at most {most}"))?;
+        self.settle = crate::common::settle_time(value)?;
         Ok(())
     }
 

@@ -7,7 +7,8 @@ use crate::action::Action;
 use crate::client::Op;
 use crate::workload::Workload;
 
-pub use crate::file::field::{MAX_MIB, syntax_reason};
+pub use crate::document::{Field, FileError, Location, Parsed, Text, plain};
+pub use crate::file::field::MAX_MIB;
 
 /// A store with broken and awkward behaviors, against which workloads are tested.
 pub mod reference {

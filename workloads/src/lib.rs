@@ -17,6 +17,7 @@
 //! | `echo`, `eventual_set`, `eventual_counter` | Maelstrom's `echo`, `broadcast`, `g-set`, `g-counter` and `pn-counter` |
 //! | [`generator`] | combinators that schedule operations, and a simulator |
 //! | [`file`](mod@file), [`checks`], [`nearest`] | workload files, checkers by name, and suggestions for misspelled names |
+//! | `document` | the reader of all TOML files that users write |
 //! | [`client`] | the trait that a target implements |
 //! | `reference` | a store with broken and awkward behaviors, against which workloads are tested |
 //! | [`memory_kv`], [`noop`] | clients without a target, for tests and measurements |
@@ -52,6 +53,7 @@ mod common;
 mod compat;
 pub mod convergence;
 pub mod counter;
+mod document;
 mod echo;
 pub mod election;
 mod eventual_counter;

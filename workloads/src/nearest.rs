@@ -13,7 +13,7 @@ pub fn did_you_mean(given: &str, known: &[&str]) -> String {
     if let Some(name) = containing.min_by_key(|name| name.len()) {
         return format!(" (did you mean `{name}`?)");
     }
-    let nearest = known.iter().map(|name| (distance(given, name), name)).min();
+    let nearest = known.iter().map(|name| (strsim::levenshtein(given, name), name)).min();
     match nearest {
         Some((distance, name))
             if distance as f64 <= MAX_DISTANCE_RATIO * name.chars().count().max(1) as f64 =>
@@ -24,29 +24,12 @@ pub fn did_you_mean(given: &str, known: &[&str]) -> String {
     }
 }
 
-/// Computes the Levenshtein distance, keeping one row in memory.
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let substituted = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = substituted.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn suggests_only_close_names() {
-        assert_eq!(distance("partion", "partition"), 2);
         assert_eq!(did_you_mean("partion", &["kill", "partition"]), " (did you mean `partition`?)");
         assert_eq!(did_you_mean("xyzzy", &["kill", "pause"]), "");
         assert_eq!(did_you_mean("", &["kill"]), "");

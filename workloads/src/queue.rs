@@ -17,8 +17,6 @@ use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
 /// The default wait before draining, which lets the servers agree on their roles.
 const SETTLE: Duration = Duration::from_secs(5);
-/// The longest `settle` that leaves time to empty the queue.
-const MAX_SETTLE: Duration = Duration::from_secs(20);
 /// A thread stops draining after this many consecutive failures.
 const TRIES: u32 = 20;
 
@@ -133,12 +131,7 @@ impl Workload for ConfigurableQueue {
                 self.redelivers =
                     value.parse().map_err(|_| format!("{name}={value}: expected true or false"))?;
             }
-            ("settle", _) => {
-                let time = value.parse().ok().map(Duration::from_secs).filter(|time| *time <= MAX_SETTLE);
-                let most = MAX_SETTLE.as_secs();
-                self.settle =
-                    time.ok_or(format!("{name}={value}: expected a number of seconds, at most {most}"))?;
-            }
+            ("settle", _) => self.settle = crate::common::settle_time(value)?,
             _ => return Err(format!("the workload `queue` has no option `{name}`")),
         }
         Ok(())

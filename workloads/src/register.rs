@@ -146,12 +146,8 @@ impl Workload for Register {
             }
             "promise" => return Err(format!("{name}={value}: expected linearizable or read-your-writes")),
             "max-staleness" => {
-                let (digits, unit) =
-                    value.strip_suffix("ms").map_or((value.strip_suffix('s'), 1000), |ms| (Some(ms), 1));
-                let count = digits.and_then(|digits| digits.parse::<u32>().ok());
-                let count =
-                    count.ok_or_else(|| format!("{name}={value}: expected a time such as 500ms or 2s"))?;
-                self.max_staleness = Some(Duration::from_millis(u64::from(count) * unit));
+                let parsed = durations::parse(value, Duration::ZERO..=Duration::MAX);
+                self.max_staleness = Some(parsed.map_err(|error| format!("{name}: {error}"))?);
             }
             _ => return Err(format!("the workload `register` has no option `{name}`")),
         }

@@ -146,7 +146,7 @@ fn mistakes_are_rejected_before_any_start() {
     let dir = TestDir::new();
     for (line, error) in [
         ("start = 'first'", "together, first-alone, in-order"),
-        ("setup = 'make'", "is not a valid list"),
+        ("setup = 'make'", "expected a list in square brackets"),
         ("setup = [[]]", "the command is empty"),
         ("setup = ['{{ node.address }}']", "`node.address` is undefined"),
         ("barrier = ['{{ 1 if bootstrap else typo }}']", "undefined"),

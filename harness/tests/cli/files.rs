@@ -237,7 +237,9 @@ fn long_chains_in_templates_are_refused() {
             254,
         )
     };
-    assert!(templates(50_000).map(error).all(|error| error.contains("t.toml:3: node.args: more than 500")));
+    assert!(
+        templates(50_000).map(error).all(|error| error.contains("t.toml:3: node.args[0]: more than 500"))
+    );
     let list = format!("{{{{ [{}] }}}}", "{'a': 1 + 1}, ".repeat(1_000));
     assert!(templates(490).chain([list]).map(error).all(|error| !error.contains("more than 500")));
 }

@@ -316,7 +316,7 @@ fn bad_input_is_refused_before_the_first_run() {
         ("log_errors = ['']", "", "is empty"),
         ("", "--first=stael", "--first"),
         ("", "--endpoint 127.0.0.1:1", "does not work in a hunt"),
-        ("", "--known absent.toml", "cannot read absent.toml"),
+        ("", "--known absent.toml", "absent.toml: cannot read the file"),
         ("", "--opt size=1", "size"),
     ] {
         fs::write(project.join("target.toml"), format!("{target}[hunt]\n{table}")).unwrap();

@@ -5,6 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use crate::describe::{RecentKeys, field, listed, server, shown};
 pub use crate::simple::words::{request as describe_request, response as describe_response};
 
+/// Child processes that speak JSON lines.
+pub mod child {
+    pub use crate::child::*;
+}
+
 /// Builds B-trees by insertion. `collect` sorts first, which compiles about 7 kB of sorting code for each call.
 pub trait CollectTree: Iterator + Sized {
     /// Like `collect`: of two equal keys, the later value stays.

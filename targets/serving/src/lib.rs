@@ -16,11 +16,13 @@
 //! | [`wire`] | framing and encoding |
 //! | [`simulator`] | runs cores in virtual time, with simulated links and disks |
 //! | `describe` | words for the messages, logs and states of the built-in servers |
+//! | `child` | runs a user's program that speaks JSON lines |
 //! | `stepped` | a program in any language as a simulated server |
 //! | `this_thread` | tells failpoints and connections that they are in a simulation |
 //! | [`simple`] | a smaller trait than [`Core`], for servers with a fixed membership |
 
 pub mod bugs;
+mod child;
 mod compat;
 pub mod connection;
 pub mod core;

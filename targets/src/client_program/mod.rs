@@ -7,11 +7,11 @@
 mod answer;
 mod attach;
 mod completion;
+mod conversation;
 mod greeting;
 mod handle;
 pub mod helpers;
 mod offer;
-mod process;
 mod programs;
 mod shared;
 
@@ -32,11 +32,11 @@ use crate::clients::store::Request;
 use crate::existing_servers::footprint::Footprint;
 use crate::types::NodeAddress;
 use answer::{Answer, Kind};
+use conversation::ClientProcess;
 use greeting::Greeting;
 use handle::Cause;
 pub use handle::ProgramHandle;
 use offer::Offer;
-use process::ClientProcess;
 pub use programs::{Hit, ProgramFault, Programs};
 use shared::Session;
 

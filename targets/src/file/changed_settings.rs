@@ -1,6 +1,7 @@
 //! The `[changed_settings]` table, with which a target file says how its servers differ from their defaults.
 
-use super::fields::{FileError, Table, Text};
+use workloads::internal::{Field, FileError, Text};
+
 use super::template::{Scope, Templates};
 use crate::types::ChangedSetting;
 
@@ -16,9 +17,9 @@ struct Entry {
 pub struct ChangedSettings(Vec<Entry>);
 
 impl ChangedSettings {
-    pub(super) fn read(top: &Table) -> Result<Self, FileError> {
-        let entries = top.each("changed_settings", |name, field| {
-            let table = field.table_of(&["value", "default"])?;
+    pub(super) fn read(top: &Field) -> Result<Self, FileError> {
+        let entries = top.each_of("changed_settings", |name, field| {
+            let table = field.table(&["value", "default"])?;
             Ok(Entry {
                 name: name.to_owned(),
                 value: table.required("value", "set it to the value that the servers get")?.text()?,

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use workloads::Capability;
+use workloads::internal::{Field, FileError, Text};
 
-use super::fields::{Field, FileError, Table, Text};
 use super::http::{Http, Rules};
 use super::probes::Primary;
 use super::template::{Scope, Templates};
@@ -41,20 +41,19 @@ enum ProtocolName {
 }
 
 impl ProtocolDefinition {
-    fn read(table: &Table) -> Result<Self, FileError> {
+    fn read(table: &Field) -> Result<Self, FileError> {
         let mut known: Vec<_> =
             DRIVERS.iter().map(|driver| (driver.name, ProtocolName::BuiltIn(driver))).collect();
         known.extend([("http", ProtocolName::Http), ("json-lines", ProtocolName::Program)]);
         let names: Vec<_> = known.iter().map(|(name, _)| *name).collect();
         let name = table.required("protocol", &format!("expected one of: {}", names.join(", ")))?;
-        let allow =
-            |extra: &[&str]| table.reject_unknown(&[&["protocol", "address"], extra, &["reads"]].concat());
-        Ok(match name.one_of(&known)? {
+        let allow = |extra: &[&str]| table.table(&[&["protocol", "address"], extra, &["reads"]].concat());
+        Ok(match name.choice(&known)? {
             ProtocolName::BuiltIn(driver) => {
                 allow(&[&["anywhere"], driver.fields].concat())?;
                 let mut fields = Vec::new();
                 for &name in driver.fields {
-                    fields.extend(table.text(name)?.map(|text| (name, text)));
+                    fields.extend(table.text_of(name)?.map(|text| (name, text)));
                 }
                 Self::BuiltIn { driver, fields }
             }
@@ -66,7 +65,7 @@ impl ProtocolDefinition {
                 allow(&["command", "cas"])?;
                 Self::Program {
                     command: table.required("command", "set it to the client's command line")?.texts()?,
-                    cas: table.field("cas").map_or(Ok(true), |field| field.flag())?,
+                    cas: table.flag_or("cas", true)?,
                 }
             }
         })
@@ -75,12 +74,12 @@ impl ProtocolDefinition {
 
 impl ClientDefinition {
     /// Parses `[client]`.
-    pub fn read(field: &Field) -> Result<Self, FileError> {
-        let table = field.table()?;
-        let protocol = ProtocolDefinition::read(&table)?;
+    pub fn read(table: &Field) -> Result<Self, FileError> {
+        table.entries()?;
+        let protocol = ProtocolDefinition::read(table)?;
         let address = table.required("address", "for example \"{{ node.client_ip }}:6379\"")?.text()?;
-        let route = if table.flag("anywhere")? { Route::Anywhere } else { Route::Home };
-        Ok(ClientDefinition { address, route, reads: table.text("reads")?, protocol })
+        let route = if table.flag_or("anywhere", false)? { Route::Anywhere } else { Route::Home };
+        Ok(ClientDefinition { address, route, reads: table.text_of("reads")?, protocol })
     }
 
     pub(super) fn driver(&self) -> Option<&'static Driver> {

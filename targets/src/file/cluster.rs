@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use super::fields::{Field, FileError, Source};
+use workloads::internal::{Field, FileError};
+
 use super::keep::KeepDefinition;
 use super::step::{Phase, Step, StepKind};
 use crate::adapter::formation::StartOrder;
@@ -24,17 +25,16 @@ pub struct ClusterDefinition {
 }
 
 impl ClusterDefinition {
-    pub fn read(field: Option<Field>, source: &Source, base_dir: &Path) -> Result<Self, FileError> {
+    pub fn read(field: Option<&Field>, source: &str, base_dir: &Path) -> Result<Self, FileError> {
         let Some(field) = field else { return Ok(Self::default()) };
-        let table = field.table_of(&["start", "setup", "after_start", "barrier", "keep"])?;
-        let keep = table.field("keep").map(|field| KeepDefinition::read(&field, source, base_dir));
-        let list = |name, kind| table.field(name).map_or(Ok(Vec::new()), |field| steps(&field, kind));
+        let table = field.table(&["start", "setup", "after_start", "barrier", "keep"])?;
+        let list = |name, kind| table.get(name).map_or(Ok(Vec::new()), |field| steps(field, kind));
         let cluster = ClusterDefinition {
-            order: table.field("start").map(|field| field.one_of(ORDERS)).transpose()?.unwrap_or_default(),
+            order: table.optional("start", |field| field.choice(ORDERS))?.unwrap_or_default(),
             setup: list("setup", StepKind::Setup)?,
             after_start: list("after_start", StepKind::AfterStart)?,
-            barrier: table.field("barrier").map(|field| Step::read(&field, StepKind::Barrier)).transpose()?,
-            keep: keep.transpose()?.flatten(),
+            barrier: table.optional("barrier", |field| Step::read(field, StepKind::Barrier))?,
+            keep: table.optional("keep", |field| KeepDefinition::read(field, source, base_dir))?.flatten(),
         };
         cluster.check_setup()?;
         Ok(cluster)
@@ -70,7 +70,7 @@ fn steps(field: &Field, kind: StepKind) -> Result<Vec<Step>, FileError> {
     }
     let steps = field.list()?;
     if steps.len() > MAX_STEPS {
-        return Err(field.location.error(format!("more than {MAX_STEPS} steps; combine them in a script")));
+        return Err(field.at.error(format!("more than {MAX_STEPS} steps; combine them in a script")));
     }
     steps.iter().map(|step| Step::read(step, kind)).collect()
 }

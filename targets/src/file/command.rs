@@ -1,13 +1,11 @@
 //! Runs the command of a probe or a setup step on this machine.
 
 use std::path::Path;
-use std::process::{ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
+use serving::internal::child::ProcessGroup;
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::process::Command;
-
-use crate::io::subprocess::Subprocess;
 
 /// Only the end of a longer stream is kept.
 const MAX_OUTPUT_BYTES: usize = 4 << 20;
@@ -37,22 +35,21 @@ impl Output {
 pub(super) async fn run(command: &[String], dir: &Path, limit: Duration) -> Result<Output, String> {
     let (name, args) = command.split_first().ok_or("the command is empty")?;
     let mut command = Command::new(name);
-    command.args(args).current_dir(dir);
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut process =
-        Subprocess::start(&mut command).map_err(|error| format!("cannot start `{name}`: {error}"))?;
-    let pipes = (process.child.stdout.take(), process.child.stderr.take());
+    command.args(args).current_dir(dir).stdin(Stdio::null());
+    let (mut process, pipes) =
+        ProcessGroup::with_streams(command).map_err(|error| format!("cannot start `{name}`: {error}"))?;
     let (mut status, mut stdout, mut stderr) = (None, Vec::new(), Vec::new());
     // Leftover child processes could hold the pipes open, but `wait` kills them.
     let exit = async { status = process.wait().await.ok() };
-    let all = async { tokio::join!(exit, read_end(pipes.0, &mut stdout), read_end(pipes.1, &mut stderr)) };
+    let all = async {
+        tokio::join!(exit, read_end(pipes.stdout, &mut stdout), read_end(pipes.stderr, &mut stderr))
+    };
     let _ = tokio::time::timeout(limit, all).await;
     let [stdout, stderr] = [stdout, stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     Ok(Output { status, stdout, stderr })
 }
 
-async fn read_end(stream: Option<impl AsyncRead + Unpin>, bytes: &mut Vec<u8>) {
-    let Some(mut stream) = stream else { return };
+async fn read_end(mut stream: impl AsyncRead + Unpin, bytes: &mut Vec<u8>) {
     while let Ok(1..) = stream.read_buf(bytes).await {
         if bytes.len() > 2 * MAX_OUTPUT_BYTES {
             bytes.drain(..bytes.len() - MAX_OUTPUT_BYTES);

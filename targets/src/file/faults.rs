@@ -6,11 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use checkers::Name;
-use serving::server::parse_duration;
+use workloads::internal::{Field, FileError};
 
 use super::FileTarget;
 use super::client::Transport;
-use super::fields::{Field, FileError, Source, Table};
 use crate::clients::store::Protocol;
 use crate::types::fault_command::FaultCommand;
 use crate::types::{NodeAddress, TargetOptions};
@@ -55,14 +54,10 @@ pub fn load_faults(path: &Path) -> Result<Vec<FaultCommand>, FileError> {
 }
 
 fn parse(path: &Path, text: &str, dir: &Path) -> Result<Vec<FaultCommand>, FileError> {
-    let source = Source::new(Arc::from(path), text);
-    let document = source.parse()?;
-    let top = Table::whole(&source, document.get_ref());
-    let faults: Vec<FaultCommand> = top.each("fault", |name, field| fault(name, field, dir))?;
+    let top = Field::from_toml(path, text)?;
+    let faults: Vec<FaultCommand> = top.each_of("fault", |name, field| fault(name, field, dir))?;
     if faults.len() > MAX_FAULTS {
-        return Err(top
-            .location
-            .error(format!("{} faults exceed the maximum of {MAX_FAULTS}", faults.len())));
+        return Err(top.at.error(format!("{} faults exceed the maximum of {MAX_FAULTS}", faults.len())));
     }
     Ok(faults)
 }
@@ -71,48 +66,37 @@ fn fault(name: &str, field: &Field, dir: &Path) -> Result<FaultCommand, FileErro
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     if name.is_empty() || name.len() > MAX_NAME_BYTES || !name.chars().all(is_plain) {
         return Err(field
-            .location
+            .at
             .error(format!("invalid fault name; use up to {MAX_NAME_BYTES} letters, digits, - and _")));
     }
-    let table = field.table_of(FIELDS)?;
-    let (seen, compares_output) = match table.field("seen") {
+    let table = field.table(FIELDS)?;
+    let (seen, compares_output) = match table.get("seen") {
         Some(seen) if seen.is_table() => {
-            let seen = seen.table_of(&["changes"])?;
+            let seen = seen.table(&["changes"])?;
             (Some(seen.required("changes", "set it to a command whose output the fault changes")?), true)
         }
         seen => (seen, false),
     };
-    let time = |name, default| table.field(name).map_or(Ok(default), |field| duration(&field));
     Ok(FaultCommand {
         name: name.to_owned(),
-        aim: table.field("aim").map(|aim| aim.one_of(&AIMS.map(|aim| (aim, aim)))).transpose()?,
-        begin: script(&table.required("begin", "set it to the command that injects the fault")?)?,
-        end: table.field("end").as_ref().map(script).transpose()?,
-        seen: seen.as_ref().map(script).transpose()?,
+        aim: table.optional("aim", |aim| aim.choice(&AIMS.map(|aim| (aim, aim))))?,
+        begin: script(table.required("begin", "set it to the command that injects the fault")?)?,
+        end: table.optional("end", script)?,
+        seen: seen.map(script).transpose()?,
         compares_output,
-        timeout: time("timeout", DEFAULT_TIMEOUT)?,
-        seen_within: time("seen_within", DEFAULT_SEEN_WITHIN)?,
+        timeout: table.duration_of("timeout", durations::TIMEOUT)?.unwrap_or(DEFAULT_TIMEOUT),
+        seen_within: table.duration_of("seen_within", durations::TIMEOUT)?.unwrap_or(DEFAULT_SEEN_WITHIN),
         dir: dir.to_owned(),
     })
 }
 
-fn duration(field: &Field) -> Result<Duration, FileError> {
-    let text =
-        field.text().map_err(|_| field.location.error("write a time in quotes, such as \"30s\""))?.text;
-    let minutes = text.strip_suffix('m').and_then(|minutes| minutes.parse::<u64>().ok());
-    match minutes {
-        Some(minutes @ 1..=60) => Ok(Duration::from_secs(60 * minutes)),
-        _ => parse_duration(&text).map_err(|reason| field.location.error(reason)),
-    }
-}
-
 fn script(field: &Field) -> Result<String, FileError> {
-    let reject = |reason: &str| Err(field.location.error(reason));
+    let reject = |reason: &str| Err(field.at.error(reason));
     if field.list().is_ok() {
         return reject("write the command as one string; /bin/sh runs it");
     }
     // The shell would take a carriage return as part of a word.
-    let script = field.text()?.text.replace("\r\n", "\n");
+    let script = field.string()?.replace("\r\n", "\n");
     // Other braces are left alone, because `kubectl` and `docker` have templates of their own.
     let is_template = script.split("{{").skip(1).any(|rest| {
         ["node.", "nodes", "opt.", "ports.", "env.", "here"]
@@ -166,7 +150,7 @@ mod tests {
             ("begin = ['a']", "one string"),
             ("begin = 'ping {{ node.ip }}'", "$STORMGLASS_HOST"),
             ("begin = 'a'\naim = 'leader'", "primaries"),
-            ("begin = 'a'\ntimeout = 30", "\"30s\""),
+            ("begin = 'a'\ntimeout = '2h'", "f.toml:4: fault.a.timeout: `2h` is out of range"),
             ("begin = 'a'\nseen = {}", "`changes` is missing"),
             ("begin = 'a'\nstop = 'b'", "f.toml:4: fault.a.stop: unknown field"),
             ("begin = 'a'\n[fault.'a,b']", "invalid fault name"),

@@ -9,9 +9,9 @@ use checkers::{Name, Value};
 use minijinja::value::{Serde, Value as Named};
 use serde::de::IgnoredAny;
 use workloads::client::MISTAKE;
+use workloads::internal::{Field, FileError, Text};
 use workloads::{Capability, Client, Op, Outcome};
 
-use super::fields::{Field, FileError, Table, Text};
 use super::probes::response_variables;
 use super::template::{Scope, Templates};
 use crate::client_program::Programs;
@@ -68,14 +68,14 @@ impl Rules {
     }
 
     /// Parses the request definitions in `[client]`.
-    pub fn read(table: &Table) -> Result<Self, FileError> {
-        let rule = |name, method| table.field(name).map(|field| Rule::read(&field, method)).transpose();
+    pub fn read(table: &Field) -> Result<Self, FileError> {
+        let rule = |name, method| table.optional(name, |field| Rule::read(field, method));
         let change = |name, method| {
             let Some(rule) = rule(name, method)? else { return Ok(None) };
             // `absent` counts as success, so on a write it would record a change that never happened.
-            let absent = table.field(name).and_then(|field| field.table().ok()?.field("absent"));
+            let absent = table.get(name).and_then(|field| field.get("absent"));
             absent.map_or(Ok(Some(rule)), |absent| {
-                Err(absent.location.error(
+                Err(absent.at.error(
                     "`absent` is only allowed for `read` and `elements`; if this status means that the \
                      write was rejected, list it in `fail`",
                 ))
@@ -90,7 +90,7 @@ impl Rules {
             has_unmarked_body: AtomicBool::new(false),
         };
         if rules.workloads().is_empty() {
-            return Err(table.location.error(
+            return Err(table.at.error(
                 "these requests support no workload; define `read` and `write` (and optionally `cas`) \
                  for registers, or `add` and `elements` for a set",
             ));
@@ -140,7 +140,7 @@ impl Rules {
 
 impl Rule {
     fn read(field: &Field, default_method: &str) -> Result<Self, FileError> {
-        let table = field.table_of(&[
+        let table = field.table(&[
             "method",
             "path",
             "headers",
@@ -153,22 +153,19 @@ impl Rule {
             "done",
             "value",
         ])?;
-        let statuses = |name| -> Result<Vec<u16>, FileError> {
-            let list = table.field(name).map(|field| field.list()).transpose()?.unwrap_or_default();
-            list.iter().map(|status| Ok(status.number(100..=599, "status")? as u16)).collect()
-        };
+        let statuses = |name| table.list_of(name, |status| status.within(100..=599_u16));
         Ok(Rule {
-            method: table.text("method")?.map_or_else(|| default_method.to_owned(), |method| method.text),
+            method: table.text_of("method")?.map_or_else(|| default_method.to_owned(), |method| method.text),
             path: table.required("path", "for example \"/kv/{{ key }}\"")?.text()?,
-            headers: table.each("headers", |name, field| Ok((name.to_owned(), field.text()?)))?,
-            body: table.text("body")?,
+            headers: table.each_of("headers", |name, field| Ok((name.to_owned(), field.text()?)))?,
+            body: table.text_of("body")?,
             ok: statuses("ok")?,
             fail: statuses("fail")?,
             elsewhere: statuses("elsewhere")?,
             absent: statuses("absent")?,
-            unknown: table.text("unknown")?,
-            done: table.text("done")?,
-            value: table.text("value")?,
+            unknown: table.text_of("unknown")?,
+            done: table.text_of("done")?,
+            value: table.text_of("value")?,
         })
     }
 
@@ -400,20 +397,16 @@ impl Client for HttpClient {
 
 #[cfg(test)]
 mod tests {
-    use toml::de::DeTable;
-
-    use super::super::fields::Source;
     use super::*;
     use crate::clients::definite::ErrorClass::{Doubtful, NotHere, Refused};
 
     fn interpret(fields: &str, status: u16, body: &str) -> Result<Value, ClientError> {
         let text = format!("rule = {{ path = '/', {fields} }}");
-        let source = Source::new(std::path::Path::new("x.toml").into(), &text);
-        let table = DeTable::parse(&text).unwrap();
-        let rule = Table::whole(&source, table.get_ref()).field("rule").unwrap();
-        let scope = Scope::common(source.file.as_ref(), &Default::default(), &Default::default(), 1);
+        let top = Field::from_toml("x.toml".as_ref(), &text).unwrap();
+        let rule = top.get("rule").unwrap();
+        let scope = Scope::common(top.at.file.as_ref(), &Default::default(), &Default::default(), 1);
         let answer = HttpResponse { status, body: body.to_owned() };
-        Rule::read(&rule, "GET").unwrap().interpret(Request::Elements, &answer, &Templates::default(), &scope)
+        Rule::read(rule, "GET").unwrap().interpret(Request::Elements, &answer, &Templates::default(), &scope)
     }
 
     #[test]

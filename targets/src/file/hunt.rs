@@ -1,20 +1,20 @@
 //! The `[hunt]` table, which says what `stormglass hunt` may do to the system.
 
-use super::fields::{Field, FileError, Table, Text};
+use workloads::internal::{Field, FileError, Text};
+
 use super::option::OptionDefinition;
 use crate::adapter::HuntSettings;
 
-const MAX_FAULTS: i64 = 100;
+const MAX_FAULTS: u32 = 100;
 
-pub(super) fn read(top: &Table, options: &[OptionDefinition]) -> Result<HuntSettings, FileError> {
-    let Some(field) = top.field("hunt") else { return Ok(HuntSettings::default()) };
-    let table = field.table_of(&["survives", "max_faults", "vary", "log_errors", "log_ignore"])?;
-    let list = |name: &str| table.field(name).map(|field| texts(&field)).transpose();
-    let max_faults = table.field("max_faults").map(|field| field.number(1..=MAX_FAULTS, "number of faults"));
+pub(super) fn read(top: &Field, options: &[OptionDefinition]) -> Result<HuntSettings, FileError> {
+    let Some(field) = top.get("hunt") else { return Ok(HuntSettings::default()) };
+    let table = field.table(&["survives", "max_faults", "vary", "log_errors", "log_ignore"])?;
+    let list = |name: &str| table.optional(name, texts);
     Ok(HuntSettings {
         survives: list("survives")?.unwrap_or(HuntSettings::default().survives),
-        max_faults: max_faults.transpose()?.map(|most| most as u32),
-        vary: table.each("vary", |name, field| Ok((name.to_owned(), values(name, field, options)?)))?,
+        max_faults: table.optional("max_faults", |field| field.within(1..=MAX_FAULTS))?,
+        vary: table.each_of("vary", |name, field| Ok((name.to_owned(), values(name, field, options)?)))?,
         log_errors: list("log_errors")?.unwrap_or_default(),
         log_ignore: list("log_ignore")?.unwrap_or_default(),
     })
@@ -30,7 +30,7 @@ fn texts(field: &Field) -> Result<Vec<String>, FileError> {
 }
 
 fn values(name: &str, field: &Field, options: &[OptionDefinition]) -> Result<Vec<String>, FileError> {
-    let error = |reason: String| Err(field.location.error(reason));
+    let error = |reason: String| Err(field.at.error(reason));
     let Some(option) = options.iter().find(|option| option.name == name) else {
         return error(format!("there is no option `{name}`; define it in [options]"));
     };

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serving::internal::CollectTree;
+use workloads::internal::{Field, FileError, Text};
 
 use super::FileTarget;
-use super::fields::{Field, FileError, Source, Text};
 use super::node::Content;
 use super::probes::{Ready, ReadyProbe};
 use crate::adapter::formation::Keep;
@@ -26,8 +26,8 @@ pub(super) struct KeepDefinition {
 
 impl KeepDefinition {
     /// Parses `true`, `false` or a table.
-    pub fn read(field: &Field, source: &Source, base_dir: &Path) -> Result<Option<Self>, FileError> {
-        let source = source.text.to_owned();
+    pub fn read(field: &Field, source: &str, base_dir: &Path) -> Result<Option<Self>, FileError> {
+        let source = source.to_owned();
         if !field.is_table() {
             return Ok(field.flag()?.then_some(Self {
                 source,
@@ -35,7 +35,7 @@ impl KeepDefinition {
                 stop_within: Some(STOP_WITHIN),
             }));
         }
-        let table = field.table_of(&["files", "kill", "within"])?;
+        let table = field.table(&["files", "kill", "within"])?;
         let file = |name: &Text| {
             let path = base_dir.join(&name.text);
             path.canonicalize()
@@ -44,8 +44,8 @@ impl KeepDefinition {
         let within = Ready::within(field)?.unwrap_or(STOP_WITHIN);
         Ok(Some(Self {
             source,
-            files: table.texts("files")?.iter().flatten().map(file).collect::<Result<_, _>>()?,
-            stop_within: (!table.flag("kill")?).then_some(within),
+            files: table.texts_of("files")?.iter().flatten().map(file).collect::<Result<_, _>>()?,
+            stop_within: (!table.flag_or("kill", false)?).then_some(within),
         }))
     }
 

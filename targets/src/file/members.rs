@@ -6,9 +6,9 @@ use std::sync::{MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 use checkers::Name;
+use workloads::internal::{Field, FileError, Text};
 
 use super::client::ClientDefinition;
-use super::fields::{Field, FileError, Text};
 use super::{FileTarget, option_error};
 use crate::adapter::membership::{JoiningOrder, Membership};
 use crate::clients::etcd::EtcdClient;
@@ -27,16 +27,16 @@ pub struct MembershipDefinition {
 impl MembershipDefinition {
     pub(super) fn read(field: &Field, client: &ClientDefinition) -> Result<Self, FileError> {
         if client.is_nats() {
-            let table = field.table_of(&["peer", "user", "password"])?;
+            let table = field.table(&["peer", "user", "password"])?;
             let login = |name| table.required(name, "set it to that of the system account")?.text();
             let hint = "set it to the server's name, such as \"{{ node.name }}-{{ generation }}\"";
             let peer = table.required("peer", hint)?.text()?;
             return Ok(Self { peer, system_login: Some([login("user")?, login("password")?]) });
         }
-        let table = field.table_of(&["peer"])?;
+        let table = field.table(&["peer"])?;
         if !client.has_etcd_membership() {
             return Err(field
-                .location
+                .at
                 .error("membership changes require protocol = \"etcd\" or \"nats\" in [client]"));
         }
         let hint = "set it to the node's peer URL, such as \"http://{{ node.ip }}:2380\"";

@@ -5,7 +5,6 @@
 //!
 //! | Module | Contents |
 //! |---|---|
-//! | `fields` | typed access to TOML, with line numbers in errors |
 //! | `definition`, `node`, `option` | the parsed file |
 //! | `template` | template rendering and variables |
 //! | `validate` | the checks before a run |
@@ -30,7 +29,6 @@ mod cluster;
 mod command;
 mod definition;
 mod faults;
-mod fields;
 mod formation;
 mod host_names;
 mod http;
@@ -59,6 +57,8 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use checkers::Name;
 use serving::internal::CollectTree;
+use workloads::internal::Field;
+pub use workloads::internal::{FileError, Location};
 
 use crate::io::user_file::{self, CONFIG_MIB};
 pub use crate::types::Stage;
@@ -66,8 +66,6 @@ use crate::types::{NodeAddress, OptionError, TargetOptions};
 use client::Transport;
 use definition::Definition;
 pub use faults::load_faults;
-use fields::Source;
-pub use fields::{FileError, Location};
 use node::NodeDefinition;
 use probes::{LogWatch, ReadyProbe};
 use template::{Scope, Templates};
@@ -131,34 +129,29 @@ struct StartRequest {
 /// Fails if the file is unreadable or invalid. The error names the line and the field.
 pub fn load(path: &Path) -> Result<FileTarget, FileError> {
     let (text, base_dir) = read_file(path)?;
-    FileTarget::read(Arc::from(path), &text, base_dir)
+    FileTarget::read(&Field::from_toml(path, &text)?, &text, base_dir)
 }
 
 /// Like [`load`], and also reads a file with a `[simulation]` table.
 pub(crate) fn load_any(path: &Path) -> Result<Arc<dyn crate::adapter::target::Target>, FileError> {
     let (text, base_dir) = read_file(path)?;
-    let source = Source::new(Arc::from(path), &text);
-    let parsed = source.parse()?;
-    let top = fields::Table::whole(&source, parsed.get_ref());
-    if top.field(stepped::TABLE).is_some() {
-        return Ok(Arc::new(stepped::SteppedTarget::read(&source, &top, &base_dir)?));
+    let top = Field::from_toml(path, &text)?;
+    if top.get(stepped::TABLE).is_some() {
+        return Ok(Arc::new(stepped::SteppedTarget::read(&top, &base_dir)?));
     }
-    Ok(Arc::new(FileTarget::read(Arc::from(path), &text, base_dir)?))
+    Ok(Arc::new(FileTarget::read(&top, &text, base_dir)?))
 }
 
 /// Returns whether a target file has a `[simulation]` table.
 pub(crate) fn is_stepped(path: &Path) -> bool {
-    let has_table = |text: &str| {
-        Source::new(Arc::from(path), text)
-            .parse()
-            .is_ok_and(|it| it.get_ref().keys().any(|key| key.get_ref() == stepped::TABLE))
-    };
+    let has_table =
+        |text: &str| Field::from_toml(path, text).is_ok_and(|it| it.get(stepped::TABLE).is_some());
     read_file(path).is_ok_and(|(text, _)| text.contains(stepped::TABLE) && has_table(&text))
 }
 
 /// Returns the text of a file and its directory.
 fn read_file(path: &Path) -> Result<(String, PathBuf), FileError> {
-    let whole = Location { file: Arc::from(path), line: 0, field: String::new() };
+    let whole = Location::of_file(path);
     let read_error = |error: std::io::Error| whole.error(format!("cannot read the file: {error}"));
     let text = user_file::read_text(path, CONFIG_MIB).map_err(read_error)?;
     let base_dir =
@@ -175,16 +168,15 @@ pub fn built_in() -> impl Iterator<Item = FileTarget> {
     let base_dir = std::env::current_dir().unwrap_or_default();
     // A test checks that every built-in file parses.
     BUILT_IN.iter().filter_map(move |(name, text)| {
-        FileTarget::read(Arc::from(Path::new(name)), text, base_dir.clone()).ok()
+        let top = Field::from_toml(Path::new(name), text).ok()?;
+        FileTarget::read(&top, text, base_dir.clone()).ok()
     })
 }
 
 impl FileTarget {
-    fn read(file: Arc<Path>, text: &str, base_dir: PathBuf) -> Result<Self, FileError> {
-        let source = Source::new(file, text);
-        let definition = Definition::read(&source, &source.parse()?, &base_dir)?;
+    fn read(top: &Field, source: &str, base_dir: PathBuf) -> Result<Self, FileError> {
         Ok(FileTarget {
-            definition,
+            definition: Definition::read(top, source, &base_dir)?,
             templates: Arc::default(),
             base_dir,
             started: Mutex::default(),

@@ -6,8 +6,8 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use serving::internal::CollectTree;
+use workloads::internal::{Field, FileError, Text};
 
-use super::fields::{Field, FileError, Table, Text};
 use super::probes::Ready;
 use crate::types::{Launch, RESERVED, StopSignal};
 
@@ -78,32 +78,32 @@ pub enum Content {
 impl NodeDefinition {
     /// Parses `[node]`, or an override of `common`.
     pub fn read(field: &Field, base_dir: &Path, common: &NodeDefinition) -> Result<Self, FileError> {
-        let table = field.table_of(NODE_FIELDS)?;
+        let table = field.table(NODE_FIELDS)?;
         let processes: Vec<_> =
-            table.each("process", |name, field| process(name, field, base_dir, common))?;
+            table.each_of("process", |name, field| process(name, field, base_dir, common))?;
         let added = processes.iter().filter(|(name, _)| common.process(name).is_none());
         if common.processes.len() + added.count() > MAX_PROCESSES {
-            return Err(field
-                .location
-                .error(format!("a node can have at most {MAX_PROCESSES} named processes")));
+            return Err(field.at.error(format!("a node can have at most {MAX_PROCESSES} named processes")));
         }
-        Ok(NodeDefinition { processes, ..Self::of_table(&table, base_dir)? })
+        Ok(NodeDefinition { processes, ..Self::of_table(table, base_dir)? })
     }
 
-    fn of_table(table: &Table, base_dir: &Path) -> Result<Self, FileError> {
-        let flag = |name| table.field(name).map(|field| field.flag()).transpose();
+    fn of_table(table: &Field, base_dir: &Path) -> Result<Self, FileError> {
+        let flag = |name| table.optional(name, Field::flag);
+        let env = table.each_of("env", |name, field| Ok((name.to_owned(), field.text()?)))?;
+        let files = table
+            .each_of("files", |path, field| Ok((relative_path(path, field)?, file(field, base_dir)?)))?;
         Ok(NodeDefinition {
-            command: table.text("command")?,
-            args: table.texts("args")?,
-            env: table.map_of("env", |name, field| Ok((name.to_owned(), field.text()?)))?,
-            files: table
-                .map_of("files", |path, field| Ok((relative_path(path, field)?, file(field, base_dir)?)))?,
-            logs: table.field("logs").map(|field| logs(&field)).transpose()?,
-            ready: table.field("ready").map(|field| Ready::read(&field)).transpose()?,
-            ready_within: table.field("ready").map(|field| Ready::within(&field)).transpose()?.flatten(),
-            stop: table.field("stop").map(|field| field.one_of(SIGNALS)).transpose()?,
-            init: table.field("init").map(|field| init(&field).map(Box::new)).transpose()?,
-            path: table.texts("path")?,
+            command: table.text_of("command")?,
+            args: table.texts_of("args")?,
+            env: env.into_iter().collect_map(),
+            files: files.into_iter().collect_map(),
+            logs: table.optional("logs", logs)?,
+            ready: table.optional("ready", Ready::read)?,
+            ready_within: table.optional("ready", Ready::within)?.flatten(),
+            stop: table.optional("stop", |field| field.choice(SIGNALS))?,
+            init: table.optional("init", |field| init(field).map(Box::new))?,
+            path: table.texts_of("path")?,
             inherit_env: flag("inherit_env")?,
             non_root: flag("non_root")?,
             processes: Vec::new(),
@@ -116,7 +116,7 @@ impl NodeDefinition {
         let node = Self::read(field, base_dir, &Self::default())?;
         match node.command {
             Some(_) => Ok(node),
-            None => Err(field.location.error("`command` is missing; set it to the server program")),
+            None => Err(field.at.error("`command` is missing; set it to the server program")),
         }
     }
 
@@ -196,39 +196,36 @@ fn process(
         || name.len() > MAX_NAME_BYTES
         || !name.chars().all(is_plain)
     {
-        return Err(field.location.error(format!(
+        return Err(field.at.error(format!(
             "invalid process name; use up to {MAX_NAME_BYTES} lowercase letters, digits, - and _, starting with a letter"
         )));
     }
     if [Launch::SERVER, Launch::INIT].contains(&name) || node_name(name, field).is_ok() {
         return Err(field
-            .location
+            .at
             .error("`server`, `init` and the names of nodes are reserved; give the process another name"));
     }
-    let table = field.table_of(PROCESS_FIELDS)?;
+    let table = field.table(PROCESS_FIELDS)?;
     if common.process(name).is_none() {
         table.required("command", "set it to the program of this process")?;
     }
-    Ok((name.to_owned(), NodeDefinition::of_table(&table, base_dir)?))
+    Ok((name.to_owned(), NodeDefinition::of_table(table, base_dir)?))
 }
 
 /// Parses `init`: a shell script, a command, or a table with either and a timeout.
 fn init(field: &Field) -> Result<NodeDefinition, FileError> {
-    let (mut inner, mut within) = (None, None);
-    if field.is_table() {
-        inner = Some(
-            field
-                .table_of(&["command", "within"])?
-                .required("command", "set it to a script or a list of words")?,
-        );
-        within = Ready::within(field)?;
-    }
-    let field = inner.as_ref().unwrap_or(field);
-    let word = |text: &str| Text { text: text.to_owned(), location: field.location.clone() };
+    let within = Ready::within(field)?;
+    let field = match field.is_table() {
+        true => field
+            .table(&["command", "within"])?
+            .required("command", "set it to a script or a list of words")?,
+        false => field,
+    };
+    let word = |text: &str| Text { text: text.to_owned(), location: field.at.clone() };
     let words =
         field.text().map(|script| vec![word("sh"), word("-ec"), script]).or_else(|_| field.texts())?;
     let (command, args) =
-        words.split_first().ok_or_else(|| field.location.error("the command is empty; name a program"))?;
+        words.split_first().ok_or_else(|| field.at.error("the command is empty; name a program"))?;
     Ok(NodeDefinition {
         command: Some(command.clone()),
         args: Some(args.to_vec()),
@@ -242,7 +239,7 @@ pub fn node_name(name: &str, field: &Field) -> Result<String, FileError> {
     let number = name.strip_prefix('n').and_then(|digits| digits.parse::<u32>().ok());
     match number {
         Some(number) if number > 0 && name == format!("n{number}") => Ok(name.to_owned()),
-        _ => Err(field.location.error("invalid node name; expected n1, n2, and so on")),
+        _ => Err(field.at.error("invalid node name; expected n1, n2, and so on")),
     }
 }
 
@@ -250,18 +247,16 @@ pub fn node_name(name: &str, field: &Field) -> Result<String, FileError> {
 fn relative_path(path: &str, field: &Field) -> Result<String, FileError> {
     let mut steps = Path::new(path).components();
     if Path::new(path).starts_with(RESERVED) {
-        return Err(field
-            .location
-            .error(format!("`{RESERVED}` is reserved for Stormglass; choose another name")));
+        return Err(field.at.error(format!("`{RESERVED}` is reserved for Stormglass; choose another name")));
     }
     if path.is_empty() || path.ends_with('/') || !steps.all(|step| matches!(step, Component::Normal(_))) {
-        return Err(field.location.error(format!("`{path}` is not a path inside the node's directory")));
+        return Err(field.at.error(format!("`{path}` is not a path inside the node's directory")));
     }
     Ok(path.to_owned())
 }
 
 fn logs(field: &Field) -> Result<Vec<String>, FileError> {
-    field.list()?.iter().map(|path| relative_path(&path.text()?.text, path)).collect()
+    field.list()?.iter().map(|path| relative_path(path.string()?, path)).collect()
 }
 
 /// Parses a file entry: either a template string or a table.
@@ -269,12 +264,12 @@ fn file(field: &Field, base_dir: &Path) -> Result<FileDefinition, FileError> {
     if !field.is_table() {
         return Ok(FileDefinition { content: Content::Template(field.text()?), once: false });
     }
-    let table = field.table_of(&["text", "copy", "once"])?;
-    let once = table.flag("once")?;
-    match (table.text("text")?, table.text("copy")?) {
+    let table = field.table(&["text", "copy", "once"])?;
+    let once = table.flag_or("once", false)?;
+    match (table.text_of("text")?, table.text_of("copy")?) {
         (Some(text), None) => Ok(FileDefinition { content: Content::Template(text), once }),
         (None, Some(copy)) => Ok(FileDefinition { content: Content::Copy(copied(&copy, base_dir)?), once }),
-        _ => Err(field.location.error("expected either text = \"…\" or copy = \"PATH\"")),
+        _ => Err(field.at.error("expected either text = \"…\" or copy = \"PATH\"")),
     }
 }
 

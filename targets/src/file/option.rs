@@ -1,6 +1,6 @@
 //! An entry of the `[options]` table.
 
-use super::fields::{Field, FileError};
+use workloads::internal::{Field, FileError};
 
 /// An option that `--opt` sets.
 #[derive(Debug)]
@@ -27,23 +27,22 @@ impl OptionDefinition {
 pub(super) fn read(name: &str, field: &Field) -> Result<OptionDefinition, FileError> {
     let name = name.to_owned();
     if !field.is_table() {
-        let default = field.word()?.text;
+        let default = field.word()?;
         let summary = format!("default: `{default}`");
         return Ok(OptionDefinition { name, summary, default, values: Vec::new(), secret: false });
     }
-    let table = field.table_of(&["default", "values", "summary", "secret"])?;
-    let default = table.required("default", "set it to the value to use without --opt")?.word()?;
-    let values = table.field("values").map(|field| field.words()).transpose()?.unwrap_or_default();
-    if !values.is_empty() && !values.contains(&default.text) {
-        return Err(default
-            .location
-            .error(format!("the default `{}` is not listed in `values`", default.text)));
+    let table = field.table(&["default", "values", "summary", "secret"])?;
+    let default_field = table.required("default", "set it to the value to use without --opt")?;
+    let default = default_field.word()?;
+    let values = table.optional("values", Field::words)?.unwrap_or_default();
+    if !values.is_empty() && !values.contains(&default) {
+        return Err(default_field.at.error(format!("the default `{default}` is not listed in `values`")));
     }
-    let mut summary = table.text("summary")?.map(|text| format!("{}; ", text.text)).unwrap_or_default();
-    let secret = table.flag("secret")?;
-    summary.push_str(&if secret { "secret".to_owned() } else { format!("default: `{}`", default.text) });
+    let mut summary = table.text_of("summary")?.map(|text| format!("{}; ", text.text)).unwrap_or_default();
+    let secret = table.flag_or("secret", false)?;
+    summary.push_str(&if secret { "secret".to_owned() } else { format!("default: `{default}`") });
     if !values.is_empty() {
         summary.push_str(&format!("; values: {}", values.join(", ")));
     }
-    Ok(OptionDefinition { name, default: default.text, summary, values, secret })
+    Ok(OptionDefinition { name, default, summary, values, secret })
 }

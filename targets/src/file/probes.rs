@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -9,9 +10,9 @@ use std::time::{Duration, Instant};
 use minijinja::value::{Serde, Value};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use workloads::internal::{Field, FileError, Text};
 
 use super::command::run;
-use super::fields::{Field, FileError, Table, Text};
 use super::template::{Scope, Templates};
 use crate::clients::web::{HttpRequest, HttpResponse, WebConnection, split_url};
 
@@ -20,8 +21,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_millis(800);
 pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// This many consecutive late answers indicate a slow `[primary]` command rather than a starting server.
 const LATE_ANSWERS: u32 = 3;
-const MAX_READY_SECONDS: i64 = 3600;
-const MAX_PRIMARY_SECONDS: i64 = 10;
+const PRIMARY_WITHIN: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(10);
 const RAISE_PRIMARY: &str = "`within = SECONDS` in [primary] raises the limit";
 /// The number of log bytes to scan at a time.
 const LOG_CHUNK: u64 = 1 << 20;
@@ -42,23 +42,23 @@ pub enum Ready {
 impl Ready {
     /// Parses `ready = { … }`, which must contain exactly one condition.
     pub fn read(field: &Field) -> Result<Self, FileError> {
-        let table = field.table_of(&["tcp", "http", "contains", "log", "command", "within", "timeout"])?;
-        let timeout = if table.field("http").is_some() { RESPONSE_TIMEOUT } else { COMMAND_TIMEOUT };
-        Self::from_table(&table, timeout)
+        let table = field.table(&["tcp", "http", "contains", "log", "command", "within", "timeout"])?;
+        let timeout = if table.get("http").is_some() { RESPONSE_TIMEOUT } else { COMMAND_TIMEOUT };
+        Self::from_table(table, timeout)
     }
 
     /// Parses the condition of a table. `timeout` is the default limit for one attempt.
-    pub(super) fn from_table(table: &Table, timeout: Duration) -> Result<Self, FileError> {
-        let (tcp, http, log) = (table.text("tcp")?, table.text("http")?, table.text("log")?);
-        let contains = table.text("contains")?;
-        let timeout = seconds(table, "timeout", MAX_READY_SECONDS)?.unwrap_or(timeout);
-        Ok(match (tcp, http, log, table.field("command")) {
+    pub(super) fn from_table(table: &Field, timeout: Duration) -> Result<Self, FileError> {
+        let (tcp, http, log) = (table.text_of("tcp")?, table.text_of("http")?, table.text_of("log")?);
+        let contains = table.text_of("contains")?;
+        let timeout = table.duration_of("timeout", durations::TIMEOUT)?.unwrap_or(timeout);
+        Ok(match (tcp, http, log, table.get("command")) {
             (Some(address), None, None, None) if contains.is_none() => Ready::Tcp(address),
             (None, Some(url), None, None) => Ready::Http { url, contains, timeout },
             (None, None, Some(line), None) if contains.is_none() => Ready::Log(line),
-            (None, None, None, Some(command)) => Self::command(&command, contains, timeout)?,
+            (None, None, None, Some(command)) => Self::command(command, contains, timeout)?,
             _ => {
-                return Err(table.location.error(
+                return Err(table.at.error(
                     "expected exactly one of tcp = \"address\", http = \"URL\", command = [\"program\", \
                      \"argument\"] or, in `ready`, log = \"part of a line\"; only http and command take \
                      contains = \"…\"",
@@ -74,14 +74,14 @@ impl Ready {
     ) -> Result<Self, FileError> {
         let command = field.texts()?;
         if command.is_empty() {
-            return Err(field.location.error("the command is empty; expected [\"program\", \"argument\"]"));
+            return Err(field.at.error("the command is empty; expected [\"program\", \"argument\"]"));
         }
         Ok(Ready::Command { command, contains, timeout })
     }
 
-    /// Parses the optional time limit `within`, in seconds.
+    /// Parses the optional time limit `within`.
     pub fn within(field: &Field) -> Result<Option<Duration>, FileError> {
-        seconds(&field.table()?, "within", MAX_READY_SECONDS)
+        field.duration_of("within", durations::TIMEOUT)
     }
 
     /// Rejects a `log` condition if the harness cannot read the node's log.
@@ -114,11 +114,6 @@ impl Ready {
             },
         })
     }
-}
-
-pub(super) fn seconds(table: &Table, name: &str, max: i64) -> Result<Option<Duration>, FileError> {
-    let seconds = table.field(name).map(|field| field.number(1..=max, "number of seconds")).transpose()?;
-    Ok(seconds.map(|seconds| Duration::from_secs(seconds.unsigned_abs())))
 }
 
 /// An address and a path.
@@ -250,18 +245,18 @@ enum PrimaryQuery {
 impl Primary {
     /// Parses `[primary]`, which must contain either `http` or `command`.
     pub fn read(field: &Field) -> Result<Self, FileError> {
-        let table = field.table_of(&["http", "command", "when", "within"])?;
-        let ask = match (table.text("http")?, table.texts("command")?) {
+        let table = field.table(&["http", "command", "when", "within"])?;
+        let ask = match (table.text_of("http")?, table.texts_of("command")?) {
             (Some(url), None) => PrimaryQuery::Http(url),
             (None, Some(command)) => PrimaryQuery::Command(command),
             _ => {
                 return Err(field
-                    .location
+                    .at
                     .error("expected either http = \"URL\" or command = [\"program\", \"argument\"]"));
             }
         };
-        let limit = seconds(&table, "within", MAX_PRIMARY_SECONDS)?.unwrap_or(RESPONSE_TIMEOUT);
-        Ok(Primary { ask, limit, when: table.text("when")?, health: Mutex::default() })
+        let limit = table.duration_of("within", PRIMARY_WITHIN)?.unwrap_or(RESPONSE_TIMEOUT);
+        Ok(Primary { ask, limit, when: table.text_of("when")?, health: Mutex::default() })
     }
 
     /// Checks the templates for one node.

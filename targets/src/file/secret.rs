@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
+use workloads::internal::{Field, FileError, Text};
+
 use super::FileTarget;
-use super::fields::{Field, FileError, Text};
 use super::option::OptionDefinition;
 use super::probes::response_variables;
 use super::template::{Scope, Templates};
@@ -25,7 +26,7 @@ impl SecretDefinition {
     pub(super) fn read(name: &str, field: &Field) -> Result<Self, FileError> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
         if name.is_empty() || !name.chars().all(is_plain) {
-            return Err(field.location.error("invalid option name; use letters, digits, - and _"));
+            return Err(field.at.error("invalid option name; use letters, digits, - and _"));
         }
         Ok(SecretDefinition { name: name.to_owned(), expression: field.text()? })
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use checkers::Name;
 use tokio::time::{Instant, sleep};
+use workloads::internal::{Field, FileError, Location};
 
-use super::fields::{Field, FileError, Location};
 use super::probes::{Attempt, COMMAND_TIMEOUT, Hidden, Ready, ReadyProbe};
 use super::secret::SecretDefinition;
 use super::template::Scope;
@@ -71,7 +71,7 @@ pub(super) struct StepContext<'a> {
 impl Step {
     /// Parses a command, or a table with a condition.
     pub fn read(field: &Field, kind: StepKind) -> Result<Self, FileError> {
-        let within = if field.is_table() { Ready::within(field)? } else { None }.unwrap_or(DEFAULT_WITHIN);
+        let within = Ready::within(field)?.unwrap_or(DEFAULT_WITHIN);
         let (mut nodes, timeout) = match kind {
             // A command that is killed halfway may be unable to run again.
             StepKind::Setup => (Nodes::First, within),
@@ -82,28 +82,28 @@ impl Step {
         let condition = if field.is_table() {
             let mut known = vec!["command", "http", "tcp", "contains", "nodes", "within", "timeout"];
             known.extend(["before", "secrets"].into_iter().filter(|_| kind == StepKind::Setup));
-            let table = field.table_of(&known)?;
-            if let Some(field) = table.field("before") {
-                phase = field.one_of(&[("all", Phase::BeforeAll), ("others", Phase::BeforeOthers)])?;
+            let table = field.table(&known)?;
+            if let Some(field) = table.get("before") {
+                phase = field.choice(&[("all", Phase::BeforeAll), ("others", Phase::BeforeOthers)])?;
             }
-            secrets = table.each("secrets", SecretDefinition::read)?;
-            if let Some(field) = table.field("nodes") {
-                nodes = field.one_of(&[
+            secrets = table.each_of("secrets", SecretDefinition::read)?;
+            if let Some(field) = table.get("nodes") {
+                nodes = field.choice(&[
                     ("first", Nodes::First),
                     ("others", Nodes::Others),
                     ("all", Nodes::All),
                 ])?;
             }
-            Ready::from_table(&table, timeout)?
+            Ready::from_table(table, timeout)?
         } else {
             Ready::command(field, None, timeout)?
         };
         if !secrets.is_empty() && (nodes != Nodes::First || matches!(condition, Ready::Tcp(_))) {
-            return Err(field.location.error(
+            return Err(field.at.error(
                 "`secrets` come from the output of one command or URL; remove `nodes`, and use `command` or `http`",
             ));
         }
-        Ok(Step { condition, nodes, within, phase, secrets, location: field.location.clone() })
+        Ok(Step { condition, nodes, within, phase, secrets, location: field.at.clone() })
     }
 
     pub fn applies_to(&self, node: &NodeAddress, cluster: &[NodeAddress]) -> bool {
@@ -139,12 +139,12 @@ impl Step {
                 let log = context.log.map(|log| format!("; the output is in {}", log.display()));
                 return Err(format!(
                     "{subject} did not succeed within {} s ({reason}{first}); `within = SECONDS` raises the limit{}",
-                    self.within.as_secs(),
+                    self.within.as_secs_f64(),
                     log.unwrap_or_default()
                 ));
             }
             if let Some(notices) = notices.take_if(|_| began.elapsed() >= NOTICE_AFTER) {
-                let line = format!("waiting up to {} s for {subject}: {reason}", self.within.as_secs());
+                let line = format!("waiting up to {} s for {subject}: {reason}", self.within.as_secs_f64());
                 notices.lock().unwrap_or_else(PoisonError::into_inner).push(line);
             }
             sleep(pause).await;

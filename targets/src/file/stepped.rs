@@ -12,9 +12,9 @@ use serving::internal::CollectTree;
 use serving::simulator::World;
 use serving::stepped::{Node, Program};
 use workloads::Client;
+use workloads::internal::{Field, FileError};
 
 use super::definition;
-use super::fields::{FileError, Source, Table};
 use super::option::{self, OptionDefinition};
 use super::template::{Scope, Templates};
 use super::workload_defaults::WorkloadDefaults;
@@ -63,8 +63,8 @@ const NETWORK: [(&str, &[&str]); 3] = [
     ("reorder", &["reorder", "hold-message", "mixed"]),
     ("duplicate", &["duplicate", "replay", "mixed"]),
 ];
-const DEFAULT_TIMEOUT_SECONDS: i64 = 10;
-const DEFAULT_OUTPUT_KIB: i64 = 256;
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_OUTPUT_KIB: u64 = 256;
 
 pub(super) struct SteppedTarget {
     name: String,
@@ -87,14 +87,14 @@ pub(super) struct SteppedTarget {
 }
 
 impl SteppedTarget {
-    pub(super) fn read(source: &Source, top: &Table, dir: &Path) -> Result<Self, FileError> {
-        if let Some(node) = top.field("node") {
+    pub(super) fn read(top: &Field, dir: &Path) -> Result<Self, FileError> {
+        if let Some(node) = top.get("node") {
             return Err(node
-                .location
+                .at
                 .error("a file has either [node] or [simulation]; move one to a file of its own"));
         }
-        top.reject_unknown(FIELDS)?;
-        let table = top.required(TABLE, "add it")?.table_of(SETTINGS)?;
+        top.table(FIELDS)?;
+        let table = top.required(TABLE, "add it")?.table(SETTINGS)?;
         let field = table.required(
             "command",
             "set it to the program and its arguments, such as [\"python3\", \"raft.py\"]",
@@ -104,41 +104,33 @@ impl SteppedTarget {
             Err(_) => field.words()?,
         };
         if command.is_empty() {
-            return Err(field.location.error("expected a program and its arguments"));
+            return Err(field.at.error("expected a program and its arguments"));
         }
-        let allowed = |field: super::fields::Field| -> Result<Vec<&str>, FileError> {
-            field.list()?.iter().map(|word| word.one_of(&NETWORK.map(|(name, _)| (name, name)))).collect()
+        let allowed = |field: &Field| -> Result<Vec<&str>, FileError> {
+            field.list()?.iter().map(|word| word.choice(&NETWORK.map(|(name, _)| (name, name)))).collect()
         };
-        let allowed = table.field("network").map(allowed).transpose()?;
+        let allowed = table.optional("network", allowed)?;
         let excluded = NETWORK
             .iter()
             .filter(|(name, _)| allowed.as_ref().is_some_and(|allowed| !allowed.contains(name)));
         let fsync =
-            table.field("fsync").map(|field| field.one_of(&[("automatic", false), ("explicit", true)]));
-        let timeout = table.field("timeout").map(|field| field.number(1..=3600, "number of seconds"));
-        let output_kib = table.field("output_kib").map(|field| field.number(1..=65_536, "number of KiB"));
+            table.optional("fsync", |field| field.choice(&[("automatic", false), ("explicit", true)]))?;
+        let output_kib = table.optional("output_kib", |field| field.within(1..=65_536))?;
         let program = Program {
             command,
             dir: dir.to_owned(),
-            has_explicit_fsync: fsync.transpose()?.unwrap_or(false),
-            roles: table.field("roles").map(|field| field.words()).transpose()?.unwrap_or_default(),
-            timeout: Duration::from_secs(
-                timeout.transpose()?.unwrap_or(DEFAULT_TIMEOUT_SECONDS).unsigned_abs(),
-            ),
-            output_kib: output_kib.transpose()?.unwrap_or(DEFAULT_OUTPUT_KIB).unsigned_abs(),
+            has_explicit_fsync: fsync.unwrap_or(false),
+            roles: table.optional("roles", Field::words)?.unwrap_or_default(),
+            timeout: table.duration_of("timeout", durations::TIMEOUT)?.unwrap_or(DEFAULT_TIMEOUT),
+            output_kib: output_kib.unwrap_or(DEFAULT_OUTPUT_KIB),
         };
-        let own_workloads = OwnWorkloads::read(source, top, dir, Vec::new())?;
+        let own_workloads = OwnWorkloads::read(top, dir, Vec::new())?;
         let mut workloads = own_workloads.offered(top)?;
         workloads.extend(workloads.is_empty().then_some("register"));
-        let (options, (nodes, _)) = (top.each("options", option::read)?, definition::sizes(top)?);
+        let (options, (nodes, _)) = (top.each_of("options", option::read)?, definition::sizes(top)?);
         Ok(SteppedTarget {
-            name: match top.text("name")? {
-                Some(text) => definition::name(&text)?,
-                None => definition::name_of_file(source, &top.location)?,
-            },
-            summary: top
-                .text("summary")?
-                .map_or_else(|| format!("defined in {}", source.file.display()), |it| it.text),
+            name: definition::name(top)?,
+            summary: definition::summary(top)?,
             workloads,
             own_workloads,
             workload_defaults: WorkloadDefaults::read(top)?,
@@ -148,11 +140,11 @@ impl SteppedTarget {
             hunt: super::hunt::read(top, &options)?,
             options,
             program: Arc::new(program),
-            has_leader: table.flag("leader")?,
-            spreads_clients: table.flag("spread_clients")?,
-            has_membership: table.flag("membership")?,
-            has_cas: table.field("cas").map_or(Ok(true), |field| field.flag())?,
-            deduplicates: table.flag("deduplicates")?,
+            has_leader: table.flag_or("leader", false)?,
+            spreads_clients: table.flag_or("spread_clients", false)?,
+            has_membership: table.flag_or("membership", false)?,
+            has_cas: table.flag_or("cas", true)?,
+            deduplicates: table.flag_or("deduplicates", false)?,
             excluded_varieties: excluded.flat_map(|(_, varieties)| varieties.iter().copied()).collect(),
         })
     }

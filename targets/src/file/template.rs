@@ -8,8 +8,8 @@ use std::path::Path;
 use checkers::Name;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
+use workloads::internal::{FileError, Text};
 
-use super::fields::{FileError, Text};
 use crate::types::NodeAddress;
 
 /// The work limit for one template. It allows many loops over all pairs of 100 nodes.

@@ -1,8 +1,8 @@
 //! The `[workload_defaults]` table, with which a target file says what its system guarantees.
 
+use workloads::internal::{Field, FileError, Text};
 use workloads::registry::Entry;
 
-use super::fields::{Field, FileError, Table, Text};
 use super::template::{Scope, Templates};
 
 /// Stands for every workload that has the option `isolation`.
@@ -30,11 +30,11 @@ fn read_group(name: &str, field: &Field) -> Result<Vec<OptionDefault>, FileError
     let group: Vec<_> = all.clone().filter(is_meant).collect();
     if group.is_empty() {
         let known = all.map(|it| it.name).chain([TRANSACTIONS]).collect::<Vec<_>>().join(", ");
-        return Err(field.location.error(format!("unknown workload; expected one of: {known}")));
+        return Err(field.at.error(format!("unknown workload; expected one of: {known}")));
     }
     let mut defaults = Vec::new();
     for &workload in group {
-        for (option, value) in field.table_of(&options_of(&workload))?.fields() {
+        for (option, value) in field.table(&options_of(&workload))?.entries_as_written()? {
             defaults.push(OptionDefault { workload, option: option.to_owned(), value: value.text()? });
         }
     }
@@ -42,8 +42,8 @@ fn read_group(name: &str, field: &Field) -> Result<Vec<OptionDefault>, FileError
 }
 
 impl WorkloadDefaults {
-    pub(super) fn read(top: &Table) -> Result<Self, FileError> {
-        let groups: Vec<_> = top.each("workload_defaults", read_group)?;
+    pub(super) fn read(top: &Field) -> Result<Self, FileError> {
+        let groups: Vec<_> = top.each_of("workload_defaults", read_group)?;
         Ok(WorkloadDefaults(groups.into_iter().flatten().collect()))
     }
 

@@ -1,13 +1,11 @@
-//! Files, processes and sockets, as the clients and the targets use them.
+//! Files and sockets, as the clients and the targets use them.
 //!
 //! | Module | Contents |
 //! |---|---|
 //! | `user_file` | reading user-supplied files with size limits |
-//! | `subprocess` | child processes that never outlive the harness |
 //! | `transport` | TCP and Unix streams |
 //! | `proxy` | faults between clients and existing servers |
 
 pub mod proxy;
-pub(crate) mod subprocess;
 pub(crate) mod transport;
 pub mod user_file;

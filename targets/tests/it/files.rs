@@ -59,26 +59,25 @@ fn errors_name_the_line_and_the_remedy() {
         (
             "max_nodes = 5",
             "max_nods = 5",
-            "my-store.toml:2: max_nods: unknown field; expected one of: name, summary, workloads, workload, \
+            "my-store.toml:2: max_nods: unknown field `max_nods` (did you mean `max_nodes`?); expected one of: name, summary, workloads, workload, \
              workload_defaults, changed_settings, min_nodes, max_nodes, default_nodes, independent_servers, redelivers_within, ports, options, peers, node, nodes, cluster, client, \
              primary, membership, packages, fault, version, hunt",
         ),
         (
             "command = \"./",
             "comand = \"./",
-            "my-store.toml:11: node.comand: unknown field; expected one of: command, args, env, files, \
+            "my-store.toml:11: node.comand: unknown field `comand` (did you mean `command`?); expected one of: command, args, env, files, \
              logs, ready, stop, init, path, inherit_env, non_root, process",
         ),
         (
             "= 7000",
             "= \"http\"",
-            "my-store.toml:4: ports.client: `\"http\"` is not a valid port; expected a number from 1 to \
-             65535",
+            "my-store.toml:4: ports.client: expected an integer from 1 to 65535, not \"http\"",
         ),
         (
             "= 7000",
             "= 70000",
-            "my-store.toml:4: ports.client: `70000` is not a valid port; expected a number from 1 to 65535",
+            "my-store.toml:4: ports.client: expected an integer from 1 to 65535, not 70000",
         ),
         (
             "{{ node.data }}",
@@ -89,17 +88,17 @@ fn errors_name_the_line_and_the_remedy() {
         (
             "{{ opt.mode }}",
             "{{ opt.mod }}",
-            "my-store.toml:12: node.args: `opt.mod` is undefined; expected one of: mode",
+            "my-store.toml:12: node.args[1]: `opt.mod` is undefined; expected one of: mode",
         ),
         (
             "{{ opt.mode }}",
             "{{ opt.mode }",
-            "my-store.toml:12: node.args: invalid template: unexpected `}`, expected end of variable block",
+            "my-store.toml:12: node.args[1]: invalid template: unexpected `}`, expected end of variable block",
         ),
         (
             "[peers]\neach = \"{{ peer.name }}={{ peer.ip }}:7001\"",
             "",
-            "my-store.toml:11: node.args: `peers` is undefined; define its format, for example [peers] \
+            "my-store.toml:11: node.args[0]: `peers` is undefined; define its format, for example [peers] \
              each = \"{{ peer.ip }}:7000\"",
         ),
         (
@@ -122,7 +121,7 @@ fn errors_name_the_line_and_the_remedy() {
         (
             "{ tcp",
             "{ udp",
-            "my-store.toml:13: node.ready.udp: unknown field; expected one of: tcp, http, contains, \
+            "my-store.toml:13: node.ready.udp: unknown field `udp`; expected one of: tcp, http, contains, \
              log, command, within, timeout",
         ),
         (
@@ -165,6 +164,27 @@ fn errors_name_the_line_and_the_remedy() {
 }
 
 #[test]
+fn every_table_reads_durations_alike() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("my-store.toml");
+    let template = "redelivers_within = T\nfault.a = { begin = 'true', timeout = T, seen_within = T }\n\
+        node = { command = 'db', init = { command = 'true', within = T }, ready = { log = 'up', within = T, timeout = T } }\n\
+        client = { protocol = 'redis', address = '{{ node.ip }}:1' }\nprimary = { command = ['true'], within = T }\n\
+        cluster = { barrier = { command = ['true'], within = T, timeout = T }, keep.within = T }\n\
+        workload.w = { check = 'set', load = { f = 'add', value = '$unique', delay = T }, final.f = 'read' }";
+    for (written, ms) in
+        [("6", 6000), ("'6'", 6000), ("1.5", 1500), ("'1.5s'", 1500), ("'0.1m'", 6000), ("'50ms'", 50)]
+    {
+        fs::write(&path, template.replace('T', written)).unwrap();
+        let target = load(&path).unwrap();
+        let about = targets::adapter::Adapter::about(&target);
+        let fault = targets::file::load_faults(&path).unwrap().remove(0);
+        let read = [about.ready_within, about.redelivers_within, fault.timeout, fault.seen_within];
+        assert_eq!(read.map(|time| time.as_millis()), [ms; 4], "{written}");
+    }
+}
+
+#[test]
 fn validates_peer_urls_and_joining_arguments() {
     let etcd = VALID.replace("\"redis\"", "\"etcd\"");
     let with = |peer: &str| error_of(&format!("{etcd}[membership]\npeer = \"{peer}\"\n"));
@@ -175,7 +195,10 @@ fn validates_peer_urls_and_joining_arguments() {
     let joining = "{% if node.joins %}{{ node.nonsense }}{% endif %}";
     let etcd = etcd.replace("--mode=", &format!("{joining}--mode="));
     let rejected = error_of(&format!("{etcd}[membership]\npeer = \"http://{{{{ node.ip }}}}:1\"\n"));
-    assert!(rejected.starts_with("my-store.toml:12: node.args: `node.nonsense` is undefined"), "{rejected}");
+    assert!(
+        rejected.starts_with("my-store.toml:12: node.args[1]: `node.nonsense` is undefined"),
+        "{rejected}"
+    );
 }
 
 #[test]
@@ -266,7 +289,7 @@ fn servers_that_may_replicate_are_not_independent() {
 fn unknown_protocol_error_lists_the_known_ones() {
     let error = error_of(&VALID.replace("\"redis\"", "\"reddis\""));
     let (cause, known) = error.split_once("; expected one of: ").unwrap();
-    assert_eq!(cause, "my-store.toml:20: client.protocol: `\"reddis\"` is not a valid value");
+    assert_eq!(cause, "my-store.toml:20: client.protocol: unknown choice `reddis` (did you mean `redis`?)");
     assert!(known.starts_with("redis, etcd, postgres, zookeeper, "), "{known}");
     assert!(known.ends_with(", http, json-lines"), "{known}");
 }
@@ -331,9 +354,9 @@ fn mistakes_in_defaults_and_client_fields_are_named() {
     let path = dir.path().join("db.toml");
     for (top, client, expected) in [
         ("workload_defaults.sets.promise = 'durable'", "", "1: workload_defaults.sets: unknown workload"),
-        ("workload_defaults.set.isolation = 'x'", "", "unknown field; expected one of: promise"),
+        ("workload_defaults.set.isolation = 'x'", "", "unknown field `isolation`; expected one of: promise"),
         ("workload_defaults.transactions.isolation = 'x'", "", "transactions.isolation: isolation=x: "),
-        ("max_nodes = 3\ndefault_nodes = 4", "", "expected a number from 1 to 3"),
+        ("max_nodes = 3\ndefault_nodes = 4", "", "expected an integer from 1 to 3"),
         (
             "",
             "isolation = 'serializable; DROP'",

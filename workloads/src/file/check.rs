@@ -32,9 +32,9 @@ impl Program {
     pub(super) fn read(field: &Field) -> Parsed<Self> {
         const EXAMPLE: &str = r#"["python3", "program.py"]"#;
         let mut words = field;
-        if matches!(field.data, Data::Table(_)) {
+        if field.is_table() {
             field.allow(&["command", "name", "timeout", "when"])?;
-            words = field.required("command", EXAMPLE)?;
+            words = field.required_like("command", EXAMPLE)?;
         }
         if !matches!(&words.data, Data::List(items) if !items.is_empty()) {
             return Err(words.expected(&format!("a list of words such as {EXAMPLE}")));
@@ -42,9 +42,9 @@ impl Program {
         Ok(Program {
             command: words.items().iter().map(|word| word.scalar().map(plain)).collect::<Parsed<_>>()?,
             name: field
-                .optional("name", |name| name.at.require_name(name.text()?).and(name.text()))?
+                .optional("name", |name| name.at.require_name(name.string()?).and(name.string()))?
                 .map(str::to_owned),
-            timeout: field.optional("timeout", Field::duration)?,
+            timeout: field.optional("timeout", Field::time)?,
             origin: field.at.to_string(),
         })
     }
@@ -52,10 +52,10 @@ impl Program {
 
 /// Creates the built-in workload that `"NAME"` or `{ workload = "NAME", OPTION = VALUE }` names.
 pub(super) fn built_in(field: &Field, other_fields: &[&str]) -> Parsed<Box<dyn Workload>> {
-    let name = if field.as_text().is_some() { field } else { field.required("workload", "\"set\"")? };
+    let name = if field.as_text().is_some() { field } else { field.required_like("workload", "\"set\"")? };
     let known: Vec<_> = crate::all().iter().map(|entry| entry.name).collect();
     let entry =
-        crate::by_name(name.text()?).ok_or(name.at.unknown("built-in workload", name.text()?, &known))?;
+        crate::by_name(name.string()?).ok_or(name.at.unknown("built-in workload", name.string()?, &known))?;
     let mut workload = (entry.build)();
     if field.as_text().is_none() {
         let settings: Vec<_> = workload.settings().iter().map(|setting| setting.name).collect();
@@ -119,7 +119,7 @@ impl Check {
             Some(_) => ("checker", field),
             None => field.kind(&["checker", "model", "workload", "command"])?,
         };
-        let name = name.text()?;
+        let name = name.string()?;
         let mut checks = if kind == "workload" {
             Check::of_workload(&field.at, built_in(field, &["when", "ignore"])?.as_ref(), origin)
         } else {
@@ -133,7 +133,7 @@ impl Check {
         };
         checks.retain(|check| check.facts.subject != Subject::Coverage);
         for check in &mut checks {
-            check.ignored = field.texts_of("ignore")?;
+            check.ignored = field.strings_of("ignore")?;
         }
         Ok(checks)
     }
@@ -202,7 +202,7 @@ impl Reader<'_> {
         let field = self.field;
         let names = |name| -> Parsed<Vec<String>> {
             Ok(field
-                .texts_of(name)?
+                .strings_of(name)?
                 .iter()
                 .flat_map(|text| text.split([',', '+']))
                 .map(|it| it.trim().to_owned())
@@ -220,7 +220,7 @@ impl Reader<'_> {
             negative_balances: field.flag_or("negative_balances", false)?,
             group_size: size("group_size")?,
             max_k: size("max_k")?,
-            max_stale: field.optional("max_stale", Field::duration)?,
+            max_stale: field.optional("max_stale", Field::tolerance)?,
         })
     }
 
@@ -256,7 +256,7 @@ impl Reader<'_> {
                 lease_ms: self.option("lease_ms", Field::count)?.map(u64::from),
             }),
             "lock-safety" => {
-                let permits = self.option("permits", |it| it.within(1..=u16::MAX.into()))?;
+                let permits = self.option("permits", |it| it.within(1..=u32::from(u16::MAX)))?;
                 let safety = invariants::LockSafety {
                     reentrant: self.flag("reentrant", false)?,
                     anyone_releases: self.flag("anyone_releases", false)?,

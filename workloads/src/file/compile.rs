@@ -77,8 +77,8 @@ impl Compiled {
             generator: root.optional("generator", Program::read)?,
             checker_programs: Vec::new(),
             named_checks: Vec::new(),
-            read_only: root.texts_of("read_only")?.into_iter().map(Name::from).collect(),
-            idempotent: root.texts_of("idempotent")?,
+            read_only: root.strings_of("read_only")?.into_iter().map(Name::from).collect(),
+            idempotent: root.strings_of("idempotent")?,
             samples: Vec::new(),
             declared,
             root,
@@ -211,7 +211,7 @@ impl Compiled {
         };
         let ignored = self.named_checks.iter().flat_map(|entry| entry.items_of("ignore"));
         for field in ignored.chain(self.root.items_of("read_only")).chain(self.root.items_of("idempotent")) {
-            verify(field.text()?, &field.at)?;
+            verify(field.string()?, &field.at)?;
         }
         self.variables.iter().try_for_each(|variable| match &variable.source {
             Source::Answer(answer) => answer.operations.iter().try_for_each(|f| verify(f, &variable.at)),

@@ -9,7 +9,8 @@ use checkers::{Event, EventType};
 use super::clients::Clients;
 use super::compile::Compiled;
 use super::draw::{Bindings, Caller, Domain, Draw, State};
-use super::field::{FileError, Parsed};
+use super::error::FileError;
+use super::field::Parsed;
 use super::step::{Body, Each, Phase, Repeat, Step};
 use crate::generator::awaited::Awaited;
 use crate::generator::{
@@ -104,7 +105,7 @@ impl Scope {
         let mut state = self.run.state();
         let mut drawing = Draw::new(&self.run.file.variables, &mut state, ctx.rng, caller, &self.step.at);
         drawing.bound.clone_from(&self.bound);
-        draw(drawing).map_err(|problem| self.run.problem.set(problem)).ok()
+        draw(drawing).map_err(|problem| self.run.problem.set(FileError(problem))).ok()
     }
 
     fn shortened(&self, count: u32) -> u64 {

@@ -21,6 +21,7 @@ mod clients;
 mod compile;
 mod dollar;
 mod draw;
+mod error;
 pub(crate) mod field;
 mod generate;
 mod options;
@@ -33,6 +34,7 @@ mod wrappers;
 
 pub use capabilities::Requests;
 pub use check::Program;
-pub use field::FileError;
-pub use field::paste_hint;
+pub use error::FileError;
 pub use workload::{Definition, FileWorkload};
+
+pub use crate::document::parse::paste_hint;

@@ -28,15 +28,15 @@ impl FileOption {
             return Err(field.at.error(format!("`${name}` is predefined; choose another name")));
         }
         let mut default = field;
-        if matches!(field.data, Data::Table(_)) {
+        if field.is_table() {
             field.allow(&["default", "values", "summary"])?;
-            default = field.required("default", "1")?;
+            default = field.required_like("default", "1")?;
         }
         let value = default.scalar()?.clone();
         let allowed: Vec<_> =
             field.items_of("values").iter().map(|it| it.scalar().cloned()).collect::<Parsed<_>>()?;
         let parts =
-            [field.optional("summary", Field::text)?.unwrap_or_default(), &listed(&allowed)].join(": ");
+            [field.optional("summary", Field::string)?.unwrap_or_default(), &listed(&allowed)].join(": ");
         let summary = format!("{} (default: {})", parts.trim_matches([':', ' ']), plain(&value));
         let summary = summary.trim().replace(char::is_control, " ");
         let option = FileOption { name: name.to_owned(), value, summary, allowed };

@@ -144,7 +144,7 @@ impl Compiled {
             });
             dry.is_complete = (phase != Phase::Final || trace.end == End::Done) && !run.is_cut_short();
         }
-        run.problem.get().cloned().map_or(Ok(dry), Err)
+        run.problem.get().map_or(Ok(dry), |problem| Err(problem.0.clone()))
     }
 
     /// Returns the step that most likely sent `op`.
@@ -290,7 +290,7 @@ impl Compiled {
             return Ok(());
         }
         if file.base.is_none() {
-            let load = file.root.required("load", r#"[{ f = "add", value = "$unique" }]"#)?;
+            let load = file.root.required_like("load", r#"[{ f = "add", value = "$unique" }]"#)?;
             let mut ops =
                 file.samples.iter().filter(|sample| sample.phase == Phase::Load).map(|sample| &sample.op);
             if ops.all(|op| file.is_read_only(&op.f) && op.f != "leader") {

@@ -250,7 +250,7 @@ impl<'f> Steps<'f> {
     }
 
     fn operation(&mut self, table: &Field, field: &Field) -> Parsed<Body> {
-        let f = field.text()?;
+        let f = field.string()?;
         field.at.require_name(f)?;
         if matches!(f, "hello" | "goodbye") {
             return Err(field.at.error(format!("the client protocol reserves `{f}`; choose another name")));
@@ -272,7 +272,7 @@ impl<'f> Steps<'f> {
         let leaf = |body| Step::new(&table.at, body, Vec::new());
         let body = match kind {
             "f" => return self.operation(table, field).map(leaf),
-            "sleep" if in_sequence => return field.duration().map(Body::Sleep).map(leaf),
+            "sleep" if in_sequence => return field.time().map(Body::Sleep).map(leaf),
             "sleep" => {
                 return Err(field
                     .at
@@ -300,15 +300,15 @@ impl<'f> Steps<'f> {
         let mut step = self.bare_step(table, phase, in_sequence)?;
         step.same = self.templates.same(table)?;
         step.limit = table.optional("limit", Field::count)?;
-        step.time_limit = table.optional("time_limit", Field::duration)?;
+        step.time_limit = table.optional("time_limit", Field::time)?;
         step.until = table.optional("until", |it| {
             it.choice(&[("ok", Until::Ok), ("fail", Until::Fail), ("empty", Until::Empty)])
         })?;
         step.for_each = self.templates.for_each(table)?;
         step.restarts = step.for_each.is_some() && !in_sequence;
         step.max_failures = table.optional("max_failures", Field::count)?;
-        step.stagger = table.optional("stagger", Field::duration)?;
-        step.delay = table.optional("delay", Field::duration)?;
+        step.stagger = table.optional("stagger", Field::time)?;
+        step.delay = table.optional("delay", Field::time)?;
         step.each = table
             .optional("each", |it| it.choice(&[("client", Each::Client), ("process", Each::Process)]))?;
         step.clients = table.optional("clients", Clients::read)?.unwrap_or(Clients::All);

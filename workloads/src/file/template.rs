@@ -227,7 +227,7 @@ impl<'f> Templates<'f> {
 
     /// Resolves a field that names a value, with or without the `$`.
     fn named(&mut self, field: &Field) -> Parsed<usize> {
-        self.resolve(field.text()?.trim_start_matches('$'), &field.at)
+        self.resolve(field.string()?.trim_start_matches('$'), &field.at)
     }
 
     pub(super) fn same(&mut self, table: &Field) -> Parsed<Vec<usize>> {
@@ -275,7 +275,7 @@ impl<'f> Templates<'f> {
         let variable = Variable {
             at: field.at.clone(),
             source: self.source(field)?,
-            prefix: field.optional("prefix", Field::text)?.map(str::to_owned),
+            prefix: field.optional("prefix", Field::string)?.map(str::to_owned),
             except: self.all(field.items_of("except"))?,
         };
         if variable.prefix.as_ref().is_some_and(|prefix| prefix.contains('$')) {
@@ -290,7 +290,7 @@ impl<'f> Templates<'f> {
     }
 
     fn source(&mut self, table: &Field) -> Parsed<Source> {
-        if !matches!(table.data, Data::Table(_)) {
+        if !table.is_table() {
             return self.template(table).map(Source::Alias);
         }
         let (kind, field) = table.kind(&KINDS.map(|fields| fields[0]))?;
@@ -305,7 +305,7 @@ impl<'f> Templates<'f> {
                 per,
             },
             "range" => match field.items() {
-                [low, high] if low.integer()? <= high.integer()? => {
+                [low, high] if low.integer::<i64>()? <= high.integer()? => {
                     Source::Range(low.integer()?..=high.integer()?)
                 }
                 _ => return Err(field.expected("[smallest, largest]")),
@@ -330,12 +330,12 @@ impl<'f> Templates<'f> {
                 ) {
                     return Err(field.expected("a value with `keys`, or with `unique` and no `per`"));
                 }
-                Source::Recent { of, last: table.required("last", "10")?.count()? }
+                Source::Recent { of, last: table.required_like("last", "10")?.count()? }
             }
             "answer" => Source::Answer(Answer {
-                operations: table.texts_of("answer")?,
+                operations: table.strings_of("answer")?,
                 path: table.items_of("path").iter().map(|it| it.scalar().cloned()).collect::<Parsed<_>>()?,
-                default: self.template(table.required("default", "0")?)?,
+                default: self.template(table.required_like("default", "0")?)?,
                 per,
                 shared: table.flag_or("shared", false)?,
             }),

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use checkers::Checker;
-use checkers::internal::{Keys, cold};
+use checkers::internal::Keys;
 use serde_json::Value as Json;
 
 use super::check::{Check, Origin, Program};
 use super::compile::Compiled;
-use super::field::{FIELDS, Field, FileError, Location};
+use super::error::FileError;
+use super::field::{self, FIELDS, Field, Location, Parsed};
 use super::generate::Run;
 use super::options::Options;
 use super::step::{Body, Phase};
@@ -38,7 +39,7 @@ impl Definition {
     /// # Errors
     /// Fails at the first mistake. [`Workload::validate`] finds those that matter only to a run.
     pub fn parse(name: &str, file: &str, text: &str) -> Result<Self, FileError> {
-        Self::new(name, Field::from_toml(file, text, None)?)
+        field::parse(file, text).and_then(|root| Self::new(name, root)).map_err(FileError)
     }
 
     /// Parses each `[workload.NAME]` of a target file, in file order.
@@ -46,18 +47,21 @@ impl Definition {
     /// # Errors
     /// As for [`parse`](Self::parse).
     pub fn parse_tables(file: &str, text: &str) -> Result<Vec<Self>, FileError> {
-        let mut tables = Field::from_toml(file, text, Some("workload"))?.entries()?.to_vec();
-        cold::sort_by_key(&mut tables, |(_, table)| table.line());
-        if let Some((_, table)) = tables.get(MAX_WORKLOADS) {
+        field::parse(file, text).and_then(|root| Self::all_in(&root)).map_err(FileError)
+    }
+
+    /// Like [`parse_tables`](Self::parse_tables), for a file that is parsed already.
+    #[doc(hidden)]
+    pub fn all_in(root: &Field) -> Parsed<Vec<Self>> {
+        if let Some((_, table)) = root.entries_of("workload")?.get(MAX_WORKLOADS) {
             return Err(table
                 .at
                 .error(format!("more than {MAX_WORKLOADS} workloads; move some to files of their own")));
         }
-        let parse = |(name, table): (String, Field)| match table.entries() {
-            Ok(_) => Self::new(&name, table),
-            Err(_) => Err(table.at.error("the workload has no name; put this field under [workload.NAME]")),
-        };
-        tables.into_iter().map(parse).collect()
+        root.each_of("workload", |name, table| match table.is_table() {
+            true => Self::new(name, table.clone()),
+            false => Err(table.at.error("the workload has no name; put this field under [workload.NAME]")),
+        })
     }
 
     /// Reads the result of [`to_json`](Self::to_json).
@@ -65,15 +69,16 @@ impl Definition {
     /// # Errors
     /// As for [`parse`](Self::parse).
     pub fn from_json(name: &str, file: &str, json: &Json) -> Result<Self, FileError> {
-        Self::new(name, Field::from_json(json, Location::of_file(file), 0)?)
+        Self::new(name, Field::from_json(json, Location::of_file(file.as_ref()))).map_err(FileError)
     }
 
-    fn new(name: &str, source: Field) -> Result<Self, FileError> {
+    fn new(name: &str, source: Field) -> Parsed<Self> {
+        source.check_limits(0)?;
         source.at.require_name(name)?;
         source.allow(&FIELDS)?;
         let defaults = Options::read(&source)?;
         let base = Compiled::new(&source, &defaults)?.base;
-        let summary = source.optional("summary", Field::text)?.or(base.as_ref().map(|base| base.summary()));
+        let summary = source.optional("summary", Field::string)?.or(base.as_ref().map(|base| base.summary()));
         let own = defaults
             .own
             .iter()
@@ -113,7 +118,7 @@ impl Definition {
         self.with(self.defaults.clone()).expect("the same fields and options were read before")
     }
 
-    fn with(&self, options: Options) -> Result<FileWorkload, FileError> {
+    fn with(&self, options: Options) -> Parsed<FileWorkload> {
         let file = Arc::new(Compiled::new(&self.source, &options)?);
         Ok(FileWorkload {
             definition: self.clone(),
@@ -180,9 +185,9 @@ impl FileWorkload {
         let file = &self.run.file;
         let is_own = file.steps(Phase::Final).iter().any(|step| matches!(step.body, Body::Operation(..)));
         (is_own && self.run.is_in_final.load(Ordering::Relaxed)).then(|| {
-            file.location("final").error(
+            FileError(file.location("final").error(
                 "this phase did not finish within 30s; give it fewer operations or pauses, or raise --rate",
-            )
+            ))
         })
     }
 
@@ -201,7 +206,7 @@ impl FileWorkload {
     /// # Errors
     /// Fails if the client lacks an operation, or means something else by it than a checker does.
     pub fn require(&self, capabilities: &[Capability], cas: bool) -> Result<(), FileError> {
-        self.run.file.require(capabilities, cas)
+        self.run.file.require(capabilities, cas).map_err(FileError)
     }
 
     /// Tries the workload on each broken reference store. Returns `None` if they cannot serve it.

@@ -7,7 +7,7 @@ use checkers::model::DecodeError;
 use checkers::stats::StatsChecker;
 use checkers::{Budget, CheckResult, Checker, Event, EventType, History, Process, Value, ValueRef};
 
-use super::field::FileError;
+use super::error::FileError;
 
 /// Hides operations from a checker.
 pub(super) struct Ignoring {

@@ -171,7 +171,7 @@ fn random_values_cover_their_domain_and_keep_their_constraints() {
 fn options_are_typed_and_select_checks() {
     let mut adds = example("adds");
     assert_eq!(adds.set("reads", "old").unwrap_err(), "reads=old: expected one of: fresh, stale");
-    assert!(adds.set("pause", "5").unwrap_err().contains("load[1].stagger: expected a time"));
+    assert!(adds.set("pause", "5x").unwrap_err().contains("load[1].stagger: `5x` is not a duration"));
     adds.set("reads", "stale").unwrap();
     assert_eq!(adds.checkers()[0].name(), "set-full");
     assert_eq!(adds.option_values(), json!({"pause": "500ms", "reads": "stale"}));

@@ -133,8 +133,6 @@ pub(crate) struct TestArgs {
     pub(crate) junit: Option<PathBuf>,
 }
 
-fn seconds(text: &str) -> Result<f64, String> {
-    let plain = text.parse().ok().filter(|seconds| (0.001..=86_400.0).contains(seconds));
-    let with_unit = || crate::engine::flags::quantities::duration(text).ok().map(|time| time.as_secs_f64());
-    plain.or_else(with_unit).ok_or_else(|| "expected a number of seconds, from 0.001 to 86400".to_owned())
+fn seconds(text: &str) -> Result<f64, durations::DurationError> {
+    durations::parse_or_seconds(text, durations::POSITIVE).map(|time| time.as_secs_f64())
 }

@@ -3,81 +3,53 @@
 use std::path::Path;
 use std::time::SystemTime;
 
-use results::suite::KnownIssue;
-use serde::Deserialize;
 use targets::user_file::{self, CONFIG_MIB};
+use workloads::internal::{Field, Location, Parsed};
 
 use super::known::Known;
 use super::menu::is_variety_or_class;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::drivers::flags::{BaseSeed, SuiteArgs};
+use crate::drivers::suite::file::known_issue;
 use crate::engine::lookup::is_file_name;
 use crate::engine::secrets::message_without_secrets;
 
 /// The flags that the command line of `suite` sets.
 const SET_BY_SUITE: [&str; 6] = ["out", "json", "shard", "campaign", "resume", "junit"];
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct HuntFile {
-    /// Suites have one, so it is allowed.
-    #[serde(rename = "title")]
-    _title: Option<String>,
-    hunt: Option<String>,
-    #[serde(default)]
-    known: Vec<KnownTable>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct KnownTable {
-    finding: String,
-    #[serde(default)]
-    faults: Vec<String>,
-    link: String,
-    /// A string or a date.
-    until: toml::Value,
-}
-
-fn read(file: &Path) -> Result<HuntFile, String> {
+fn parse(file: &Path) -> Parsed<Field> {
     let text = user_file::read_text(file, CONFIG_MIB)
-        .map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    toml::from_str(&text).map_err(|error| {
-        let line = text
-            .bytes()
-            .take(error.span().map_or(0, |span| span.start))
-            .filter(|byte| *byte == b'\n')
-            .count();
-        format!("{}:{}: {}", file.display(), line + 1, error.message())
-    })
+        .map_err(|error| Location::of_file(file).error(format!("cannot read the file: {error}")))?;
+    Field::from_toml(file, &text)
+}
+
+fn read(file: &Path) -> Parsed<Field> {
+    let top = parse(file)?;
+    // Suites have a title, so it is allowed.
+    top.table(&["title", "hunt", "known"])?;
+    Ok(top)
 }
 
 /// Reads the `[[known]]` tables.
 pub(crate) fn read_known(file: &Path) -> Result<Vec<Known>, String> {
-    let issue = |KnownTable { finding, faults, link, until }| {
-        if let Some(name) = faults.iter().find(|name| !is_variety_or_class(name)) {
-            return Err(format!(
-                "{}: faults: `{name}` is no class or variety; write one such as `kill` or `disk:torn`, or `none`",
-                file.display()
-            ));
-        }
-        let until = until
-            .as_str()
-            .map_or_else(|| until.as_datetime().map(ToString::to_string).unwrap_or_default(), str::to_owned);
-        let issue = KnownIssue { anomaly: finding, link, until, always: false, expired: false };
-        let issue =
-            issue.at(SystemTime::now()).map_err(|error| format!("{}: until: {error}", file.display()))?;
-        Ok(Known { issue, faults })
-    };
-    read(file)?.known.into_iter().map(issue).collect()
+    read(file).and_then(|top| top.list_of("known", known)).map_err(|error| error.to_string())
+}
+
+fn known(table: &Field) -> Parsed<Known> {
+    table.table(&["finding", "faults", "link", "until"])?;
+    let finding = table.required("finding", "set it to the name of a finding")?;
+    let faults = table.list_of("faults", |field| match field.string()? {
+        name if is_variety_or_class(name) => Ok(name.to_owned()),
+        name => Err(field.at.error(format!(
+            "`{name}` is no class or variety; write one such as `kill` or `disk:torn`, or `none`"
+        ))),
+    })?;
+    Ok(Known { issue: known_issue(table, finding, SystemTime::now())?, faults })
 }
 
 /// Returns whether a suite file has a `hunt` in place of cases.
 pub(crate) fn is_hunt(file: &Path) -> bool {
-    let text = user_file::read_text(file, CONFIG_MIB).unwrap_or_default();
-    text.contains("hunt")
-        && toml::from_str::<toml::Table>(&text)
-            .is_ok_and(|table| table.get("hunt").is_some_and(toml::Value::is_str))
+    parse(file).is_ok_and(|top| top.get("hunt").and_then(Field::as_text).is_some())
 }
 
 /// Returns the words of the file's hunt, and its arguments under the flags of `suite`.
@@ -86,8 +58,9 @@ pub(crate) fn of_suite(suite: &SuiteArgs) -> Result<(Vec<String>, HuntArgs), Str
     if !suite.only.is_empty() || suite.runs.or(suite.repeat).or(suite.controls).is_some() {
         return Err(located("a hunt has no cases; remove --only, --runs, --repeat and --controls"));
     }
-    let mut words = shlex::split(&read(&suite.file)?.hunt.unwrap_or_default())
-        .ok_or_else(|| located("unclosed quote"))?;
+    let hunt = read(&suite.file).and_then(|top| top.text_of("hunt")).map_err(|error| error.to_string())?;
+    let mut words =
+        shlex::split(&hunt.map(|it| it.text).unwrap_or_default()).ok_or_else(|| located("unclosed quote"))?;
     let dir = suite.file.parent().unwrap_or(Path::new(""));
     for word in words.iter_mut().filter(|word| is_file_name(word) && dir.join(word.as_str()).is_file()) {
         *word = dir.join(word.as_str()).display().to_string();

@@ -7,6 +7,7 @@ use std::time::Duration;
 use results::internal::{FailureKind, is_built_in_anomaly};
 use results::suite::{Expectation, KnownIssue};
 use thiserror::Error;
+use workloads::internal::{Field, FileError, Location, Parsed};
 
 use super::limits::{MAX_RUNS, within};
 use super::shrunk;
@@ -86,6 +87,13 @@ pub struct SuiteError {
     pub reason: String,
 }
 
+impl SuiteError {
+    pub(super) fn in_field(FileError { place, reason }: FileError) -> Self {
+        let reason = if place.field.is_empty() { reason } else { format!("{}: {reason}", place.field) };
+        SuiteError { file: place.file.to_path_buf(), line: place.line.max(1), reason }
+    }
+}
+
 pub(super) struct Source<'a> {
     pub(super) file: &'a Path,
     pub(super) text: &'a str,
@@ -142,12 +150,34 @@ impl Source<'_> {
         }
         words
     }
+}
 
-    pub(super) fn error(&self, at: usize, reason: impl ToString) -> SuiteError {
-        let before = self.text.get(..at).unwrap_or(self.text);
-        let line = before.matches('\n').count() + 1;
-        SuiteError { file: self.file.to_owned(), line, reason: reason.to_string() }
+/// Returns an error in the line of `field`, whose name it omits because the reason says what is wrong.
+pub(super) fn error_at(field: &Field, reason: impl ToString) -> FileError {
+    FileError { place: Location { field: String::new(), ..field.at.clone() }, reason: reason.to_string() }
+}
+
+/// Returns the field with this name or its former one.
+pub(super) fn renamed<'f>(table: &'f Field, name: &str, former: &str) -> Parsed<Option<&'f Field>> {
+    match (table.get(name), table.get(former)) {
+        (Some(_), Some(field)) => {
+            Err(field.at.error(format!("this is the former name of `{name}`; remove it")))
+        }
+        (current, former) => Ok(current.or(former)),
     }
+}
+
+pub(super) fn count(field: &Field) -> Parsed<usize> {
+    field.integer().map_err(|_| field.expected("a whole number from 0"))
+}
+
+/// Reads `runs`, `seeds` and `at_least`, and returns the seeds and how many runs must have the expected result.
+/// An error in their combination is reported at `subject`.
+pub(super) fn read_seeds(table: &Field, subject: &Field) -> Parsed<(Vec<u64>, usize)> {
+    let runs = table.optional("runs", count)?;
+    let seeds = table.optional("seeds", |_| table.list_of("seeds", |seed| seed.within(0..=u64::MAX)))?;
+    let least = renamed(table, "at_least", "least")?.map(count).transpose()?;
+    seeds_and_minimum(runs, seeds.as_deref(), least).map_err(|reason| error_at(subject, reason))
 }
 
 /// Parses an expectation for the runs with these arguments. Only checker programs have anomalies that are
@@ -176,8 +206,7 @@ pub(super) fn expectation<'a>(
     })
 }
 
-/// Returns the seeds of a case and the minimum number of runs that must have the expected result.
-pub(super) fn seeds_and_minimum(
+fn seeds_and_minimum(
     runs: Option<usize>,
     seeds: Option<&[u64]>,
     least: Option<usize>,

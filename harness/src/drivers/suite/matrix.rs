@@ -2,12 +2,10 @@
 
 use glob::Pattern;
 use results::suite::Expectation;
-use serde::Deserialize;
-use toml::Spanned;
+use workloads::internal::{Field, Parsed};
 
-use super::case::{Case, Estimate, Source, SuiteError, seeds_and_minimum, validate_run};
+use super::case::{Case, Estimate, Source, error_at, read_seeds, renamed, validate_run};
 use super::limits::{MAX_PATTERNS, Size, within};
-use super::numbers;
 use crate::engine::lookup::PlanError;
 use crate::engine::secrets::mask_command;
 use crate::engine::workload_file::Custom;
@@ -15,85 +13,80 @@ use crate::engine::workload_file::Custom;
 /// The `what` of the plan error for a workload that the target does not support.
 const UNSUPPORTED_WORKLOAD: &str = "workload for this target";
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct MatrixTable {
-    /// A prefix for the case names.
-    #[serde(default)]
-    name: String,
-    targets: Spanned<Vec<String>>,
-    #[serde(default)]
-    workloads: Vec<String>,
-    #[serde(default)]
-    faults: Vec<String>,
-    /// Alternative sets of extra arguments, such as `--opt reads=any`.
-    #[serde(default)]
-    options: Vec<String>,
-    /// The arguments shared by all cases.
-    #[serde(default)]
-    run: String,
-    expect: Option<Spanned<String>>,
-    /// Exceptions for individual cases.
-    #[serde(default, rename = "except", alias = "but")]
-    exceptions: Vec<Exception>,
-    #[serde(default, deserialize_with = "numbers::count")]
-    runs: Option<usize>,
-    #[serde(default, deserialize_with = "numbers::list")]
-    pub(super) seeds: Option<Vec<u64>>,
-    #[serde(default, deserialize_with = "numbers::count", rename = "at_least", alias = "least")]
-    least: Option<usize>,
-}
+const FIELDS: &[&str] = &[
+    "name",
+    "targets",
+    "workloads",
+    "faults",
+    "options",
+    "run",
+    "expect",
+    "except",
+    "but",
+    "runs",
+    "seeds",
+    "at_least",
+    "least",
+];
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Exception {
-    case: Spanned<String>,
-    expect: Option<Spanned<String>>,
-    /// The reason for omitting the matching cases.
-    skip: Option<String>,
+pub(super) struct Matrix<'f> {
+    table: &'f Field,
+    /// A prefix for the case names.
+    name: &'f str,
+    targets: Vec<&'f str>,
+    workloads: Vec<&'f str>,
+    faults: Vec<&'f str>,
+    /// Alternative sets of extra arguments, such as `--opt reads=any`.
+    options: Vec<&'f str>,
+    /// The arguments shared by all cases.
+    run: &'f str,
+    /// Exceptions for individual cases.
+    exceptions: &'f [Field],
 }
 
 /// The values of one dimension, and a function that turns a value into arguments.
-type Axis<'a> = (&'a [String], &'a dyn Fn(&str) -> Result<Vec<String>, String>);
+type Axis<'a> = (&'a [&'a str], &'a dyn Fn(&str) -> Result<Vec<String>, String>);
 
 /// The name and arguments of one case.
 type Cell = (String, Vec<String>);
 
-impl MatrixTable {
+impl<'f> Matrix<'f> {
+    pub(super) fn read(table: &'f Field) -> Parsed<Self> {
+        table.table(FIELDS)?;
+        Ok(Matrix {
+            table,
+            name: table.optional("name", Field::string)?.unwrap_or_default(),
+            targets: table.list_of("targets", Field::string)?,
+            workloads: table.list_of("workloads", Field::string)?,
+            faults: table.list_of("faults", Field::string)?,
+            options: table.list_of("options", Field::string)?,
+            run: table.optional("run", Field::string)?.unwrap_or_default(),
+            exceptions: renamed(table, "except", "but")?.map(Field::list).transpose()?.unwrap_or_default(),
+        })
+    }
+
+    pub(super) fn lists_seeds(&self) -> bool {
+        self.table.get("seeds").is_some()
+    }
+
     /// Returns the cases, omitting combinations in which the target does not support the workload.
-    pub(super) fn cases(&self, source: &Source<'_>, size: &mut Size) -> Result<Vec<Case>, SuiteError> {
-        let at = self.targets.span().start;
-        let fail = |reason: String| source.error(at, reason);
-        let (seeds, least) = seeds_and_minimum(self.runs, self.seeds.as_deref(), self.least).map_err(fail)?;
+    pub(super) fn cases(&self, source: &Source<'_>, size: &mut Size) -> Parsed<Vec<Case>> {
+        let targets = self.table.required_like("targets", "[\"redis\"]")?;
+        let fail = |reason: String| error_at(targets, reason);
+        let (seeds, least) = read_seeds(self.table, targets)?;
         self.count(seeds.len(), size).map_err(fail)?;
         let cells = self.cells().map_err(fail)?.into_iter();
         let cells: Vec<Cell> = cells.map(|(name, words)| (name, source.with_paths(words))).collect();
-        let expected = expectation(source, self.expect.as_ref(), &cells)?;
-        let mut exceptions = Vec::new();
-        for exception in &self.exceptions {
-            let pattern = Pattern::new(exception.case.get_ref());
-            let pattern = pattern.map_err(|error| source.error(exception.case.span().start, error))?;
-            exceptions.push((
-                pattern,
-                expectation(source, exception.expect.as_ref(), &cells)?,
-                exception,
-                false,
-            ));
-        }
+        let expected = expectation(self.table, &cells)?;
+        let exceptions = self.exceptions.iter().map(|table| Exception::read(table, &cells));
+        let exceptions = exceptions.collect::<Parsed<Vec<_>>>()?;
         let (mut cases, mut unsupported) = (Vec::new(), Vec::new());
         for (name, words) in cells {
-            let mut expected = expected.clone();
-            let mut skipped = false;
-            for (pattern, instead, exception, met) in &mut exceptions {
-                if pattern.matches(&name) {
-                    *met = true;
-                    expected = instead.clone();
-                    skipped |= exception.skip.is_some();
-                }
-            }
-            if skipped {
+            let mut matching = exceptions.iter().filter(|exception| exception.pattern.matches(&name));
+            if matching.clone().any(|exception| exception.skips) {
                 continue;
             }
+            let expected = matching.next_back().map_or(&expected, |exception| &exception.expected).clone();
             let words = source.with_settings(words);
             let Estimate { missing, seconds, longest } = match validate_run(&words) {
                 Ok(estimate) => estimate,
@@ -124,18 +117,15 @@ impl MatrixTable {
             });
         }
         // A target or workload that ends up without any case is probably a mistake.
-        for name in self.targets.get_ref().iter().chain(&self.workloads) {
-            let found = source.with_paths(vec![name.clone()]);
-            let has = |words: &Vec<String>| words.contains(name) || words.starts_with(&found);
+        for &name in self.targets.iter().chain(&self.workloads) {
+            let found = source.with_paths(vec![name.to_owned()]);
+            let has =
+                |words: &Vec<String>| words.iter().any(|word| word == name) || words.starts_with(&found);
             if unsupported.iter().any(has) && !cases.iter().any(|case| has(&case.run)) {
                 return Err(fail(format!(
                     "`{name}` has no supported combination in this matrix; see `stormglass list targets`"
                 )));
             }
-        }
-        if let Some((.., exception, _)) = exceptions.iter().find(|(.., met)| !met) {
-            let name = exception.case.get_ref();
-            return Err(source.error(exception.case.span().start, format!("no case matches `{name}`")));
         }
         Ok(cases)
     }
@@ -143,20 +133,21 @@ impl MatrixTable {
     /// Returns whether one of the targets has a `[workload.NAME]` table of this name.
     fn defines(&self, source: &Source<'_>, workload: &str) -> bool {
         let words =
-            |target: &String| source.with_paths(vec![target.clone(), format!("--workload={workload}")]);
-        self.targets.get_ref().iter().any(|target| Custom::of_words(&words(target)).is_some())
+            |target: &str| source.with_paths(vec![target.to_owned(), format!("--workload={workload}")]);
+        self.targets.iter().any(|target| Custom::of_words(&words(target)).is_some())
     }
 
     /// Adds the combinations to `size` without building them.
     fn count(&self, runs_each: usize, size: &mut Size) -> Result<(), String> {
         within(self.exceptions.len(), MAX_PATTERNS, "`except` entries")?;
-        let axes = [self.targets.get_ref(), &self.workloads, &self.faults, &self.options];
+        let axes = [&self.targets, &self.workloads, &self.faults, &self.options];
         let cases = axes.iter().map(|values| values.len().max(1)).fold(1, usize::saturating_mul);
         size.add(cases, runs_each, 0)?;
-        let values: usize = axes.iter().filter_map(|values| values.iter().map(String::len).max()).sum();
+        let values: usize =
+            axes.iter().filter_map(|values| values.iter().map(|value| value.len()).max()).sum();
         let expectations =
-            self.exceptions.iter().map(|exception| &exception.expect).chain([&self.expect]).flatten();
-        let expectation = expectations.map(|text| text.get_ref().len()).max().unwrap_or(0);
+            self.exceptions.iter().chain([self.table]).filter_map(|table| table.get("expect")?.as_text());
+        let expectation = expectations.map(str::len).max().unwrap_or(0);
         size.add_text(cases.saturating_mul(self.name.len() + self.run.len() + values + expectation))
     }
 
@@ -165,15 +156,15 @@ impl MatrixTable {
         let split = |text: &str| {
             shlex::split(text).ok_or_else(|| format!("unclosed quote in `{}`", mask_command(text)))
         };
-        let common = split(&self.run)?;
+        let common = split(self.run)?;
         let flagged = |flag: &str, value: &str| vec![flag.to_owned(), value.to_owned()];
         let axes: [Axis<'_>; 4] = [
-            (self.targets.get_ref(), &|target| Ok(vec![target.to_owned()])),
+            (&self.targets, &|target| Ok(vec![target.to_owned()])),
             (&self.workloads, &|workload| Ok(flagged("--workload", workload))),
             (&self.faults, &|faults| Ok(flagged("--faults", faults))),
             (&self.options, &|options| split(options)),
         ];
-        let mut cells: Vec<Cell> = vec![(self.name.clone(), Vec::new())];
+        let mut cells: Vec<Cell> = vec![(self.name.to_owned(), Vec::new())];
         for (values, words) in axes {
             if values.is_empty() {
                 continue;
@@ -197,12 +188,30 @@ impl MatrixTable {
     }
 }
 
-fn expectation(
-    source: &Source<'_>,
-    table: Option<&Spanned<String>>,
-    cells: &[Cell],
-) -> Result<Expectation, SuiteError> {
-    let Some(table) = table else { return Ok(Expectation::Valid) };
-    super::case::expectation(table.get_ref(), cells.iter().map(|(_, words)| words))
-        .map_err(|error| source.error(table.span().start, error))
+/// An entry of `except`.
+struct Exception {
+    pattern: Pattern,
+    expected: Expectation,
+    skips: bool,
+}
+
+impl Exception {
+    fn read(table: &Field, cells: &[Cell]) -> Parsed<Self> {
+        let case = table.table(&["case", "expect", "skip"])?.required_like("case", "\"redis/*\"")?;
+        let pattern = Pattern::new(case.string()?).map_err(|error| error_at(case, error))?;
+        if !cells.iter().any(|(name, _)| pattern.matches(name)) {
+            return Err(error_at(case, format!("no case matches `{pattern}`")));
+        }
+        Ok(Exception {
+            pattern,
+            expected: expectation(table, cells)?,
+            skips: table.text_of("skip")?.is_some(),
+        })
+    }
+}
+
+fn expectation(table: &Field, cells: &[Cell]) -> Parsed<Expectation> {
+    let Some(field) = table.get("expect") else { return Ok(Expectation::Valid) };
+    super::case::expectation(field.string()?, cells.iter().map(|(_, words)| words))
+        .map_err(|error| error_at(field, error))
 }

@@ -25,7 +25,6 @@ pub(crate) mod junit;
 pub(crate) mod limits;
 pub mod matrix;
 pub(crate) mod merge;
-mod numbers;
 pub mod order;
 pub(crate) mod plan;
 pub(crate) mod process;

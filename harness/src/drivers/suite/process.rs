@@ -2,14 +2,11 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
-use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use nix::errno::Errno;
-use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, getpid, getppid};
+use nix::unistd::Pid;
 use serde_json::Value as Json;
 
 use super::signals;
@@ -52,14 +49,7 @@ fn contents(mut file: File) -> io::Result<String> {
 
 /// If this process is killed, the run that `command` starts gets SIGTERM and cleans up.
 pub(crate) fn end_with_parent(command: &mut Command) {
-    let parent = getpid();
-    let tie = move || {
-        set_pdeathsig(Signal::SIGTERM)?;
-        // No signal arrives if the parent died before `set_pdeathsig`.
-        if getppid() == parent { Ok(()) } else { Err(Errno::ESRCH.into()) }
-    };
-    // SAFETY: the closure makes two system calls between fork and exec, and does not allocate.
-    unsafe { command.pre_exec(tie) };
+    serving::internal::child::signal_at_parent_death(command, Signal::SIGTERM);
 }
 
 fn wait(command: &mut Command, limit: Duration, stop: &dyn Fn() -> Option<Signal>) -> io::Result<ExitStatus> {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use targets::user_file::{self, CONFIG_MIB};
-use toml::{Table, Value};
+use workloads::internal::{Field, FileError, Location, Parsed, plain};
 
 /// The options whose values are paths.
 const PATHS: [&str; 3] = ["tls-ca", "tls-cert", "tls-key"];
@@ -21,50 +21,29 @@ pub(crate) struct OptFile {
 impl OptFile {
     /// Reads a file. The error quotes no value, because the file may hold passwords.
     pub(crate) fn read(path: &Path) -> Result<Self, String> {
-        let text = user_file::read_text(path, CONFIG_MIB).map_err(|error| error.to_string());
-        let parsed = text.and_then(|text| Self::parse(&text, path.parent().unwrap_or(Path::new(""))));
-        parsed.map_err(|error| format!("--opt-file {}: {error}", path.display()))
+        Self::parse(path).map_err(|error| format!("--opt-file {error}"))
     }
 
-    fn parse(text: &str, dir: &Path) -> Result<Self, String> {
-        let table: Table = toml::from_str(text).map_err(|error| {
-            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-            let line = before.matches('\n').count() + 1;
-            let reason = workloads::internal::syntax_reason(text, line, error.message());
-            format!("line {line}: {reason}; write each option as name = \"value\"")
+    fn parse(path: &Path) -> Parsed<Self> {
+        let text = user_file::read_text(path, CONFIG_MIB)
+            .map_err(|error| Location::of_file(path).error(error.to_string()))?;
+        let top = Field::from_toml(path, &text).map_err(|FileError { place, reason }| {
+            place.error(format!("{reason}; write each option as name = \"value\""))
         })?;
-        if table.is_empty() {
-            return Err("the file has no settings; write lines such as endpoint = \"db1:6379\"".to_owned());
+        if top.entries()?.is_empty() {
+            return Err(top
+                .at
+                .error("the file has no settings; write lines such as endpoint = \"db1:6379\""));
         }
+        let dir = path.parent().unwrap_or(Path::new(""));
         let mut file = OptFile::default();
-        for (name, value) in table {
-            let scalar = |value: Value| match value {
-                Value::String(text) => Ok(text),
-                // TOML would turn `1_000` or `0x1f` into other digits.
-                _ if name.ends_with("password") => Err(format!("`{name}`: write the value in quotes")),
-                Value::Integer(number) => Ok(number.to_string()),
-                Value::Float(number) => Ok(number.to_string()),
-                Value::Boolean(flag) => Ok(flag.to_string()),
-                _ => Err(format!("`{}`: expected a string, a number, true or false", name.escape_debug())),
-            };
-            match (name.as_str(), value) {
-                ("fault", Value::Table(_)) => file.has_faults = true,
-                ("endpoint" | "endpoints", Value::Array(values)) if !values.is_empty() => {
-                    file.endpoints.extend(values.into_iter().map(scalar).collect::<Result<Vec<_>, _>>()?);
+        for (name, field) in top.entries()? {
+            match name.as_str() {
+                "fault" if field.is_table() => file.has_faults = true,
+                "endpoint" | "endpoints" if !field.items().is_empty() => {
+                    file.endpoints.extend(field.items().iter().map(scalar).collect::<Parsed<Vec<_>>>()?);
                 }
-                ("endpoint" | "endpoints", value) => file.endpoints.push(scalar(value)?),
-                (_, value) => {
-                    let value = scalar(value)?;
-                    file.options.push(match value.strip_prefix("file:") {
-                        Some(path) if name.ends_with("password") => {
-                            format!("{name}=file:{}", dir.join(path).display())
-                        }
-                        _ if PATHS.contains(&name.as_str()) => {
-                            format!("{name}={}", dir.join(&value).display())
-                        }
-                        _ => format!("{name}={value}"),
-                    });
-                }
+                _ => file.options.push(format!("{name}={}", option_value(name, field, dir)?)),
             }
         }
         Ok(file)
@@ -80,4 +59,25 @@ impl OptFile {
         };
         *options = self.options.iter().filter(is_unset).chain(options.iter()).cloned().collect();
     }
+}
+
+fn scalar(field: &Field) -> Parsed<String> {
+    let value = field.as_scalar().filter(|_| !field.is_out_of_range());
+    value.map(plain).ok_or_else(|| field.at.error("expected a string, a number, true or false"))
+}
+
+/// Relative paths start at `dir`.
+fn option_value(name: &str, field: &Field, dir: &Path) -> Parsed<String> {
+    if PATHS.contains(&name) {
+        return Ok(dir.join(scalar(field)?).display().to_string());
+    }
+    if !name.ends_with("password") {
+        return scalar(field);
+    }
+    // TOML would turn `1_000` or `0x1f` into other digits.
+    let value = field.as_text().ok_or_else(|| field.at.error("write the value in quotes"))?;
+    Ok(match value.strip_prefix("file:") {
+        Some(path) => format!("file:{}", dir.join(path).display()),
+        None => value.to_owned(),
+    })
 }

@@ -147,7 +147,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
     use serde_json::json;
 
-    use super::super::process::parse;
+    use super::super::program::parse;
     use super::*;
 
     proptest! {

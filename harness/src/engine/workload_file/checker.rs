@@ -9,10 +9,11 @@ use results::nemesis::NemesisLog;
 use results::nemesis::events::phase;
 use results::run_results::RunResults;
 use serde_json::Value as Json;
+use serving::internal::child::{CHUNK_BYTES, Child};
 use workloads::file::Program;
 
 use super::answer::Answer;
-use super::process::{CHUNK_BYTES, Process, parse};
+use super::program::{self, has_finished, last_lines, parse, problem, with_cause};
 use crate::engine::check::final_reads::{failed_final_read, has_final_read};
 
 /// The detail that marks the result of a program that was not run.
@@ -49,9 +50,9 @@ impl Checker for CheckerProgram {
         if history.operations().next().is_none() {
             return CheckResult::unknown(PROGRAM, "the history has no client operations");
         }
-        match Process::start(&self.program, dir, None) {
+        match program::start(&self.program, dir, None) {
             Ok(mut process) => self.ask(&mut process, history, budget).unwrap_or_else(|problem| {
-                unknown(process.with_cause(&problem)).with("stderr", process.last_lines())
+                unknown(with_cause(&process, &problem)).with("stderr", last_lines(&process))
             }),
             Err(error) => unknown(format!("cannot start: {error}")),
         }
@@ -61,7 +62,7 @@ impl Checker for CheckerProgram {
 impl CheckerProgram {
     fn ask(
         &self,
-        process: &mut Process,
+        process: &mut Child,
         history: &History,
         budget: &Budget<'_>,
     ) -> Result<CheckResult, String> {
@@ -80,7 +81,7 @@ impl CheckerProgram {
             if process.input.is_empty() {
                 process.close_input();
             }
-            if process.advance()? {
+            if has_finished(process).map_err(problem)? {
                 break;
             }
             if let Some(reason) = budget.stop.and_then(|stop| stop()) {

@@ -6,12 +6,12 @@
 //! | `source` | resolves `--workload` to a definition |
 //! | `generator`, `requests` | generator programs and their protocol |
 //! | `checker`, `answer` | checker programs and their verdicts |
-//! | `process` | a program's pipes and lifetime |
+//! | `program` | starting a program, and the words for its failures |
 
 mod answer;
 mod checker;
 mod generator;
-mod process;
+mod program;
 mod requests;
 mod source;
 
@@ -105,7 +105,7 @@ impl Custom {
     pub(crate) fn find<'a>(&self, programs: impl IntoIterator<Item = &'a Program>) -> Result<(), PlanError> {
         let Some(dir) = &self.dir else { return Ok(()) };
         for program in programs {
-            let path = process::executable(program, dir).display().to_string();
+            let path = serving::internal::child::executable(&program.command, dir).display().to_string();
             if !is_installed(&path) {
                 return Err(bad(format_args!(
                     "{}: cannot find the program `{}`; install it or correct the command",

@@ -12,12 +12,13 @@ use results::text::shorten;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
+use serving::internal::child::{Child, ChildError};
 use tokio::sync::{Notify, oneshot};
 use workloads::Op;
 use workloads::client::CRASH;
 use workloads::file::{Program, Requests};
 
-use super::process::{Process, parse};
+use super::program::{self, has_finished, parse, problem, with_cause};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first answer may have to wait for a compiler, as with `go run`.
@@ -87,12 +88,12 @@ pub(super) struct Conversation {
 impl Conversation {
     /// Runs the program until it fails or no more requests can come.
     pub(super) fn run(self, log: Option<File>, started: oneshot::Sender<Features>) -> Result<(), String> {
-        let mut process = Process::start(&self.program, &self.dir, log)
+        let mut process = program::start(&self.program, &self.dir, log)
             .map_err(|error| format!("cannot start: {error}"))?;
-        self.serve(&mut process, started).map_err(|problem| process.with_cause(&problem))
+        self.serve(&mut process, started).map_err(|problem| with_cause(&process, &problem))
     }
 
-    fn serve(&self, process: &mut Process, started: oneshot::Sender<Features>) -> Result<(), String> {
+    fn serve(&self, process: &mut Child, started: oneshot::Sender<Features>) -> Result<(), String> {
         let timeout = self.program.timeout.unwrap_or(DEFAULT_TIMEOUT);
         _ = started.send(ask(process, &self.greeting, timeout.saturating_mul(START_FACTOR))?);
         let mut names = BTreeSet::new();
@@ -109,7 +110,7 @@ impl Conversation {
         }
         process.close_input();
         let closed = Instant::now();
-        while !process.advance()? && closed.elapsed() < EXIT_WAIT {}
+        while !has_finished(process).map_err(problem)? && closed.elapsed() < EXIT_WAIT {}
         if process.output.trim_ascii().is_empty() { Ok(()) } else { Err(EXTRA_LINE.to_owned()) }
     }
 }
@@ -125,34 +126,19 @@ fn completion((client, event): &(u32, Event)) -> Json {
     })
 }
 
-fn ask<T: DeserializeOwned>(process: &mut Process, request: &Json, timeout: Duration) -> Result<T, String> {
-    let began = Instant::now();
-    process.input.extend_from_slice(format!("{request}\n").as_bytes());
-    loop {
-        let searched = process.output.len();
-        let has_exited = process.advance()?;
-        if let Some(end) = process.output[searched..].iter().position(|byte| *byte == b'\n') {
-            let output = std::mem::take(&mut process.output);
-            let (line, rest) = output.split_at(searched + end);
-            let answer = parse(line)?;
-            return if rest.len() == 1 && process.input.is_empty() {
-                Ok(answer)
-            } else {
-                Err(EXTRA_LINE.into())
-            };
+fn ask<T: DeserializeOwned>(process: &mut Child, request: &Json, timeout: Duration) -> Result<T, String> {
+    let line = process.ask(format!("{request}\n").as_bytes(), timeout).map_err(|error| match error {
+        ChildError::Ended(status) if status.success() => {
+            "exited before the run ended; answer every request until standard input ends".to_owned()
         }
-        if has_exited {
-            return Err("exited before the run ended; answer every request until standard input ends".into());
+        ChildError::Silent(_) if process.output.is_empty() => {
+            format!("{error}; flush each line, or raise its `timeout`")
         }
-        if began.elapsed() >= timeout {
-            let remedy = if process.output.is_empty() {
-                "flush each line, or raise its `timeout`"
-            } else {
-                "end each answer with a newline"
-            };
-            return Err(format!("did not answer within {timeout:?}; {remedy}"));
-        }
-    }
+        ChildError::Silent(_) => format!("{error}; end each answer with a newline"),
+        _ => problem(error),
+    })?;
+    let answer = parse(&line)?;
+    if process.output.is_empty() && process.input.is_empty() { Ok(answer) } else { Err(EXTRA_LINE.into()) }
 }
 
 impl Planned {

@@ -29,13 +29,13 @@ impl Custom {
         let unreadable = |error| bad(format_args!("{place}: cannot read the workload file: {error}"));
         let text = user_file::read_text(path, MAX_MIB).map_err(unreadable)?;
         let dir = std::path::absolute(path).map_err(unreadable)?.parent().map(Path::to_owned);
-        let table: toml::Table = toml::from_str(&text).unwrap_or_default();
-        if !["workload", "node"].iter().any(|name| table.get(*name).is_some_and(toml::Value::is_table)) {
+        let top = workloads::internal::Field::from_toml(path, &text).map_err(bad)?;
+        if !["workload", "node"].iter().any(|name| top.get(name).is_some_and(|it| it.is_table())) {
             let name = path.file_stem().unwrap_or_default().to_string_lossy();
             let definition = Definition::parse(&name, place, &text).map_err(bad)?;
             return Ok(vec![Custom::new(definition, place.to_owned(), dir)]);
         }
-        Ok(Self::of_tables(&Definition::parse_tables(place, &text).map_err(bad)?, place, dir.as_deref()))
+        Ok(Self::of_tables(&Definition::all_in(&top).map_err(bad)?, place, dir.as_deref()))
     }
 
     /// Returns the workloads that a target defines. `place` is the target as the user named it.

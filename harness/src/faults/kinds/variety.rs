@@ -35,17 +35,15 @@ pub enum Unit {
 impl Unit {
     /// Parses an amount with its unit suffix.
     pub fn parse(self, text: &str) -> Option<f64> {
+        if self == Unit::Time {
+            return durations::milliseconds(text);
+        }
         let split = text.find(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | '-' | '+'));
         let (number, unit) = text.split_at(split.unwrap_or(text.len()));
         let number: f64 = number.parse().ok().filter(|number: &f64| number.is_finite())?;
         let factor = match (self, unit) {
-            (Unit::Time, "ms")
-            | (Unit::Rate, "kbit")
-            | (Unit::PartsPerMillion, "ppm")
-            | (Unit::Count, "") => 1.0,
-            (Unit::Time, "s") | (Unit::Rate, "mbit") => 1000.0,
-            (Unit::Time, "m") => 60_000.0,
-            (Unit::Time, "h") => 3_600_000.0,
+            (Unit::Rate, "kbit") | (Unit::PartsPerMillion, "ppm") | (Unit::Count, "") => 1.0,
+            (Unit::Rate, "mbit") => 1000.0,
             (Unit::Share, "%") => 0.01,
             _ => return None,
         };
@@ -159,7 +157,7 @@ mod tests {
             (Unit::PartsPerMillion, "-100ppm", Some(-100.0)),
             (Unit::Count, "64", Some(64.0)),
             (Unit::Count, "", None),
-            (Unit::Time, "1e9s", None),
+            (Unit::Time, "1h30m", None),
         ] {
             assert_eq!(unit.parse(text), amount, "{text}");
         }

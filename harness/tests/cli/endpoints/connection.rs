@@ -202,7 +202,7 @@ fn file_of_options_works_in_runs_and_suites() {
     assert!(dir.json("plan.json")["rerun"].as_str().unwrap().contains("--opt-file"));
     refused(&format!("redis --opt-file {file} --opt password=wrong"), "WRONGPASS");
     refused(&format!("redis --opt-file {file} --nodes 3"), "cannot be used with");
-    refused(&format!("redis --opt-file {}", dir.file("bad.toml", "\npassword = hunter2")), "line 2");
+    refused(&format!("redis --opt-file {}", dir.file("bad.toml", "\npassword = hunter2")), "bad.toml:2: ");
 
     let suite = |options: &str| {
         let text =

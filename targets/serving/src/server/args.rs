@@ -108,15 +108,7 @@ fn parse_name(text: &str) -> Result<NodeId, String> {
 /// # Errors
 /// Returns a message if the text is malformed or out of range.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let (digits, unit) = match text.strip_suffix("ms") {
-        Some(digits) => (digits, 1),
-        None => (text.strip_suffix('s').unwrap_or(""), 1000),
-    };
-    let millis = digits.parse::<u64>().ok().and_then(|n| n.checked_mul(unit));
-    match millis {
-        Some(millis @ 10..=3_600_000) => Ok(Duration::from_millis(millis)),
-        _ => Err(format!("{text:?} is not a time such as 300ms or 2s (10ms to 3600s)")),
-    }
+    durations::parse(text, durations::TIMEOUT).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

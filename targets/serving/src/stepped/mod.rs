@@ -8,13 +8,13 @@
 //! |---|---|
 //! | `node` | **start here**: events from the simulator, and effects for it |
 //! | `effect` | the syntax of the program's answer |
-//! | `process` | the child process, its reuse, and what to say if it misbehaves |
+//! | `session` | the greeting, the reuse of the process, and what to say if it misbehaves |
 //! | `shared_core` | keeps the simulation and the program on one core |
 //! | `transcript` | finds the event at which two runs of a seed part |
 
 mod effect;
 mod node;
-mod process;
+mod session;
 mod shared_core;
 mod transcript;
 
@@ -28,7 +28,7 @@ use crate::identity::{Members, NodeId};
 use crate::simple::{RequestId, Status};
 use crate::simulator::World;
 pub use node::Node;
-pub use process::end_idle_process;
+pub use session::end_idle_process;
 pub use transcript::{first_difference, transcribe};
 
 /// How to run a program.
@@ -51,7 +51,7 @@ pub struct Program {
 impl Program {
     /// Creates a simulated cluster, whose nodes get `options`, an object in JSON. See [`World::new`].
     pub fn world(self: &Arc<Self>, seed: u64, servers: usize, options: String) -> World {
-        let session = Arc::new(process::Session::new(Arc::clone(self), seed));
+        let session = Arc::new(session::Session::new(Arc::clone(self), seed));
         let run = Arc::new(node::Run { session, options, servers });
         World::completing::<Node>(seed, servers, move |args| args.run = Some(Arc::clone(&run)))
     }

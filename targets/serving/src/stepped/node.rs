@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
 
 use super::effect::{self, Effect, Kind};
-use super::process::Session;
+use super::session::Session;
 use super::{Call, Reply};
 use crate::core::{Core, Envelope, Input, Now, Outputs, Token};
 use crate::identity::{Identity, Members, NodeId};

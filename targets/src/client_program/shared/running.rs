@@ -8,8 +8,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{Group, Pool, REPLACED, Session, SharedProcess, lock};
+use crate::client_program::conversation::ClientProcess;
 use crate::client_program::greeting::Greeting;
-use crate::client_program::process::ClientProcess;
 use crate::client_program::{Program, Programs};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);

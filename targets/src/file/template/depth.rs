@@ -1,7 +1,7 @@
 //! Limits chains such as `1 + 1 + …`, `x | f | f …` and `not not …`. The template engine recurses once for each
 //! link of a chain without a limit of its own, and would overflow the stack.
 
-use crate::file::fields::{FileError, Text};
+use workloads::internal::{FileError, Text};
 
 const MAX_CHAIN: usize = 500;
 

@@ -3,7 +3,8 @@ use super::*;
 fn suite(text: &str) -> Result<Suite, String> {
     // 2026-11-21.
     let now = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(1_795_222_568);
-    Suite::parse(Path::new("s.toml"), text, now).map(|(suite, _)| suite).map_err(|error| error.to_string())
+    let parsed = SuiteFile::parse(Path::new("s.toml"), text, now);
+    parsed.map(|file| file.suite).map_err(|error| SuiteError::in_field(error).to_string())
 }
 
 #[test]

@@ -1,17 +1,18 @@
-//! The OS process of a client program and the lines on its standard streams.
+//! The requests to one process of a client program, and its answers.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::os::fd::AsFd;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use checkers::Value;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::process::{ChildStderr, ChildStdin, ChildStdout, Command};
+use serving::internal::child::{ErrorLog, ProcessGroup, Streams, read_line};
+use tokio::io::{AsyncWriteExt, BufReader};
+use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
@@ -22,10 +23,8 @@ use super::answer::{Answer, Kind};
 use super::greeting::{Greeting, Secrets};
 use super::handle::{Cause, ProgramHandle};
 use super::{Program, Programs};
-use crate::io::subprocess::Subprocess;
 use crate::types::assertions::{Banner, assertion_variables};
 
-const MAX_LINE_BYTES: u64 = 16 << 20;
 const QUEUED_ANSWERS: usize = 32;
 /// The maximum amount of standard error to log per process.
 const MAX_LOG_BYTES: usize = 1 << 20;
@@ -51,7 +50,7 @@ enum Notice {
 }
 
 pub(super) struct ClientProcess {
-    process: Subprocess,
+    process: ProcessGroup,
     pub(super) handle: Arc<ProgramHandle>,
     programs: Arc<Programs>,
     any_order: Arc<AtomicBool>,
@@ -59,7 +58,7 @@ pub(super) struct ClientProcess {
     pub(super) answers: mpsc::Receiver<Result<Answer, String>>,
     stdout: JoinHandle<()>,
     stderr: JoinHandle<()>,
-    last_stderr_line: Arc<Mutex<String>>,
+    errors: Arc<Mutex<ErrorLog>>,
     pub(super) handshake_done: bool,
     last_id: u64,
 }
@@ -83,18 +82,14 @@ impl ClientProcess {
         let mut command = Command::new(name);
         command.args(args).current_dir(&program.dir);
         command.envs(program.log.iter().filter_map(|log| log.parent()).flat_map(assertion_variables));
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut process = Subprocess::start(&mut command)
+        command.stdin(Stdio::piped());
+        let (process, Streams { stdin, stdout, stderr }) = ProcessGroup::with_streams(command)
             .map_err(|error| format!("cannot start the client `{name}`: {error}"))?;
-        let child = &mut process.child;
-        let pipes = (child.stdin.take(), child.stdout.take(), child.stderr.take());
-        let (Some(stdin), Some(stdout), Some(stderr)) = pipes else {
-            return Err("the client has no standard streams".to_owned());
-        };
+        let stdin = stdin.ok_or("the client has no standard input")?;
         let log = program.log.as_ref().map(|path| OpenOptions::new().create(true).append(true).open(path));
         let log = log.transpose().map_err(|error| format!("cannot open the client's log: {error}"))?;
-        let last_stderr_line = Arc::default();
-        let handle = ProgramHandle::new(greeting.process, process.child.id(), programs.events.clone());
+        let errors = Arc::new(Mutex::new(ErrorLog::new(log, MAX_LOG_BYTES)));
+        let handle = ProgramHandle::new(greeting.process, Some(process.id()), programs.events.clone());
         let (handle, secrets) = (Arc::new(handle), &greeting.secrets);
         let (sender, answers) = mpsc::channel(QUEUED_ANSWERS);
         let any_order = Arc::default();
@@ -102,13 +97,13 @@ impl ClientProcess {
         let mut running = ClientProcess {
             stdout: tokio::spawn(read),
             any_order,
-            stderr: tokio::spawn(capture_stderr(stderr, log, Arc::clone(&last_stderr_line), secrets.clone())),
+            stderr: tokio::spawn(capture_stderr(stderr, Arc::clone(&errors), secrets.clone())),
             process,
             handle,
             programs: Arc::clone(programs),
             stdin,
             answers,
-            last_stderr_line,
+            errors,
             handshake_done: false,
             last_id: 0,
         };
@@ -229,9 +224,9 @@ impl ClientProcess {
             Ok(Ok(status)) => format!("the client exited ({status})"),
             _ => "the client closed its standard output".to_owned(),
         };
-        match lock(&self.last_stderr_line).as_str() {
-            "" => summary,
-            line => format!("{summary}: {line}"),
+        match lock(&self.errors).last_lines().last() {
+            None => summary,
+            Some(line) => format!("{summary}: {:.300}", line.trim()),
         }
     }
 }
@@ -254,7 +249,6 @@ async fn read_stdout(
     let (mut stdout, mut line, mut id) = (BufReader::new(stdout), Vec::new(), 0);
     let mut banner = Banner::default();
     loop {
-        line.clear();
         let answer = match read_line(&mut stdout, &mut line).await {
             Ok(true) if banner.includes(&line) => continue,
             Ok(true) => parse_answer(&line, (!any_order.load(Ordering::SeqCst)).then_some(id), &secrets),
@@ -287,40 +281,16 @@ fn parse_answer(line: &[u8], id: Option<u64>, secrets: &Secrets) -> Result<Answe
     Ok(Answer { error: answer.error.map(|error| secrets.mask_value(error)), ..answer })
 }
 
-/// Appends the rest of the current line to `line`. Returns `false` at the end of the stream.
-async fn read_line(stream: &mut (impl AsyncBufRead + Unpin), line: &mut Vec<u8>) -> std::io::Result<bool> {
-    let room = MAX_LINE_BYTES.saturating_sub(line.len() as u64);
-    stream.take(room).read_until(b'\n', line).await?;
-    if line.len() as u64 >= MAX_LINE_BYTES && line.last() != Some(&b'\n') {
-        return Err(std::io::Error::other(format!("the line is longer than {MAX_LINE_BYTES} bytes")));
-    }
-    Ok(!line.is_empty())
-}
-
-/// Copies standard error to the log and remembers the last non-empty line.
-async fn capture_stderr(
-    stderr: ChildStderr,
-    mut log: Option<File>,
-    last_stderr_line: Arc<Mutex<String>>,
-    secrets: Secrets,
-) {
+/// Reads whole lines, so that no secret is split before it is masked.
+async fn capture_stderr(stderr: ChildStderr, errors: Arc<Mutex<ErrorLog>>, secrets: Secrets) {
     let mut stderr = BufReader::new(stderr);
-    let (mut line, mut kept) = (Vec::new(), 0);
+    let mut line = Vec::new();
     while let Ok(true) = read_line(&mut stderr, &mut line).await {
-        kept += line.len();
-        let text = secrets.mask(&String::from_utf8_lossy(&line));
-        if let Some(log) = log.as_mut().filter(|_| kept <= MAX_LOG_BYTES) {
-            // A logging failure must not stop the client.
-            let _ = log.write_all(text.as_bytes());
-        }
-        if !text.trim().is_empty() {
-            *lock(&last_stderr_line) = text.trim().chars().take(300).collect();
-        }
-        line.clear();
+        lock(&errors).append(secrets.mask(&String::from_utf8_lossy(&line)).as_bytes());
     }
 }
 
-/// Ignores poisoning, because a panic cannot leave the string inconsistent.
-fn lock(line: &Mutex<String>) -> std::sync::MutexGuard<'_, String> {
-    line.lock().unwrap_or_else(PoisonError::into_inner)
+/// Ignores poisoning, because a panic cannot leave the log inconsistent.
+fn lock(errors: &Mutex<ErrorLog>) -> std::sync::MutexGuard<'_, ErrorLog> {
+    errors.lock().unwrap_or_else(PoisonError::into_inner)
 }
