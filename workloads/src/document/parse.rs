@@ -121,7 +121,7 @@ pub fn paste_hint(text: &str, line: usize) -> Option<&'static str> {
 /// The reason never quotes the text, which may hold a password.
 fn syntax_reason(text: &str, line: usize, error: &toml::de::Error) -> String {
     let message = error.message();
-    let written = error.span().and_then(|span| text.get(span)).unwrap_or_default();
+    let written = error.span().and_then(|span| word_at(text, span.start)).unwrap_or_default();
     let reason = if message.starts_with("cannot recurse") || message.starts_with("recursion limit") {
         TOO_DEEP
     } else if matches!(written, "null" | "nil" | "None") {
@@ -132,4 +132,11 @@ fn syntax_reason(text: &str, line: usize, error: &toml::de::Error) -> String {
         paste_hint(text, line).unwrap_or(message)
     };
     reason.replace('\n', "; ")
+}
+
+/// Returns the bare word around an offset, because the span of an error may be a part of it.
+fn word_at(text: &str, offset: usize) -> Option<&str> {
+    let is_in_word = |c: char| c.is_alphanumeric() || c == '.';
+    let start = text.get(..offset)?.trim_end_matches(is_in_word).len();
+    text[start..].split(|c| !is_in_word(c)).next()
 }
