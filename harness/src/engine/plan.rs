@@ -38,8 +38,8 @@ use crate::engine::secrets::mask_secret;
 use crate::engine::workload_file::Custom;
 use crate::faults::{FaultClass, Schedule};
 use endpoints::Servers;
-pub(crate) use options::workload_option;
 use options::{SplitOptions, split_options};
+pub(crate) use options::{typed_options, workload_option};
 pub use record::FORMAT;
 use workload::Chosen;
 

@@ -1,5 +1,8 @@
 //! What `stormglass hunt` may do to a system.
 
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
 use crate::types::TargetOptions;
 
 /// A system that promises other faults than most, or has options that change its behavior but not its guarantees.
@@ -28,6 +31,33 @@ pub struct HuntSettings {
     pub log_errors: Vec<String>,
     /// Texts that keep a line from being a finding.
     pub log_ignore: Vec<String>,
+    #[doc(hidden)]
+    pub tuning: Tuning,
+}
+
+/// Replaces the values that a hunt uses for most systems.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Tuning {
+    /// Whether the system has only the first workload of its target, unless the user names another.
+    pub has_one_workload: bool,
+    /// Whether some runs disorder the messages before a failover.
+    pub disorders_messages: bool,
+    /// The number of runs at once for each core.
+    pub runs_per_core: Option<usize>,
+    /// The length of the run that measures the system's speed.
+    pub first_load: Option<Duration>,
+    /// The rate of that run, in operations per second.
+    pub first_rate: Option<u32>,
+    /// The length of the fault that measures a failover.
+    pub first_fault: Option<Duration>,
+    /// The failover time to assume if none was measured.
+    pub failover: Option<Duration>,
+    /// The range of clients per node.
+    pub clients_per_node: Option<RangeInclusive<usize>>,
+    /// The range of rates, in operations per second.
+    pub rates: Option<RangeInclusive<u32>>,
+    /// Whether an operation gets at most one second, or else twice the measured latency.
+    pub has_short_timeouts: bool,
 }
 
 impl HuntSettings {
@@ -40,6 +70,7 @@ impl HuntSettings {
             vary: vary.iter().map(|(name, values)| ((*name).to_owned(), owned(values))).collect(),
             log_errors: Vec::new(),
             log_ignore: Vec::new(),
+            tuning: Tuning::default(),
         }
     }
 }

@@ -111,6 +111,7 @@ pub use capabilities::{
     Processes, UserPrograms,
 };
 pub use guarantees::{Basis, Guarantees, WorkloadDefault};
+pub(crate) use hunting::Tuning;
 pub use hunting::{HuntSettings, Hunting};
 pub(crate) use queries::no_client_programs;
 

@@ -17,6 +17,7 @@ pub(super) fn read(top: &Field, options: &[OptionDefinition]) -> Result<HuntSett
         vary: table.each_of("vary", |name, field| Ok((name.to_owned(), values(name, field, options)?)))?,
         log_errors: list("log_errors")?.unwrap_or_default(),
         log_ignore: list("log_ignore")?.unwrap_or_default(),
+        ..HuntSettings::default()
     })
 }
 

@@ -3,21 +3,17 @@
 use std::path::Path;
 use std::time::Duration;
 
-use targets::adapter::{HuntSettings, Hunting};
-use targets::internal::maelstrom;
+use targets::adapter::HuntSettings;
 
 use super::pool::{self, Order};
 use crate::engine::flags::defaults::backend_kind;
 use crate::engine::flags::shell::shell_words;
 use crate::engine::flags::{RunArgs, rerun};
 use crate::engine::lookup::{PlanError, target_by_name};
-use crate::engine::plan::Plan;
 use crate::engine::plan::endpoints::Servers;
+use crate::engine::plan::{Plan, typed_options};
 use crate::engine::secrets::without_secrets;
 use crate::faults::{Schedule, Step};
-
-/// Maelstrom's programs mostly wait for their timers.
-const ROUTED_JOBS_PER_CORE: usize = 2;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Scenario {
@@ -38,11 +34,6 @@ impl Scenario {
         backend_kind(&self.args).has_virtual_time()
     }
 
-    /// Returns whether the target is a program for Maelstrom.
-    pub(crate) fn is_routed(&self) -> bool {
-        self.args.target == maelstrom::NAME
-    }
-
     /// Returns the number of runs at once, if `asked` for or by default.
     pub(crate) fn jobs(&self, asked: Option<u16>) -> Result<usize, String> {
         match asked {
@@ -51,8 +42,8 @@ impl Scenario {
             }
             Some(2..) if !self.args.hosts.is_empty() => Err("SSH hosts take one run at a time; remove --jobs".to_owned()),
             None if !self.args.hosts.is_empty() => Ok(1),
-            None if self.is_routed() => Ok(ROUTED_JOBS_PER_CORE * pool::cores()),
-            _ => Ok(asked.map_or_else(pool::cores, usize::from)),
+            None => Ok(self.hunt_settings().tuning.runs_per_core.unwrap_or(1) * pool::cores()),
+            Some(asked) => Ok(usize::from(asked)),
         }
     }
 
@@ -122,9 +113,8 @@ impl Scenario {
     /// Returns what the target says about hunts, or else the defaults.
     pub(crate) fn hunt_settings(&self) -> HuntSettings {
         let target = target_by_name(&self.args.target).ok();
-        let hunting = target.as_ref().and_then(|target| target.adapter()?.capabilities().hunting);
-        let is_durable = self.is_routed() && self.args.opt.iter().any(|it| it == "durable=true");
-        hunting.filter(|_| !is_durable).map(Hunting::hunt_settings).unwrap_or_default()
+        let adapter = target.as_ref().and_then(|target| target.adapter());
+        adapter.map(|it| it.hunt_settings(&typed_options(&self.args))).unwrap_or_default()
     }
 
     pub(crate) fn plan(&self) -> Result<Plan, PlanError> {

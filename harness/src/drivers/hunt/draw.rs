@@ -43,10 +43,8 @@ const MIN_FAILOVER: f64 = 0.4;
 const LONG_ONE_IN: u32 = 16;
 /// One run in this many contests a planned change, if the target has any and none of these flags is given.
 const CONTESTED_ONE_IN: u32 = 10;
-/// The same for disorder before a failover, if the target is a Maelstrom program.
+/// The same for disorder before a failover, if the target asks for it.
 const DISORDERED_ONE_IN: u32 = 3;
-/// Such programs are written for learning, with slow elections.
-const ROUTED_FAILOVER: f64 = 4.0;
 const TIMING_FLAGS: [&str; 4] = ["when", "at_elections", "max_faults", "fault_interval"];
 /// The operations of a short simulated run, whose cost follows from them.
 const SIMULATED_OPERATIONS: f64 = 3000.0;
@@ -204,7 +202,7 @@ impl Drawer<'_> {
     }
 
     fn failover_seconds(&self) -> f64 {
-        let unknown = if self.base.is_routed() { ROUTED_FAILOVER } else { UNKNOWN_FAILOVER };
+        let unknown = self.menu.settings.tuning.failover.map_or(UNKNOWN_FAILOVER, |it| it.as_secs_f64());
         self.measured.failover_seconds.unwrap_or(unknown).max(MIN_FAILOVER)
     }
 
@@ -266,7 +264,8 @@ impl Drawer<'_> {
         let contested = (may_contest && random.random_ratio(1, CONTESTED_ONE_IN))
             .then(|| contest::faults(menu, self.failover_seconds(), random))
             .flatten();
-        let disordered = (may_contest && self.base.is_routed() && random.random_ratio(1, DISORDERED_ONE_IN))
+        let may_disorder = may_contest && menu.settings.tuning.disorders_messages;
+        let disordered = (may_disorder && random.random_ratio(1, DISORDERED_ONE_IN))
             .then(|| disorder::faults(menu, random))
             .flatten();
         let (style, workload) = match classic {
@@ -454,10 +453,11 @@ impl Drawer<'_> {
             0 => log_uniform(random, 1.0, 3.0),
             _ => log_uniform(random, most.min(4.0), most),
         };
-        // A client of a Maelstrom program stays with one node, and waits for each answer.
-        let is_routed = self.base.is_routed();
-        let clients =
-            if is_routed { (args.nodes.unwrap_or(5) * random.random_range(1..=4)) as f64 } else { clients };
+        let tuning = &self.menu.settings.tuning;
+        let clients = match tuning.clients_per_node.clone() {
+            Some(per_node) => (args.nodes.unwrap_or(5) * random.random_range(per_node)) as f64,
+            None => clients,
+        };
         if self.is_free("concurrency") {
             args.concurrency = Concurrency::Clients(clients.round() as u32);
         }
@@ -467,7 +467,9 @@ impl Drawer<'_> {
         };
         if self.is_free("rate") {
             args.rate = match is_simulated {
-                false if is_routed => round(log_uniform(random, 20.0, 100.0)),
+                false if let Some(rates) = &tuning.rates => {
+                    round(log_uniform(random, f64::from(*rates.start()), f64::from(*rates.end())))
+                }
                 // Races between clients need all the speed that the system has.
                 false if !has_faults || !is_classic && random.random_ratio(1, 10) => 0.0,
                 false if is_classic => round(fastest.min(200.0)),
@@ -477,7 +479,8 @@ impl Drawer<'_> {
         if self.is_free("op_timeout") {
             // Clients that wait for a dead node test nothing, so quick systems also get a short timeout.
             let least: f64 = if !is_classic && random.random_ratio(1, 3) { 0.5 } else { 2.0 };
-            let (least, margin) = if is_routed { (least.min(1.0), 2.0) } else { (least, 5.0) };
+            let (least, margin) =
+                if tuning.has_short_timeouts { (least.min(1.0), 2.0) } else { (least, 5.0) };
             args.op_timeout = time(least.max(margin * latency_seconds));
         }
         if self.is_free("recovery_limit") {

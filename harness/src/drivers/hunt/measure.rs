@@ -9,11 +9,6 @@ use crate::faults::{Fault, FaultClass, FaultSpec, NodeSelector, PartitionKind, S
 /// The first fault lasts this long. A system that shows no failover in it gets the long one.
 const SHORT_FAULT: Duration = Duration::from_secs(4);
 const LONG_FAULT: Duration = Duration::from_secs(40);
-/// A Maelstrom program gets its load before it has a leader, and its tutorial waits up to 4 s for each election.
-const ROUTED_LOAD: Duration = Duration::from_secs(8);
-const ROUTED_FAULT: Duration = Duration::from_secs(10);
-/// At full speed, few runs could share a core.
-const ROUTED_RATE: f64 = 200.0;
 const MARGIN: Duration = Duration::from_millis(500);
 
 impl Drawer<'_> {
@@ -25,18 +20,17 @@ impl Drawer<'_> {
             drawn.scenario = drawn.scenario.with_steps(Vec::new());
         }
         let args = &mut drawn.scenario.args;
-        args.time_limit = Duration::from_millis(if is_simulated { 500 } else { 2000 });
+        let tuning = &self.menu.settings.tuning;
+        let usual_load = Duration::from_millis(if is_simulated { 500 } else { 2000 });
+        args.time_limit = tuning.first_load.unwrap_or(usual_load);
         if !self.args.given.contains("rate") {
-            args.rate = if self.base.is_routed() { ROUTED_RATE } else { 0.0 };
-        }
-        if self.base.is_routed() {
-            args.time_limit = ROUTED_LOAD;
+            args.rate = tuning.first_rate.map_or(0.0, f64::from);
         }
         drawn
     }
 
     pub(super) fn quick_failover(&self, seed: u64) -> Option<Drawn> {
-        self.failover(seed, if self.base.is_routed() { ROUTED_FAULT } else { SHORT_FAULT })
+        self.failover(seed, self.menu.settings.tuning.first_fault.unwrap_or(SHORT_FAULT))
     }
 
     /// Returns a run in which the system loses its primary, or else any node, if it promises to survive that.

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use results::internal::NO_FAULTS;
 use targets::adapter::HuntSettings;
-use targets::internal::maelstrom;
 
 use super::choice::{Choice, Varieties, on_nodes};
 use crate::drivers::failure_search::scenario::Scenario;
@@ -74,9 +73,9 @@ impl Menu {
         }
     }
 
-    /// Returns whether faults can be aimed at a primary. The router guesses that of a Maelstrom program.
+    /// Returns whether faults can be aimed at a primary.
     pub(super) fn has_primary(&self) -> bool {
-        self.plan().target.elects_primary() || self.plan().target.name() == maelstrom::NAME
+        self.plan().target.adapter().is_some_and(|it| it.about().has_primary())
     }
 
     pub(super) fn plan(&self) -> &Plan {
@@ -106,7 +105,9 @@ impl Menu {
             }
         }
         let mut others = Choice::standard(Varieties::All);
-        others.push(Choice::parse(FaultClass::Wipe.name())?);
+        for class in FaultClass::named_on_nodes() {
+            others.push(Choice::parse(class.name())?);
+        }
         others.retain(|other| !has(&all, &other.spec));
         all.extend(others.into_iter().map(|other| Choice { is_promised: false, ..other }));
         // Servers that do not talk to each other have no traffic that a `network` fault could touch.
@@ -184,12 +185,7 @@ fn lacking_classes(plan: &Plan) -> BTreeMap<String, String> {
     if plan.impossible.is_empty() {
         return BTreeMap::new();
     }
-    let applies = |class: &&FaultClass| match class {
-        FaultClass::Disk => plan.target.uses_disk(),
-        // The router cuts the links of a Maelstrom program, without the kernel.
-        FaultClass::Partition | FaultClass::Network => plan.target.name() != maelstrom::NAME,
-        _ => true,
-    };
+    let applies = |class: &&FaultClass| **class != FaultClass::Disk || plan.target.uses_disk();
     let lack =
         |class: &FaultClass| Some((class.to_string(), doctor::lack_of_machine(*class, plan.backend.kind())?));
     plan.fault_classes.iter().filter(applies).filter_map(lack).collect()
@@ -213,7 +209,7 @@ fn workloads(args: &HuntArgs, calm: &Scenario) -> Result<Vec<(String, Plan)>, St
     let target =
         crate::engine::lookup::target_by_name(&args.run.target).map_err(|error| error.to_string())?;
     // Nothing says which workloads a program from the command line has.
-    let has_one = args.run.client.is_some() || target.name() == maelstrom::NAME;
+    let has_one = args.run.client.is_some() || calm.hunt_settings().tuning.has_one_workload;
     let offered = target.workloads().iter().take(if has_one { 1 } else { usize::MAX });
     let names = args
         .run

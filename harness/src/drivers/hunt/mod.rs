@@ -51,7 +51,6 @@ use crate::drivers::failure_search::sample::Sample;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::failure_search::sighting::{is_failure_name, kind_names};
 use crate::drivers::flags::hunt::{HuntArgs, NOT_FOR_HUNT};
-use crate::engine::backend::BackendKind;
 use crate::engine::flags::defaults::backend_kind;
 use display::Display;
 use draw::{Drawer, Drawn};
@@ -279,7 +278,8 @@ impl<'a> Hunter<'a> {
     fn jobs(&self) -> usize {
         let jobs = self.base.jobs(self.args.jobs).unwrap_or(1);
         // The servers of other backends can be on other machines, whose load is not known.
-        let is_free = self.args.jobs.is_none() && backend_kind(&self.base.args) == BackendKind::Local;
+        let is_free =
+            self.args.jobs.is_none() && backend_kind(&self.base.args).capabilities().has_local_processes();
         match self
             .hunt
             .measured

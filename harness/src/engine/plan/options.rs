@@ -26,6 +26,13 @@ pub(crate) fn workload_option<'a>(workload: &dyn Workload, typed: &'a str) -> &'
     if typed == "promise" && !has(typed) && has(ISOLATION) { ISOLATION } else { typed }
 }
 
+/// Returns all values of `--opt`, before they are validated.
+pub(crate) fn typed_options(args: &RunArgs) -> TargetOptions {
+    let typed = args.opt.iter().filter_map(|text| text.split_once('='));
+    let options = typed.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    TargetOptions { options, ..TargetOptions::default() }
+}
+
 /// Splits the values of `--opt` and applies the workload's options to `workload`. `has_client` says whether
 /// `--client` replaces the target's clients.
 pub(super) fn split_options(
@@ -36,9 +43,7 @@ pub(super) fn split_options(
     has_client: bool,
 ) -> Result<SplitOptions, PlanError> {
     let (is_custom, base) = (matches!(workload, Chosen::Custom(_)), workload.base());
-    let typed = args.opt.iter().filter_map(|text| text.split_once('='));
-    let options = typed.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    let typed = TargetOptions { options, nodes, ..Default::default() };
+    let typed = TargetOptions { nodes, ..typed_options(args) };
     target.validate_workload(base, &typed).map_err(|error| PlanError::Bad(error.to_string()))?;
     let mut target_options = target.options();
     // Such a target's `isolation` is a level of the database, from which the level to check follows.

@@ -31,7 +31,8 @@ use checkers::Process;
 use workloads::Client;
 
 use crate::adapter::{
-    About, Adapter, Basis, Capabilities, Guarantees, HuntSettings, Hunting, Lifecycle, WorkloadDefault,
+    About, Adapter, Basis, Capabilities, Guarantees, HuntSettings, Hunting, Lifecycle, Tuning,
+    WorkloadDefault,
 };
 use crate::types::{NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, TargetOption, TargetOptions};
 pub use exchange::{Journal, Party, Record};
@@ -163,8 +164,33 @@ impl Lifecycle for Maelstrom {
 }
 
 impl Hunting for Maelstrom {
-    /// Most programs keep nothing on disk, so no fault that restarts one is promised.
     fn hunt_settings(&self) -> HuntSettings {
-        HuntSettings::new(&["partition", "pause", "network"], &[])
+        self.hunt_settings_with(&TargetOptions::default())
+    }
+
+    fn hunt_settings_with(&self, options: &TargetOptions) -> HuntSettings {
+        let promises = match self.survives_restarts(options) {
+            true => HuntSettings::default(),
+            false => HuntSettings::new(&["partition", "pause", "network"], &[]),
+        };
+        let tuning = Tuning {
+            // Nothing says which workloads a program has.
+            has_one_workload: true,
+            disorders_messages: true,
+            // The programs mostly wait for their timers.
+            runs_per_core: Some(2),
+            // A program gets its load before it has a leader, and Maelstrom's tutorial waits up to 4 s for each
+            // election.
+            first_load: Some(Duration::from_secs(8)),
+            first_fault: Some(Duration::from_secs(10)),
+            failover: Some(Duration::from_secs(4)),
+            // At full speed, few runs could share a core.
+            first_rate: Some(200),
+            rates: Some(20..=100),
+            // A client stays with one node, and waits for each answer.
+            clients_per_node: Some(1..=4),
+            has_short_timeouts: true,
+        };
+        HuntSettings { tuning, ..promises }
     }
 }
