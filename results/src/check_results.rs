@@ -4,7 +4,8 @@ use std::fmt;
 use std::time::Duration;
 
 use checkers::evidence::QuotedOperation;
-use checkers::{CheckResult, Evidence, Verdict};
+use checkers::internal::Particulars;
+use checkers::{CheckResult, Evidence, Value, Verdict};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
@@ -60,7 +61,11 @@ pub struct Counterexample {
 impl CheckerResult {
     /// Converts a check result and its duration to the stored form.
     pub fn new(check_result: CheckResult, took: Duration) -> Self {
-        let CheckResult { verdict, algorithm, reason, evidence, details } = check_result;
+        let CheckResult { verdict, algorithm, reason, evidence, mut details } = check_result;
+        if !evidence.is_empty() {
+            // Even an empty list says that the sentences are not those of an earlier version.
+            details.entry(Particulars::DETAIL.to_owned()).or_insert(Value::list([]));
+        }
         let millis = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         let details = details.iter().map(|(name, value)| (name.clone(), serde_json::json!(value))).collect();
         CheckerResult {
@@ -72,6 +77,26 @@ impl CheckerResult {
             smallest: None,
             details,
         }
+    }
+
+    /// Returns whether an earlier version wrote this result, so that only its sentences have the particulars.
+    pub(crate) fn lacks_particulars(&self) -> bool {
+        !self.details.contains_key(Particulars::DETAIL)
+    }
+
+    /// Returns the particulars of each piece of evidence.
+    pub(crate) fn particulars(&self) -> Vec<Particulars> {
+        match self.details.get(Particulars::DETAIL) {
+            Some(detail) => {
+                Particulars::of_each(&self.evidence, &Value::deserialize(detail).unwrap_or_default())
+            }
+            None => self.evidence.iter().map(crate::compat::evidence::particulars).collect(),
+        }
+    }
+
+    /// Returns the particulars of the evidence at `index`.
+    pub(crate) fn particulars_at(&self, index: usize) -> Particulars {
+        self.particulars().into_iter().nth(index).unwrap_or_default()
     }
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod roles;
 pub(crate) mod wording;
 
 use checkers::evidence::QuotedOperation;
+use checkers::internal::{AnomalyFacts, Picture};
 use checkers::{Evidence, Value};
 
 /// The algorithm in the result of a checker program.
@@ -20,6 +21,10 @@ pub fn anomaly(evidence: &Evidence) -> &str {
         Evidence::TransactionCycle(cycle) => &cycle.anomaly,
         _ => NOT_LINEARIZABLE,
     }
+}
+
+pub(crate) fn picture(evidence: &Evidence) -> Picture {
+    AnomalyFacts::of(anomaly(evidence)).map_or(Picture::Operations, |facts| facts.picture)
 }
 
 /// Returns the operations that the evidence quotes.

@@ -67,7 +67,7 @@ impl Headline {
     /// Summarizes the strongest violation, or returns `None` if there is none.
     pub fn of(checkers: &CheckerResults, history: &History, log: &NemesisLog) -> Option<Self> {
         let (checker, result) = checkers.0.iter().find(|(_, result)| result.verdict == Verdict::Invalid)?;
-        let Some((_, evidence)) = strongest(result) else {
+        let Some((index, evidence)) = strongest(result) else {
             return Some(Headline {
                 anomaly: "invalid".to_owned(),
                 meaning: GENERIC_MEANING.to_owned(),
@@ -76,7 +76,7 @@ impl Headline {
                 ..Headline::default()
             });
         };
-        let last = roles(evidence).reveals.map(end);
+        let last = roles(evidence, &result.particulars_at(index)).reveals.map(end);
         let time = last.and_then(|at| history.get(at)).map(|event| event.time);
         let others = quoted(evidence).iter().filter(|operation| Some(end(operation)) != last);
         let since = others.filter_map(|operation| operation.ret_time).filter(|at| Some(*at) <= time).max();
@@ -134,7 +134,8 @@ pub(crate) fn is_violation(result: &CheckerResult, anomaly: &str) -> bool {
 pub(crate) fn ranked<'a>(result: &'a CheckerResult, name: &str) -> Vec<(usize, &'a Evidence)> {
     let mut cases: Vec<_> =
         result.evidence.iter().enumerate().filter(|(_, it)| anomaly(it) == name).collect();
-    cases.sort_by_cached_key(|(_, evidence)| Reverse(roles(evidence).gap));
+    let particulars = result.particulars();
+    cases.sort_by_cached_key(|(index, evidence)| Reverse(roles(evidence, &particulars[*index]).gap));
     cases
 }
 

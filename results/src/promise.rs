@@ -3,6 +3,7 @@
 //! It reads only the stored results, so it also works for earlier releases. What they did not record is left out.
 
 use checkers::Verdict;
+use checkers::internal::Guarantee;
 use checkers::registry::TRANSACTION_CONSISTENCY;
 
 use crate::run_results::RunResults;
@@ -13,57 +14,6 @@ use crate::words::{capitalized, clean, list};
 pub const DEFAULT_LEVEL: &str = "strict-serializable";
 const MAX_LISTED: usize = 8;
 
-/// These judge the test, or what the servers reported, and no guarantee.
-const OF_THE_TEST: [&str; 10] = [
-    "server-invariants",
-    "server-assertions",
-    "server-logs",
-    "stats",
-    "service",
-    "run",
-    "servers",
-    "clients",
-    "harness",
-    "deletes",
-];
-/// The guarantee of each checker whose name does not say it. The rest is in [`guarantees`].
-const GUARANTEES: [(&str, &str); 34] = [
-    ("linearizable", "linearizability"),
-    ("sequential", "sequential consistency"),
-    ("sequential-per-key", "sequential consistency per key"),
-    ("causal-order", "causal order"),
-    ("set-full", "lost, duplicated and unexpected elements"),
-    ("set-full-per-element", "lost elements and stale reads"),
-    ("set-full-linearizable", "linearizability of the set"),
-    ("set", "lost and unexpected elements in the final reads"),
-    ("queue", "duplicated and unexpected elements"),
-    ("total-queue", "the delivery of queued elements"),
-    ("counter", "counter values within their bounds"),
-    ("final-counter", "final counter values within their bounds"),
-    ("counter-order", "one order of increments"),
-    ("unique-ids", "unique ids"),
-    ("mismatches", "true answers of failed compare-and-sets"),
-    ("echo", "unchanged echoes"),
-    ("bank", "consistent balances"),
-    ("growing-bank", "consistent balances"),
-    ("long-fork", "long forks"),
-    ("causal-reverse", "the real-time order of writes"),
-    ("comments", "the real-time order of writes"),
-    ("adya-g2", "conflicting inserts"),
-    ("monotonic", "increasing values"),
-    ("sequential-writes", "the order of each client's writes"),
-    ("kafka", "the order and delivery of log messages"),
-    ("committed-offsets", "lost offsets of consumers"),
-    ("lock-safety", "lock safety"),
-    ("lock-progress", "lock progress"),
-    ("lock-waits", "deadlocks"),
-    ("leader-election", "one leader per term"),
-    ("atomic-commit", "atomic commit"),
-    ("commit-termination", "the termination of commits"),
-    ("watch", "the order and delivery of watch events"),
-    ("replicas", "equal replicas"),
-];
-
 /// Returns sentences such as `Ran at repeatable read; checked for snapshot isolation.`
 pub(crate) fn sentence(results: &RunResults) -> Option<String> {
     let (mut checked, mut undecided) = (Vec::new(), Vec::new());
@@ -72,7 +22,7 @@ pub(crate) fn sentence(results: &RunResults) -> Option<String> {
     for (name, result) in results.checkers.0.iter().filter(|_| has_operations) {
         // Without a bound, which the results do not record, `staleness` only measures.
         let is_measure = name.ends_with("staleness") && result.verdict != Verdict::Invalid;
-        if OF_THE_TEST.contains(&name.as_str()) || is_measure {
+        if is_measure {
             continue;
         }
         let names = if result.verdict == Verdict::Unknown { &mut undecided } else { &mut checked };
@@ -142,24 +92,25 @@ fn level_name(level: &str) -> String {
 fn guarantees(plan: &StoredPlan, checker: &str, is_program: bool) -> Vec<String> {
     let name = checker.strip_prefix("per-key-").unwrap_or(checker);
     let levels: Vec<String> = levels(plan).into_iter().map(level_name).collect();
-    let known = GUARANTEES.iter().find(|(known, _)| *known == name).map(|(_, text)| *text);
     let delivery = plan.workload_option("promise").filter(|_| follows_options(plan));
-    let text = match (name, known, delivery) {
+    let text = match Guarantee::of(checker) {
+        Guarantee::Nothing => return Vec::new(),
         _ if is_program => format!("the rules of {}", clean(checker, 60)),
-        ("list-append" | "rw-register" | "closed-predicate", ..) if !levels.is_empty() => return levels,
-        ("list-append" | "rw-register" | "closed-predicate", ..) => "transaction anomalies".to_owned(),
+        Guarantee::Isolation if !levels.is_empty() => return levels,
+        Guarantee::Isolation => "transaction anomalies".to_owned(),
         // A weak level allows what these checkers otherwise report.
-        ("bank" | "monotonic" | "adya-g2", Some(text), _)
-            if !levels.is_empty() && levels != [level_name(DEFAULT_LEVEL)] =>
-        {
+        Guarantee::UpToIsolation(text) if !levels.is_empty() && levels != [level_name(DEFAULT_LEVEL)] => {
             format!("{text}, as far as {} requires", list(&levels))
         }
-        ("total-queue", _, Some(delivery)) => format!("{} delivery", clean(delivery, 40)),
-        (_, Some(text), _) => text.to_owned(),
-        ("timeouts", ..) => "operations that hang".to_owned(),
-        ("convergence" | "durability" | "staleness", ..) => name.to_owned(),
-        _ if TRANSACTION_CONSISTENCY.iter().any(|level| level.name == name) => level_name(name),
-        _ => format!("the rules of {}", clean(checker, 60)),
+        Guarantee::Of(text) | Guarantee::UpToIsolation(text) => text.to_owned(),
+        Guarantee::Delivery => match delivery {
+            Some(delivery) => format!("{} delivery", clean(delivery, 40)),
+            None => "the delivery of queued elements".to_owned(),
+        },
+        Guarantee::Unknown if TRANSACTION_CONSISTENCY.iter().any(|level| level.name == name) => {
+            level_name(name)
+        }
+        Guarantee::Unknown => format!("the rules of {}", clean(checker, 60)),
     };
     vec![text]
 }

@@ -11,11 +11,19 @@ const MS: u64 = 1_000_000;
 
 /// The events of a history, in any order. Times are in ms.
 #[derive(Default)]
-struct Script(Vec<Json>);
+pub(crate) struct Script(Vec<Json>);
 
 impl Script {
     /// Adds a successful operation that takes 10 ms.
-    fn ok(mut self, at: u64, process: u32, node: &str, f: &str, request: Json, answer: Json) -> Self {
+    pub(crate) fn ok(
+        mut self,
+        at: u64,
+        process: u32,
+        node: &str,
+        f: &str,
+        request: Json,
+        answer: Json,
+    ) -> Self {
         self.0.push(json!({"time": at * MS, "process": process, "type": "invoke", "f": f, "value": request}));
         let time = (at + 10) * MS;
         self.0.push(
@@ -24,11 +32,11 @@ impl Script {
         self
     }
 
-    fn put(self, at: u64, node: &str, f: &str, value: Json) -> Self {
+    pub(crate) fn put(self, at: u64, node: &str, f: &str, value: Json) -> Self {
         self.ok(at, 1, node, f, value.clone(), value)
     }
 
-    fn read(self, at: u64, process: u32, node: &str, key: &str, value: Json) -> Self {
+    pub(crate) fn read(self, at: u64, process: u32, node: &str, key: &str, value: Json) -> Self {
         self.ok(at, process, node, "read", json!([key, null]), json!([key, value]))
     }
 
@@ -43,7 +51,7 @@ impl Script {
         self.mark(from, class, value("install")).mark(to, class, value("heal"))
     }
 
-    fn lines(mut self) -> String {
+    pub(crate) fn lines(mut self) -> String {
         self.0.sort_by_key(|event| event["time"].as_u64());
         self.0.iter().map(|event| event.to_string() + "\n").collect()
     }

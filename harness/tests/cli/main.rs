@@ -7,6 +7,7 @@
 //! | `arguments` | errors for invalid arguments |
 //! | `check`, `check_limits` | checking history files |
 //! | `check_options` | options of `check`, initial states, and what `check` stores |
+//! | `evidence` | the tables and pictures of violations |
 //! | `explain` | the explanation of a result, and the command that prints it |
 //! | `files` | file encodings and size limits |
 //! | `listings` | `list`, `doctor` and the help |
@@ -64,6 +65,7 @@ mod data_loss;
 mod databases;
 mod documentation;
 mod endpoints;
+mod evidence;
 mod explain;
 mod fault_effects;
 mod file_points;

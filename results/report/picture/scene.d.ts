@@ -4,6 +4,7 @@ export interface SceneOperation {
   call: number;
   process: number;
   node: string | null;
+  f: string;
   text: string;
   status: "ok" | "fail" | "info";
   error: string | null;

@@ -37,14 +37,14 @@ function operationMark(data, op, precision) {
   const labels = [text];
   if (op.role === "foreign") labels.unshift(`${text} while another client holds the lock`, `${text} by another client`);
   if (op.role === "contradicts" && op.status === "ok" && data.clock.timed) {
-    labels.unshift(`${text}, ${text.includes("→") ? "answered" : "acknowledged"} at ${clockText(data, to, precision)}`);
+    labels.unshift(`${text}, ${["read", "final-read"].includes(op.f) ? "answered" : "acknowledged"} at ${clockText(data, to, precision)}`);
   }
   const when = op.to === null ? `sent at ${clockText(data, from, precision)}` : fromTo(data, from, to, precision);
   const node = op.node === null ? "" : op.status === "ok" ? `, answered by ${op.node}` : `, sent to ${op.node}`;
   return {
     kind: `op ${op.status} ${op.role === "reveals" ? "violation" : op.role}`, from, to,
     labels: op.role === "reveals" ? labels.map(label => "✕ " + label) : labels,
-    alignEnd: op.to !== null && (op.role !== "reveals" || op.text.startsWith("acquire")),
+    alignEnd: op.to !== null && (op.role !== "reveals" || op.f === "acquire"),
     // A sample may lack the operations that are not part of the evidence.
     hash: hashOf(data.ops.sampled && !data.ops.call.includes(op.call) ? {t: from} : {op: op.call}),
     detail: `Client ${clientOf(data, op.process)}: ${op.role === "foreign" ? labels[0] : text}${op.error ? ` (${op.error})` : ""}${node}, ${when}.`

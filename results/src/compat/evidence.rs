@@ -2,9 +2,52 @@
 //!
 //! The phrases here are part of that format, and must not follow changes to the checkers' wording.
 
+use checkers::internal::Particulars;
+use checkers::{Evidence, Value};
+
+pub(crate) fn particulars(evidence: &Evidence) -> Particulars {
+    match evidence {
+        Evidence::SetElement(found) => {
+            let without = format!("without {}", found.element);
+            let lacks = |output: &Value| output.as_str().is_some_and(|summary| summary.ends_with(&without));
+            let read = found.operations.iter().rfind(|it| it.f != "add" && it.output.iter().any(lacks));
+            Particulars {
+                set: found.sentence.strip_prefix("key ").and_then(leading_value),
+                lacking_read: read.map(|it| it.call),
+                ..Particulars::default()
+            }
+        }
+        Evidence::Finding(found) => {
+            let after = |phrase: &'static str| found.sentence.split(phrase).skip(1);
+            let value = |phrase: &str| {
+                let mut places = found.sentence.match_indices(phrase);
+                places.find_map(|(at, _)| leading_value(&found.sentence[at + phrase.len()..]))
+            };
+            let bound = value("at least ").or_else(|| value("at most "));
+            Particulars {
+                log: value("key "),
+                places: after("offset ").chain(after("revision ")).filter_map(leading_number).collect(),
+                transaction: value("transaction "),
+                bound: bound.and_then(|bound| bound.as_int()),
+                is_first_read: found.sentence.contains("--initial"),
+                ..Particulars::default()
+            }
+        }
+        _ => Particulars::default(),
+    }
+}
+
 /// Returns the part of a sentence about lost data that says which replicas have the data.
 pub(crate) fn whereabouts(sentence: &str) -> Option<&str> {
     let start =
         sentence.rfind("; the replicas diverge: ").or_else(|| sentence.rfind("; it is lost everywhere: "))?;
     sentence.get(start + "; ".len()..)
+}
+
+fn leading_value(text: &str) -> Option<Value> {
+    serde_json::Deserializer::from_str(text).into_iter().next()?.ok()
+}
+
+fn leading_number(text: &str) -> Option<i64> {
+    text.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
 }

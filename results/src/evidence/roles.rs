@@ -1,13 +1,11 @@
 //! Finds the operations of a piece of evidence that contradict each other.
-//!
-//! This relies on the quoted operations and not on the checker's wording, so that it also works for the
-//! results of earlier versions.
 
 use checkers::evidence::QuotedOperation;
+use checkers::internal::Particulars;
 use checkers::{Evidence, Value};
 
 use super::contrast::Contrast;
-use super::{anomaly, end, key, quoted};
+use super::{anomaly, end, quoted};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Roles<'a> {
@@ -42,7 +40,7 @@ pub(crate) enum Shape<'a> {
     Other,
 }
 
-pub(crate) fn roles(evidence: &Evidence) -> Roles<'_> {
+pub(crate) fn roles<'a>(evidence: &'a Evidence, particulars: &Particulars) -> Roles<'a> {
     let operations = quoted(evidence);
     let last = operations.iter().max_by_key(|it| end(it));
     let only = |reveals| Roles { reveals, ..Roles::default() };
@@ -50,7 +48,9 @@ pub(crate) fn roles(evidence: &Evidence) -> Roles<'_> {
         (Evidence::Linearizability(found), _) => {
             Some(only(operations.iter().find(|it| it.call == found.blocked)))
         }
-        (Evidence::SetElement(found), "lost" | "stale") => not_in_set(operations, &found.element),
+        (Evidence::SetElement(found), "lost" | "stale") => {
+            particulars.lacking_read.and_then(|read| not_in_set(operations, &found.element, read))
+        }
         (_, "stale-read" | "lost-write") => old_value(operations),
         (_, "lost") => lost(operations),
         (_, "two-holders") => last.map(|second| Roles {
@@ -66,14 +66,6 @@ pub(crate) fn roles(evidence: &Evidence) -> Roles<'_> {
         _ => None,
     };
     known.unwrap_or(only(last))
-}
-
-/// Returns the one key that the evidence is about.
-pub(crate) fn affected_key(evidence: &Evidence) -> Option<Value> {
-    let Evidence::SetElement(found) = evidence else { return key(evidence).cloned() };
-    // With several sets, only the sentence has the key.
-    let rest = found.sentence.strip_prefix("key ")?;
-    serde_json::Deserializer::from_str(rest).into_iter().next()?.ok()
 }
 
 fn with_gap<'a>(
@@ -123,14 +115,9 @@ fn old_value(operations: &[QuotedOperation]) -> Option<Roles<'_>> {
     with_gap(confirmation, read, Shape::OldValue(write))
 }
 
-fn not_in_set<'a>(operations: &'a [QuotedOperation], element: &'a Value) -> Option<Roles<'a>> {
-    let without = format!("without {element}");
-    let lacks = |it: &&QuotedOperation| {
-        it.f != "add"
-            && it.output.as_ref().and_then(Value::as_str).is_some_and(|summary| summary.ends_with(&without))
-    };
-    let read = operations.iter().rfind(lacks)?;
-    let confirmed = operations.iter().filter(|it| it.fate == "ok" && !lacks(it));
+fn not_in_set<'a>(operations: &'a [QuotedOperation], element: &'a Value, read: usize) -> Option<Roles<'a>> {
+    let read = operations.iter().find(|it| it.call == read)?;
+    let confirmed = operations.iter().filter(|it| it.fate == "ok" && it.call != read.call);
     with_gap(confirmed.min_by_key(|it| it.ret)?, read, Shape::NotInSet(element))
 }
 

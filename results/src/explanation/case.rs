@@ -6,10 +6,11 @@ use super::faults::Faults;
 use super::record::Record;
 use super::titles::anomaly_title;
 use super::{Case, EvidenceRef, sentences};
+use crate::check_results::CheckerResult;
 use crate::evidence::contrast::Contrast;
-use crate::evidence::roles::{Roles, Shape, affected_key, roles};
+use crate::evidence::roles::{Roles, Shape, roles};
 use crate::headline::{NOT_LINEARIZABLE, anomaly, quoted};
-use crate::words::{clean, moment};
+use crate::words::{capitalized, clean, moment};
 
 /// A longer key is left out, because a shortened one would match nothing in the timeline.
 const MAX_KEY: usize = 1000;
@@ -30,8 +31,21 @@ pub(super) fn place<'a>(
     evidence: &'a Evidence,
 ) -> Placed<'a> {
     let contrast = record.contrast(checker, index);
-    let roles = roles(evidence).with_culprit(evidence, contrast.as_ref());
-    let mut sentence = sentences::describe(record, evidence, roles, contrast.as_ref());
+    let result = record.results.checker(checker);
+    let particulars = result.map(|result| result.particulars_at(index)).unwrap_or_default();
+    let roles = roles(evidence, &particulars).with_culprit(evidence, contrast.as_ref());
+    let key = crate::evidence::key(evidence).or(particulars.set.as_ref()).cloned();
+    let whereabouts = if result.is_some_and(CheckerResult::lacks_particulars) {
+        crate::compat::evidence::whereabouts(evidence.sentence()).map(|it| record.clients().in_text(it))
+    } else {
+        particulars.whereabouts(&|process| format!("client {}", record.clients().number(process)))
+    };
+    let mut sentence = match sentences::describe(record, evidence, roles, contrast.as_ref()) {
+        Some(own) => {
+            own + &whereabouts.map(|it| format!(" {}.", capitalized(&clean(&it, 300)))).unwrap_or_default()
+        }
+        None => sentences::reported(record, evidence, key.as_ref(), roles, contrast.as_ref()),
+    };
     let time = record.time(roles.reveals.map(|it| it.ret_time.unwrap_or(it.call_time)));
     let already_missing = |time: u64| format!(" It was already missing at {}.", moment(time));
     let interval = roles.reveals.zip(time).map(|(last, time)| {
@@ -41,6 +55,8 @@ pub(super) fn place<'a>(
             // The evidence has the last read with the element, so every later one lacks it.
             let others = quoted(evidence).iter().filter(|it| it.call != last.call);
             let missed = others.filter_map(|it| it.ret).max().and_then(|after| record.next_read(after, last));
+            // That does not hold for an element that some node has kept to the end.
+            let missed = missed.filter(|_| particulars.final_reads.iter().all(|read| !read.has_data));
             sentence.extend(missed.map(already_missing));
             // A node that was cut off keeps returning the element, so earlier faults can be the cause.
             let seen = roles.contradicts.unwrap_or(seen);
@@ -55,10 +71,10 @@ pub(super) fn place<'a>(
     });
     let interval = interval.map(|late| contrast.as_ref().and_then(|it| it.interval).unwrap_or(late));
     let faults = interval.zip(time).map(|((from, to), time)| Faults::around(record, from, to, time));
-    let key = affected_key(evidence).map(|key| key.as_str().map_or_else(|| key.to_string(), str::to_owned));
+    let name = key.as_ref().map(|key| key.as_str().map_or_else(|| key.to_string(), str::to_owned));
     let case = Case {
         evidence: EvidenceRef { checker: checker.to_owned(), index },
-        key: key.filter(|key| key.len() <= MAX_KEY).map(|key| clean(&key, usize::MAX)),
+        key: name.filter(|key| key.len() <= MAX_KEY).map(|key| clean(&key, usize::MAX)),
         sentence,
         time,
         gap: record.time(roles.gap),
@@ -67,8 +83,9 @@ pub(super) fn place<'a>(
 }
 
 /// Returns the title of the anomaly, as specific as the evidence allows.
-pub(super) fn kind_title(evidence: &Evidence) -> String {
-    match (anomaly(evidence), roles(evidence).shape, evidence) {
+pub(super) fn kind_title(result: &CheckerResult, evidence: &Evidence, shape: Shape<'_>) -> String {
+    let model = result.details.get("model").and_then(|model| model.as_str());
+    match (anomaly(evidence), shape, evidence) {
         ("lost", Shape::NotInSet(_), _) => "Lost set element".to_owned(),
         ("lost", Shape::NotInQueue(_), _) => "Lost queue element".to_owned(),
         ("lost", Shape::OldValue(_), _) => anomaly_title("lost-write"),
@@ -82,7 +99,8 @@ pub(super) fn kind_title(evidence: &Evidence) -> String {
         {
             format!("Transaction missed an earlier write ({name})")
         }
-        (NOT_LINEARIZABLE, ..) if evidence.sentence().contains("held the lock at once") => {
+        // Only the fast check of a mutex has a finding, and it looks for overlapping holds.
+        (NOT_LINEARIZABLE, _, Evidence::Finding(_)) if model.is_some_and(|it| it.ends_with("mutex")) => {
             anomaly_title("two-holders")
         }
         (name, ..) => anomaly_title(name),

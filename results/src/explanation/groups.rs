@@ -62,8 +62,8 @@ fn group<'a>(record: &Record<'a>, checker: &str, result: &'a CheckerResult, name
         evidence.retain(|(_, proof)| !named.contains(&key(proof)));
         (tally, count, at_least) = (&Json::Null, 1, true);
     }
-    let strongest = evidence.first().map(|(_, evidence)| *evidence);
-    let unit = match strongest.map(|it| (it, roles(it).shape)) {
+    let strongest = evidence.first().map(|&(index, it)| (it, roles(it, &result.particulars_at(index)).shape));
+    let unit = match strongest {
         Some((_, Shape::NotInSet(_) | Shape::NotInQueue(_))) => "element",
         Some((Evidence::TransactionCycle(_), _)) => "cycle",
         Some((proof, _)) if name == NOT_LINEARIZABLE && key(proof).is_some() => "key",
@@ -89,7 +89,7 @@ fn group<'a>(record: &Record<'a>, checker: &str, result: &'a CheckerResult, name
     let times = || cases.iter().filter_map(|case| case.time);
     Some(Group {
         anomaly: clean(anomaly_name(name), 60),
-        title: strongest.map_or_else(|| anomaly_title(name), kind_title),
+        title: strongest.map_or_else(|| anomaly_title(name), |(it, shape)| kind_title(result, it, shape)),
         count,
         unit: unit.to_owned(),
         at_least,

@@ -4,116 +4,45 @@ use std::fs;
 use std::path::Path;
 
 use checkers::Evidence;
+use checkers::internal::{AnomalyFacts, System};
 use checkers::registry::anomaly_name;
 
 use super::record::Record;
 use super::{Explanation, KeyOperation, Role};
 use crate::evidence::roles::{Roles, Shape};
-use crate::headline::anomaly;
+use crate::headline::{anomaly, quoted};
 use crate::words::{capitalized, distinct, list, moment, sentence};
 
 const MAX_NODES: usize = 3;
 
-/// Anomalies, separated by spaces, and what to check for them.
-const ADVICE: &[(&str, &str)] = &[
-    (
-        "stale-read stale non-monotonic-read wrong-value",
-        "how a node makes sure that its data is current before it answers a read",
-    ),
-    (
-        "lost lost-write lost-append",
-        "that a write is on disk and on enough replicas before it is acknowledged",
-    ),
-    ("lost-update", "that the comparison and the write of an update are one atomic step on one leader"),
-    (
-        "aborted-read aborted-event revived G1a dirty-update precommitted-read",
-        "that a write is reported as failed only if it cannot take effect, and is visible only after its commit",
-    ),
-    ("not-linearizable", "which node applied each of these operations, and whether two nodes led at once"),
-    (
-        "duplicated duplicate-elements",
-        "whether a request that is retried or delivered again is applied twice",
-    ),
-    (
-        "never-sent unwritten-value unexpected-element unexpected-key unexpected-write wrong-initial-value \
-         garbage-read future-read",
-        "where the value came from: an earlier run, a failed request, another key or damaged data",
-    ),
-    (
-        "unseen poll-skip int-poll-skip",
-        "whether a consumer's position moves past messages that it did not receive",
-    ),
-    ("gap", "whether the server drops events for a slow watcher or during a change of leader"),
-    (
-        "gap-after-resume replayed",
-        "at which revision a watch resumes, and whether its node has that revision",
-    ),
-    (
-        "out-of-order nonmonotonic-poll int-nonmonotonic-poll nonmonotonic-send int-nonmonotonic-send",
-        "whether a retry or a reconnection lets a later message overtake an earlier one",
-    ),
-    (
-        "inconsistent-offsets disagreement incompatible-order",
-        "whether two leaders wrote at the same place, or a new leader truncated entries that clients had seen",
-    ),
-    ("above-upper-bound", "whether an update is applied twice when it is retried or replicated"),
-    (
-        "below-lower-bound",
-        "whether concurrent updates overwrite each other, or a node answers before it has them all",
-    ),
-    ("impossible-sum", "whether an update is applied twice, in part or not at all"),
-    ("false-mismatch", "that a cas compares with the current value, and reports a conflict as another error"),
-    ("wrong-echo", "that the server copies the value of each request into its answer"),
-    ("hung-operation", "whether the server got the request, and whether the client library lost its answer"),
-    ("low-availability", "which errors the operations had, and under which faults"),
-    ("value-order timestamp-order", "how timestamps are assigned when the clocks of the nodes differ"),
-    (
-        "broken-link causal-reverse long-fork",
-        "whether a replica makes a write visible before the writes that precede it",
-    ),
-    (
-        "wrong-total wrong-final-balance unexplained-balance nil-balance",
-        "that both halves of a transfer are applied exactly once, and that a read sees both or neither",
-    ),
-    ("negative-value", "that a transfer checks the balance and withdraws in one atomic step"),
-    ("two-holders too-many-holders reader-with-writer", "how the first grant could expire early or be lost"),
-    ("held-twice", "whether a request of the holder is granted instead of refused"),
-    ("renewed-after-loss", "that a renewal verifies the owner of the lock"),
-    ("deadlock", "that a lock expires when its holder stops, even directly after the grant"),
-    (
-        "stale-token-accepted unissued-token",
-        "that the resource compares each token with the highest that it has seen",
-    ),
-    ("token-not-increasing token-reused", "that the counter of tokens survives a restart and a failover"),
-    ("two-leaders term-decreased", "that a node has its term and its vote on disk before it answers"),
-    (
-        "diverged",
-        "how a replica learns of the updates and deletions that it missed; if the nodes only need more time, \
-         `--opt settle=SECONDS` gives it",
-    ),
-    (
-        "stuck-transaction",
-        "how a prepared participant learns the decision; if the nodes only need more time, \
-         `--opt settle=SECONDS` gives it",
-    ),
-    (
-        "split-decision decision-changed acknowledged-but-aborted",
-        "whether a participant decides alone after it voted yes, or the coordinator forgets its decision",
-    ),
-    ("committed-despite-no", "that the coordinator commits only after every participant has voted yes"),
-    (
-        "refused-but-committed",
-        "that the coordinator reports an abort only after it has recorded that decision",
-    ),
-    (
-        "G2-item G2 g2 write-skew",
-        "that the transactions run as serializable, because snapshot isolation allows write skew",
-    ),
-];
-
-pub(super) fn advice(anomaly: &str) -> Option<&'static str> {
-    let lists = |names: &str| names.split(' ').any(|it| it == anomaly_name(anomaly));
-    ADVICE.iter().find(|(names, _)| lists(names)).map(|(_, advice)| *advice)
+/// Returns what to check, for the parts that the tested system has.
+fn advice(record: &Record<'_>, evidence: &Evidence, shape: Shape<'_>, has_release: bool) -> &'static str {
+    let system = System {
+        // One address can lead to several replicas.
+        has_replicas: record.plan.nodes.len() != 1 || !record.plan.endpoints.is_empty(),
+        // Maelstrom's protocol gives a program no disk.
+        has_disk: !record.plan.is_maelstrom(),
+    };
+    let has = |f: &str| quoted(evidence).iter().any(|it| it.f == f);
+    let is_duplicate_id = has("generate") && anomaly_name(anomaly(evidence)) == "duplicated";
+    match (shape, AnomalyFacts::of(anomaly(evidence))) {
+        (Shape::TwoHolders, _) if has_release || has("release") => {
+            "that a release verifies the owner of the lock"
+        }
+        (Shape::NotInQueue(_), _) => {
+            "that an element is stored safely before it is acknowledged, and kept until a consumer has finished it"
+        }
+        _ if is_duplicate_id && system.has_replicas => {
+            "whether two nodes, or one node after a restart, can issue the same id"
+        }
+        _ if is_duplicate_id => "whether concurrent requests, or a restart, can lead to the same id",
+        (_, Some(facts)) => facts.advice(system),
+        _ if has("txn") => "that the transactions run at the isolation level that was tested",
+        _ if system.has_replicas => {
+            "which node answered each of these operations, and what it knew at that time"
+        }
+        _ => "what the server knew when it answered each of these operations",
+    }
 }
 
 pub(super) fn of(
@@ -123,21 +52,9 @@ pub(super) fn of(
     operations: &[KeyOperation],
     interval: Option<(u64, u64)>,
 ) -> String {
-    let has = |f: &str| operations.iter().any(|it| it.text.starts_with(f));
-    let advice = match (roles.shape, advice(anomaly(evidence))) {
-        (Shape::TwoHolders, _) if has("release") => "that a release verifies the owner of the lock",
-        (Shape::NotInQueue(_), _) => {
-            "that an element is stored safely before it is acknowledged, and kept until a consumer has finished it"
-        }
-        _ if has("generate") && anomaly_name(anomaly(evidence)) == "duplicated" => {
-            "whether two nodes, or one node after a restart, can issue the same id"
-        }
-        (_, Some(advice)) => advice,
-        _ if matches!(evidence, Evidence::TransactionCycle(_)) || has("txn") => {
-            "that the transactions run at the isolation level that was tested"
-        }
-        _ => "which node answered each of these operations, and what it knew at that time",
-    };
+    // The only operation that an explanation adds to the evidence is a release by another client.
+    let has_release = operations.iter().any(|it| quoted(evidence).iter().all(|own| own.call != it.call));
+    let advice = advice(record, evidence, roles.shape, has_release);
     let Some((from, to)) = interval.filter(|_| record.is_run()) else {
         return sentence(&format!("check {advice}"));
     };

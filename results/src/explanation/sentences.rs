@@ -5,7 +5,7 @@ use checkers::{Evidence, Value};
 
 use super::record::Record;
 use crate::evidence::contrast::Contrast;
-use crate::evidence::roles::{Roles, Shape, affected_key, found, written};
+use crate::evidence::roles::{Roles, Shape, found, written};
 use crate::evidence::wording::{fields, steps};
 use crate::headline::{anomaly, quoted};
 use crate::words::{clean, counted, distinct, duration, name, sentence, value};
@@ -13,20 +13,16 @@ use crate::words::{clean, counted, distinct, duration, name, sentence, value};
 /// The longest cycle whose dependencies fit into a sentence.
 const MAX_STEPS: usize = 3;
 
+/// Returns a sentence for the kinds of evidence that have a better one than their checker's.
 pub(super) fn describe(
     record: &Record<'_>,
     evidence: &Evidence,
     roles: Roles<'_>,
     contrast: Option<&Contrast>,
-) -> String {
-    let own = match evidence {
+) -> Option<String> {
+    match evidence {
         Evidence::TransactionCycle(found) => cycle(record, found),
         _ => contrast.and_then(|it| it.sentence.clone()).or_else(|| pair(record, evidence, roles)),
-    };
-    let Some(own) = own else { return reported(record, evidence, roles, contrast) };
-    match crate::compat::evidence::whereabouts(evidence.sentence()).map(|it| record.clients().in_text(it)) {
-        Some(replicas) => format!("{own} {}.", crate::words::capitalized(&clean(&replicas, 300))),
-        None => own,
     }
 }
 
@@ -157,13 +153,14 @@ pub(super) fn operation(it: &QuotedOperation) -> String {
 }
 
 /// Returns the checker's own sentence, and adds the node and the time if it lacks them.
-fn reported(
+pub(super) fn reported(
     record: &Record<'_>,
     evidence: &Evidence,
+    key: Option<&Value>,
     roles: Roles<'_>,
     contrast: Option<&Contrast>,
 ) -> String {
-    let prefix = affected_key(evidence).map(|key| format!("key {key}: ")).unwrap_or_default();
+    let prefix = key.map(|key| format!("key {key}: ")).unwrap_or_default();
     let text = evidence.sentence();
     let text = sentence(&reworded(record, text.strip_prefix(&prefix).unwrap_or(text), quoted(evidence)));
     if let Some(addition) = contrast.and_then(|it| it.addition.as_ref()) {

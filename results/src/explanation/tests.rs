@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use checkers::evidence::Finding;
-use checkers::transactions::consistency::Anomaly;
 use checkers::{CheckResult, Evidence};
 use rand::SeedableRng;
 use rand::seq::IndexedRandom;
@@ -31,19 +30,25 @@ fn invalid(findings: impl IntoIterator<Item = Finding>) -> CheckResult {
 }
 
 #[test]
-fn every_anomaly_has_a_title() {
-    let listed = checkers::registry::ANOMALIES.iter().map(|it| it.name);
-    for name in listed.chain(Anomaly::all().map(Anomaly::name)) {
-        assert!(titles::listed_title(name).is_some(), "{name}");
-    }
+fn an_unknown_anomaly_has_its_name_as_title() {
     assert_eq!(anomaly_title("G1c"), "Circular information flow (G1c)");
     assert_eq!(anomaly_title("my-own-check"), "My own check");
 }
 
 #[test]
-fn every_anomaly_has_its_own_next_step() {
-    for listed in checkers::registry::ANOMALIES {
-        assert!(next_step::advice(listed.name).is_some(), "{}", listed.name);
+fn the_advice_names_only_the_parts_that_the_system_has() {
+    let history = history(&writes(1, 0, 0));
+    for (plan, has_disk, has_replicas) in [
+        (json!({"target": "t", "nodes": ["n1", "n2"]}), true, true),
+        (json!({"target": "t", "nodes": ["n1"]}), true, false),
+        (json!({"target": "t", "nodes": ["db:1"], "endpoints": ["db:1"]}), true, true),
+        (json!({"target": "maelstrom", "nodes": ["n1", "n2"]}), false, true),
+        (json!({"target": "maelstrom", "nodes": ["n1"]}), false, false),
+    ] {
+        let lost = Finding::new(&history, "lost", "1 is lost".to_owned(), &[0]);
+        let results = RunResults { plan, ..results(&history, invalid([lost]), true, &RunError::None) };
+        let step = Explanation::of(&results, &history).next_step.unwrap();
+        assert_eq!((step.contains("disk"), step.contains("replicas")), (has_disk, has_replicas), "{step}");
     }
 }
 

@@ -10,7 +10,7 @@ use super::record::Record;
 use super::{Explanation, KeyOperation, Outcome, Role, groups, leaders, next_step, sentences};
 use crate::check_results::CheckerResult;
 use crate::evidence::contrast::Contrast;
-use crate::evidence::roles::{Roles, Shape, affected_key};
+use crate::evidence::roles::{Roles, Shape};
 use crate::headline::{anomaly, quoted, strongest};
 use crate::words::{clean, distinct, list, name, sentence, value};
 
@@ -61,17 +61,22 @@ pub(super) fn explain<'a>(
             &format!(" In between, client {} sent a release at {when}, which succeeded.", record.client(it));
     }
     let released = release.as_ref().map(|_| "after a release by another client".to_owned());
-    let mut title = kind_title(evidence);
+    let mut title = kind_title(result, evidence, roles.shape);
+    // These titles end with the word `element`.
+    let names_element = match anomaly_name(anomaly(evidence)) {
+        "lost" => matches!(roles.shape, Shape::NotInSet(_) | Shape::NotInQueue(_)),
+        name => name == "duplicated",
+    };
     let mut notes = Vec::new();
     if groups::has_doubtful_losses(result) {
         notes.push(
             "Dequeues with an unknown outcome may have taken some of the missing elements, but not all."
                 .to_owned(),
         );
-    } else if let Some(element) = element.as_ref().filter(|_| title.ends_with(" element")) {
+    } else if let Some(element) = element.as_ref().filter(|_| names_element) {
         title += &format!(" {element}");
     }
-    title += &on_keys(evidence);
+    title += &on_keys(evidence, result.particulars_at(index).set);
     title.extend(cause.or(released).or_else(|| faults.phrase(record)).map(|cause| format!(", {cause}")));
     let operations = operations(record, evidence, roles, contrast.as_ref(), release.as_ref());
     let is_cycle = matches!(evidence, Evidence::TransactionCycle(_));
@@ -102,10 +107,10 @@ fn stored_faults(record: &Record<'_>, time: Option<u64>) -> Option<String> {
     Some(sentence(&format!("Faults around that time: {}", headline.faults.join("; "))))
 }
 
-fn on_keys(evidence: &Evidence) -> String {
+fn on_keys(evidence: &Evidence, set: Option<Value>) -> String {
     let keys: Vec<Value> = match evidence {
         Evidence::TransactionCycle(cycle) => distinct(cycle.steps.iter().filter_map(|step| step.key.clone())),
-        _ => affected_key(evidence).into_iter().collect(),
+        _ => Vec::from_iter(crate::evidence::key(evidence).cloned().or(set)),
     };
     let mut names: Vec<String> = keys.iter().map(name).collect();
     cold::sort_by(&mut names, |a, b| (a.len(), a).cmp(&(b.len(), b)));

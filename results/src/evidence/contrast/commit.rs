@@ -45,21 +45,19 @@ fn reports<'h>(case: &Case<'h>, id: &Value, it: &Operation<'h>) -> Vec<(String, 
 }
 
 pub(super) fn of(case: &Case<'_>) -> Option<Contrast> {
-    // Only the sentence names the transaction.
-    let (_, rest) = case.finding.sentence.split_once("transaction ")?;
-    let id: Value = serde_json::Deserializer::from_str(rest).into_iter().next()?.ok()?;
-    let transaction = format!("transaction {}", name(&id));
+    let id = case.particulars.transaction.as_ref()?;
+    let transaction = format!("transaction {}", name(id));
     let (mut request, mut labels) = (None::<Operation<'_>>, Vec::new());
     let mut participants: Vec<Participant<'_>> = Vec::new();
     for it in case.operations() {
         if it.invocation.f == "commit" {
             let asked = case.request(&it);
-            if field(asked, "txn").unwrap_or(asked) == id && request.is_none_or(|it| !case.is_quoted(&it)) {
+            if field(asked, "txn").unwrap_or(asked) == *id && request.is_none_or(|it| !case.is_quoted(&it)) {
                 request = Some(it);
             }
             continue;
         }
-        let reports = reports(case, &id, &it);
+        let reports = reports(case, id, &it);
         if case.is_quoted(&it) {
             let words: Vec<String> = reports.iter().map(|(who, what)| format!("{what} on {who}")).collect();
             labels.push((it.call, clean(&format!("{transaction}: {}", words.join(", ")), 160)));
@@ -100,7 +98,7 @@ pub(super) fn of(case: &Case<'_>) -> Option<Contrast> {
     });
     let rows = client.into_iter().chain(participants.iter().filter_map(row)).collect();
     let shows_mistake = |it: &&Operation<'_>| {
-        it.invocation.f == "outcome" && reports(case, &id, it).iter().any(|(_, what)| is_wrong(what))
+        it.invocation.f == "outcome" && reports(case, id, it).iter().any(|(_, what)| is_wrong(what))
     };
     let answer = if reported == Some(COMMITTED) { " → committed" } else { "" };
     labels.extend(request.map(|it| (it.call, format!("commit {transaction}{answer}"))));

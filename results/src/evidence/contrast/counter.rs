@@ -38,8 +38,7 @@ pub(super) fn of(case: &Case<'_>) -> Option<Contrast> {
     };
     let (expected, seen) = (bounds(wrong), case.answer(wrong)?.as_int().unwrap_or(0));
     // The checker may have had another initial value, or have allowed the replica to lag.
-    let stated = [format!("at least {},", expected[0]), format!("at most {},", expected[1])];
-    stated.iter().find(|bound| case.finding.sentence.contains(*bound))?;
+    case.particulars.bound.filter(|bound| expected.contains(bound))?;
     let difference = Row::of_number(String::new(), expected, seen).wrong?;
     natural_sort(&mut nearest, |(replica, _)| replica);
     let row = |(replica, read): &(String, Operation<'_>)| {
@@ -47,7 +46,7 @@ pub(super) fn of(case: &Case<'_>) -> Option<Contrast> {
         Some(Row::of_number(format!("{replica} at {}", case.ended(read)), bounds(read), seen))
     };
     let is_run = case.history.nemesis().any(|(_, event)| event.f == "phase");
-    let hint = match !is_run && case.finding.sentence.contains("--initial") {
+    let hint = match !is_run && case.particulars.is_first_read {
         true => " If the counter started at another value, say so with --initial.",
         false => "",
     };

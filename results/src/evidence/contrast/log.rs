@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::{OpStatus, Operation, ValueRef};
 
-use super::{Case, Contrast, Row, Table, named, shown};
+use super::{Case, Contrast, Row, Table, shown};
 use crate::evidence::wording::{field, word};
-use crate::words::list;
+use crate::words::{list, name};
 
 /// A revision or an offset, with its value.
 type Entry<'h> = (i64, ValueRef<'h>);
@@ -52,22 +52,34 @@ pub(super) fn of_watch<'h>(case: &Case<'h>) -> Option<Contrast> {
 }
 
 pub(super) fn of_partition<'h>(case: &Case<'h>) -> Option<Contrast> {
-    // Only the sentence names the key.
-    let key = case.finding.sentence.split_once("key ")?.1.split(' ').next()?.trim_matches([',', ':', '"']);
+    let key = case.particulars.log.as_ref()?;
+    // In JSON, the keys of a poll's answer are strings even if those of the sends are numbers.
+    let digits = key.as_int().map(|number| number.to_string());
+    let is_key =
+        |it: ValueRef<'_>| it == *key || digits.as_deref().is_some_and(|text| it.as_str() == Some(text));
     let access = |it: &Operation<'h>| {
-        let (mut access, answer) = (Access::default(), case.answer(it));
-        for step in answer.unwrap_or(case.request(it)).as_list().into_iter().flatten() {
-            if let Some((_, _, sent)) = step.as_triple().filter(|(_, it, _)| named(*it) == key) {
+        let mut access = Access::default();
+        let request = case.request(it);
+        let answer = case.answer(it);
+        // The `kafka` workload has one send or poll in each operation, and Jepsen has a list of steps.
+        if field(request, "key").is_some_and(is_key) {
+            let offset = answer.and_then(ValueRef::as_int);
+            access.wrote.extend(field(request, "message").map(|message| (offset, message)));
+            access.received.extend(answer.into_iter().flat_map(entries));
+            return access;
+        }
+        for step in answer.unwrap_or(request).as_list().into_iter().flatten() {
+            if let Some((_, _, sent)) = step.as_triple().filter(|(_, it, _)| is_key(*it)) {
                 let placed = sent.as_pair().filter(|_| answer.is_some());
                 access.wrote.push(placed.map_or((None, sent), |(offset, value)| (offset.as_int(), value)));
             } else if let Some((_, polled)) = step.as_pair().filter(|(f, _)| word(*f) == Some("poll")) {
-                let lists = polled.as_map().into_iter().flatten().filter(|(it, _)| named(*it) == key);
+                let lists = polled.as_map().into_iter().flatten().filter(|(it, _)| is_key(*it));
                 access.received.extend(lists.flat_map(|(_, list)| entries(list)));
             }
         }
         access
     };
-    let caption = format!("What was sent to key {}, and what was polled", crate::words::clean(key, 60));
+    let caption = format!("What was sent to key {}, and what was polled", name(key));
     compare(case, &access, Words { place: "offset", column: "Offset", write: "send", read: "poll", caption })
 }
 
@@ -114,9 +126,6 @@ fn compare<'h>(
         }
         places.extend(received.iter().map(|(at, _)| *at));
     }
-    let number = |text: &str| text.split(|c: char| !c.is_ascii_digit()).next()?.parse::<i64>().ok();
-    let mentioned: Vec<i64> =
-        case.finding.sentence.split(&format!("{} ", words.place)).skip(1).filter_map(number).collect();
     let next = |at: i64| places.range(at..).nth(1).copied();
     let jump = received
         .windows(2)
@@ -125,7 +134,7 @@ fn compare<'h>(
     let of_writes = received.iter().filter(|(_, value)| wrote.iter().any(|it| it.1 == *value)).map(|it| it.0);
     let of_writes = of_writes.chain(wrote.iter().filter_map(|it| it.0));
     let focus: Vec<i64> = match jump {
-        _ if !mentioned.is_empty() => mentioned,
+        _ if !case.particulars.places.is_empty() => case.particulars.places.clone(),
         Some(jump) if problem.contains("poll") => jump.to_vec(),
         _ => of_writes.take(3).collect(),
     };
@@ -139,7 +148,7 @@ fn compare<'h>(
             here.first().and_then(|n| received[..*n].iter().map(|it| it.0).max()).filter(|it| *it > at);
         let is_missed = match problem {
             "gap" | "gap-after-resume" => at >= last && received.iter().all(|it| it.0 < last || it.0 > at),
-            "lost-write" | "unseen" => at == last,
+            "lost" | "lost-write" | "unseen" => at == last,
             _ => problem.ends_with("poll-skip") && (first..last).contains(&at),
         };
         let wrong = match (problem, &seen[..]) {

@@ -10,12 +10,12 @@ mod log;
 mod replicas;
 
 use checkers::evidence::Finding;
+use checkers::internal::{Facts, Particulars, Picture, Subject};
 use checkers::{Evidence, History, OpStatus, Operation, ValueRef};
 use serde::Serialize;
 
-use super::PROGRAM;
-use super::anomaly;
 use super::wording::fields;
+use super::{PROGRAM, anomaly, picture};
 use crate::check_results::CheckerResult;
 use crate::lanes::Clients;
 use crate::words::{clean, moment, name};
@@ -86,21 +86,14 @@ impl Contrast {
         let quoted: Vec<Operation<'_>> = quoted.collect::<Option<_>>()?;
         let key = quoted[0].invocation.value.as_pair().map(|(key, _)| key);
         let key = key.filter(|key| finding.key.as_ref().is_some_and(|named| *key == *named));
-        let case = Case { history, clients, finding, quoted, key };
-        match finding.problem.as_str() {
-            _ if checker.contains("commit") => commit::of(&case),
-            _ if checker.ends_with("watch") => log::of_watch(&case),
-            _ if checker.ends_with("kafka") => log::of_partition(&case),
-            "above-upper-bound" | "below-lower-bound" => counter::of(&case),
-            "diverged" => replicas::of_reads(&case),
-            "wrong-total"
-            | "negative-value"
-            | "nil-balance"
-            | "unexpected-key"
-            | "unexplained-balance"
-            | "wrong-final-balance" => {
-                bank::of(&case, result.details.get("total").and_then(|it| it.as_i64()))
-            }
+        let case = Case { history, clients, finding, particulars: result.particulars_at(index), quoted, key };
+        match (Facts::by_name(checker).subject, picture(&result.evidence[index])) {
+            (Subject::Commits, _) => commit::of(&case),
+            (Subject::Watches, _) => log::of_watch(&case),
+            (Subject::Logs, _) => log::of_partition(&case),
+            (_, Picture::Counter) => counter::of(&case),
+            (_, Picture::Replicas) => replicas::of_reads(&case),
+            (_, Picture::Balances) => bank::of(&case, result.details.get("total").and_then(|it| it.as_i64())),
             _ => None,
         }
     }
@@ -145,6 +138,7 @@ struct Case<'h> {
     history: &'h History,
     clients: Clients,
     finding: &'h Finding,
+    particulars: Particulars,
     /// Never empty.
     quoted: Vec<Operation<'h>>,
     /// The key, if the values of the history are `[key, value]`.

@@ -12,7 +12,7 @@ use crate::evidence::wording::{field, word};
 const MAX_EVENTS: usize = 500_000;
 
 /// The evidence of this anomaly has only the two writes. Their holds show how the first token became stale.
-pub(super) const STALE_TOKEN: &str = "stale-token-accepted";
+const STALE_TOKEN: &str = "stale-token-accepted";
 
 struct Hold {
     process: Process,

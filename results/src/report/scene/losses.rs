@@ -1,6 +1,6 @@
 //! Finds all elements that a set or queue lost. The evidence names only the first few.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use checkers::internal::{Facts, Subject};
 use checkers::{OpStatus, Operation, ValueRef};
@@ -20,19 +20,29 @@ struct Element {
     acknowledged: Option<usize>,
     /// The latest completion of a read that contains the element.
     seen: Option<usize>,
+    /// The earliest such completion among the searched reads.
+    first_seen: Option<usize>,
     /// Acknowledgements minus dequeues.
     surplus: i64,
 }
 
-/// Returns the elements that the read or dequeue invoked at `last` shows to be missing.
-pub(super) fn of(object: &Object<'_>, checker: &str, last: usize) -> Option<Json> {
+/// Returns the elements that one of the reads or dequeues invoked at `finals` shows to be missing. These positions
+/// ascend.
+pub(super) fn of(object: &Object<'_>, checker: &str, finals: &[usize]) -> Option<Json> {
+    let last = *finals.last()?;
     let mut elements: HashMap<ValueRef<'_>, Element> = HashMap::new();
     let (mut reads, mut is_queue) = (Vec::new(), false);
     for operation in object.before(usize::MAX).filter(|it| it.status() != OpStatus::Fail) {
         match operation.invocation.f.as_str() {
             f @ ("add" | "enqueue") => {
                 is_queue = f == "enqueue";
-                let new = Element { call: operation.call, acknowledged: None, seen: None, surplus: 0 };
+                let new = Element {
+                    call: operation.call,
+                    acknowledged: None,
+                    seen: None,
+                    first_seen: None,
+                    surplus: 0,
+                };
                 let element = elements.entry(object.without_key(operation.invocation.value)).or_insert(new);
                 element.surplus += i64::from(operation.ret().is_some());
                 if operation.ret().is_some_and(|ret| element.acknowledged.is_none_or(|known| ret < known)) {
@@ -63,6 +73,7 @@ pub(super) fn of(object: &Object<'_>, checker: &str, last: usize) -> Option<Json
             scanned += 1;
             if let Some(element) = elements.get_mut(&value) {
                 element.seen.get_or_insert(ret);
+                element.first_seen = Some(ret);
                 element.surplus -= 1;
             }
         }
@@ -71,14 +82,24 @@ pub(super) fn of(object: &Object<'_>, checker: &str, last: usize) -> Option<Json
     // The read that misses the element, when the element became known, and its add.
     let mut lost: Vec<[usize; 3]> = Vec::new();
     let mut only_read = false;
-    for element in elements.values() {
-        let is_missing = if is_queue { element.surplus > 0 } else { element.seen < Some(last) };
+    let content = |call: &usize| (*call, returned(object, &object.operation(*call)).collect());
+    let contents: Vec<(usize, HashSet<ValueRef<'_>>)> = finals.iter().map(content).collect();
+    for (value, element) in &elements {
         let known = element.acknowledged.filter(|at| *at < last).or(element.seen.filter(|_| uses_all_reads));
-        let Some(known) = known.filter(|_| is_missing) else { continue };
+        let Some(known) = known else { continue };
+        let first_known = known.min(element.first_seen.unwrap_or(known));
+        let lacking = if is_queue {
+            (element.surplus > 0).then_some(last)
+        } else {
+            contents.iter().rfind(|(call, held)| first_known < *call && !held.contains(value)).map(|it| it.0)
+        };
+        let Some(lacking) = lacking else { continue };
         let known = known.min(element.seen.filter(|_| !is_queue).unwrap_or(known));
+        // Another replica may have returned the element after the read that lacks it.
+        let known = if known < lacking { known } else { first_known };
         only_read |= element.acknowledged != Some(known);
         let next = searched.partition_point(|call| *call < element.seen.unwrap_or(known));
-        let missed = searched.get(next).filter(|_| uses_all_reads).map_or(last, |call| *call);
+        let missed = searched.get(next).filter(|_| uses_all_reads).map_or(lacking, |call| lacking.min(*call));
         lost.push([missed, known, element.call]);
     }
     Some(

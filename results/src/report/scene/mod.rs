@@ -12,15 +12,16 @@ mod states;
 
 use checkers::Evidence;
 use checkers::evidence::QuotedOperation;
-use checkers::internal::{Facts, Subject, cold};
+use checkers::internal::{Facts, Particulars, Picture, Subject, cold};
 use serde_json::{Value as Json, json};
 
 use self::source::{Object, Source};
 use super::ReportInput;
 use crate::addresses::Addresses;
 use crate::evidence::contrast::Contrast;
+use crate::evidence::picture;
 use crate::evidence::roles::roles;
-use crate::headline::{PROGRAM, quoted};
+use crate::headline::{PROGRAM, anomaly, quoted};
 use crate::lanes::Clients;
 use crate::run_results::CheckerResult;
 use crate::words;
@@ -62,7 +63,7 @@ pub(super) fn attach(data: &mut Json, input: &ReportInput<'_>, addresses: &Addre
 
 struct Scenes<'s> {
     source: &'s Source<'s>,
-    /// The lost elements by the read that reveals them, which many pieces of evidence share.
+    /// The lost elements by the last read that reveals them, which many pieces of evidence share.
     losses: Vec<(usize, Json)>,
     /// The model steps that are left for this report.
     steps: usize,
@@ -81,7 +82,8 @@ impl Scenes<'_> {
         if quoted(evidence).iter().any(|it| it.ret.unwrap_or(it.call) >= source.history.len()) {
             return None;
         }
-        let roles = roles(evidence).with_culprit(evidence, contrast);
+        let particulars = result.particulars_at(index);
+        let roles = roles(evidence, &particulars).with_culprit(evidence, contrast);
         let last = roles.reveals.or(quoted(evidence).last())?;
         let object = source.object(checker, evidence);
         let (mut operations, optional) = operations(&object, result, evidence, last.call);
@@ -105,11 +107,6 @@ impl Scenes<'_> {
             }
         }
         let mut scene = json!({"gap": roles.gap.map(words::duration)});
-        let problem = match evidence {
-            Evidence::Finding(found) => found.problem.as_str(),
-            Evidence::SetElement(found) => found.problem.as_str(),
-            _ => "",
-        };
         let model = result.details.get("model").and_then(Json::as_str);
         let first = operations.first()?.call;
         // Other guarantees do not tie the state to real time.
@@ -124,13 +121,13 @@ impl Scenes<'_> {
         } else if result.algorithm == PROGRAM {
             // The pictures of locks and losses assume the rules of the built-in checkers.
         } else if model.is_none()
-            && (problem == locks::STALE_TOKEN || operations.iter().any(|it| it.f == "acquire"))
+            && (picture(evidence) == Picture::Locks || operations.iter().any(|it| it.f == "acquire"))
         {
-            let added = locks::add(&mut scene, &object, problem, &operations, last);
+            let added = locks::add(&mut scene, &object, anomaly(evidence), &operations, last);
             total += added.len();
             drawn.extend(added);
-        } else if problem == "lost" {
-            scene["losses"] = self.losses(&object, checker, last.call).into();
+        } else if picture(evidence) == Picture::Losses {
+            scene["losses"] = self.losses(&object, checker, last.call, &particulars).into();
         }
         if let Evidence::Linearizability(found) = evidence {
             total += found.window_omitted;
@@ -140,9 +137,19 @@ impl Scenes<'_> {
         Some(scene)
     }
 
-    fn losses(&mut self, object: &Object<'_>, checker: &str, read: usize) -> usize {
-        self.losses.iter().position(|(known, _)| *known == read).unwrap_or_else(|| {
-            self.losses.push((read, losses::of(object, checker, read).into()));
+    fn losses(
+        &mut self,
+        object: &Object<'_>,
+        checker: &str,
+        read: usize,
+        particulars: &Particulars,
+    ) -> usize {
+        // The checker has counted what any final read lacks.
+        let finals = particulars.final_reads.iter().map(|it| it.call).filter(|call| object.has(*call));
+        let finals = Vec::from_iter(cold::set(finals.chain([read])));
+        let last = finals[finals.len() - 1];
+        self.losses.iter().position(|(known, _)| *known == last).unwrap_or_else(|| {
+            self.losses.push((last, losses::of(object, checker, &finals).into()));
             self.losses.len() - 1
         })
     }

@@ -81,11 +81,14 @@ impl<'h> Source<'h> {
         let call = operation.call;
         let completion = self.history.partner(call).and_then(|at| self.history.get(at));
         let node = completion.and_then(|it| it.node).or_else(|| self.history.get(call)?.node);
+        let recorded: Vec<ValueRef<'_>> =
+            self.history.get(call).iter().chain(&completion).map(|it| it.value).collect();
         json!({
             "call": call,
             "process": operation.process,
             "node": node.filter(|_| self.has_nodes).map(|node| self.node(node)),
-            "text": text(operation),
+            "f": brief(&operation.f),
+        "text": text(operation, &recorded),
             "status": operation.fate,
             "error": completion.and_then(|it| it.error()).map(|error| trimmed_text(&plain(error), 200)),
             "from": self.at(call),
@@ -154,16 +157,23 @@ pub(super) fn brief(value: &dyn Display) -> String {
     visible(&text).into_owned()
 }
 
-fn text(operation: &QuotedOperation) -> String {
+/// Words an operation. `recorded` has its request and its answer as they are in the history.
+fn text(operation: &QuotedOperation, recorded: &[ValueRef<'_>]) -> String {
     let QuotedOperation { f, input, output, .. } = operation;
     // Checkers quote a long collection as `767 elements, with 0`.
-    let is_summary =
-        |text: &&str| text.split_once(" elements").is_some_and(|(n, _)| n.parse::<u64>().is_ok());
-    let shown = |value: &Value| match value.as_str().filter(is_summary) {
-        Some(summary) => brief(&summary),
-        None if value.is_nil() => "nothing".to_owned(),
-        None => fields(value).map_or_else(|| brief(value), |text| brief(&text)),
+    let is_summary = |text: &&str| {
+        let is_text = |value: ValueRef<'_>| value.as_str() == Some(*text);
+        let has_text =
+            |value: &ValueRef<'_>| is_text(*value) || value.as_pair().is_some_and(|it| is_text(it.1));
+        !recorded.iter().any(has_text)
     };
+    let worded = |value: &Value| match fields(value) {
+        Some(text) => brief(&text),
+        None if value.is_nil() => "nothing".to_owned(),
+        None => brief(value),
+    };
+    let shown =
+        |value: &Value| value.as_str().filter(is_summary).map_or_else(|| worded(value), |it| brief(&it));
     let token = output.iter().chain([input]).find_map(|it| it.get("token")).filter(|it| !it.is_nil());
     let f = brief(f);
     match (f.as_str(), output) {
@@ -174,7 +184,7 @@ fn text(operation: &QuotedOperation) -> String {
             }
         }
         ("cas", _) if input.as_pair().is_some() && output.iter().all(|it| it.is_nil() || it == input) => {
-            let values: Vec<String> = input.as_list().into_iter().flatten().map(shown).collect();
+            let values: Vec<String> = input.as_list().into_iter().flatten().map(worded).collect();
             format!("cas {}", values.join(" to "))
         }
         ("txn", Some(output)) if !output.is_nil() => {
