@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use checkers::Evidence;
 use serde_json::Value as Json;
 
+use crate::early_end::CAUSE;
 use crate::nemesis::NemesisLog;
 use crate::nemesis::events::{FromValue, ServerEvent};
 use crate::run_results::RunResults;
@@ -75,6 +76,9 @@ impl Addresses {
             texts.extend(&mut headline.faults);
         }
         for (_, result) in &mut checkers.0 {
+            if let Some(cause) = result.details.get_mut(CAUSE) {
+                self.replace_in_json(cause);
+            }
             texts.push(&mut result.reason);
             if let Some(Json::String(note)) = result.details.get_mut("note") {
                 texts.push(note);

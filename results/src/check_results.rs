@@ -11,12 +11,18 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::nemesis::events::Payload;
 
-/// How the status of a crash begins if the harness has stopped a server for breaking the protocol.
-pub const MISTAKE: &str = "protocol error: it ";
+/// The entry among the checkers that records the cause of a harness failure.
+pub const HARNESS: &str = "harness";
+/// The detail of an `unknown` whose check reached its time limit.
+pub const OUT_OF_TIME: &str = "out_of_time";
+/// The detail of the result `run` if the run ended because a violation was proven.
+pub const ENDED_AT_PROOF: &str = "ended_at_proof";
 /// The name of the check of [service](crate::service) among the checkers of a run.
 pub const SERVICE: &str = "service";
 /// The detail of that check that counts the operations of the load that made progress.
 pub(crate) const PROGRESS: &str = "progress";
+/// The detail of that check with the most frequent error of a failed run without faults.
+pub(crate) const MAIN_ERROR: &str = "main_error";
 /// The detail in which a check of the engine returns its failures.
 pub(crate) const FAILURES: &str = "run_failures";
 

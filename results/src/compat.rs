@@ -3,13 +3,15 @@
 //! Each inner module holds the former items of one module, which re-exports them with a glob.
 #![allow(deprecated, missing_docs)]
 
+pub(crate) mod failures;
+
 pub(crate) mod compose {
     #[deprecated(note = "use `RunError`")]
     pub use crate::compose::RunError as Trouble;
 
     #[deprecated(note = "use `RunResults::harness_failure`")]
     pub fn trouble_told(reason: &str) -> &str {
-        crate::start_failure::legacy_failure(reason)
+        super::failures::harness_failure(reason)
     }
 }
 

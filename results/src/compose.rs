@@ -10,7 +10,7 @@ use checkers::Verdict;
 
 use crate::check_results::{CheckerResults, PROGRESS, Recovery, SERVICE};
 use crate::coverage::{Coverage, CoverageVerdict};
-use crate::start_failure::StartFailure;
+use crate::early_end::EarlyEnd;
 
 #[doc(hidden)]
 pub use crate::compat::compose::*;
@@ -76,9 +76,9 @@ pub fn compose(
             (Invalid, exit_code::INVALID, format!("{finding} The harness failed later: {}", sentence(cause)))
         }
         (RunError::Failed(cause), Unknown | Valid, _, _) => {
-            let reason = match StartFailure::in_deployment(cause) {
-                Some(failure) => failure.reason(),
-                None => format!("The harness failed: {}", sentence(cause)),
+            let reason = match EarlyEnd::of(checkers, cause) {
+                EarlyEnd::NotStarted(failure) => failure.describe().reason(),
+                _ => format!("The harness failed: {}", sentence(cause)),
             };
             (Unknown, exit_code::HARNESS_FAILURE, reason)
         }

@@ -200,7 +200,8 @@ impl FaultCoverage {
             if heal.healed {
                 self.healed += 1;
             } else {
-                self.note(heal.reason.as_deref());
+                let title = heal.not_started().map(|failure| failure.title);
+                self.note(title.as_deref().or(heal.reason.as_deref()));
             }
         }
     }

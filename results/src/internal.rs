@@ -1,6 +1,8 @@
 //! Items for the other crates of Stormglass. They can change in any release.
 
-pub use crate::check_results::MISTAKE;
+pub use crate::check_results::{ENDED_AT_PROOF, OUT_OF_TIME};
+pub use crate::crash_cause::{CrashCause, ProtocolMistake};
+pub use crate::early_end::{CAUSE, EarlyEnd, WithCause};
 pub use crate::explanation::account::Account;
 pub use crate::explanation::titles::is_built_in_anomaly;
 pub use crate::failures::{
@@ -16,9 +18,9 @@ pub use crate::messages::{CLIENT, Claim, Entry, Kind, MESSAGES};
 pub use crate::overview::timeouts::Timeouts;
 pub use crate::power_failures::power_failures;
 pub use crate::promise::{DEFAULT_LEVEL, line as promise};
-pub use crate::run_results::ENDED_AT_PROOF;
 pub use crate::service::locks::lease;
 pub use crate::stack_trace::last_with_traces;
+pub use crate::start_failure::NotStarted;
 pub use crate::stored_plan::{ChangedSetting, LogRules, Shrunk, SimulationSummary, StoredPlan, TimeoutScope};
 pub use crate::suite_run::reported_anomalies;
 

@@ -26,6 +26,7 @@
 //! | `messages` | the messages and states of the servers, and those that led to a violation |
 //! | [`context`] | the commit, pipeline and suite of a run |
 //! | [`start_failure`], [`low_service`] | a system that did not start, or served almost nothing |
+//! | `crash_cause`, `early_end` | why a server or a run ended, as the engine recorded it |
 //! | [`store`] | writing and reading run directories |
 //! | [`report`] | `report.html` |
 //! | [`summary`] | a short summary for terminals and as Markdown |
@@ -80,6 +81,8 @@ pub mod compose;
 pub mod context;
 mod control;
 pub mod coverage;
+mod crash_cause;
+mod early_end;
 mod evidence;
 mod expectation;
 pub mod explanation;

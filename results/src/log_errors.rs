@@ -11,7 +11,6 @@ use serde_json::Value as Json;
 
 use crate::nemesis::NemesisLog;
 use crate::nemesis::events::phase;
-use crate::service::is_contention;
 use crate::store::{file, read_file};
 use crate::words::{clean, number};
 
@@ -39,6 +38,9 @@ const ABOUT_PEERS: [&str; 12] = [
 const ABOUT_TABLES: [&str; 2] = ["relation \"stormglass_", "duplicate key"];
 /// A server that recovers from damaged files often only warns.
 const DOUBTS: [&str; 6] = ["warn", "unexpected", "truncat", "invalid", "missing", "checksum"];
+/// SQL servers log each transaction that loses against another.
+const ABOUT_TRANSACTIONS: [&str; 4] =
+    ["could not serialize", "deadlock detected", "deadlock found", "conflict with recovery"];
 /// Structured logs have a field `error` at these levels too.
 const ROUTINE: [&str; 6] = ["level=info", "level=debug", "\"info\"", "\"debug\"", "[info]", "[debug]"];
 
@@ -119,7 +121,7 @@ fn most_frequent(text: &str, has_faults: bool) -> Option<(u64, &str)> {
     for line in text.lines().filter(|line| is_complaint(line) && !is_routine(line)) {
         let lower = line.to_lowercase();
         let has = |parts: &[&str]| parts.iter().any(|part| lower.contains(part));
-        if !(is_contention(&lower) || has(&ABOUT_TABLES) || has_faults && has(&ABOUT_PEERS)) {
+        if !(has(&ABOUT_TRANSACTIONS) || has(&ABOUT_TABLES) || has_faults && has(&ABOUT_PEERS)) {
             counts.entry(stable::stable(line)).or_insert((0, line)).0 += 1;
         }
     }

@@ -4,9 +4,10 @@
 
 use serde::Serialize;
 
+use crate::compat::failures as old;
 use crate::compose::exit_code;
 use crate::run_results::RunResults;
-use crate::service::{LOCK_SECONDS, SERVICE, is_contention};
+use crate::service::{CONFLICTS, LOCK_SECONDS, SERVICE};
 use crate::suite_run::SuiteRun;
 
 const TITLE: &str = "No violation found, but the system served almost nothing";
@@ -59,9 +60,13 @@ fn few_operations(results: &RunResults) -> Option<String> {
         .iter()
         .filter(|it| it.f == "acquire" && it.fate == "fail" && is_unanswered(&it.error));
     let refused = unanswered.fold(refused, |rest, it| rest.saturating_sub(it.count));
-    let conflicts = operations.errors.iter().filter(|it| it.f != "acquire" && is_contention(&it.error));
+    // Only the clients of a run say which refusals are contention.
+    let conflicts = results.checker(SERVICE).map_or(0, |service| {
+        let stored = service.details.get(CONFLICTS).and_then(serde_json::Value::as_u64);
+        stored.unwrap_or_else(|| old::conflicts(operations) as u64)
+    });
     let (ok, all) = (operations.all.ok.count, operations.all.count);
-    let served = ok as f64 + refused as f64 + conflicts.map(|it| it.count as f64).sum::<f64>();
+    let served = ok as f64 + refused as f64 + conflicts as f64;
     (served < MIN_OPERATIONS * all as f64).then(|| {
         format!("Only {ok} of {all} operations succeeded ({:.1} %).", 100.0 * ok as f64 / all as f64)
     })

@@ -19,6 +19,7 @@ use checkers::internal::cold;
 use serde::Serialize;
 
 pub use crate::addresses::Addresses;
+use crate::check_results::{MAIN_ERROR, SERVICE};
 use crate::compose::exit_code;
 use crate::explanation::Explanation;
 use crate::failures::{self, BrokenInvariantEvent, FailureKind, Judgement};
@@ -213,6 +214,9 @@ pub fn clarify(results: &mut RunResults, history: &History, log: &NemesisLog) {
         && !results.reason.contains(&first.error)
     {
         results.reason += &format!(" Operations failed with: {}.", first.error);
+        if let Some((_, service)) = results.checkers.0.iter_mut().find(|(name, _)| name == SERVICE) {
+            service.details.insert(MAIN_ERROR.to_owned(), first.error.as_str().into());
+        }
     }
 }
 

@@ -4,26 +4,23 @@ use std::time::Duration;
 
 use checkers::{CheckResult, Evidence, Verdict};
 
+use crate::check_results::ENDED_AT_PROOF;
 use crate::check_results::FAILURES;
 pub use crate::check_results::{CheckerResult, CheckerResults, Counterexample, Recovery};
+use crate::compat::failures as old;
 use crate::compose::{Overall, RunError, compose, exit_code, has_worked};
 use crate::coverage::Coverage;
+use crate::early_end::EarlyEnd;
 use crate::headline::Headline;
-use crate::start_failure::{StartFailure, legacy_failure};
+use crate::start_failure::StartFailure;
 use crate::stats::Stats;
 
+pub use crate::check_results::HARNESS;
 #[doc(hidden)]
 pub use crate::compat::run_results::*;
 
 /// The version of the formats that this crate writes, and the newest that it reads.
 pub const FORMAT: u32 = 1;
-
-/// The entry among the checkers that records the cause of a harness failure.
-pub const HARNESS: &str = "harness";
-
-/// How the reason of the entry `run` begins if the run ended at a proof.
-#[doc(hidden)]
-pub const ENDED_AT_PROOF: &str = "the run ended when ";
 
 /// The contents of `results.json`.
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
@@ -117,7 +114,9 @@ impl RunResults {
     pub fn harness_failure(&self) -> Option<&str> {
         match self.checker(HARNESS) {
             Some(failure) => Some(&failure.reason),
-            None => (self.exit_code == exit_code::HARNESS_FAILURE).then(|| legacy_failure(&self.reason)),
+            None => {
+                (self.exit_code == exit_code::HARNESS_FAILURE).then(|| old::harness_failure(&self.reason))
+            }
         }
     }
 
@@ -129,7 +128,9 @@ impl RunResults {
     /// Returns whether the run ended on purpose, because its history already proved a violation.
     pub(crate) fn stopped_at_proof(&self) -> bool {
         self.verdict == Verdict::Invalid
-            && self.checker("run").is_some_and(|it| it.reason.starts_with(ENDED_AT_PROOF))
+            && self
+                .checker("run")
+                .is_some_and(|it| it.details.contains_key(ENDED_AT_PROOF) || old::ended_at_proof(&it.reason))
     }
 
     /// Returns the checkers for display, without those that only miss the rest of a run that stopped at its proof.
@@ -158,7 +159,10 @@ impl RunResults {
 impl StartFailure {
     /// Returns the failure that ended the run during deployment, unless the harness caused it.
     pub fn of(results: &RunResults) -> Option<Self> {
-        Self::in_deployment(results.harness_failure()?)
+        match EarlyEnd::of(&results.checkers, results.harness_failure()?) {
+            EarlyEnd::NotStarted(failure) => Some(failure.describe()),
+            _ => None,
+        }
     }
 }
 

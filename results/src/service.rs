@@ -25,7 +25,7 @@ use crate::nemesis::NemesisLog;
 use crate::nemesis::events::phase;
 use crate::run_results::RunResults;
 use crate::stored_plan::StoredPlan;
-pub(crate) use contention::is_contention;
+pub(crate) use contention::{is_client_down, is_contention};
 pub use measure::{ProgressMeasure, ProgressRules};
 use successes::{Load, Success};
 use windows::{Tolerable, Window};
@@ -39,6 +39,8 @@ const LOAD: &str = "load";
 const LOAD_SPAN: &str = "load_span";
 /// The detail that counts the seconds of the load in which a lock service worked.
 pub(crate) const LOCK_SECONDS: &str = "lock_seconds";
+/// The detail that counts the operations, other than `acquire`, that failed by contention.
+pub(crate) const CONFLICTS: &str = "conflicts";
 
 const SECOND: u64 = 1_000_000_000;
 /// A system may pause for this long, or for one operation timeout, when a fault removes its leader.
@@ -111,6 +113,7 @@ pub struct Service {
     by_fault: BTreeMap<String, Served>,
     progress: usize,
     lock_seconds: Option<u64>,
+    conflicts: usize,
     /// The reason why the successes are insufficient for `valid`.
     shortfall: Option<String>,
 }
@@ -144,6 +147,7 @@ impl Service {
             by_fault,
             progress: load.progress().count(),
             lock_seconds: locks::served_seconds(history, &load),
+            conflicts: history.events().filter(|it| is_contention(it) && *it.f != *"acquire").count(),
             shortfall,
         })
     }
@@ -160,6 +164,7 @@ impl Service {
         };
         check_result
             .with(PROGRESS, self.progress)
+            .with(CONFLICTS, self.conflicts)
             .with(LOAD, self.load)
             .with(LOAD_SPAN, self.span)
             .with("under_faults", self.under_faults)

@@ -1,9 +1,8 @@
-//! Tells a system that did not start from a failure of the harness. Both have exit code 255.
-//!
-//! Every version has stored only the text of the error, so its phrases are part of the file format.
+//! Describes a system that did not start. Like a failure of the harness, it has exit code 255.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
+use crate::compat::failures as old;
 use crate::coverage::capitalized;
 use crate::stack_trace::abridged;
 use crate::store::file::NODES;
@@ -13,6 +12,20 @@ const NOT_STARTED: &str = "A server did not start";
 const NOT_READY: &str = "The cluster did not become ready";
 const MAX_LINES: usize = 20;
 const MAX_LINE_CHARS: usize = 300;
+
+/// What a run records about a failed start. Its texts are whole, so that secrets can be masked in them.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+#[allow(missing_docs)]
+pub enum NotStarted {
+    /// The server exited or did not answer. `reason` completes the sentence "the server …".
+    Server { node: String, address: Option<String>, reason: String, log_tail: String },
+    /// The node could not run the server's program. `reason` completes the sentence "the node …".
+    Program { node: String, reason: String },
+    /// The servers run, but did not form a working cluster.
+    Cluster { reason: String },
+}
 
 /// A server that did not start, or servers that did not form a working cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -32,47 +45,52 @@ pub struct StartFailure {
     pub log_tail: Vec<String>,
 }
 
+impl NotStarted {
+    /// The key under which the evidence of a heal event has the first server that did not restart.
+    pub const KEY: &str = "not_started";
+
+    /// Puts the failure into words.
+    pub fn describe(&self) -> StartFailure {
+        let on_node = |node: &str, sentence: String| StartFailure {
+            node: Some(node.to_owned()),
+            title: format!("The server on {node} did not start"),
+            sentence,
+            ..StartFailure::default()
+        };
+        match self {
+            NotStarted::Server { node, address, reason, log_tail } => {
+                let at = address.as_ref().map(|address| format!(" ({address})")).unwrap_or_default();
+                StartFailure {
+                    address: address.clone(),
+                    log: Some(format!("{NODES}/{node}/server.log")),
+                    log_tail: last_lines(log_tail),
+                    ..on_node(node, format!("The server on {node}{at} {reason}."))
+                }
+            }
+            NotStarted::Program { node, reason } => {
+                on_node(node, format!("Node {node} {}.", reason.trim_end_matches('.')))
+            }
+            NotStarted::Cluster { reason } => StartFailure {
+                title: NOT_READY.to_owned(),
+                sentence: format!("{}.", capitalized(reason.trim_end_matches('.'))),
+                ..StartFailure::default()
+            },
+        }
+    }
+}
+
+fn last_lines(log: &str) -> Vec<String> {
+    let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
+    let lines = abridged(&lines);
+    let last = &lines[lines.len().saturating_sub(MAX_LINES)..];
+    last.iter().map(|line| shorten(line, MAX_LINE_CHARS)).collect()
+}
+
 impl StartFailure {
     /// Returns whether the `reason` of a run reports such a failure.
     pub fn is_reason(reason: &str) -> bool {
         [NOT_STARTED, NOT_READY].iter().any(|start| reason.starts_with(start))
-            || Self::in_deployment(legacy_failure(reason)).is_some()
-    }
-
-    pub(crate) fn in_deployment(cause: &str) -> Option<Self> {
-        let (_, error) = cause.strip_prefix("deploying ")?.split_once(" failed: ")?;
-        if error.starts_with("the servers did not ") || error.starts_with("the cluster ") {
-            let sentence = format!("{}.", capitalized(error.trim_end_matches('.')));
-            return Some(StartFailure { title: NOT_READY.to_owned(), sentence, ..Self::default() });
-        }
-        Self::of_server(error)
-    }
-
-    /// Reads the error of one attempt to start a server.
-    pub fn of_server(error: &str) -> Option<Self> {
-        let (node, error) = error.strip_prefix("node ")?.split_once(": ")?;
-        let title = format!("The server on {node} did not start");
-        let failure = StartFailure { node: Some(node.to_owned()), title, ..Self::default() };
-        if error.starts_with("cannot start `") && !error.contains("` with a clock fault") {
-            let sentence = format!("Node {node} {}.", error.trim_end_matches('.'));
-            return Some(StartFailure { sentence, ..failure });
-        }
-        let (what, log) = error.strip_prefix("the server ")?.split_once("; the end of its log ")?;
-        let (address, what) = match what.strip_prefix("at ").and_then(|rest| rest.split_once(' ')) {
-            Some((address, what)) => (Some(address.to_owned()), what),
-            None => (None, what),
-        };
-        let at = address.as_ref().map(|address| format!(" ({address})")).unwrap_or_default();
-        let lines: Vec<&str> = log.lines().skip(1).filter(|line| !line.trim().is_empty()).collect();
-        let lines = abridged(&lines);
-        let lines = &lines[lines.len().saturating_sub(MAX_LINES)..];
-        Some(StartFailure {
-            address,
-            sentence: format!("The server on {node}{at} {what}."),
-            log: Some(format!("{NODES}/{node}/server.log")),
-            log_tail: lines.iter().map(|line| shorten(line, MAX_LINE_CHARS)).collect(),
-            ..failure
-        })
+            || old::in_deployment(old::harness_failure(reason)).is_some()
     }
 
     /// Returns the sentence and the end of the log on one line.
@@ -90,49 +108,5 @@ impl StartFailure {
 
     pub(crate) fn reason(&self) -> String {
         format!("{}. {}", if self.node.is_some() { NOT_STARTED } else { NOT_READY }, self.line())
-    }
-}
-
-/// Extracts the cause of a harness failure from the `reason` of version 0.1, which did not always store
-/// it separately. The phrases are part of that format and must not follow changes to [`compose`](crate::compose).
-pub(crate) fn legacy_failure(reason: &str) -> &str {
-    let reason = reason.rsplit_once(" The harness failed later: ").map_or(reason, |(_, cause)| cause);
-    let reason = reason.trim_start_matches("The harness failed: ");
-    reason.split_once(" Up to there a checker found a violation: ").map_or(reason, |(cause, _)| cause)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn blames_the_system_only_for_its_own_failures() {
-        for (error, reason) in [
-            (
-                "node n2: the server at ::1 exited while starting (exit code 1); the end of its log /a:\nb\n\nc",
-                "A server did not start. The server on n2 (::1) exited while starting (exit code 1). Its log \
-                 ends with \"b | c\".",
-            ),
-            (
-                "node n1: the server did not answer within 2 s (refused); the end of its log /a:.",
-                "A server did not start. The server on n1 did not answer within 2 s (refused). Its log is empty.",
-            ),
-            (
-                "node n1: cannot start `db`: denied",
-                "A server did not start. Node n1 cannot start `db`: denied.",
-            ),
-            ("the cluster had no primary", "The cluster did not become ready. The cluster had no primary."),
-            ("node n1: cannot start `db` with a clock fault: denied", ""),
-            ("node n1: the agent is gone", ""),
-        ] {
-            let cause = format!("deploying db failed: {error}");
-            assert_eq!(StartFailure::in_deployment(&cause).map(|it| it.reason()).unwrap_or_default(), reason);
-            for stored in [reason, &format!("The harness failed: {cause}")] {
-                assert_eq!(StartFailure::is_reason(stored), !reason.is_empty(), "{stored}");
-            }
-            for end in 0..cause.len() {
-                StartFailure::in_deployment(&cause[..end]);
-            }
-        }
     }
 }

@@ -1,11 +1,12 @@
 //! Items for the other crates of Stormglass. They can change in any release.
 
+pub use crate::clients::error_cause::ErrorCause;
 pub use crate::types::assertions::{assertion_variables, holds_assertions};
 pub use crate::types::masking::{secret_in, spellings};
 
 /// The target for Maelstrom's programs.
 pub mod maelstrom {
-    pub use crate::systems::maelstrom::{Journal, Maelstrom, NAME, Party, Record, Router, Settings};
+    pub use crate::systems::maelstrom::{Journal, Maelstrom, Mistake, NAME, Party, Record, Router, Settings};
 }
 
 /// Reads any target file.

@@ -10,6 +10,9 @@ use crate::client::Op;
 
 /// The error of a transfer that would overdraw an account.
 pub const INSUFFICIENT_FUNDS: &str = "insufficient funds";
+/// The error of an insert that finds a row.
+#[doc(hidden)]
+pub const ROW_EXISTS: &str = "conflict: the key already has a row";
 /// The register that holds the last id.
 pub const LAST_ID: &str = "id";
 
@@ -205,7 +208,7 @@ impl<'a> Action<'a> {
             }
             Action::Insert { key, table, id } => {
                 if self.registers().iter().any(|name| !read(name).is_nil()) {
-                    return Err("conflict: the key already has a row");
+                    return Err(ROW_EXISTS);
                 }
                 effect.writes.insert(row(table, key), id.into());
             }

@@ -1,11 +1,119 @@
-//! Methods that earlier releases exported from `harness`. See `docs/about/compatibility.md`.
+//! Items that earlier releases exported from `harness`. See `docs/about/compatibility.md`.
 #![allow(missing_docs)]
 
-use crate::agent::{AgentError, AgentNode};
+use std::os::fd::RawFd;
+use std::path::Path;
+use std::sync::Arc;
+
+use clock::{ClockFault, ProcessClock};
+use results::internal::CrashCause;
+use targets::ProcessSpec;
+
+use crate::agent::{AgentError, AgentNode, Pipe};
 use crate::backend::docker::leftovers::RunResources;
 use crate::backend::docker::owner::ControllerState;
+use crate::nodes::cluster::DeployOptions;
+use crate::nodes::cluster::StartError;
+use crate::nodes::process::{ServerProcess, SpawnOptions};
 use crate::nodes::process_tree::Threads;
-use crate::nodes::{Cluster, NodeError, ServerState};
+use crate::nodes::{
+    self, Cluster, ClusterError, Crashed, LocalNode, LocalNodeConfig, NodeError, ProcessError, ServerState,
+};
+
+/// A process exit that the harness did not request.
+#[derive(Clone, Debug)]
+pub struct UnexpectedExit {
+    /// The pid that the process had.
+    pub pid: i32,
+    /// The exit status, such as `exit code 101` or `killed by SIGSEGV`.
+    pub status: String,
+}
+
+/// A callback for unrequested server exits. It receives the node's name, the exit and the end of the
+/// log.
+pub type OnCrash = Arc<dyn Fn(&str, &UnexpectedExit, &str) + Send + Sync>;
+
+/// Converts a released callback.
+pub fn current(on_crash: &OnCrash) -> nodes::OnCrash {
+    let on_crash = Arc::clone(on_crash);
+    Arc::new(move |node, crashed, log| {
+        on_crash(node, &UnexpectedExit { pid: crashed.pid, status: crashed.status() }, log);
+    })
+}
+
+/// Converts a released exit.
+pub fn crashed(exit: &UnexpectedExit) -> Crashed {
+    let (process, cause) = CrashCause::of_old_status(&exit.status);
+    Crashed { pid: exit.pid, process, cause }
+}
+
+impl LocalNode {
+    /// Creates a node without starting a server.
+    pub fn new(config: LocalNodeConfig, on_crash: OnCrash) -> Self {
+        Self::reporting_to(config, current(&on_crash))
+    }
+}
+
+impl AgentNode {
+    /// Waits for the agent's first message and spawns the connection's tasks on the current runtime.
+    /// `on_crash` is called if the server exits unexpectedly.
+    ///
+    /// # Errors
+    /// Fails if no agent of the same version responds.
+    pub async fn connect(pipe: Pipe, name: &str, on_crash: OnCrash) -> Result<Self, AgentError> {
+        Self::attach(pipe, name, current(&on_crash)).await
+    }
+}
+
+impl ServerProcess {
+    /// Starts `spec` in the network namespace `netns`, or in the current one, and appends its output to
+    /// `log`.
+    ///
+    /// A `clock` fault applies from the first instruction. `on_crash` is called if the process exits
+    /// without a request from the harness.
+    ///
+    /// # Errors
+    /// Fails if the log cannot be opened, the program cannot be started or the clock fault cannot be
+    /// applied.
+    pub fn spawn(
+        spec: &ProcessSpec,
+        netns: Option<RawFd>,
+        dir: &Path,
+        log: &Path,
+        clock: Option<ClockFault>,
+        on_crash: impl FnOnce(UnexpectedExit) + Send + 'static,
+    ) -> Result<(Self, Option<ProcessClock>), ProcessError> {
+        let on_crash = |pid, cause: CrashCause| on_crash(UnexpectedExit { pid, status: cause.to_string() });
+        let mut options = SpawnOptions::default();
+        options.netns = netns;
+        options.clock = clock;
+        Self::spawn_with(spec, options, dir, log, on_crash)
+    }
+}
+
+impl Cluster {
+    /// Starts a node's server if it is not running and waits until it responds. Returns the pid and the
+    /// startup time as evidence.
+    ///
+    /// # Errors
+    /// Fails if the server cannot be started, exits or does not respond in time.
+    pub async fn start(&self, name: &str) -> Result<serde_json::Value, StartError> {
+        self.start_server(name).await.map_err(|failed| failed.error)
+    }
+
+    /// Starts and sets up a new cluster. Waits until the servers respond and, if the system elects one,
+    /// have a primary.
+    ///
+    /// # Errors
+    /// Returns the first failure. For a server that does not start, it includes the end of the log.
+    pub async fn deploy(&self) -> Result<(), ClusterError> {
+        let options = DeployOptions { fresh: true, log: None, report: Box::new(drop) };
+        self.deploy_with(&options).await.map_err(|error| match error {
+            ClusterError::Failed(failed) => ClusterError::Start(failed.error),
+            other => other,
+        })
+    }
+}
 
 #[doc(hidden)]
 impl AgentNode {

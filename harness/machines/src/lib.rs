@@ -20,7 +20,8 @@ extern crate self as machines;
 
 pub mod agent;
 pub mod backend;
-mod compat;
+#[doc(hidden)]
+pub mod compat;
 pub mod exit;
 pub mod host_info;
 pub mod interrupt;

@@ -7,8 +7,8 @@ use machines::backend::Environment;
 use machines::backend::docker::{self, CleanupProcess};
 use machines::backend::local::LocalOptions;
 use machines::backend::ssh::{SshHost, SshOptions};
+use machines::compat::{OnCrash, current};
 use machines::interrupt::Interrupt;
-use machines::nodes::OnCrash;
 use machines::nodes::kept::Keeping;
 use machines::sandbox::Sandbox;
 use serde::Serialize;
@@ -174,7 +174,14 @@ impl PreparedBackend {
             PreparedBackend::Endpoints => engine::PreparedBackend::Endpoints,
         };
         Ok(backend
-            .create(&Keeping::new(true), nodes, on_crash, runtime, interrupt, std::time::Instant::now())?
+            .create(
+                &Keeping::new(true),
+                nodes,
+                &current(on_crash),
+                runtime,
+                interrupt,
+                std::time::Instant::now(),
+            )?
             .0)
     }
 }

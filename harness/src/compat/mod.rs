@@ -9,6 +9,7 @@ pub(crate) mod agent;
 pub(crate) mod backend;
 pub mod cli;
 pub(crate) mod commands;
+mod crashes;
 pub mod nemesis;
 pub(crate) mod nodes_and_backends;
 pub(crate) mod paths;

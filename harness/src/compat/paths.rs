@@ -30,12 +30,19 @@ pub mod agent {
 pub mod backend {
     pub use machines::backend::{
         AgentHost, AgentLinks, Environment, LinkCheck, LinkConditions, LinkError, Links, Teardown,
-        TeardownError, local,
+        TeardownError,
     };
 
     pub use crate::compat::backend::{Backend, BackendKind, PreparedBackend};
     #[doc(hidden)]
     pub use crate::compat::nodes_and_backends::backend::*;
+
+    /// The local backend: processes in a sandbox, joined by a switch in user space.
+    pub mod local {
+        pub use machines::backend::local::LocalOptions;
+
+        pub use crate::compat::crashes::create_local as create;
+    }
 
     /// Links between hosts that each run an agent.
     pub mod agent_links {
@@ -62,8 +69,9 @@ pub mod backend {
 
     /// The Docker backend: one container per node, in a separate network for each run.
     pub mod docker {
-        pub use machines::backend::docker::{CleanupProcess, DockerError, Options, create};
+        pub use machines::backend::docker::{CleanupProcess, DockerError, Options};
 
+        pub use crate::compat::crashes::create_docker as create;
         #[doc(hidden)]
         pub use crate::compat::nodes_and_backends::docker::*;
 
@@ -97,16 +105,19 @@ pub mod backend {
     /// The SSH backend: Stormglass logs in to each host, installs itself and runs there as an agent.
     pub mod ssh {
         pub use machines::backend::ssh::{
-            HostError, SshError, SshHost, SshNode, SshOptions, create, error, examine, host,
+            HostError, SshError, SshHost, SshNode, SshOptions, error, examine, host,
         };
+
+        pub use crate::compat::crashes::create_ssh as create;
     }
 }
 
 /// Nodes: the machines, real or sandboxed, that servers run on.
 pub mod nodes {
+    pub use machines::compat::{OnCrash, UnexpectedExit};
     pub use machines::nodes::{
         Answer, Cluster, ClusterError, DiskOptions, Incoming, Limits, LocalNode, LocalNodeConfig, Node,
-        NodeError, NodeLoss, OnCrash, ProcessError, ServerState, Task, UnexpectedExit,
+        NodeError, NodeLoss, ProcessError, ServerState, Task,
     };
 
     #[doc(hidden)]
@@ -130,7 +141,8 @@ pub mod nodes {
 
     /// A node on this machine: a directory, a network namespace and its processes.
     pub mod local {
-        pub use machines::nodes::local::{DATA, LOG, LocalNode, LocalNodeConfig, OnCrash};
+        pub use machines::compat::OnCrash;
+        pub use machines::nodes::local::{DATA, LOG, LocalNode, LocalNodeConfig};
 
         #[doc(hidden)]
         pub use crate::compat::nodes_and_backends::local::*;
@@ -148,7 +160,8 @@ pub mod nodes {
 
     /// Starts, monitors, kills and pauses the server process of a local node.
     pub mod process {
-        pub use machines::nodes::process::{ProcessError, ServerProcess, UnexpectedExit, log_tail};
+        pub use machines::compat::UnexpectedExit;
+        pub use machines::nodes::process::{ProcessError, ServerProcess, log_tail};
 
         #[doc(hidden)]
         pub use crate::compat::nodes_and_backends::process::*;
@@ -195,8 +208,9 @@ pub mod run {
 
     /// Executes the phases of a run, from deployment to teardown.
     pub mod execute {
+        pub use crate::compat::crashes::crash_recorder;
         pub use crate::compat::plan::execute;
-        pub use crate::engine::run::execute::{ExecuteError, crash_recorder};
+        pub use crate::engine::run::execute::ExecuteError;
     }
 
     /// The progress display of a run.

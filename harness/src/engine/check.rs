@@ -29,7 +29,7 @@ use results::internal::{Failure, FailureKind, Gap, StoredPlan};
 use results::low_service::LowService;
 use results::nemesis::NemesisLog;
 use results::nemesis::events::{FromValue, Replica, ReplicasEvent, phase};
-use results::run_results::{CheckerResult, CheckerResults, Recovery, RunResults};
+use results::run_results::{CheckerResult, CheckerResults, HARNESS, Recovery, RunResults};
 use results::service::{SERVICE, Service};
 use results::stats::Stats;
 
@@ -111,7 +111,9 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
     late::retract(&log, &mut checker_results);
     evictions::retract(&log, &mut checker_results);
     check_run(&input, &plan, &log, &options.server_output, &mut checker_results, &mut coverage);
-    checker_results.0.extend(options.server_output.check(&log));
+    checker_results.0.extend(options.server_output.check(history, &log));
+    let failure = unfinished::failure_result(&log).filter(|_| input.is_run);
+    checker_results.0.extend(failure.map(|result| entry(HARNESS, result)));
     let mut results = RunResults {
         headline: Headline::of(&checker_results, input.history, &log),
         stats: Stats::of(input.history),
@@ -154,7 +156,7 @@ fn check_run(
     checker_results: &mut CheckerResults,
     coverage: &mut Coverage,
 ) {
-    let mut found = Vec::from_iter(server_output.check_crashes(log));
+    let mut found = Vec::from_iter(server_output.check_crashes(input.history, log));
     if input.is_run {
         let unfinished = phases::incomplete(log, (!input.plan.is_null()).then_some(plan));
         let omitted = unfinished.is_none().then(|| phases::untested(input.history, log, plan)).flatten();

@@ -23,7 +23,7 @@ const TELLING_BYTES: usize = 12;
 /// A shorter value would also match ordinary text.
 pub(crate) const MIN_SECRET_BYTES: usize = 6;
 /// The fields of the nemesis's events that can quote a server.
-const QUOTING_FIELDS: [&str; 7] = ["log_tail", "status", "text", "reason", "error", "line", "values"];
+const QUOTING_FIELDS: [&str; 8] = ["log_tail", "what", "status", "text", "reason", "error", "line", "values"];
 
 /// Secrets in each spelling. A run removes them before its check, a report, a suite or a hunt reads its record.
 #[derive(Clone, Default)]

@@ -336,13 +336,13 @@ impl FaultRunner {
         for (name, started) in names.iter().zip(started) {
             match started {
                 Ok(evidence) => running.push(evidence),
-                Err(StartError::Ours(error)) => unhealed.ours.push(error.to_string()),
-                Err(StartError::Server(error)) => match self.expected_crashes.damage_reason(name) {
-                    Some(why) => {
+                Err(failed) => match (&failed.error, self.expected_crashes.damage_reason(name)) {
+                    (StartError::Ours(error), _) => unhealed.ours.push(error.to_string()),
+                    (StartError::Server(error), Some(why)) => {
                         running.push(json!({"node": name, "stays_down": error.reason, "because": why}));
                         unhealed.lost.push(name.clone());
                     }
-                    None => unhealed.servers.push(error.to_string()),
+                    (StartError::Server(_), None) => unhealed.servers.push(failed.line()),
                 },
             }
         }

@@ -1,7 +1,5 @@
 //! How faults differ on simulated servers.
 
-use machines::nodes::UnexpectedExit;
-
 use super::class::FaultClass;
 use super::fault::Fault;
 
@@ -37,10 +35,4 @@ pub(crate) fn refusal(fault: &Fault) -> Option<&'static str> {
         Fault::Command(_) => Some(NO_COMMANDS),
         _ => unavailable_reason(fault.class(), Some(&fault.kind())),
     }
-}
-
-/// Returns whether a simulated server panicked. The simulator uses the exit code of a Rust program that panics, and
-/// the status of a real process has no reason after its code.
-pub(crate) fn is_panic(exit: &UnexpectedExit) -> bool {
-    exit.status.starts_with("exit code 101, ")
 }

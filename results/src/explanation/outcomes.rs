@@ -6,10 +6,13 @@ use checkers::{EventType, Verdict};
 use super::faults::{Faults, healed_at, injected};
 use super::record::Record;
 use super::{Explanation, Outcome};
-use crate::check_results::MISTAKE;
+use crate::check_results::{MAIN_ERROR, OUT_OF_TIME, SERVICE};
+use crate::compat::failures as old;
 use crate::compose::exit_code;
 use crate::coverage::CoverageVerdict;
-use crate::headline::{GENERATOR_PROGRAM, PROGRAM, WORKLOAD_ENDED};
+use crate::crash_cause::{CrashCause, ProtocolMistake};
+use crate::early_end::EarlyEnd;
+use crate::headline::PROGRAM;
 use crate::low_service::LowService;
 use crate::nemesis::Crash;
 use crate::nemesis::events::{ProofEvent, phase};
@@ -32,28 +35,12 @@ fn plain(outcome: Outcome, title: &str, text: &str, next_step: Option<&str>) -> 
     }
 }
 
-/// `serving::stepped` words these failures.
-fn is_of_stepped_program(results: &RunResults, cause: &str) -> bool {
-    results.plan().is_simulated() && ["in seed ", "the program "].iter().any(|it| cause.starts_with(it))
-}
-
 pub(super) fn explain(record: &Record<'_>) -> Explanation {
     let results = record.results;
     if results.verdict == Verdict::Invalid {
         plain(Outcome::Violation, "Violation found", &results.reason, None)
-    } else if let Some(failure) = StartFailure::of(results) {
-        not_started(record, &failure)
-    } else if let Some(cause) = results.harness_failure().filter(|it| it.starts_with(GENERATOR_PROGRAM)) {
-        let next = "Read generator.log in the run directory, and correct the program";
-        plain(Outcome::HarnessFailure, "The generator program failed", cause, Some(next))
-    } else if let Some(cause) = results.harness_failure().filter(|it| it.starts_with(WORKLOAD_ENDED)) {
-        plain(Outcome::HarnessFailure, "The workload failed", cause, Some("Correct the workload file"))
-    } else if let Some(cause) = results.harness_failure().filter(|it| is_of_stepped_program(results, it)) {
-        let next = "Correct the program, or its command in the target file";
-        plain(Outcome::HarnessFailure, "The simulated program failed", cause, Some(next))
-    } else if let Some(cause) = results.harness_failure() {
-        let next = "Read stormglass.log in the run directory, and check the machine with `stormglass doctor`";
-        plain(Outcome::HarnessFailure, "The harness failed", cause, record.is_run().then_some(next))
+    } else if let Some(reason) = results.harness_failure() {
+        not_completed(record, reason)
     } else if results.exit_code == exit_code::INTERRUPTED {
         let end = record.history.events().next_back().filter(|_| record.is_run());
         let after = end.map(|event| format!(" after {}", duration(event.time))).unwrap_or_default();
@@ -79,6 +66,26 @@ pub(super) fn explain(record: &Record<'_>) -> Explanation {
     }
 }
 
+fn not_completed(record: &Record<'_>, reason: &str) -> Explanation {
+    let (title, next) = match EarlyEnd::of(&record.results.checkers, reason) {
+        EarlyEnd::NotStarted(failure) => return not_started(record, &failure.describe()),
+        EarlyEnd::GeneratorProgram => (
+            "The generator program failed",
+            "Read generator.log in the run directory, and correct the program",
+        ),
+        EarlyEnd::Workload => ("The workload failed", "Correct the workload file"),
+        EarlyEnd::SimulatedProgram if record.plan.is_simulated() => {
+            ("The simulated program failed", "Correct the program, or its command in the target file")
+        }
+        _ if !record.is_run() => return plain(Outcome::HarnessFailure, "The harness failed", reason, None),
+        _ => (
+            "The harness failed",
+            "Read stormglass.log in the run directory, and check the machine with `stormglass doctor`",
+        ),
+    };
+    plain(Outcome::HarnessFailure, title, reason, Some(next))
+}
+
 /// Returns what else went wrong, and is not in the title.
 pub(super) fn notes(record: &Record<'_>, outcome: Outcome) -> Vec<String> {
     let results = record.results;
@@ -102,12 +109,14 @@ pub(super) fn notes(record: &Record<'_>, outcome: Outcome) -> Vec<String> {
         notes.push(format!("The system also did not recover. {}", sentence(&results.recovery.reason)));
     }
     if !matches!(outcome, Outcome::Unknown | Outcome::NotStarted) {
-        notes.extend(crash(record).map(
-            |Crash { node, time, status, .. }| match status.strip_prefix(MISTAKE) {
-                Some(mistake) => format!("At {}, the program on {node} {mistake}", moment(*time)),
-                None => format!("The server on {node} crashed unexpectedly at {} ({status})", moment(*time)),
-            },
-        ));
+        notes.extend(crash(record).map(|crash @ Crash { node, time, status, .. }| {
+            match crash.cause(record.history) {
+                CrashCause::Mistake(mistake) => {
+                    format!("At {}, the program on {node} {mistake}", moment(*time))
+                }
+                _ => format!("The server on {node} crashed unexpectedly at {} ({status})", moment(*time)),
+            }
+        }));
     }
     notes.iter().map(|note| sentence(note)).collect()
 }
@@ -176,7 +185,7 @@ pub(super) fn not_recovered(record: &Record<'_>) -> Explanation {
     let down_since = last_ok.filter(|time| Some(*time) < began);
     // A server that later served clients again is not why they failed.
     let restart = injected(record).filter(|it| healed_at(it).is_none()).find_map(|it| {
-        let failure = StartFailure::of_server(it.heal.as_ref()?.reason.as_ref()?)?;
+        let failure = it.heal.as_ref()?.not_started()?;
         let mut later = record.history.events().skip(it.heal.as_ref()?.position);
         let node = failure.node.as_deref();
         let served = later.any(|it| it.event_type == EventType::Ok && it.node.map(|it| it.as_str()) == node);
@@ -211,10 +220,7 @@ pub(super) fn not_recovered(record: &Record<'_>) -> Explanation {
     Explanation {
         extent: down_since.map(|time| format!("No operation succeeded after {}.", moment(time))),
         fault_sentence: faults.sentence(record, time),
-        notes: [Some(sentence(&safety)), servers_error(results).map(sentence)]
-            .into_iter()
-            .flatten()
-            .collect(),
+        notes: [Some(sentence(&safety)), servers_error(results)].into_iter().flatten().collect(),
         node,
         time,
         faults: faults.listed(record),
@@ -228,9 +234,11 @@ pub(super) fn not_recovered(record: &Record<'_>) -> Explanation {
     }
 }
 
-/// Returns the sentence that [`clarify`](crate::overview::clarify) added to the reason.
-fn servers_error(results: &RunResults) -> Option<&str> {
-    results.reason.find("Operations failed with: ").map(|at| &results.reason[at..])
+/// Names the error that [`clarify`](crate::overview::clarify) has found.
+fn servers_error(results: &RunResults) -> Option<String> {
+    let stored = results.checker(SERVICE).and_then(|it| it.details.get(MAIN_ERROR)?.as_str());
+    let error = stored.or_else(|| old::main_error(&results.reason))?;
+    Some(sentence(&format!("Operations failed with: {error}.")))
 }
 
 /// Returns the first checker that could not decide, and its reason.
@@ -251,17 +259,11 @@ fn unknown(record: &Record<'_>) -> Explanation {
     if let Some(crash) = crash(record) {
         let (node, time) = (record.shown(&crash.node), crash.time);
         let faults = Faults::around(record, time, time, time);
-        let (title, text, next) = match crash.status.strip_prefix(MISTAKE).and_then(|it| it.rsplit_once("; "))
-        {
-            Some((mistake, remedy)) => {
-                let what = mistake.split([':', '(']).next().unwrap_or_default().trim_end();
-                (
-                    format!("No verdict: {node} {what}"),
-                    format!("The program on {node} {mistake}"),
-                    remedy.to_owned(),
-                )
+        let (title, text, next) = match crash.cause(record.history) {
+            CrashCause::Mistake(ProtocolMistake { what, text, remedy }) => {
+                (format!("No verdict: {node} {what}"), format!("The program on {node} {text}"), remedy)
             }
-            None => (
+            _ => (
                 format!("No verdict: the server on {node} crashed"),
                 text.to_owned(),
                 format!("Read the log of {node} before {}", moment(time)),
@@ -304,7 +306,11 @@ fn unknown(record: &Record<'_>) -> Explanation {
             "No verdict: the test was incomplete",
             Some(if lacks_fault { more_load } else { "Look at the coverage and the errors, and run again" }),
         ),
-        Some(_) if text.contains("time limit") => {
+        Some(name)
+            if results.checker(name).is_some_and(|it| {
+                it.details.contains_key(OUT_OF_TIME) || old::ran_out_of_time(&it.reason)
+            }) =>
+        {
             (undecided.as_str(), Some("Run `stormglass check` on this run with a longer --check-limit"))
         }
         Some(_) => (undecided.as_str(), Some("Look at the checker's details and the errors, and run again")),

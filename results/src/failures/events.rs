@@ -3,6 +3,7 @@
 use checkers::Value;
 use serde::{Deserialize, Serialize};
 
+use crate::compat::failures::subject_in_old_text;
 use crate::nemesis::Mark;
 use crate::nemesis::events::{FromValue, Payload, WarningEvent};
 
@@ -42,12 +43,6 @@ impl BrokenInvariantEvent {
         }
         serde_json::from_value(value).ok()
     }
-}
-
-/// Version 0.2 recorded only a text, which ends with "had taken as SUBJECT KEY".
-fn subject_in_old_text(text: &str) -> Option<&str> {
-    let (_, fact) = text.strip_prefix("the servers broke an invariant")?.split_once(" had taken as ")?;
-    Some(fact.rsplit_once(' ').map_or(fact, |(subject, _)| subject))
 }
 
 /// Several nodes claimed to be primary when the wait for the cluster to settle ended.

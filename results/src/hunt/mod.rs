@@ -14,6 +14,7 @@ use crate::compose::exit_code;
 use crate::failures::FailureKind;
 use crate::store::read_file;
 use crate::suite::{KnownIssue, Shard};
+use crate::words::counted;
 
 /// The file that has a [`Hunt`].
 pub const HUNT: &str = "hunt.json";
@@ -483,10 +484,6 @@ impl Hunt {
             failover.map_or("no failover seen".to_owned(), |time| format!("failover in {time:.2} s"));
         Some(format!("{rate:.0} operations/s without faults; {failover}"))
     }
-}
-
-fn counted(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 #[cfg(test)]

@@ -10,13 +10,10 @@ use checkers::{EventRef, EventType, History, Name};
 
 use crate::nemesis::NemesisLog;
 use crate::nemesis::events::phase;
-use crate::service::{ProgressMeasure, ProgressRules, is_contention};
+use crate::service::{ProgressMeasure, ProgressRules, is_client_down, is_contention};
 
 /// An answer that takes this long counts as delayed, in ns.
 pub(super) const DELAYED: u64 = 1_000_000_000;
-
-/// The errors of requests that never left a client program.
-const OF_CLIENT: [&str; 2] = ["the client is still starting", "a fault killed the client program"];
 
 #[derive(Clone, Copy)]
 pub(super) struct Request<'h> {
@@ -75,8 +72,7 @@ pub(super) fn is_from_server(error: &str) -> bool {
 }
 
 fn is_served(completion: &EventRef<'_>) -> bool {
-    completion.event_type == EventType::Ok
-        || completion.event_type == EventType::Fail && is_contention(&error(completion))
+    completion.event_type == EventType::Ok || is_contention(completion)
 }
 
 /// Returns each invocation with its position and completion, except operations that say nothing about the servers.
@@ -143,9 +139,7 @@ fn problems<'h>(history: &'h History, log: &NemesisLog, rules: &ProgressRules) -
         }
         // The server is not to blame if the client was starting, paused or killed.
         let process = call.process.number().map(i64::from);
-        if OF_CLIENT.contains(&&*error(&end))
-            || signals.range((process, from)..=(process, to)).next().is_some()
-        {
+        if is_client_down(&end) || signals.range((process, from)..=(process, to)).next().is_some() {
             continue;
         }
         let is_write = measure != ProgressMeasure::Changes || rules.is_attempt(f, || call.value.to_value());

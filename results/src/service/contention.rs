@@ -1,20 +1,22 @@
-//! Tells the errors of competing clients from those of a system that does not work.
+//! Reads the cause that a run has recorded for the error of an operation.
 
-/// Parts of the errors with which a working system answers clients that compete with each other.
-const CONTENTION: [&str; 11] = [
-    "insufficient funds",
-    "expected value",
-    "different value",
-    "different version",
-    "conflict",
-    "concurrent",
-    "deadlock",
-    "could not serialize",
-    "the lock was lost",
-    "newer fencing token",
-    "no client is the leader",
-];
+use checkers::{EventRef, EventType};
 
-pub(crate) fn is_contention(error: &str) -> bool {
-    error.starts_with("held") || CONTENTION.iter().any(|part| error.contains(part))
+use crate::compat::failures as old;
+
+/// Returns whether the system refused an operation correctly, because of what other clients did.
+pub(crate) fn is_contention(completion: &EventRef<'_>) -> bool {
+    completion.event_type == EventType::Fail && has_cause(completion, "contention", old::is_contention)
+}
+
+/// Returns whether an operation ended because its client program was not running.
+pub(crate) fn is_client_down(completion: &EventRef<'_>) -> bool {
+    has_cause(completion, "client-down", old::is_of_client)
+}
+
+fn has_cause(completion: &EventRef<'_>, cause: &str, in_old_run: fn(&str) -> bool) -> bool {
+    match completion.extra.and_then(|extra| extra.outcome.as_deref()) {
+        Some(recorded) => recorded == cause,
+        None => completion.error().and_then(|error| error.as_str()).is_some_and(in_old_run),
+    }
 }

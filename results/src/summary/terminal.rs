@@ -302,6 +302,7 @@ fn fault_line(name: &str, fault: &FaultCoverage, served: Option<Served>) -> Stri
         line.push_str(", not requested");
     }
     if let Some(reason) = fault.reasons.first() {
+        // Versions up to 0.3 stored the whole error of a failed restart.
         let reason = StartFailure::of_server(reason).map_or(reason.clone(), |failure| failure.title);
         let _ = write!(line, " ({reason})");
     }

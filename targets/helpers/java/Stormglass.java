@@ -69,6 +69,14 @@ public abstract class Stormglass {
         }
     }
 
+    /** Like {@link Fail}, but the operation has lost against another client, which is no outage. */
+    @SuppressWarnings("serial")
+    public static class Contention extends Fail {
+        public Contention(String reason) {
+            super(reason);
+        }
+    }
+
     /** One step of a transaction. Set the value of a step whose {@code f} is "r". */
     public static final class Step {
         public final String f, key;
@@ -284,6 +292,9 @@ public abstract class Stormglass {
                 definite |= error instanceof NoEffect;
                 error = error.getCause();
             }
+            if (error instanceof Contention) {
+                return answer(id, "fail", Map.of("error", "" + error.getMessage(), "contention", true), connected);
+            }
             if (error instanceof Fail) return answer(id, "fail", Map.of("error", "" + error.getMessage()), connected);
             if (LOGGED.add(f + error.getClass())) error.printStackTrace();
             if (isBug(error)) return mistake(id, error);
@@ -383,7 +394,7 @@ public abstract class Stormglass {
         if (CONDITIONAL.containsKey(f) && !isGrant) {
             return switch (encode(result)) {
                 case "true", "1" -> Map.of();
-                case "false", "0" -> throw new Fail(CONDITIONAL.get(f));
+                case "false", "0" -> throw new Contention(CONDITIONAL.get(f));
                 default -> throw new Mistake("`" + f + "` must return true or false");
             };
         }

@@ -11,6 +11,9 @@ import { createInterface } from "node:readline";
 /** The operation had no effect and never will. The connection stays in use. */
 export class Fail extends Error {}
 
+/** Like `Fail`, but the operation has lost against another client, which is no outage. */
+export class Contention extends Fail {}
+
 class NoEffect extends Error {}
 class Mistake extends Error {}
 
@@ -190,7 +193,8 @@ class Session {
       const result = await method.apply(this.client, args);
       return [this.answer(id, "ok", { value: answerOf(name, value, result, onlyReads) }), true];
     } catch (error) {
-      if (error instanceof Fail) return [this.answer(id, "fail", { error: error.message }), connected];
+      const contention = error instanceof Contention || undefined;
+      if (error instanceof Fail) return [this.answer(id, "fail", { error: error.message, contention }), connected];
       const kind = `${f} ${error?.constructor?.name}`;
       if (!logged.has(kind)) console.error(error instanceof Error ? error.stack : error);
       logged.add(kind);
@@ -279,7 +283,7 @@ function answerOf(f, value, result, onlyReads) {
   const isGrant = (f === "acquire" || f === "renew") && result?.constructor === Object;
   if (CONDITIONAL.has(f) && !isGrant) {
     if (![true, false, 1, 0].includes(result)) throw new Mistake(`\`${f}\` must return true or false`);
-    if (!result) throw new Fail(CONDITIONAL.get(f));
+    if (!result) throw new Contention(CONDITIONAL.get(f));
     return undefined;
   }
   if (UNCONDITIONAL.includes(f) && typeof result === "boolean") {

@@ -106,6 +106,12 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// Returns the answer to a `cas` that found another value.
+    #[doc(hidden)]
+    pub fn mismatch() -> Self {
+        Failure::Refused("the key has a different value".to_owned())
+    }
+
     /// Returns whether the request definitely had no effect and never will.
     pub fn is_definite(&self) -> bool {
         match self {

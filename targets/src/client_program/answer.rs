@@ -13,6 +13,17 @@ pub(super) struct Answer {
     pub(super) value: Option<Value>,
     pub(super) error: Option<Value>,
     pub(super) node: Option<String>,
+    pub(super) contention: Option<bool>,
+}
+
+impl Answer {
+    /// Returns whether the program calls its `fail` contention. The protocol also has a word for that, which
+    /// programs used before it had the field.
+    pub(super) fn is_contention(&self) -> bool {
+        let has_word =
+            || self.error.as_ref().and_then(Value::as_str).is_some_and(|it| it.contains("conflict"));
+        self.contention.unwrap_or_else(has_word)
+    }
 }
 
 /// Distinguishes `null` from a missing field.

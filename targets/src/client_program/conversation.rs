@@ -23,6 +23,7 @@ use super::answer::{Answer, Kind};
 use super::greeting::{Greeting, Secrets};
 use super::handle::{Cause, ProgramHandle};
 use super::{Program, Programs};
+use crate::clients::error_cause::ErrorCause;
 use crate::types::assertions::{Banner, assertion_variables};
 
 const QUEUED_ANSWERS: usize = 32;
@@ -214,7 +215,9 @@ impl ClientProcess {
     /// Describes how the program exited, including its last line of standard error.
     pub(super) async fn describe_exit(&mut self) -> String {
         if self.handle.was_killed() {
-            return "a fault killed the client program".to_owned();
+            let reason = "a fault killed the client program";
+            ErrorCause::ClientDown.declare(reason);
+            return reason.to_owned();
         }
         self.handle.exited();
         self.handle.detach();

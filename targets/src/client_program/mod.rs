@@ -27,6 +27,7 @@ use tokio::time::{Instant, sleep, timeout};
 use workloads::lock::STALL_AFTER;
 use workloads::{Client, Op, Outcome};
 
+use crate::clients::error_cause::ErrorCause;
 use crate::clients::lock_service::lock_lost;
 use crate::clients::store::Request;
 use crate::existing_servers::footprint::Footprint;
@@ -207,6 +208,7 @@ impl ExternalClient {
             // A large program may start slowly on a busy machine. Keep it for a later operation.
             Ok(running) => {
                 self.running = Some(running);
+                ErrorCause::ClientDown.declare(STILL_STARTING);
                 Err(STILL_STARTING.to_owned())
             }
             Err(reason) => {
@@ -306,6 +308,7 @@ impl Client for ExternalClient {
         self.node = answer.node.as_deref().map(Name::from);
         let error = || answer.error.clone().unwrap_or_else(|| Value::from("the client gave no reason"));
         match answer.kind {
+            Kind::Fail if answer.is_contention() => Outcome::Fail(ErrorCause::Contention.declare(error())),
             Kind::Fail => programs.rules.of_failure(op, error()),
             Kind::Info => Outcome::Info(error()),
             Kind::Ok => programs.rules.of_success(op, answer.value.as_ref(), startup),

@@ -11,8 +11,9 @@ use checkers::{Event, EventType};
 use tokio::time::Instant;
 use workloads::generator::per_second;
 
-use super::definite::ClientError;
-use super::lock_service::{lock_lost, stale_token};
+use super::error_cause::ErrorCause;
+#[doc(hidden)]
+pub use crate::compat::backoff::*;
 
 const REQUESTS_PER_SECOND: f64 = 10.0;
 /// What the clients together leave for the harness's own discovery and status requests.
@@ -85,21 +86,11 @@ pub fn pause_after(completion: &Event) -> Option<Duration> {
     was_refused.then(|| due().saturating_duration_since(Instant::now()))
 }
 
-/// Returns whether an error is a correct answer in view of what other clients do.
-pub fn is_contention(error: &str) -> bool {
-    error.starts_with("held")
-        || error == workloads::action::INSUFFICIENT_FUNDS
-        || error.contains("conflict")
-        || error.contains("concurrently")
-        || [ClientError::cas_mismatch, lock_lost, stale_token].iter().any(|known| known().reason == error)
-}
-
 /// Returns whether an operation failed for another reason than contention with other clients.
 pub fn is_refusal(completion: &Event) -> bool {
-    let error = completion.extra.as_ref().and_then(|extra| extra.error.as_ref()?.as_str());
     match completion.event_type {
         EventType::Invoke | EventType::Ok => false,
-        EventType::Fail => !error.is_some_and(is_contention),
+        EventType::Fail => !ErrorCause::is_contention(completion),
         EventType::Info => true,
     }
 }

@@ -18,6 +18,8 @@ pub enum ErrorClass {
 
 use ErrorClass::{Doubtful, NotHere, Refused};
 
+use super::error_cause::ErrorCause;
+
 /// The error of a request to a server.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
@@ -44,6 +46,19 @@ impl ClientError {
         ClientError { meaning: Refused, reason: reason.to_string() }
     }
 
+    /// Creates a definite error for a request that lost against another client.
+    pub(crate) fn contention(reason: impl ToString) -> Self {
+        Self::refused(reason).contention_if(true)
+    }
+
+    /// Declares that the error is contention, if it is.
+    pub(crate) fn contention_if(self, is_contention: bool) -> Self {
+        if is_contention {
+            ErrorCause::Contention.declare(self.reason.as_str());
+        }
+        self
+    }
+
     /// Creates the error of a compare-and-set that did not find the expected value.
     pub fn cas_mismatch() -> Self {
         Self::refused(workloads::client::CAS_MISMATCH)
@@ -62,7 +77,9 @@ impl ClientError {
 
     /// Classifies a PostgreSQL error by its SQLSTATE.
     pub fn postgres(state: &str, message: &str) -> Self {
-        Self::classify(POSTGRES, state, format!("{message} (SQLSTATE {state})"))
+        // A serialization failure, or a deadlock.
+        let is_contention = ["40001", "40P01"].contains(&state);
+        Self::classify(POSTGRES, state, format!("{message} (SQLSTATE {state})")).contention_if(is_contention)
     }
 
     /// Classifies an error by its number. The entries of `table` end with a colon.

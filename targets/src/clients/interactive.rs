@@ -149,7 +149,7 @@ impl<S: Session + 'static> Interactive<S> {
             }
             Action::Insert { key, table, id } => {
                 if self.session.has_row(0, key).await? || self.session.has_row(1, key).await? {
-                    return Err(ClientError::refused("conflict: the key already has a row"));
+                    return Err(ClientError::refused(workloads::action::ROW_EXISTS));
                 }
                 self.session.insert_row(table, key, id).await.map(|()| None)
             }

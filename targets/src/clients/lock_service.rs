@@ -7,6 +7,7 @@ use checkers::Name;
 use workloads::Op;
 
 use super::definite::ClientError;
+use super::error_cause::{LOCK_LOST, STALE_TOKEN};
 
 /// A successful acquisition of a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,12 +81,12 @@ pub trait LockService: Send {
 
 /// Returns the error for renewing or releasing a lock that is no longer held.
 pub fn lock_lost() -> ClientError {
-    ClientError::refused("the lock was lost")
+    ClientError::refused(LOCK_LOST)
 }
 
 /// Returns the error for a write that fencing rejects.
 pub fn stale_token() -> ClientError {
-    ClientError::refused("the resource has seen a newer fencing token")
+    ClientError::refused(STALE_TOKEN)
 }
 
 /// Returns how long the client believes that a lease lasts. `op` may specify a slow clock.

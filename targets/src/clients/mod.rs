@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`store`] | requests, and the traits that a protocol implements |
 //! | [`definite`] | which errors prove that a request had no effect |
+//! | `error_cause` | which errors are contention between clients |
 //! | [`backoff`] | the limit on requests to a server that refuses them |
 //! | `describe` | the product and version of a server |
 //! | `driver` | what a protocol declares about itself |
@@ -25,6 +26,7 @@ mod consul;
 pub mod definite;
 mod describe;
 pub(crate) mod driver;
+pub(crate) mod error_cause;
 pub mod etcd;
 mod interactive;
 pub(crate) mod lock_service;

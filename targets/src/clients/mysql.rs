@@ -48,6 +48,7 @@ pub(crate) const DRIVER: Driver = Driver {
 const NO_SUCH_DATABASE: u16 = 1049;
 const NO_SUCH_TABLE: u16 = 1146;
 const DEADLOCK: u16 = 1213;
+const ROW_CHANGED: u16 = 1020;
 
 /// The columns are binary, because the default collations ignore case.
 const DIALECT: Dialect = Dialect {
@@ -223,7 +224,8 @@ fn code(error: Option<&Error>) -> Option<u16> {
 
 fn client_error(error: Error) -> ClientError {
     match error {
-        Error::Server(error) => ClientError::numbered(MYSQL, error.code.into(), &error.message),
+        Error::Server(error) => ClientError::numbered(MYSQL, error.code.into(), &error.message)
+            .contention_if([ROW_CHANGED, DEADLOCK].contains(&error.code)),
         Error::Io(error) => ClientError::unanswered(error),
         other => ClientError::unanswered(other),
     }

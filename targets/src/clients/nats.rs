@@ -137,7 +137,9 @@ fn checked(answer: Json) -> Result<Json, ClientError> {
         return Ok(answer);
     }
     let code = error["err_code"].as_i64().unwrap_or_default();
-    Err(ClientError::numbered(NATS, code, error["description"].as_str().unwrap_or_default()))
+    let error = ClientError::numbered(NATS, code, error["description"].as_str().unwrap_or_default());
+    // Another client has written since the expected sequence number.
+    Err(error.contention_if(matches!(code, 10071 | 10164)))
 }
 
 /// Rejects the state with which a follower answers if the stream has no leader.

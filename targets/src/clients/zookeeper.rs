@@ -194,7 +194,7 @@ impl ZooKeeperConnection {
                 done => return done.map(|()| Value::Nil),
             }
         }
-        Err(ClientError::refused("every attempt conflicted with another client"))
+        Err(ClientError::contention("every attempt conflicted with another client"))
     }
 
     async fn add(&mut self, element: &Value) -> Result<Value, ClientError> {

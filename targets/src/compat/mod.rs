@@ -15,6 +15,21 @@ pub(crate) mod root {
     pub use crate::systems::in_repo as own;
 }
 
+pub(crate) mod backoff {
+    use workloads::action::INSUFFICIENT_FUNDS;
+    use workloads::client::CAS_MISMATCH;
+
+    use crate::clients::error_cause::{LOCK_LOST, STALE_TOKEN};
+
+    /// Guesses from its text whether an error is a correct answer in view of what other clients do.
+    pub fn is_contention(error: &str) -> bool {
+        error.starts_with("held")
+            || error.contains("conflict")
+            || error.contains("concurrently")
+            || [INSUFFICIENT_FUNDS, CAS_MISMATCH, LOCK_LOST, STALE_TOKEN].contains(&error)
+    }
+}
+
 pub(crate) mod definite {
     #[deprecated(note = "use `ClientError`")]
     pub type Trouble = crate::clients::definite::ClientError;

@@ -54,6 +54,8 @@ struct Rule {
     unknown: Option<Text>,
     /// An expression that is false if the request was rejected despite a success status.
     done: Option<Text>,
+    /// An expression that is true if a rejected request has lost against another client.
+    contention: Option<Text>,
     /// An expression that extracts the value read. The default is the whole body.
     value: Option<Text>,
 }
@@ -129,7 +131,9 @@ impl Rules {
         ] {
             if let Some(rule) = self.rule(request) {
                 rule.ask(request, templates, scope)?;
-                for expression in rule.unknown.iter().chain(&rule.done).chain(&rule.value) {
+                for expression in
+                    rule.unknown.iter().chain(&rule.done).chain(&rule.contention).chain(&rule.value)
+                {
                     templates.check_expression(expression)?;
                 }
             }
@@ -151,6 +155,7 @@ impl Rule {
             "absent",
             "unknown",
             "done",
+            "contention",
             "value",
         ])?;
         let statuses = |name| table.list_of(name, |status| status.within(100..=599_u16));
@@ -165,6 +170,7 @@ impl Rule {
             absent: statuses("absent")?,
             unknown: table.text_of("unknown")?,
             done: table.text_of("done")?,
+            contention: table.text_of("contention")?,
             value: table.text_of("value")?,
         })
     }
@@ -225,6 +231,8 @@ impl Rule {
             let value = value.map_err(|error| ClientError::unanswered(explain(error)))?;
             Ok::<_, ClientError>(value.map(|value| value.is_true()))
         };
+        let refusal =
+            || ClientError::refused(shown()).contention_if(holds(&self.contention) == Ok(Some(true)));
         if holds(&self.unknown)? == Some(true) {
             return Err(ClientError::unanswered(shown()));
         }
@@ -232,7 +240,7 @@ impl Rule {
             return Ok(Value::Nil);
         }
         if self.fail.contains(status) {
-            return Err(ClientError::refused(shown()));
+            return Err(refusal());
         }
         if self.elsewhere.contains(status) {
             return Err(ClientError::unsent(shown()));
@@ -243,7 +251,7 @@ impl Rule {
             return Err(ClientError::unanswered(format!("unclassified: {}{hint}", shown())));
         }
         if holds(&self.done)? == Some(false) {
-            return Err(ClientError::refused(shown()));
+            return Err(refusal());
         }
         let value = match &self.value {
             None if body.trim().is_empty() => return Ok(Value::Nil),
@@ -407,6 +415,24 @@ mod tests {
         let scope = Scope::common(top.at.file.as_ref(), &Default::default(), &Default::default(), 1);
         let answer = HttpResponse { status, body: body.to_owned() };
         Rule::read(rule, "GET").unwrap().interpret(Request::Elements, &answer, &Templates::default(), &scope)
+    }
+
+    #[tokio::test]
+    async fn only_the_file_says_which_rejections_are_contention() {
+        use crate::clients::error_cause::ErrorCause;
+        let fields = "fail = [409, 429], done = 'json.done', contention = 'status == 409 or json.lost'";
+        for (status, body, expected) in [
+            (409, "", ErrorCause::Contention),
+            (200, r#"{"done":false,"lost":true}"#, ErrorCause::Contention),
+            (429, "conflict: too many concurrent requests", ErrorCause::Unserved),
+        ] {
+            let cause = ErrorCause::scope(async {
+                let error = interpret(fields, status, body).unwrap_err();
+                assert_eq!(error.meaning, Refused);
+                ErrorCause::of(&Op::new("write", ()), &Outcome::Fail(error.reason.into()))
+            });
+            assert_eq!(cause.await, Some(expected), "{status} {body}");
+        }
     }
 
     #[test]

@@ -162,6 +162,7 @@ impl KvApi for Node {
             Response::Found(found) => Ok(found.map(|text| from_text(&text)).unwrap_or_default()),
             Response::Scanned(found) => Ok(Value::list(found.iter().map(|(_, text)| from_text(text)))),
             Response::Failed(failure @ Failure::Unavailable(_)) => Err(kv::unavailable(&failure)),
+            Response::Failed(failure) if failure == Failure::mismatch() => Err(kv::mismatch(&failure)),
             Response::Failed(failure) => Err(kv::failed(&failure, failure.is_definite())),
             other => Err(ClientError::unanswered(unexpected(&other))),
         }

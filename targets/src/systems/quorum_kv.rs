@@ -194,6 +194,7 @@ impl KvApi for Node {
                 Ok(Value::list(found.iter().filter_map(|(_, values)| Some(from_text(values.last()?)))))
             }
             Response::Failed(failure @ Failure::Unavailable(_)) => Err(kv::unavailable(&failure)),
+            Response::Failed(failure) if failure == Failure::mismatch() => Err(kv::mismatch(&failure)),
             Response::Failed(failure) => Err(kv::failed(&failure, failure.is_definite())),
             other => Err(ClientError::unanswered(unexpected(&other))),
         }

@@ -26,7 +26,7 @@ use super::protocol::{
     Request, RequestBody, VERSION, heartbeat_interval, line, timeout_in_slices,
 };
 use crate::nodes::node::{LOG, ProcessAction};
-use crate::nodes::{Answer, Node, NodeError, NodeLoss, OnCrash, Task, UnexpectedExit};
+use crate::nodes::{Answer, Node, NodeError, NodeLoss, OnCrash, Task};
 
 /// The timeout for the agent's first message.
 const HELLO_LIMIT: Duration = Duration::from_secs(20);
@@ -185,7 +185,7 @@ impl AgentNode {
     ///
     /// # Errors
     /// Fails if no agent of the same version responds.
-    pub async fn connect(pipe: Pipe, name: &str, on_crash: OnCrash) -> Result<Self, AgentError> {
+    pub(crate) async fn attach(pipe: Pipe, name: &str, on_crash: OnCrash) -> Result<Self, AgentError> {
         let mut lines = Lines::new(pipe.reader);
         let hello = match timeout(HELLO_LIMIT, await_hello(&mut lines, name)).await {
             Ok(hello) => hello?,
@@ -541,9 +541,7 @@ impl Reader {
                     let _ = waiting.map(|waiting| waiting.send(reply.outcome));
                 }
                 Some(Ok(Some(Read::Message(AgentMessage::Report(report))))) => match report {
-                    Report::Crash { pid, status, log_tail } => {
-                        (self.on_crash)(&self.name, &UnexpectedExit { pid, status }, &log_tail);
-                    }
+                    Report::Crash { crashed, log_tail } => (self.on_crash)(&self.name, &crashed, &log_tail),
                     Report::Refusal(reason) => break End::Lost(reason),
                     Report::Farewell { left } => break End::Farewell(left),
                     Report::Hello(_) | Report::Beat {} => {}

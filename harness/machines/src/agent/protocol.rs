@@ -6,7 +6,7 @@
 //! agent       {"id":1,"answer":{"done":{"pid":7}}}
 //! controller  {"heartbeat":{}}
 //! agent       {"heartbeat":{}}
-//! agent       {"crash":{"pid":7,"status":"killed by SIGSEGV","log_tail":"…"}}
+//! agent       {"crash":{"pid":7,"cause":{"kind":"signal","name":"SIGSEGV"},"log_tail":"…"}}
 //! controller  {"leave":{}}
 //! agent       {"farewell":{}}
 //! ```
@@ -25,7 +25,7 @@ use serde_json::Value as Json;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use tokio::time::timeout;
 
-use crate::nodes::{Answer, Task};
+use crate::nodes::{Answer, Crashed, Task};
 
 /// The version that both sides must have.
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -152,7 +152,11 @@ pub(super) enum Report {
     /// A heartbeat.
     Beat {},
     /// The server exited unexpectedly.
-    Crash { pid: i32, status: String, log_tail: String },
+    Crash {
+        #[serde(flatten)]
+        crashed: Crashed,
+        log_tail: String,
+    },
     /// The last message, which lists what could not be cleaned up.
     Farewell {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]

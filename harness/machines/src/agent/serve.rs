@@ -189,13 +189,13 @@ impl Agent {
         let on_crash: OnCrash = {
             let outbox = outbox.clone();
             Arc::new(move |_, end, log_tail| {
-                let (pid, status, log_tail) = (end.pid, end.status.clone(), log_tail.to_owned());
-                let _ = outbox.send(Some(AgentMessage::Report(Report::Crash { pid, status, log_tail })));
+                let report = Report::Crash { crashed: end.clone(), log_tail: log_tail.to_owned() };
+                let _ = outbox.send(Some(AgentMessage::Report(report)));
             })
         };
         let config = LocalNodeConfig { name: options.name.clone(), dir: home.dir().to_owned(), netns: None };
         Agent {
-            node: LocalNode::new(config, on_crash),
+            node: LocalNode::reporting_to(config, on_crash),
             firewall: Mutex::new(Firewall::open(home, options.spared)),
             host_clock: Mutex::new(HostClock::new(
                 Arc::new(ThisMachine),

@@ -68,7 +68,7 @@ pub fn create<'a>(
             dir: dir.to_owned(),
             netns: Some(end.netns_fd().as_raw_fd()),
         };
-        let mut node = LocalNode::new(config, Arc::clone(on_crash));
+        let mut node = LocalNode::reporting_to(config, Arc::clone(on_crash));
         if has_host_names {
             node = node.with_host_name();
         }

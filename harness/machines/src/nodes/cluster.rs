@@ -1,6 +1,7 @@
 //! The cluster: the nodes of a run, and the system that runs on them.
 
 mod deploy;
+mod error;
 mod keep;
 mod stages;
 
@@ -9,58 +10,22 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use results::internal::NotStarted;
 use serde_json::{Value as Json, json};
 use targets::formation::Formation;
 use targets::target::Launch;
 use targets::{NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOptions};
-use thiserror::Error;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::node::{Answer, Node, NodeError, NodeLoss, ServerState, Survey, Task};
 pub use deploy::{DeployEvent, DeployOptions};
+pub use error::{ClusterError, FailedStart, StartError};
 
 /// How often a starting server is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a server is checked for an exit during a long wait.
 const EXIT_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a new cluster may take to elect a primary.
-const PRIMARY_LIMIT: Duration = Duration::from_secs(20);
-
-/// An error in deploying a cluster.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum ClusterError {
-    /// A node failed to perform a task.
-    #[error(transparent)]
-    Node(#[from] NodeError),
-    /// A server failed to start.
-    #[error(transparent)]
-    Start(#[from] StartError),
-    /// All servers are running but did not form a cluster.
-    #[error("the servers did not form a cluster: {reason}")]
-    Apart {
-        /// The target's description of the problem.
-        reason: String,
-    },
-    /// All servers are running but none became primary.
-    #[error("the cluster elected no primary within {} s: {states}", PRIMARY_LIMIT.as_secs())]
-    NoPrimary {
-        /// The last status of each node.
-        states: String,
-    },
-}
-
-/// An error in starting a server, attributed to the harness or to the server.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum StartError {
-    /// The harness could not start or inspect the server.
-    #[error(transparent)]
-    Ours(#[from] NodeError),
-    /// The server exited or does not respond.
-    #[error(transparent)]
-    Server(NodeError),
-}
 
 /// The state that a starting server must reach.
 #[derive(Clone, Copy)]
@@ -195,18 +160,18 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the server cannot be started, exits or does not respond in time.
-    pub async fn start(&self, name: &str) -> Result<Json, StartError> {
+    #[doc(hidden)]
+    pub async fn start_server(&self, name: &str) -> Result<Json, FailedStart> {
         self.start_until(name, Readiness::Serving).await.map_err(|mut failure| {
             // The error quotes the server's log.
-            let (StartError::Ours(error) | StartError::Server(error)) = &mut failure;
             for secret in self.target.formation().map(Formation::setup_secrets).unwrap_or_default().values() {
-                error.reason = error.reason.replace(secret, "***");
+                failure.mask(secret);
             }
             failure
         })
     }
 
-    async fn start_until(&self, name: &str, readiness: Readiness<'_>) -> Result<Json, StartError> {
+    async fn start_until(&self, name: &str, readiness: Readiness<'_>) -> Result<Json, FailedStart> {
         let handle = self.handle(name)?;
         // An existing server may stay down. The recovery phase shows whether the system serves without it.
         if self.target.endpoint(&handle.address).is_some() {
@@ -221,7 +186,7 @@ impl Cluster {
         handle: &NodeHandle,
         readiness: Readiness<'_>,
         already_running: bool,
-    ) -> Result<Json, StartError> {
+    ) -> Result<Json, FailedStart> {
         let name = handle.address.name.as_str();
         // Start the timer only now, because uploading the server's files may have taken long.
         let began = Instant::now();
@@ -236,7 +201,7 @@ impl Cluster {
                 (Some(end), _) if state.ended_by_us => {
                     return Ok(json!({"node": name, "pid": state.pid, "ended_while_starting": end}));
                 }
-                (Some(end), _) => return Err(StartError::Server(handle.died_at_start(end).await)),
+                (Some(end), _) => return Err(handle.died_at_start(end).await),
                 (None, Ok(_)) if already_running => {
                     return Ok(json!({"node": name, "pid": state.pid, "already_running": true}));
                 }
@@ -255,7 +220,7 @@ impl Cluster {
                         .formation()
                         .map_or("", |_| "; `within = SECONDS` in the target file's `ready` raises the limit");
                     let what = format!("did not answer within {seconds} s ({reason}){advice}");
-                    return Err(StartError::Server(handle.with_log(&what).await));
+                    return Err(handle.with_log(what).await);
                 }
                 // Frequent probes would take CPU time from a server that starts slowly.
                 (None, Err(_)) => tokio::time::sleep((waited / 50).clamp(POLL_INTERVAL, EXIT_INTERVAL)).await,
@@ -292,7 +257,7 @@ impl Cluster {
     }
 
     /// Returns whether the server had to be started.
-    async fn start_unless_running(&self, name: &str, handle: &NodeHandle) -> Result<bool, StartError> {
+    async fn start_unless_running(&self, name: &str, handle: &NodeHandle) -> Result<bool, FailedStart> {
         // Targets track every request for a process as a start, so ask only if one is needed.
         let mut before = Survey::default();
         if let Some(stages) = self.target.stages(name) {
@@ -307,7 +272,8 @@ impl Cluster {
         let process = self.process(name, handle).await.map_err(|error| {
             let error = handle.error(error.reason);
             // Joining depends on the other members, so a failure is the system's.
-            if self.joins(name) { StartError::Server(error) } else { StartError::Ours(error) }
+            let error = if self.joins(name) { StartError::Server(error) } else { StartError::Ours(error) };
+            FailedStart { error, facts: None }
         })?;
         if let Some(stages) = self.target.stages(name) {
             self.processes.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), process);
@@ -323,7 +289,7 @@ impl Cluster {
                 Ok(true)
             }
             Answer::Nothing(_) => Ok(false),
-            Answer::Cannot(reason) => Err(handle.error(reason).into()),
+            Answer::Cannot(reason) => Err(handle.cannot_run(reason)),
         }
     }
 
@@ -427,18 +393,28 @@ impl NodeHandle {
         }
     }
 
-    async fn died_at_start(&self, status: &str) -> NodeError {
-        self.with_log(&format!("exited while starting ({status})")).await
+    async fn died_at_start(&self, status: &str) -> FailedStart {
+        self.with_log(format!("exited while starting ({status})")).await
     }
 
-    /// Returns an error that includes the end of the server's log. `results::start_failure` reads its text.
-    async fn with_log(&self, what: &str) -> NodeError {
-        let tail = match self.node.perform(Task::LogTail).await {
+    /// Returns the failure of the server, with the end of its log. `reason` completes "the server …".
+    async fn with_log(&self, reason: String) -> FailedStart {
+        let log_tail = match self.node.perform(Task::LogTail).await {
             Ok(Answer::Done(Json::String(tail))) => tail,
             _ => "(the log is unreadable)".to_owned(),
         };
-        let (address, log) = (self.address.client, self.log.display());
-        self.error(format!("the server at {address} {what}; the end of its log {log}:\n{tail}"))
+        let address = self.address.client.to_string();
+        let log = self.log.display();
+        let error =
+            self.error(format!("the server at {address} {reason}; the end of its log {log}:\n{log_tail}"));
+        let facts = NotStarted::Server { node: error.node.clone(), address: Some(address), reason, log_tail };
+        FailedStart { error: StartError::Server(error), facts: Some(Box::new(facts)) }
+    }
+
+    /// Returns the failure of a node that cannot run a program.
+    fn cannot_run(&self, reason: String) -> FailedStart {
+        let facts = NotStarted::Program { node: self.address.name.to_string(), reason: reason.clone() };
+        FailedStart { error: StartError::Ours(self.error(reason)), facts: Some(Box::new(facts)) }
     }
 
     fn error(&self, reason: String) -> NodeError {

@@ -107,7 +107,7 @@ pub(crate) fn cluster_of(
     let on_crash: OnCrash = {
         let crashes = Arc::clone(&crashes);
         Arc::new(move |node, end, tail| {
-            crashes.lock().unwrap().push((node.to_owned(), end.status.clone(), tail.to_owned()));
+            crashes.lock().unwrap().push((node.to_owned(), end.status(), tail.to_owned()));
         })
     };
     let handle = |number: usize| {
@@ -116,7 +116,7 @@ pub(crate) fn cluster_of(
         let address = NodeAddress { name: name.as_str().into(), peer, client, log: None };
         let dir = dir.join(&name);
         let (data_dir, log) = (dir.join(DATA), dir.join(LOG));
-        let node = LocalNode::new(LocalNodeConfig { name, dir, netns: None }, Arc::clone(&on_crash));
+        let node = LocalNode::reporting_to(LocalNodeConfig { name, dir, netns: None }, Arc::clone(&on_crash));
         NodeHandle { bound: address.clone(), address, data_dir, log, node: make(node) }
     };
     let nodes = (1..=nodes).map(handle).collect();

@@ -22,7 +22,7 @@ use super::disk::{DiskOptions, NO_DISK, NodeDisk};
 use super::keep_task::{Action, KeepTask};
 use super::node::{Answer, Node, NodeError, Task};
 pub use super::node::{DATA, LOG};
-use super::process::{UnexpectedExit, log_tail, read_log};
+use super::process::{Crashed, log_tail, read_log};
 
 /// The reason for skipping a task that needs a running server.
 pub const NO_SERVER: &str = "the server is not running";
@@ -32,7 +32,7 @@ const NO_DATA: &str = "the server has no files in its data directory, so a wipe 
 
 /// A callback for unrequested server exits. It receives the node's name, the exit and the end of the
 /// log.
-pub type OnCrash = Arc<dyn Fn(&str, &UnexpectedExit, &str) + Send + Sync>;
+pub type OnCrash = Arc<dyn Fn(&str, &Crashed, &str) + Send + Sync>;
 
 /// Creates the standard input and output for each start of a server.
 type OpenPipes = Box<dyn Fn() -> std::io::Result<[OwnedFd; 2]> + Send + Sync>;
@@ -72,7 +72,8 @@ struct State {
 
 impl LocalNode {
     /// Creates a node without starting a server.
-    pub fn new(config: LocalNodeConfig, on_crash: OnCrash) -> Self {
+    #[doc(hidden)]
+    pub fn reporting_to(config: LocalNodeConfig, on_crash: OnCrash) -> Self {
         LocalNode {
             config,
             on_crash,

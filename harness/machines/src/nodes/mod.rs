@@ -38,4 +38,4 @@ pub use cluster::{Cluster, ClusterError};
 pub use disk::DiskOptions;
 pub use local::{LocalNode, LocalNodeConfig, OnCrash};
 pub use node::{Answer, Incoming, Limits, Node, NodeError, NodeLoss, ServerState, Task};
-pub use process::{ProcessError, UnexpectedExit};
+pub use process::{Crashed, ProcessError};

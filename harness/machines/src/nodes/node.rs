@@ -9,6 +9,7 @@ use clock::ClockFault;
 use disk::internal::{Fate, FilePoint};
 use disk::{Damage, DiskConditions, PowerFailure};
 use network::Conditions;
+use results::internal::CrashCause;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use targets::ProcessSpec;
@@ -207,7 +208,8 @@ impl ProcessState {
     /// Returns whether this is an `init` command that has succeeded. One that is shut down may also exit
     /// with 0.
     pub(super) fn has_initialized(&self) -> bool {
-        self.name == Launch::INIT && !self.seen.ended_by_us && self.seen.end.as_deref() == Some("exit code 0")
+        let success = CrashCause::Exit { code: 0 };
+        self.name == Launch::INIT && !self.seen.ended_by_us && self.seen.end == Some(success.to_string())
     }
 }
 
@@ -264,7 +266,7 @@ pub enum Answer {
     Done(Json),
     /// There was nothing to do, because no server is running or it is already in the requested state.
     Nothing(String),
-    /// The node does not support the task. The message gives the cause and a remedy.
+    /// The node does not support the task, or cannot run the program. The message gives the cause and a remedy.
     Cannot(String),
 }
 

@@ -18,12 +18,16 @@ use disk::Disk;
 use disk::internal::SyncObserver;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use results::internal::CrashCause;
+use serde::{Deserialize, Serialize};
+use targets::target::Launch;
 use targets::{ProcessSpec, Program, StopSignal};
 use thiserror::Error;
 use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::node::exit_of;
 use super::proc_scan::ProcessId;
 use super::process_tree::{self, Tag, Threads};
 use super::user::User;
@@ -117,27 +121,28 @@ pub(super) struct ProcessHandle {
 }
 
 /// A process exit that the harness did not request.
-#[derive(Clone, Debug)]
-pub struct UnexpectedExit {
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Crashed {
     /// The pid that the process had.
     pub pid: i32,
-    /// The exit status, such as `exit code 101` or `killed by SIGSEGV`.
-    pub status: String,
+    /// The name of the process, unless it is the node's server.
+    pub process: Option<String>,
+    /// Why it ended.
+    pub cause: CrashCause,
 }
 
-impl UnexpectedExit {
-    /// Returns whether the process ended with this status. The released struct has no field for it.
-    #[doc(hidden)]
-    pub fn has_status(&self, status: ExitStatus) -> bool {
-        self.status.ends_with(&describe(status))
+impl Crashed {
+    /// Returns a text such as `exit code 101` or `killed by SIGSEGV`.
+    pub fn status(&self) -> String {
+        exit_of(self.process.as_deref().unwrap_or(Launch::SERVER), &self.cause.to_string())
     }
 }
 
 /// The surroundings of a new process.
 #[derive(Default)]
-pub(super) struct SpawnOptions {
-    pub(super) netns: Option<RawFd>,
-    pub(super) clock: Option<ClockFault>,
+pub(crate) struct SpawnOptions {
+    pub(crate) netns: Option<RawFd>,
+    pub(crate) clock: Option<ClockFault>,
     pub(super) host_name: Option<String>,
     /// The name to put in front of each line of output.
     pub(super) log_name: Option<String>,
@@ -150,32 +155,14 @@ pub(super) struct SpawnOptions {
 }
 
 impl ServerProcess {
-    /// Starts `spec` in the network namespace `netns`, or in the current one, and appends its output to
-    /// `log`.
-    ///
-    /// A `clock` fault applies from the first instruction. `on_crash` is called if the process exits
-    /// without a request from the harness.
-    ///
-    /// # Errors
-    /// Fails if the log cannot be opened, the program cannot be started or the clock fault cannot be
-    /// applied.
-    pub fn spawn(
-        spec: &ProcessSpec,
-        netns: Option<RawFd>,
-        dir: &Path,
-        log: &Path,
-        clock: Option<ClockFault>,
-        on_crash: impl FnOnce(UnexpectedExit) + Send + 'static,
-    ) -> Result<(Self, Option<ProcessClock>), ProcessError> {
-        Self::spawn_with(spec, SpawnOptions { netns, clock, ..SpawnOptions::default() }, dir, log, on_crash)
-    }
-
-    pub(super) fn spawn_with(
+    /// Starts `spec`, and appends its output to `log`. A `clock` fault applies from the first instruction.
+    /// `on_crash` gets the pid if the process exits without a request from the harness.
+    pub(crate) fn spawn_with(
         spec: &ProcessSpec,
         SpawnOptions { netns, clock, host_name, log_name, clears_env, user, pipes, disk }: SpawnOptions,
         dir: &Path,
         log: &Path,
-        on_crash: impl FnOnce(UnexpectedExit) + Send + 'static,
+        on_crash: impl FnOnce(i32, CrashCause) + Send + 'static,
     ) -> Result<(Self, Option<ProcessClock>), ProcessError> {
         let log_error = |source| ProcessError::Log { path: log.to_owned(), source };
         let file = OpenOptions::new().create(true).append(true).open(log).map_err(log_error)?;
@@ -275,7 +262,7 @@ impl ServerProcess {
                     if let Some(copied) = copied {
                         let _ = tokio::time::timeout(RELAY_LIMIT, copied).await;
                     }
-                    on_crash(UnexpectedExit { pid: pid.as_raw(), status: describe(status) });
+                    on_crash(pid.as_raw(), cause(status));
                 }
                 let _ = ended_tx.send(Some(status));
             }
@@ -525,17 +512,20 @@ fn is_requested_exit(status: ExitStatus) -> bool {
 
 /// Describes an exit caused by `signal`.
 pub fn describe_signal(signal: Signal) -> String {
-    format!("killed by {signal}")
+    CrashCause::signal(signal.as_str()).to_string()
 }
 
 fn describe(status: ExitStatus) -> String {
-    match (status.code(), status.signal()) {
-        (Some(code), _) => format!("exit code {code}"),
-        (None, Some(number)) => match Signal::try_from(number) {
-            Ok(signal) => describe_signal(signal),
-            Err(_) => format!("killed by signal {number}"),
-        },
-        (None, None) => status.to_string(),
+    cause(status).to_string()
+}
+
+fn cause(status: ExitStatus) -> CrashCause {
+    let Some(number) = status.signal() else {
+        return CrashCause::Exit { code: status.code().unwrap_or_default() };
+    };
+    match Signal::try_from(number) {
+        Ok(signal) => CrashCause::signal(signal.as_str()),
+        Err(_) => CrashCause::signal(&format!("signal {number}")),
     }
 }
 

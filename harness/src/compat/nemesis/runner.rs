@@ -53,7 +53,7 @@ impl FaultRunner {
 
 /// Which crashes a fault explains.
 pub mod expected_crashes {
-    use machines::nodes::UnexpectedExit;
+    use machines::compat::UnexpectedExit;
 
     pub use crate::faults::runner::expected_crashes::ExpectedCrashes;
 

@@ -72,7 +72,7 @@ impl Sample {
         let mut results = results.clone();
         let of_target = || Some(log_rules(target_by_name(&scenario.args.target).ok()?.as_ref()));
         let rules = results.plan().log_rules.or_else(of_target).unwrap_or_default();
-        ServerOutput::read(dir, rules).complete(&mut results, &NemesisLog::of(history));
+        ServerOutput::read(dir, rules).complete(&mut results, history);
         Sample::of(&results, history, Some(dir))
     }
 

@@ -4,8 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
-use checkers::{Event, EventType, Extra, Process, Value};
-use targets::clients::external::{Programs, STILL_STARTING};
+use checkers::{Event, EventType, Process, Value};
+use targets::clients::external::Programs;
+use targets::internal::ErrorCause;
 use tokio::time::{Instant, sleep, timeout};
 use workloads::{Client, Op, Outcome};
 
@@ -117,7 +118,7 @@ impl TrialClient<'_> {
             // A program may exit after an error, in order to be started again.
             let may_exit = self.has_failed;
             let exchange = self.ask_once(op).await;
-            let is_unasked = exchange.error_text() == STILL_STARTING
+            let is_unasked = exchange.cause == Some(ErrorCause::ClientDown)
                 || may_exit && defect(&exchange) == Some(&problem::EXITS);
             if !is_unasked || Instant::now() >= deadline {
                 return exchange;
@@ -129,15 +130,20 @@ impl TrialClient<'_> {
         let (subject, process) = (self.subject, self.process);
         let event = |outcome, value: &Value| Event::new(0, process, outcome, op.f.clone(), value.clone());
         subject.record(event(EventType::Invoke, &op.value));
-        let (outcome, value, error) = match timeout(subject.plan.op_timeout, self.invoke(op)).await {
-            Ok(Outcome::Ok(value)) => (EventType::Ok, value, None),
-            Ok(Outcome::Fail(error)) => (EventType::Fail, op.value.clone(), Some(error)),
-            Ok(Outcome::Info(error)) => (EventType::Info, op.value.clone(), Some(error)),
-            Err(_) => (EventType::Info, op.value.clone(), Some(NO_ANSWER.into())),
+        let asked = async {
+            let outcome = timeout(subject.plan.op_timeout, self.invoke(op)).await;
+            let outcome = outcome.unwrap_or_else(|_| Outcome::Info(NO_ANSWER.into()));
+            (ErrorCause::of(op, &outcome), outcome)
+        };
+        let (cause, outcome) = ErrorCause::scope(asked).await;
+        let (outcome, value, error) = match outcome {
+            Outcome::Ok(value) => (EventType::Ok, value, None),
+            Outcome::Fail(error) => (EventType::Fail, op.value.clone(), Some(error)),
+            Outcome::Info(error) => (EventType::Info, op.value.clone(), Some(error)),
         };
         let used = self.open.as_ref().and_then(|client| client.last_node()).filter(|node| !node.is_empty());
         let node = used.map_or_else(|| subject.plan.nodes[self.home].clone(), ToString::to_string);
-        let extra = error.is_some().then(|| Box::new(Extra { error: error.clone(), ..Extra::default() }));
+        let extra = cause.zip(error.clone()).map(|(cause, error)| cause.with_error(error));
         let position =
             subject.record(Event { node: Some(node.as_str().into()), extra, ..event(outcome, &value) });
         self.has_failed = outcome == EventType::Fail;
@@ -145,7 +151,7 @@ impl TrialClient<'_> {
             self.replace();
         }
         let (workload, f) = (subject.plan.workload.name(), op.f.to_string());
-        Exchange { workload, node, f, request: op.value.clone(), outcome, value, error, position }
+        Exchange { workload, node, f, request: op.value.clone(), outcome, value, error, cause, position }
     }
 
     async fn invoke(&mut self, op: &Op) -> Outcome {

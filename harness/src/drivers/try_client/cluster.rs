@@ -35,7 +35,7 @@ pub(crate) fn test_clients(
     ));
     let runtime = backend.runtime()?;
     let on_crash: OnCrash = Arc::new(|node, end, _| {
-        output::note(&format!("warning: the server of {node} ended ({})", end.status))
+        output::note(&format!("warning: the server of {node} ended ({})", end.status()))
     });
     let (Environment { seats, links, keeper, .. }, _) =
         backend.create(&plan.keeping, &nodes, &on_crash, &runtime, &interrupt, std::time::Instant::now())?;

@@ -7,7 +7,7 @@ use checkers::EventType;
 use futures_util::future::{join_all, maybe_done, try_join_all};
 use machines::nodes::node::{Answer, Task};
 use machines::nodes::{Cluster, NodeError};
-use targets::clients::external::STILL_STARTING;
+use targets::internal::ErrorCause;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::client::{NO_ANSWER, RETRY_PAUSE};
@@ -233,14 +233,14 @@ async fn restart(cluster: &Cluster, mut idle: Probe<'_>, report: &mut Report) ->
         EventType::Ok if is_alone && matches!(new.role, Role::Other { .. }) => Some(&problem::UNPROVEN_OK),
         EventType::Ok if is_alone => Some(&problem::EARLY_OK),
         EventType::Info => of_info(&answer).or(was_refused.then_some(&problem::REFUSAL_IS_INFO)),
-        _ if answer.error_text() == STILL_STARTING => Some(&problem::NOT_ASKED),
+        _ if answer.cause == Some(ErrorCause::ClientDown) => Some(&problem::NOT_ASKED),
         _ => None,
     };
     section.show(answer, found);
     report.add(section);
 
     let mut section = Section::new("restart", &format!("restart: {node} is started again"));
-    if let Err(error) = cluster.start(node).await {
+    if let Err(error) = cluster.start_server(node).await {
         section.find(&problem::UNAVAILABLE, &error.to_string());
     } else if let Err(last) = until_served(&mut control, limit, true).await {
         section.show(*last, Some(&problem::UNAVAILABLE));

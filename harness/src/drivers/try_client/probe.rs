@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use checkers::{EventType, Value};
+use checkers::Value;
 use serde_json::{Value as Json, json};
+use targets::internal::ErrorCause;
 use tokio::time::{Instant, sleep};
 use workloads::Op;
 
@@ -268,5 +269,5 @@ impl<'a> Probe<'a> {
 }
 
 pub(super) fn is_held(exchange: &Exchange) -> bool {
-    exchange.outcome == EventType::Fail && exchange.error_text().starts_with("held")
+    exchange.f == "acquire" && exchange.cause == Some(ErrorCause::Contention)
 }

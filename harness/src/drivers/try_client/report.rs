@@ -10,6 +10,7 @@ use machines::output;
 use results::text::{shorten, visible};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
+use targets::internal::ErrorCause;
 use workloads::client::MISTAKE;
 use workloads::internal::reference::Detection;
 
@@ -63,6 +64,8 @@ pub(super) struct Exchange {
     pub(super) outcome: EventType,
     pub(super) value: Value,
     pub(super) error: Option<Value>,
+    #[serde(skip)]
+    pub(super) cause: Option<ErrorCause>,
     /// The position of the answer in the history of its workload.
     #[serde(skip)]
     pub(super) position: usize,

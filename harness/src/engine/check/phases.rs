@@ -35,7 +35,8 @@ pub(super) fn incomplete(log: &NemesisLog, plan: Option<&StoredPlan>) -> Option<
         return Some(unknown("there is no plan.json, so the requested faults are unknown"));
     }
     if let Some(ProofEvent { anomaly, .. }) = log.first() {
-        return Some(unknown(format!("{ENDED_AT_PROOF}{anomaly} was proven; --keep-going runs to the end")));
+        let reason = format!("the run ended when {anomaly} was proven; --keep-going runs to the end");
+        return Some(unknown(reason).with(ENDED_AT_PROOF, true));
     }
     if !log.phases.iter().any(|phase| phase.name == phase::DONE) {
         let last = log.phases.last().map_or("before its first phase", |phase| phase.name.as_str());

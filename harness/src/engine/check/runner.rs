@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use checkers::initial::Initial;
 use checkers::{Budget, CheckResult, Checker, History, Verdict};
-use results::internal::Gap;
+use results::internal::{Gap, OUT_OF_TIME};
 use results::run_results::{CheckerResult, CheckerResults};
 
 use super::explanation::{explain, is_linearizability_violation, with_symptoms};
@@ -62,7 +62,8 @@ pub(super) fn run_checkers(
     let (mut checker_results, mut counterexample) = (CheckerResults::default(), None);
     for (name, began, in_time, updates) in started {
         let late = || {
-            let result = Gap::Undecided.attach(CheckResult::unknown("none", work.timeout_reason()));
+            let result = Gap::Undecided
+                .attach(CheckResult::unknown("none", work.timeout_reason()).with(OUT_OF_TIME, true));
             (CheckerResult::new(result, began.elapsed()), None)
         };
         let (result, part) = work.latest(&updates, with_grace).or(in_time).unwrap_or_else(late);
@@ -137,6 +138,9 @@ impl Work {
         }
         let began = Instant::now();
         let mut result = prepared.check(&budget);
+        if result.verdict == Verdict::Unknown && stop().is_some() {
+            result = result.with(OUT_OF_TIME, true);
+        }
         if let Some(gap) = harmless_gap(&result, checker, history) {
             result = gap.attach(result);
         }

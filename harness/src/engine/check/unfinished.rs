@@ -5,6 +5,7 @@ use std::time::Duration;
 use checkers::internal::{Facts, Standing, UndoneBy};
 use checkers::{CheckResult, History, Verdict};
 use results::headline::anomaly;
+use results::internal::CAUSE;
 use results::nemesis::NemesisLog;
 use results::nemesis::events::{HarnessFailureEvent, NodeLostEvent};
 use results::run_results::{CheckerResult, CheckerResults};
@@ -12,6 +13,12 @@ use results::run_results::{CheckerResult, CheckerResults};
 /// Returns the harness failure recorded in the history, if any.
 pub(super) fn recorded_failure(log: &NemesisLog) -> Option<String> {
     Some(log.first::<HarnessFailureEvent>()?.reason?.0)
+}
+
+/// Returns the result that keeps the cause of that failure.
+pub(super) fn failure_result(log: &NemesisLog) -> Option<CheckResult> {
+    let cause = &log.marks_of::<HarnessFailureEvent>().next()?.value[CAUSE];
+    Some(CheckResult::unknown("none", recorded_failure(log)?).with(CAUSE, cause))
 }
 
 /// Returns the history up to the last contact with a lost node, or `None` if no node was lost.

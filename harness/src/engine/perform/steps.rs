@@ -8,6 +8,7 @@ use machines::backend::endpoints::with_proxy;
 use machines::exit::Exit;
 use machines::interrupt::{Interrupt, Interrupted};
 use results::compose::RunError;
+use results::internal::{EarlyEnd, WithCause};
 use results::nemesis::events::{HarnessFailureEvent, StrictString};
 use serving::simulator::Trace;
 use tokio::runtime::Runtime;
@@ -96,9 +97,12 @@ pub(super) fn perform(
     storage.end(plan, &mut record, &recorder, simulation.as_ref().zip(trace.as_ref()))?;
     drop(simulation);
     // Any other error is a consequence of the defect.
-    let ran = trace.as_ref().and_then(|trace| trace.defect.clone()).map_or(ran, |defect| Err(defect.into()));
+    let defect = trace.as_ref().and_then(|trace| trace.defect.clone());
+    let ran = defect.map_or(ran, |defect| Err(ExecuteError::SimulatedProgram(defect).into()));
     if let Some(error) = ran.as_ref().err().filter(|error| !error.is::<Interrupted>()) {
-        record_event(&recorder, &HarnessFailureEvent { reason: Some(StrictString(error.to_string())) });
+        let event = HarnessFailureEvent { reason: Some(StrictString(error.to_string())) };
+        let cause = error.downcast_ref().map_or(EarlyEnd::Harness, ExecuteError::cause);
+        record_event(&recorder, &WithCause { event, cause });
     }
     let closed = recorder.close();
     drop(virtual_time);

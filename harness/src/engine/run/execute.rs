@@ -10,13 +10,13 @@ use machines::interrupt::Interrupt;
 use machines::nodes::{Cluster, NodeLoss, OnCrash};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
+use results::internal::WithCause;
 use results::nemesis::events::{
     CrashEvent, NodeLostEvent, Payload, PhaseEvent, Replica, ReplicasEvent, StrictString,
     TeardownFailureEvent, phase,
 };
 use results::nemesis::{HarnessCpu, Traffic};
 use results::run_results::Recovery;
-use results::start_failure::StartFailure;
 use results::text::visible;
 use targets::clients::external::Programs;
 use tokio::runtime::Runtime;
@@ -155,27 +155,22 @@ pub(crate) fn execute(
 
 /// Returns a callback that records server crashes, including the reason if a fault made the crash
 /// expected.
-pub fn crash_recorder(recorder: &Arc<Recorder>, expected_crashes: &Arc<ExpectedCrashes>) -> OnCrash {
+pub(crate) fn crash_recorder(recorder: &Arc<Recorder>, expected_crashes: &Arc<ExpectedCrashes>) -> OnCrash {
     let (recorder, expected_crashes) = (Arc::clone(recorder), Arc::clone(expected_crashes));
     Arc::new(move |node, end, tail| {
-        tracing::warn!(node, pid = end.pid, status = end.status, "a server crashed");
+        tracing::warn!(node, pid = end.pid, status = end.status(), "a server crashed");
         if expected_crashes.ignores_all() {
             return;
         }
         let crash = CrashEvent {
             node: node.to_owned(),
             pid: end.pid.into(),
-            status: end.status.clone(),
+            status: end.status(),
             log_tail: tail.to_owned(),
-            excuse: expected_crashes.reason_with_log(node, Some(end), tail),
+            excuse: expected_crashes.excuse(node, Some(end), tail),
         };
-        record_event(&recorder, &crash);
+        record_event(&recorder, &WithCause { event: crash, cause: &end.cause });
     })
-}
-
-/// Describes on one line a server that did not come back after the faults.
-fn restart_error(error: &str) -> String {
-    StartFailure::of_server(error).map_or_else(|| error.to_owned(), |failure| failure.line())
 }
 
 struct Phases<'a> {
@@ -351,7 +346,7 @@ impl Phases<'_> {
             self.servers.refresh().await;
         }
         for error in &unhealed.servers {
-            self.progress.println(&format!("healing: {}", visible(&restart_error(error))));
+            self.progress.println(&format!("healing: {}", visible(error)));
         }
         if !unhealed.ours.is_empty() {
             // The system must not be blamed for a fault that the harness failed to heal.
@@ -392,7 +387,7 @@ impl Phases<'_> {
             let is_healthy = recovered && unhealed.lost.is_empty();
             // As an error it enters the history, where a later check finds it.
             if let Some(problem) = self.plan.custom.as_ref().and_then(|custom| custom.problem(is_healthy)) {
-                return Err(ExecuteError::Generator(problem));
+                return Err(ExecuteError::WorkloadEnded(problem));
             }
             generators.finish().await.map_err(ExecuteError::Generator)?;
             generators.verify_finals(is_healthy).map_err(ExecuteError::Generator)?;
@@ -543,7 +538,7 @@ impl Phases<'_> {
                 }
                 _ if needs_one => (Some(false), now, "no client had an ok operation".to_owned()),
                 (refused, _) => {
-                    let cause = servers.first().map(|error| format!(". {}", restart_error(error)));
+                    let cause = servers.first().map(|error| format!(". {error}"));
                     let cause = cause.unwrap_or_default();
                     (Some(false), now, format!("{refused} of {clients} clients had no ok operation{cause}"))
                 }

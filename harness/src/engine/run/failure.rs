@@ -1,6 +1,7 @@
 //! The ways in which the harness can fail during a run.
 
 use machines::nodes::ClusterError;
+use results::internal::EarlyEnd;
 use thiserror::Error;
 
 use super::load::LoadError;
@@ -36,6 +37,14 @@ pub enum ExecuteError {
     /// A generator failed during the run.
     #[error("{0}")]
     Generator(String),
+    /// A workload file could not produce all its operations.
+    #[doc(hidden)]
+    #[error("{0}")]
+    WorkloadEnded(String),
+    /// A simulated program broke the step protocol.
+    #[doc(hidden)]
+    #[error("{0}")]
+    SimulatedProgram(String),
     /// The history could not be written.
     #[error(transparent)]
     Recorder(#[from] RecorderError),
@@ -59,4 +68,19 @@ pub enum ExecuteError {
     /// A harness task panicked.
     #[error("a harness task failed: {0}")]
     Task(#[from] tokio::task::JoinError),
+}
+
+impl ExecuteError {
+    /// Returns what has failed, for the results.
+    pub(crate) fn cause(&self) -> EarlyEnd {
+        match self {
+            ExecuteError::Deploy { source, .. } => {
+                source.not_started().map_or(EarlyEnd::Harness, EarlyEnd::NotStarted)
+            }
+            ExecuteError::Generator(_) => EarlyEnd::GeneratorProgram,
+            ExecuteError::WorkloadEnded(_) => EarlyEnd::Workload,
+            ExecuteError::SimulatedProgram(_) => EarlyEnd::SimulatedProgram,
+            _ => EarlyEnd::Harness,
+        }
+    }
 }

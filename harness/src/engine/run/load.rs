@@ -10,11 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use checkers::{Event, EventType, Extra, Name, Process, Value};
+use checkers::{Event, EventType, Name, Process, Value};
 use machines::interrupt::Interrupt;
 use rand_chacha::ChaCha8Rng;
 use targets::clients::backoff;
 use targets::clients::external::Programs;
+use targets::internal::ErrorCause;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use workloads::client::CRASH;
@@ -353,7 +354,11 @@ impl Worker {
             }
             let f = call.op.f.clone();
             let began = serving::simulator::is_active().then(Instant::now);
-            let outcome = self.perform(&call).await;
+            let performed = async {
+                let outcome = self.perform(&call).await;
+                (ErrorCause::of(&call.op, &outcome), outcome)
+            };
+            let (cause, outcome) = ErrorCause::scope(performed).await;
             // Without a rate limit, operations that take no virtual time would stop the clock.
             if began.is_some_and(|began| began.elapsed().is_zero()) {
                 tokio::time::sleep(Duration::from_millis(1)).await;
@@ -374,7 +379,7 @@ impl Worker {
                 // answer.
                 self.client = None;
             }
-            let extra = error.map(|error| Box::new(Extra { error: Some(error), ..Extra::default() }));
+            let extra = cause.zip(error).map(|(cause, error)| cause.with_error(error));
             let event = Event { time: 0, process: call.process, event_type, f, value, node, extra };
             let event = self.recorder.record(event);
             let pause = backoff::pause_after(&event).or(self.pause_for_dead_node(&event));

@@ -9,6 +9,7 @@ use checkers::{Event, EventType};
 use results::nemesis::events::PacingEvent;
 use results::service::ProgressRules;
 use serde_json::json;
+use targets::internal::ErrorCause;
 use workloads::{Context, Generator, Next, Thread};
 
 use crate::engine::plan::Plan;
@@ -108,15 +109,12 @@ impl<G: Generator> Generator for UnderFaults<G> {
             EventType::Ok if self.rules.is_progress(event.f.as_str(), || &event.value) => {
                 self.status.note_success(self.invoked_at.get(&thread).copied().unwrap_or_default());
             }
-            EventType::Fail if is_lock_held(event) => self.status.note_refusal(),
+            EventType::Fail if event.f == *"acquire" && ErrorCause::is_contention(event) => {
+                self.status.note_refusal()
+            }
             _ => {}
         }
     }
-}
-
-fn is_lock_held(event: &Event) -> bool {
-    let error = event.extra.as_ref().and_then(|extra| extra.error.as_ref()?.as_str());
-    event.f == *"acquire" && error.is_some_and(|error| error.starts_with("held"))
 }
 
 /// Returns messages for the user about delayed faults. `interval` is `None` unless it is fixed.

@@ -11,7 +11,8 @@ use checkers::{Name, Process, Value};
 use futures_util::future::{Either, select};
 use results::nemesis::events::AttemptsEvent;
 use serving::simulator::Stream;
-use targets::clients::{backoff, request_number};
+use targets::clients::request_number;
+use targets::internal::ErrorCause;
 use tokio::time::{Instant, sleep, timeout};
 use workloads::{Client, Op, Outcome};
 
@@ -108,9 +109,9 @@ impl Shared {
 struct Permit<'a>(&'a Shared, usize);
 
 impl Permit<'_> {
-    fn note(&self, outcome: &Outcome) {
+    fn note(&self, op: &Op, outcome: &Outcome) {
         let guard = &mut self.0.state().nodes[self.1];
-        guard.failures = if is_answer(outcome) { 0 } else { guard.failures + 1 };
+        guard.failures = if is_answer(op, outcome) { 0 } else { guard.failures + 1 };
         guard.open_until = (self.0.options.circuit_breaker && guard.failures >= BREAK_AFTER)
             .then(|| Instant::now() + OPEN_FOR);
     }
@@ -123,12 +124,8 @@ impl Drop for Permit<'_> {
 }
 
 /// Returns whether the system has served a request, if only to reject it correctly.
-fn is_answer(outcome: &Outcome) -> bool {
-    match outcome {
-        Outcome::Ok(_) => true,
-        Outcome::Fail(error) => error.as_str().is_some_and(backoff::is_contention),
-        Outcome::Info(_) => false,
-    }
+fn is_answer(op: &Op, outcome: &Outcome) -> bool {
+    ErrorCause::of(op, outcome).is_none_or(|cause| cause == ErrorCause::Contention)
 }
 
 /// The client of one node.
@@ -168,7 +165,7 @@ impl Lane {
             Err(_) if is_sent => Outcome::Info(late()),
             Err(_) => Outcome::Fail(late()),
         };
-        permit.note(&outcome);
+        permit.note(op, &outcome);
         outcome
     }
 }
@@ -206,7 +203,7 @@ impl ResilientClient {
                 Either::Left((outcome, other)) => (outcome, 0, other),
                 Either::Right((outcome, other)) => (outcome, 1, other),
             };
-        if is_answer(&outcome) {
+        if is_answer(op, &outcome) {
             *doubt = Some("the other attempt was abandoned".into());
             self.answered = lane;
             return outcome;
@@ -236,7 +233,7 @@ impl Client for ResilientClient {
             let longest = options.backoff.unwrap_or(DEFAULT_BACKOFF).saturating_mul(1 << made.min(16));
             let pause = Duration::from_micros(self.jitter.within(0..longest.as_micros() as u64));
             made += 1;
-            if is_answer(&outcome) || made > retries || Instant::now() + pause >= end {
+            if is_answer(op, &outcome) || made > retries || Instant::now() + pause >= end {
                 break outcome;
             }
             if let Outcome::Info(error) = outcome {
@@ -289,6 +286,7 @@ mod tests {
             "ok" => Some(Outcome::Ok(Value::Nil)),
             "info" => Some(Outcome::Info("lost".into())),
             "silent" => None,
+            "conflict" => Some(Outcome::Fail(workloads::client::CAS_MISMATCH.into())),
             error => Some(Outcome::Fail(error.into())),
         };
         let opener = Resilient::new(

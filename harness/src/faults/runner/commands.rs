@@ -126,7 +126,7 @@ impl Commands {
         }
         let unhealed = executions.into_iter().zip(ended).filter(|(_, ended)| ended.is_err());
         lock(&self.unhealed).extend(unhealed.map(|(execution, _)| execution));
-        Healing { error, evidence }
+        Healing { error, evidence, not_started: restarted.not_started }
     }
 
     /// Returns an existing server that is down although no command is active. An earlier command may have

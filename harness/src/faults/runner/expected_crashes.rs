@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use machines::nodes::UnexpectedExit;
+use machines::nodes::Crashed;
+use results::internal::CrashCause;
 use serde_json::Value as Json;
 use tokio::time::Instant;
 
 use super::ending::Ending;
-use crate::faults::simulated::is_panic;
 
 /// How long a crash is still expected after healing, since a server may notice a fault late.
 const GRACE_PERIOD: Duration = Duration::from_secs(2);
@@ -44,8 +44,8 @@ pub(super) enum CrashScope {
     Stop,
     /// Any exit but a panic, while a command acts on the server.
     Action,
-    /// Only an exit with this status.
-    End(String),
+    /// Only an end of the server itself with this cause.
+    End(CrashCause),
     /// Any crash of the process with this pid, but not of its successors.
     Server(i32),
     /// Any crash for as long as the server has the damaged files.
@@ -145,32 +145,22 @@ impl ExpectedCrashes {
     }
 
     /// Returns the reason why this exit is expected, if it is. Without an `end`, returns why the server
-    /// may fail to start.
-    pub fn reason(&self, node: &str, end: Option<&UnexpectedExit>) -> Option<String> {
-        self.reason_with_log(node, end, "")
-    }
-
-    /// Like [`Self::reason`]. The end of the log tells an uncaught exception from a shutdown.
-    pub(crate) fn reason_with_log(
-        &self,
-        node: &str,
-        end: Option<&UnexpectedExit>,
-        log_tail: &str,
-    ) -> Option<String> {
-        // A simulated server has another exit code for a disk error, and sees no limit, so no fault makes it panic.
-        if end.is_some_and(is_panic) {
+    /// may fail to start. The end of the log tells an uncaught exception from a shutdown.
+    pub(crate) fn excuse(&self, node: &str, end: Option<&Crashed>, log_tail: &str) -> Option<String> {
+        // A simulated server aborts after a disk error, and sees no limit, so no fault makes it panic.
+        if end.is_some_and(|end| matches!(end.cause, CrashCause::Panic { .. })) {
             return None;
         }
         let mut all = self.lock();
         let now = Instant::now();
         all.retain(|expected| expected.until.is_none_or(|until| now < until));
-        let ending = end.map(|end| Ending::of(end, log_tail));
+        let ending = end.map(|end| Ending::of(&end.cause, log_tail));
         let applies = |expected: &&ExpectedCrash| match &expected.scope {
             CrashScope::Everything | CrashScope::Damage => true,
             CrashScope::Stop => ending.is_none_or(|it| it == Ending::Stopped),
             CrashScope::Action => ending != Some(Ending::Panic),
             CrashScope::Hole => self.starting().contains(node),
-            CrashScope::End(that) => end.is_some_and(|end| end.status == *that),
+            CrashScope::End(that) => end.is_some_and(|end| end.process.is_none() && end.cause == *that),
             CrashScope::Server(pid) => end.is_some_and(|end| end.pid == *pid),
         };
         // The most recent fault is the most likely cause.
@@ -200,7 +190,23 @@ impl ExpectedCrashes {
 
 #[cfg(test)]
 mod tests {
+    use machines::compat::UnexpectedExit;
+
     use super::*;
+
+    #[test]
+    fn no_fault_excuses_a_simulated_panic_and_the_words_of_a_reason_do_not_matter() {
+        let expected_crashes = ExpectedCrashes::default();
+        expected_crashes.begin(1, &["n1".to_owned()], "full", &CrashScope::Everything);
+        expected_crashes.begin(2, &["n2".to_owned()], "stopped", &CrashScope::Stop);
+        let is_excused = |node, cause| {
+            expected_crashes.excuse(node, Some(&Crashed { pid: 7, process: None, cause }), "").is_some()
+        };
+        let abort = || CrashCause::Abort { code: 74, reason: "its peer had exit code 0".to_owned() };
+        assert!(!is_excused("n1", CrashCause::Panic { reason: String::new() }));
+        assert!(is_excused("n1", abort()));
+        assert!(!is_excused("n2", abort()));
+    }
 
     #[tokio::test]
     async fn failed_fsync_explains_failed_start_but_no_later_crash() {
@@ -245,7 +251,7 @@ mod tests {
         let nodes = ["n1".to_owned(), "n2".to_owned()];
         let end = |pid, status: &str| UnexpectedExit { pid, status: status.to_owned() };
         let (killed, panicked) = (end(7, "killed by SIGKILL"), end(7, "exit code 101"));
-        expected_crashes.begin(1, &nodes, "armed", &CrashScope::End("killed by SIGKILL".to_owned()));
+        expected_crashes.begin(1, &nodes, "armed", &CrashScope::End(CrashCause::signal("SIGKILL")));
         assert_eq!(expected_crashes.reason("n1", Some(&killed)).as_deref(), Some("armed"));
         assert_eq!(expected_crashes.reason("n1", Some(&panicked)), None);
         assert_eq!(expected_crashes.reason("n1", None), None);

@@ -6,6 +6,7 @@ use machines::nodes::cluster::futures_all;
 use machines::nodes::process::describe_signal;
 use machines::nodes::{ServerState, Task};
 use nix::sys::signal::Signal;
+use results::internal::CrashCause;
 use serde_json::{Value as Json, json};
 use targets::NodeAddress;
 use tokio::sync::watch;
@@ -30,7 +31,7 @@ impl FaultRunner {
         deadline: Instant,
         stop: &watch::Receiver<bool>,
     ) -> Injection {
-        let scope = CrashScope::End(describe_signal(Signal::SIGKILL));
+        let scope = CrashScope::End(CrashCause::signal(Signal::SIGKILL.as_str()));
         self.expected_crashes.begin(id, nodes, &format!("the failpoint `{point}` was armed"), &scope);
         let is_late = || Instant::now() >= deadline || *stop.borrow();
         let died = nodes.iter().map(async |name| {
@@ -112,6 +113,6 @@ impl FaultRunner {
         if self.processes.is_held_down(name) {
             return Ok(());
         }
-        self.processes.start_one(name).await.map(drop).map_err(|error| error.to_string())
+        self.processes.start_one(name).await.map(drop).map_err(|failed| failed.line())
     }
 }

@@ -225,7 +225,7 @@ impl Members {
         if membership.joining_order() == JoiningOrder::AddThenStart {
             with_timeout("adding", name, membership.add(all, address)).await?;
         }
-        let started = self.cluster.start(name).await.map_err(|error| error.to_string())?;
+        let started = self.cluster.start_server(name).await.map_err(|failed| failed.line())?;
         with_timeout("adding", name, membership.add(all, address)).await?;
         self.cluster.set_joining(name, false);
         self.lock().remove(name);

@@ -127,6 +127,7 @@ impl NodeFaults {
                 let restarted = self.processes.start(dead.into_iter()).await;
                 healing.evidence["died_of_it"] = restarted.evidence;
                 healing.error = healing.error.or(restarted.error);
+                healing.not_started = restarted.not_started;
             }
         }
         if healing.error.is_none() && disk_evidence::affected_no_request(&healing.evidence) {

@@ -1,6 +1,7 @@
 //! The outcomes of injecting and healing a fault.
 
 use machines::nodes::{Answer, NodeError};
+use results::internal::NotStarted;
 use results::nemesis::events::{EventOutcome, FailureEvidence, StrictString};
 use serde_json::{Value as Json, json};
 
@@ -45,22 +46,26 @@ pub(super) struct Healing {
     /// The reason why the fault may still be active, if there is one.
     pub(super) error: Option<String>,
     pub(super) evidence: Json,
+    /// The first server that did not restart.
+    pub(super) not_started: Option<Box<NotStarted>>,
 }
 
 impl Healing {
     /// Returns the outcome and the evidence to record.
     pub(super) fn into_record(self) -> (EventOutcome, Json) {
-        match self.error {
-            None => (EventOutcome::Healed, self.evidence),
-            Some(error) => (EventOutcome::Indeterminate, failure(error, Some(self.evidence))),
+        let Some(error) = self.error else { return (EventOutcome::Healed, self.evidence) };
+        let mut evidence = failure(error, Some(self.evidence));
+        if let Some(failure) = self.not_started {
+            evidence[NotStarted::KEY] = json!(failure);
         }
+        (EventOutcome::Indeterminate, evidence)
     }
 
     pub(super) fn done(evidence: Json) -> Self {
-        Healing { error: None, evidence }
+        Healing { error: None, evidence, not_started: None }
     }
     pub(super) fn indeterminate(error: &str, evidence: Json) -> Self {
-        Healing { error: Some(error.to_owned()), evidence }
+        Healing { error: Some(error.to_owned()), evidence, not_started: None }
     }
 }
 

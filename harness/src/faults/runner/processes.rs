@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use machines::nodes::cluster::{StartError, futures_all};
+use machines::nodes::cluster::{FailedStart, StartError, futures_all};
 use machines::nodes::{Answer, Cluster, NodeError, Task};
 use serde_json::{Value as Json, json};
 use tokio::sync::RwLock;
@@ -132,25 +132,32 @@ impl Processes {
 
     /// Starts those of the servers that are not running.
     pub(super) async fn start(&self, nodes: impl Iterator<Item = &String>) -> Healing {
-        let started = futures_all(nodes.map(async |name| match self.start_one(name).await {
-            Ok(seen) => Ok(Answer::Done(seen)),
-            Err(StartError::Ours(error)) => Err(error),
-            Err(StartError::Server(_)) if self.is_held_down(name) => {
-                Ok(Answer::Done(json!({"node": name, "down_again": "for another fault"})))
-            }
-            // The fault that prevents the start will restart the server when it is healed.
-            Err(StartError::Server(error)) => match self.expected_crashes.reason(name, None) {
-                Some(why) => {
-                    Ok(Answer::Done(json!({"node": name, "stays_down": error.reason, "because": why})))
-                }
-                None => Err(error),
-            },
-        }));
-        started.await.into_iter().collect::<Answers>().healing()
+        let started = futures_all(
+            nodes.map(async |name| self.start_one(name).await.or_else(|failed| self.tolerate(name, failed))),
+        )
+        .await;
+        let not_started = started.iter().find_map(|it| it.as_ref().err()?.facts.clone());
+        let answer = |started: Result<Json, FailedStart>| match started.map_err(|failed| failed.error) {
+            Ok(evidence) => Ok(Answer::Done(evidence)),
+            Err(StartError::Ours(error) | StartError::Server(error)) => Err(error),
+        };
+        let answers: Answers = started.into_iter().map(answer).collect();
+        Healing { not_started, ..answers.healing() }
+    }
+
+    /// Returns evidence in place of a failure that another fault explains.
+    fn tolerate(&self, name: &str, failed: FailedStart) -> Result<Json, FailedStart> {
+        let StartError::Server(error) = &failed.error else { return Err(failed) };
+        if self.is_held_down(name) {
+            return Ok(json!({"node": name, "down_again": "for another fault"}));
+        }
+        // The fault that prevents the start will restart the server when it is healed.
+        let Some(why) = self.expected_crashes.excuse(name, None, "") else { return Err(failed) };
+        Ok(json!({"node": name, "stays_down": error.reason, "because": why}))
     }
 
     /// Starts the server if it is not running.
-    pub(super) async fn start_one(&self, name: &str) -> Result<Json, StartError> {
+    pub(super) async fn start_one(&self, name: &str) -> Result<Json, FailedStart> {
         for _ in 1..MAX_START_ATTEMPTS {
             let seen = self.start_once(name).await?;
             let was_dying = !seen["ended_while_starting"].is_null() && !self.is_wanted_down(name);
@@ -161,8 +168,8 @@ impl Processes {
         self.start_once(name).await
     }
 
-    async fn start_once(&self, name: &str) -> Result<Json, StartError> {
-        self.expected_crashes.during_start(name, self.cluster.start(name)).await
+    async fn start_once(&self, name: &str) -> Result<Json, FailedStart> {
+        self.expected_crashes.during_start(name, self.cluster.start_server(name)).await
     }
 
     /// Returns whether any step keeps this node's server down.

@@ -312,7 +312,7 @@ async fn restart_ends_limits_but_not_throttling() {
     assert!(matches!(without_server, Injection::Skipped(_)), "{without_server:?}");
     runner.processes.restart(2).await;
     let pid = runner.cluster.server_state("n1").await.unwrap().pid.unwrap();
-    let end = |pid| machines::nodes::UnexpectedExit { pid, status: "exit code 1".to_owned() };
+    let end = |pid| machines::compat::UnexpectedExit { pid, status: "exit code 1".to_owned() };
     assert_eq!(runner.expected_crashes.reason("n1", Some(&end(pid))), None, "the limit was never applied");
     assert!(matches!(runner.node_faults.begin(3, &n1, limit).await, Injection::Installed(_)));
     assert_eq!(runner.expected_crashes.reason("n1", Some(&end(pid))).as_deref(), Some("limited"));

@@ -105,6 +105,8 @@ impl Helper {
             self.ask(client, "age", Json::Null);
             let answer = self.ask(client, words[0], parse(&words[1]));
             assert_eq!(answer["type"], words[2], "{case}: {answer}");
+            let is_contention = words[0] == "cas" && words[2] == "fail";
+            assert_eq!(answer.get("contention"), is_contention.then_some(&json!(true)), "{case}");
             assert_eq!(answer.get("value"), words.get(4).map(parse).as_ref(), "{case}");
             assert_eq!(self.ask(client, "age", Json::Null)["value"] == 2, words[3] == "kept", "{case}");
             self.ask(client, "goodbye", Json::Null);

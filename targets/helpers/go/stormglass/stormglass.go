@@ -63,6 +63,11 @@ type Fail string
 
 func (f Fail) Error() string { return string(f) }
 
+// Contention is like Fail, but the operation has lost against another client, which is no outage.
+type Contention string
+
+func (c Contention) Error() string { return string(c) }
+
 type noEffect struct{ error }
 
 func (e noEffect) Unwrap() error { return e.error }
@@ -135,7 +140,7 @@ func Serve[C io.Closer](connect func(Config) (C, error)) {
 var (
 	reads = []string{"read", "final-read", "watch", "leader"}
 	// Methods that must return whether they took effect, with the errors that Stormglass knows as normal.
-	conditional = map[string]Fail{
+	conditional = map[string]Contention{
 		"cas":            "the register does not hold the expected value",
 		"transfer":       "insufficient funds",
 		"InsertIfAbsent": "conflict with an existing row",
@@ -175,6 +180,8 @@ type answer struct {
 	Value json.RawMessage `json:"value,omitempty"`
 	Error string          `json:"error,omitempty"`
 	Node  string          `json:"node,omitempty"`
+
+	Contention bool `json:"contention,omitempty"`
 }
 
 // A session is what stays the same for all connections of one client.
@@ -301,7 +308,8 @@ func (w *worker) perform(r *request) (a answer, keepConnection bool) {
 		return a, true
 	}
 	a.Type, a.Error = "fail", err.Error()
-	if errors.As(err, new(Fail)) {
+	a.Contention = errors.As(err, new(Contention))
+	if a.Contention || errors.As(err, new(Fail)) {
 		return a, true
 	}
 	classifier, ok := w.client.(Classifier)

@@ -108,6 +108,14 @@ export class Io {
     effect({ do: "fail", id: request, text: reason });
   }
 
+  /**
+   * Responds that a request had no effect because it lost against another client, which is no outage.
+   * @param {number} request @param {string} reason
+   */
+  contention(request, reason) {
+    effect({ do: "fail", id: request, text: reason, contention: true });
+  }
+
   /** Responds that a "cas" found another value. @param {number} request */
   mismatch(request) {
     this.fail(request, "mismatch");

@@ -216,7 +216,7 @@ impl Node {
             (Request::CompareAndSet { key, from, to }, _) => match self.data().get(&key) {
                 Some(value) if *value == from => self.change(token, Change::Put { key, value: to }),
                 // No confirmation is needed, because nothing was changed.
-                _ => self.fail(token, Failure::Refused("the key has a different value".to_owned())),
+                _ => self.fail(token, Failure::mismatch()),
             },
             (Request::Read { .. } | Request::Scan { .. }, None) => {}
         }

@@ -352,8 +352,7 @@ impl Node {
             (Goal::CompareAndSet { from, to }, KeySelector::Key(key)) => {
                 let known = versions_of(&key);
                 if !known.values().eq([from.as_str()]) {
-                    let reason = "the key has a different value".to_owned();
-                    return self.abort(id, Failure::Refused(reason));
+                    return self.abort(id, Failure::mismatch());
                 }
                 let data = self.stamped(key, Some(to), None, known);
                 self.begin_write(id, data, BTreeSet::new());

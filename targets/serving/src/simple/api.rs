@@ -63,6 +63,8 @@ pub enum Response {
     Elsewhere(String),
     /// The request may have taken effect or may still do so.
     Unknown(String),
+    /// Like `Failed`, but the request has lost against another client, which is no outage.
+    Contention(String),
 }
 
 impl Response {

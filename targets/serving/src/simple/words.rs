@@ -42,7 +42,7 @@ pub fn response(response: &Response) -> String {
         Response::Json(json) => format!("ok {json}"),
         Response::Mismatch => "mismatch".to_owned(),
         Response::InsufficientFunds => "failed for insufficient funds".to_owned(),
-        Response::Failed(reason) => format!("failed ({reason})"),
+        Response::Failed(reason) | Response::Contention(reason) => format!("failed ({reason})"),
         Response::Elsewhere(reason) => format!("refused ({reason})"),
         Response::Unknown(reason) => format!("unknown ({reason})"),
     }

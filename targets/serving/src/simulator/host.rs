@@ -1,7 +1,6 @@
 //! The machine of one simulated server: its process, its clock, its share of the CPU and its log.
 
 use std::cell::RefCell;
-use std::fmt::Write as _;
 use std::io;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -9,6 +8,7 @@ use std::time::Duration;
 use tracing::Dispatch;
 
 use super::heap::Micros;
+use super::log_line::LogLine;
 
 /// The wall-clock time at which every simulation starts, since the Unix epoch.
 pub const EPOCH: Duration = Duration::from_secs(1_700_000_000);
@@ -84,8 +84,7 @@ impl Host {
             return;
         }
         for line in text.lines() {
-            // Writing to a `String` cannot fail.
-            let _ = writeln!(self.log, "{}.{:06}s {line}", now / 1_000_000, now % 1_000_000);
+            LogLine::write(&mut self.log, now, line);
         }
         self.log_sizes.push((now, self.log.len()));
     }

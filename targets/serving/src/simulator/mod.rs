@@ -22,6 +22,7 @@ mod heap;
 mod host;
 mod journal;
 mod links;
+pub(crate) mod log_line;
 mod model;
 mod stream;
 mod trace;

@@ -49,6 +49,8 @@ pub(super) struct Effect<'a> {
     pub(super) after: u64,
     #[serde(default)]
     pub(super) leader: bool,
+    #[serde(default)]
+    pub(super) contention: bool,
     #[serde(default, deserialize_with = "at_least_zero")]
     pub(super) term: u64,
     #[serde(default, deserialize_with = "at_least_zero")]

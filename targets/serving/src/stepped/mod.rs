@@ -83,4 +83,6 @@ pub enum Reply {
     Redirect(String),
     /// It may have taken effect or may still do so.
     Info(String),
+    /// Like `Fail`, but it has lost against another client.
+    Contention(String),
 }

@@ -190,6 +190,7 @@ impl Node {
                 );
             }
             Kind::Ok => self.respond(*id, Reply::Ok(effect.value.map(|value| value.get().to_owned()))),
+            Kind::Fail if effect.contention => self.respond(*id, Reply::Contention(reason("contention"))),
             Kind::Fail => self.respond(*id, Reply::Fail(reason("the request failed"))),
             Kind::Info => self.respond(*id, Reply::Info(reason("the outcome is unknown"))),
             Kind::Redirect => {
@@ -245,7 +246,7 @@ impl Node {
 
     /// The client gets only the first response, so no checker can see a second one.
     fn note_outcome(&mut self, id: u64, reply: &Reply) {
-        let took_effect = !matches!(reply, Reply::Fail(_) | Reply::Redirect(_));
+        let took_effect = !matches!(reply, Reply::Fail(_) | Reply::Contention(_) | Reply::Redirect(_));
         if *self.outcomes.entry(id).or_insert(took_effect) != took_effect {
             let order = if took_effect { "a failure and then `ok`" } else { "`ok` and then a failure" };
             let warning = format!(
@@ -472,7 +473,7 @@ impl Simulated for Node {
     fn describe_response(reply: &Reply) -> String {
         match reply {
             Reply::Ok(Some(value)) => format!("ok {value}"),
-            Reply::Fail(reason) => format!("failed ({reason})"),
+            Reply::Fail(reason) | Reply::Contention(reason) => format!("failed ({reason})"),
             Reply::Redirect(reason) => format!("refused ({reason})"),
             Reply::Info(reason) => format!("unknown ({reason})"),
             Reply::Ok(None) | Reply::Status(..) | Reply::Members(_) => "ok".to_owned(),

@@ -105,8 +105,9 @@ impl LockService for EtcdLock {
             Locks::Keys => elect(&mut session, &key, name).await,
             Locks::Service => services::elect(&mut session, &key, name).await,
         };
-        let leader =
-            self.finish(session, result)?.ok_or_else(|| ClientError::refused("no client is the leader"))?;
+        let leader = self
+            .finish(session, result)?
+            .ok_or_else(|| ClientError::contention("no client is the leader"))?;
         Ok((leader.create_revision, String::from_utf8_lossy(&leader.value).into_owned()))
     }
 
@@ -190,6 +191,6 @@ async fn write_resource(session: &mut Session, write: ResourceWrite) -> Result<(
     }
     match put_if(session, found.mod_revision, put).await? {
         Some(_) => Ok(()),
-        None => Err(ClientError::refused("another client wrote concurrently")),
+        None => Err(ClientError::contention("another client wrote concurrently")),
     }
 }

@@ -111,7 +111,7 @@ pub(super) async fn rows(session: &mut Session) -> Result<Value, ClientError> {
 }
 
 fn too_many_conflicts() -> ClientError {
-    ClientError::refused("every attempt conflicted with another client")
+    ClientError::contention("every attempt conflicted with another client")
 }
 
 /// Reads all keys from one snapshot.

@@ -40,7 +40,7 @@ pub(super) async fn publish(session: &mut Session, change: &Value) -> Result<i64
     let deletion = DeleteRange { key: session.client.key(&name), range_end: Vec::new() };
     match session.call(WRITE_DELETE, &deletion).await? {
         done if done.deleted > 0 => Ok(done.header.revision),
-        _ => Err(ClientError::refused("conflict: the key is already deleted")),
+        _ => Err(ClientError::contention("conflict: the key is already deleted")),
     }
 }
 

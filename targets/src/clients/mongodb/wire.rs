@@ -48,7 +48,10 @@ pub(super) fn number(document: &Document, field: &str) -> Option<i64> {
 pub(super) fn checked(answer: Document) -> Result<Document, ClientError> {
     let error = |source: &Document| {
         let code = number(source, "code").unwrap_or_default();
+        // A write conflict, or two inserts of one key.
+        let is_contention = matches!(code, 112 | 11000);
         ClientError::numbered(MONGODB, code, source.get_str("errmsg").unwrap_or_default())
+            .contention_if(is_contention)
     };
     // Whatever its code, this error follows the write, which may still be replicated.
     if let Ok(source) = answer.get_document("writeConcernError") {

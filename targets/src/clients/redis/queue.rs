@@ -110,7 +110,7 @@ impl RedisConnection {
                 return Ok(Some(entry));
             }
         }
-        Err(ClientError::refused("the pending entries were removed concurrently"))
+        Err(ClientError::contention("the pending entries were removed concurrently"))
     }
 }
 

@@ -165,7 +165,7 @@ fn transaction_results(mut replies: Vec<Reply>) -> Result<Vec<Reply>, ClientErro
                 None => Ok(results),
             }
         }
-        Reply::Nil => Err(ClientError::refused("conflict: a watched key changed before EXEC")),
+        Reply::Nil => Err(ClientError::contention("conflict: a watched key changed before EXEC")),
         Reply::Error(text) if text.starts_with("EXECABORT") => {
             let cause =
                 queued.iter().find_map(Reply::as_error).or_else(|| Some(text.split_once("because of: ")?.1));

@@ -69,7 +69,7 @@ fn classify(code: i32) -> ClientError {
         -7 => (ErrorClass::Doubtful, "the operation timed out"),
         _ => return ClientError::unanswered(format!("unclassified: ZooKeeper error {code}")),
     };
-    ClientError { meaning, reason: format!("{text} ({code})") }
+    ClientError { meaning, reason: format!("{text} ({code})") }.contention_if(code == Code::BadVersion as i32)
 }
 
 /// A znode.

@@ -39,6 +39,12 @@ pub(crate) fn failed(failure: &dyn Display, is_definite: bool) -> ClientError {
     ClientError { meaning, reason: failure.to_string() }
 }
 
+/// Returns the error of a `cas` that found another value. A simulated client backs off after it as after an outage,
+/// which the runs of stored seeds depend on.
+pub(crate) fn mismatch(failure: &dyn Display) -> ClientError {
+    ClientError::refused(failure).contention_if(!serving::simulator::is_active())
+}
+
 /// Creates a client whose home node is `cluster[home]`.
 pub(crate) fn client<C: KvApi>(
     cluster: &[NodeAddress],

@@ -81,6 +81,7 @@ impl Channel {
             Reply::Ok(result) => Ok(result.as_deref().map(from_text)),
             Reply::Fail(reason) if reason == "mismatch" => Err(ClientError::cas_mismatch()),
             Reply::Fail(reason) => Err(ClientError::refused(reason)),
+            Reply::Contention(reason) => Err(ClientError::contention(reason)),
             Reply::Redirect(reason) => Err(ClientError { meaning: ErrorClass::NotHere, reason }),
             Reply::Info(reason) => Err(ClientError::unanswered(reason)),
             other => Err(ClientError::unanswered(unexpected(&other))),
@@ -147,9 +148,10 @@ impl ChangesMembers for Node {
         match reply {
             Reply::Status(id, _) => MembershipReply::Identity(id),
             Reply::Members(members) => MembershipReply::Members(members),
-            Reply::Fail(reason) | Reply::Redirect(reason) | Reply::Info(reason) => {
-                MembershipReply::No(reason)
-            }
+            Reply::Fail(reason)
+            | Reply::Contention(reason)
+            | Reply::Redirect(reason)
+            | Reply::Info(reason) => MembershipReply::No(reason),
             other => MembershipReply::No(unexpected(&other)),
         }
     }

@@ -11,7 +11,9 @@ use tokio::time::{Instant, timeout_at};
 use workloads::{Client, Op, Outcome};
 
 use super::line::{exact_body, quoted};
+use super::mistake::Mistake;
 use super::router::Router;
+use crate::clients::error_cause::ErrorCause;
 
 const NO_KEY: i64 = 20;
 /// The codes that mean that a request had no effect. Every other code leaves the outcome open.
@@ -26,6 +28,8 @@ const DEFINITE: [(i64, &str); 9] = [
     (22, "precondition-failed"),
     (30, "txn-conflict"),
 ];
+/// The codes of a request that has lost against another client.
+const CONTENTION: [i64; 3] = [21, 22, 30];
 /// The client gives up this much before the runner would, so that a read can end as `fail`.
 const MARGIN: Duration = Duration::from_millis(10);
 
@@ -113,10 +117,8 @@ impl RoutedClient {
     }
 
     fn mistake(&self, Reply { node, body }: &Reply, remedy: &str) -> Error {
-        self.router.fail(
-            *node,
-            format!("sent a reply with a wrong field: {}; {remedy}", quoted(body.to_string().as_bytes())),
-        );
+        let mistake = Mistake::new("sent a reply with a wrong field", remedy);
+        self.router.fail(*node, mistake.showing(&quoted(body.to_string().as_bytes())));
         Error::open(&format!("{} sent a malformed reply", self.router.name(*node)))
     }
 
@@ -250,6 +252,9 @@ impl Client for RoutedClient {
         match self.perform(op.f.as_str(), &json!(op.value)).await {
             Ok(None) => Outcome::Ok(op.value.clone()),
             Ok(Some(result)) => Outcome::Ok(checkers::value::to_value(&result)),
+            Err(Error { code: Some(code), text }) if CONTENTION.contains(&code) => {
+                Outcome::Fail(ErrorCause::Contention.declare(text))
+            }
             Err(Error { code, text }) => {
                 let is_definite = DEFINITE.iter().any(|(known, _)| Some(*known) == code);
                 let is_read = ["read", "poll"].contains(&op.f.as_str());

@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 
 use super::deviation::Deviation;
 use super::line::{Fields, Line, client_number, content, field, quoted};
+use super::mistake::Mistake;
 use super::pipe::Pipes;
 use super::services::{self, Services};
 use super::settings::{Distribution, Settings};
@@ -152,7 +153,7 @@ pub(super) struct Exchange {
     has_listed_offsets: Option<bool>,
     limits: limits::Limits,
     /// The first mistake of a program, and its node.
-    pub(super) mistake: Option<(usize, String)>,
+    pub(super) mistake: Option<(usize, Mistake)>,
 }
 
 impl Exchange {
@@ -276,7 +277,7 @@ impl Exchange {
     }
 
     /// Notes the first mistake of a program, and ends the waits of all clients.
-    pub(super) fn fail(&mut self, node: usize, mistake: String) {
+    pub(super) fn fail(&mut self, node: usize, mistake: Mistake) {
         if self.nodes[node].was_ready {
             self.note(node, Deviation::Halted);
         }
@@ -297,7 +298,7 @@ impl Exchange {
     }
 
     /// Takes a line that a node has written. The error says what the node did wrong.
-    pub(super) fn take(&mut self, node: usize, bytes: &[u8]) -> Result<(), String> {
+    pub(super) fn take(&mut self, node: usize, bytes: &[u8]) -> Result<(), Mistake> {
         if self.nodes[node].banner.includes(bytes) {
             return Ok(());
         }
@@ -312,11 +313,11 @@ impl Exchange {
         self.nodes[node].end_init();
         let unknown = |field: &str, name: &str| {
             let (nodes, services) = (self.names().join(", "), services::NAMES.join(", "));
-            format!(
-                "wrote a message with the unknown `{field}` {}: {}; use a node of `node_ids` ({nodes:.100}), the `src` of a request, or a service ({services})",
-                quoted(name.as_bytes()),
-                quoted(bytes)
-            )
+            let what = format!("wrote a message with the unknown `{field}` {}", quoted(name.as_bytes()));
+            let remedy = format!(
+                "use a node of `node_ids` ({nodes:.100}), the `src` of a request, or a service ({services})"
+            );
+            Mistake::new(&what, &remedy).showing(&quoted(bytes))
         };
         let to = self.party(&dest).ok_or_else(|| unknown("dest", &dest))?;
         let named = self.party(&src).ok_or_else(|| unknown("src", &src))?;

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
 
+use super::mistake::Mistake;
 use crate::clients::store::from_text;
 
 /// How much of a line an error quotes, and how much of a body the journal keeps.
@@ -70,9 +71,10 @@ pub(super) fn begins_with_object(bytes: &[u8]) -> bool {
 }
 
 impl<'a> Line<'a> {
-    /// The error says what the node did, and the remedy.
-    pub(super) fn parse(bytes: &'a [u8]) -> Result<Self, String> {
-        let wrong = |problem: &str, remedy: &str| format!("wrote {problem}: {}; {remedy}", quoted(bytes));
+    pub(super) fn parse(bytes: &'a [u8]) -> Result<Self, Mistake> {
+        let wrong = |problem: &str, remedy: &str| {
+            Mistake::new(&format!("wrote {problem}"), remedy).showing(&quoted(bytes))
+        };
         let outer: Fields<'a> = serde_json::from_slice(bytes).map_err(|error| match bytes.trim_ascii() {
             _ if begins_with_object(bytes) => wrong(
                 "more than one message on a line",
@@ -82,10 +84,11 @@ impl<'a> Line<'a> {
                 "JSON that continues on the next line",
                 "write each message on one line, without indentation",
             ),
-            [b'{', ..] => wrong(
-                &format!("a line that is not JSON ({error})"),
-                "encode messages with a JSON library, and let one thread write at a time",
-            ),
+            [b'{', ..] => {
+                let remedy = "encode messages with a JSON library, and let one thread write at a time";
+                let mistake = Mistake::new("wrote a line that is not JSON", remedy);
+                Mistake { text: format!("{} ({error}): {}", mistake.what, quoted(bytes)), ..mistake }
+            }
             _ => wrong(
                 "a line that is not a JSON object",
                 "write logs to standard error, and only messages to standard output",
@@ -141,7 +144,8 @@ mod tests {
             (r#"{"src":"n0","dest":"n1","body":"x"}"#, "an object `body`"),
         ] {
             let error = Line::parse(line.as_bytes()).err().unwrap();
-            assert!(error.contains(remedy) && error.contains(line), "{error}");
+            assert!(format!("{} {}", error.what, error.remedy).contains(remedy), "{error:?}");
+            assert!(error.text.contains(line), "{error:?}");
         }
     }
 
@@ -162,7 +166,7 @@ mod tests {
             bytes.splice(at..=at, noise);
             match Line::parse(&bytes) {
                 Ok(line) => prop_assert!(content(&line.fields).len() < 2 * KEPT_BYTES),
-                Err(error) => prop_assert!(error.len() < 1000 && !error.contains('\n')),
+                Err(error) => prop_assert!(error.text.len() < 900 && !error.text.contains('\n')),
             }
         }
     }

@@ -15,6 +15,7 @@ mod client;
 mod deviation;
 mod exchange;
 mod line;
+mod mistake;
 mod pipe;
 mod router;
 mod services;
@@ -36,6 +37,7 @@ use crate::adapter::{
 };
 use crate::types::{NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, TargetOption, TargetOptions};
 pub use exchange::{Journal, Party, Record};
+pub use mistake::Mistake;
 pub use router::Router;
 pub use settings::Settings;
 

@@ -13,6 +13,7 @@ use serving::simulator::{LinkFault, Party};
 use tokio::sync::oneshot;
 
 use super::exchange::{Exchange, Journal};
+use super::mistake::Mistake;
 use super::pipe::{Pipes, READ_BYTES, set_nonblocking};
 use super::settings::Settings;
 
@@ -20,7 +21,7 @@ use super::settings::Settings;
 const MAX_SLEEP_US: u64 = 250_000;
 
 /// Learns of the first mistake of a program: the node, and what it did with the remedy.
-type OnMistake = Box<dyn FnOnce(&str, &str) + Send>;
+type OnMistake = Box<dyn FnOnce(&str, Mistake) + Send>;
 
 /// The network of a run. Clones refer to the same one, and its thread ends with the last.
 #[derive(Clone)]
@@ -52,8 +53,8 @@ impl Router {
         std::thread::Builder::new().name("router".to_owned()).spawn(move || {
             let mut buffer = vec![0; READ_BYTES];
             let mistake = std::iter::from_fn(|| turn(&weak, &woken, &mut buffer)).find_map(|mistake| mistake);
-            if let Some((node, text)) = mistake {
-                on_mistake(&node, &text);
+            if let Some((node, mistake)) = mistake {
+                on_mistake(&node, mistake);
             }
         })?;
         Ok(Router(shared))
@@ -138,7 +139,7 @@ impl Router {
         self.with(|exchange| exchange.call(client, node, body))
     }
 
-    pub(super) fn fail(&self, node: usize, mistake: String) {
+    pub(super) fn fail(&self, node: usize, mistake: Mistake) {
         self.with(|exchange| exchange.fail(node, mistake));
     }
 }
@@ -149,7 +150,7 @@ fn turn(
     shared: &Weak<Shared>,
     mut woken: &PipeReader,
     buffer: &mut [u8],
-) -> Option<Option<(String, String)>> {
+) -> Option<Option<(String, Mistake)>> {
     let router = Router(shared.upgrade()?);
     let (ends, sleep) = {
         let exchange = router.lock();
@@ -198,6 +199,6 @@ fn turn(
     if let Some((node, mistake)) = exchange.excess() {
         exchange.fail(node, mistake);
     }
-    let mistake = exchange.mistake.clone().map(|(node, text)| (exchange.names()[node].clone(), text));
+    let mistake = exchange.mistake.clone().map(|(node, mistake)| (exchange.names()[node].clone(), mistake));
     (!exchange.is_closed).then_some(mistake)
 }

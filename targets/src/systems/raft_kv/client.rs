@@ -6,11 +6,11 @@ use async_trait::async_trait;
 use checkers::{Name, Value};
 use raft_kv::Connection;
 use raft_kv::api::{Failure, Request, Response};
-use raft_kv::machine::{Command, SessionCommand, SessionId, Value as KvValue};
+use raft_kv::machine::{Command, Rejection, SessionCommand, SessionId, Value as KvValue};
 use tokio::time::{Instant, timeout};
 use workloads::{Client, Op, Outcome};
 
-use crate::systems::in_repo::{ATTEMPT_LIMIT, CONNECT_LIMIT, client_address, unexpected};
+use crate::systems::in_repo::{ATTEMPT_LIMIT, CONNECT_LIMIT, client_address, kv, unexpected};
 use crate::types::NodeAddress;
 
 /// The pause before a retry while there is no leader.
@@ -125,6 +125,11 @@ impl RaftClient {
                 Attempt::Answer(Response::Value(_)) => return Outcome::Ok(op.value.clone()),
                 // The state machine rejected the command. A retry returns the first result, so this is
                 // definite.
+                Attempt::Answer(Response::Failed(Failure::Rejected(
+                    found @ Rejection::CasMismatch { .. },
+                ))) => {
+                    return Outcome::Fail(Value::from(kv::mismatch(&found).reason));
+                }
                 Attempt::Answer(Response::Failed(Failure::Rejected(rejection))) => {
                     return Outcome::Fail(Value::from(rejection.to_string()));
                 }

@@ -108,9 +108,9 @@ impl Participant {
             return;
         }
         let vote = if self.prepared.values().any(|(other, _)| other.conflicts_with(&work)) {
-            Err(Response::Failed("conflict with another transaction".to_owned()))
+            Err(Response::Contention("conflict with another transaction".to_owned()))
         } else if work.label.is_some() && io.random(NO_ONE_IN) == 0 {
-            Err(Response::Failed(format!("conflict: n{} voted no", io.me() + 1)))
+            Err(Response::Contention(format!("conflict: n{} voted no", io.me() + 1)))
         } else {
             work.accesses.iter().try_for_each(|(name, access)| self.check(name, *access)).map(|()| {
                 work.accesses

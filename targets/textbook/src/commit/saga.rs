@@ -188,7 +188,7 @@ impl Sagas {
                 Err(_) => Step::Refund,
             },
             Step::Refund => {
-                let refunded = Response::Failed(
+                let refunded = Response::Contention(
                     "conflict: the credit was refused, and the debit is refunded".to_owned(),
                 );
                 Step::Answer(add(&transfer.from, transfer.amount).err().unwrap_or(refunded))

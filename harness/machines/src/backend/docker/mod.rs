@@ -155,7 +155,7 @@ impl RunningContainer {
         let (id, streams) = container::start(docker, name, template).await?;
         let reader = Box::new(Output::new(streams.output, log.clone()));
         let pipe = Pipe { reader, writer: Box::new(streams.input) };
-        let node = AgentNode::connect(pipe, name, Arc::clone(on_crash)).await;
+        let node = AgentNode::attach(pipe, name, Arc::clone(on_crash)).await;
         let node = node.map_err(|error| DockerError::Agent { error, log: log_tail(&log) })?;
         let address = container::address(docker, &id, template.network).await?;
         let node = node.with_command(template.program.to_vec());

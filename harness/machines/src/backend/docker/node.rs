@@ -22,12 +22,12 @@ impl Node for ContainerNode {
         }
         match task {
             Task::Disk(_) | Task::PowerFailure(_) | Task::Damage(_) => Ok(Answer::Cannot(NO_DISK.to_owned())),
-            Task::Start(_) | Task::Launch(_) => self.agent.perform(task).await.map_err(|mut error| {
-                if error.reason.contains("cannot start `") && error.reason.contains("No such file") {
-                    error.reason.push_str("; give an image that contains the server with --image");
-                }
-                error
-            }),
+            Task::Start(_) | Task::Launch(_) => match self.agent.perform(task).await? {
+                Answer::Cannot(reason) if reason.contains("No such file") => Ok(Answer::Cannot(format!(
+                    "{reason}; give an image that contains the server with --image"
+                ))),
+                answer => Ok(answer),
+            },
             task => self.agent.perform(task).await,
         }
     }

@@ -210,7 +210,7 @@ impl HostSetup<'_> {
         let started = session.start(START_AGENT, &[installed.command(&agent), clock].concat()).await;
         let (pipe, result) = started
             .map_err(|error| SshError::Unreachable { host: host.clone(), reason: error.to_string() })?;
-        match AgentNode::connect(pipe, name, Arc::clone(self.on_crash)).await {
+        match AgentNode::attach(pipe, name, Arc::clone(self.on_crash)).await {
             Ok(agent) => Ok(agent.with_display_command(typed).with_command(installed.program.clone())),
             Err(source) => {
                 let said = result.lock().unwrap_or_else(PoisonError::into_inner).describe();

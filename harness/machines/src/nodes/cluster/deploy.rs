@@ -8,7 +8,8 @@ use serde_json::json;
 use targets::formation::Formation;
 use tokio::time::{Instant, sleep};
 
-use super::{Cluster, ClusterError, EXIT_INTERVAL, POLL_INTERVAL, PRIMARY_LIMIT, Readiness, StartError};
+use super::error::PRIMARY_LIMIT;
+use super::{Cluster, ClusterError, EXIT_INTERVAL, FailedStart, POLL_INTERVAL, Readiness};
 
 /// What a deployment tells the run.
 pub enum DeployEvent {
@@ -35,16 +36,11 @@ pub struct DeployOptions {
 }
 
 impl Cluster {
-    /// Starts and sets up a new cluster. Waits until the servers respond and, if the system elects one,
+    /// Starts a kept cluster, or sets up a new one. Waits until the servers respond and, if the system elects one,
     /// have a primary.
     ///
     /// # Errors
     /// Returns the first failure. For a server that does not start, it includes the end of the log.
-    pub async fn deploy(&self) -> Result<(), ClusterError> {
-        self.deploy_with(&DeployOptions { fresh: true, log: None, report: Box::new(drop) }).await
-    }
-
-    /// Like [`deploy`](Self::deploy), but can use a kept cluster.
     #[doc(hidden)]
     pub async fn deploy_with(&self, options: &DeployOptions) -> Result<(), ClusterError> {
         match self.target.formation() {
@@ -100,7 +96,7 @@ impl Cluster {
         self.while_running(resumed, options).await
     }
 
-    async fn start_together(&self, formation: &dyn Formation, names: &[String]) -> Result<(), StartError> {
+    async fn start_together(&self, formation: &dyn Formation, names: &[String]) -> Result<(), FailedStart> {
         try_join_all(names.iter().map(|name| self.start_until(name, Readiness::Up(formation))))
             .await
             .map(drop)
@@ -115,7 +111,7 @@ impl Cluster {
 
     async fn await_service(&self) -> Result<(), ClusterError> {
         // Stop at the first error, because the other servers could wait a long time for the failed one.
-        try_join_all(self.names.iter().map(|name| self.start(name))).await?;
+        try_join_all(self.names.iter().map(|name| self.start_server(name))).await?;
         self.target.assemble(&self.addresses, &self.options).await.map_err(apart)?;
         self.await_primary().await
     }
@@ -172,7 +168,7 @@ impl Cluster {
             let handle = self.handle(&name)?;
             let state = handle.server_state().await?;
             if let Some(status) = state.end.filter(|_| !state.ended_by_us) {
-                return Err(StartError::Server(handle.died_at_start(&status).await).into());
+                return Err(handle.died_at_start(&status).await.into());
             }
         }
         Ok(())

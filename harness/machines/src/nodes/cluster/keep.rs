@@ -4,7 +4,6 @@
 
 use futures_util::future::try_join_all;
 use nix::sys::signal::Signal;
-use results::start_failure::StartFailure;
 use serde_json::Value as Json;
 use targets::formation::{Formation, Keep, StartOrder};
 
@@ -196,6 +195,8 @@ impl Keeper<'_> {
 }
 
 fn one_line(error: &AnyError) -> String {
-    let error = error.to_string();
-    StartFailure::of_server(&error).map_or(error, |failure| failure.line())
+    match error.downcast_ref() {
+        Some(ClusterError::Failed(failed)) => failed.line(),
+        _ => error.to_string(),
+    }
 }

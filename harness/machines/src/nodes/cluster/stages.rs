@@ -8,7 +8,7 @@ use targets::file::Stage;
 use targets::target::Launch;
 use tokio::time::Instant;
 
-use super::{Cluster, EXIT_INTERVAL, NodeHandle, POLL_INTERVAL, StartError};
+use super::{Cluster, EXIT_INTERVAL, FailedStart, NodeHandle, POLL_INTERVAL};
 use crate::nodes::log_relay;
 use crate::nodes::node::{Answer, LaunchTask, NodeError, ProcessState, Survey, Task, exit_of};
 
@@ -40,7 +40,7 @@ impl Cluster {
         handle: &NodeHandle,
         stages: &[Stage],
         before: &Survey,
-    ) -> Result<bool, StartError> {
+    ) -> Result<bool, FailedStart> {
         let mut start = Start {
             cluster: self,
             handle,
@@ -72,7 +72,7 @@ impl NodeHandle {
 
 impl Start<'_> {
     /// Runs one stage. Returns false if a fault interrupted it, whose healing continues the start.
-    async fn complete(&mut self, stage: &Stage) -> Result<bool, StartError> {
+    async fn complete(&mut self, stage: &Stage) -> Result<bool, FailedStart> {
         let (name, is_init) = (&stage.launch.name, stage.launch.name == Launch::INIT);
         let (mut began, mut log) = (Instant::now(), LogSearch::default());
         loop {
@@ -88,7 +88,7 @@ impl Start<'_> {
                     return Ok(false);
                 }
                 let status = exit_of(name, seen.end.as_deref().unwrap_or_default());
-                return Err(StartError::Server(self.handle.died_at_start(&status).await));
+                return Err(self.handle.died_at_start(&status).await);
             }
             let reason = match survey.running(name) {
                 Some(process) => {
@@ -110,7 +110,7 @@ impl Start<'_> {
                         continue;
                     }
                     Answer::Nothing(reason) => reason,
-                    Answer::Cannot(reason) => return Err(self.handle.error(reason).into()),
+                    Answer::Cannot(reason) => return Err(self.handle.cannot_run(reason)),
                 },
             };
             if survey.processes.iter().any(|it| it.paused) {
@@ -121,7 +121,7 @@ impl Start<'_> {
                 let what = format!(
                     "did not start: the process `{name}` exceeded {field}.within = {seconds} seconds ({reason})"
                 );
-                return Err(StartError::Server(self.handle.with_log(&what).await));
+                return Err(self.handle.with_log(what).await);
             }
             tokio::time::sleep((began.elapsed() / 50).clamp(POLL_INTERVAL, EXIT_INTERVAL)).await;
         }

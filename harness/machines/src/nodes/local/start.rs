@@ -11,8 +11,8 @@ use super::supervised::{Outcome, Pause, Supervised};
 use super::{LocalNode, State};
 use crate::nodes::clocks::ServerClock;
 use crate::nodes::limits::OriginalLimits;
-use crate::nodes::node::{Answer, DATA, exit_of};
-use crate::nodes::process::{ServerProcess, SpawnOptions, UnexpectedExit, log_tail};
+use crate::nodes::node::{Answer, DATA};
+use crate::nodes::process::{Crashed, ProcessError, ServerProcess, SpawnOptions, log_tail};
 use crate::nodes::throttle::Throttle;
 use crate::nodes::user::{self, User};
 
@@ -71,7 +71,10 @@ impl LocalNode {
 
     fn spawn(&self, state: &mut State, launch: &Launch, user: User) -> Outcome {
         let (group, name, dir, log) = (&mut state.processes, &launch.name, &self.config.dir, self.log());
-        let mut spec = launch.resolved().map_err(|reason| format!("cannot start `{name}`: {reason}"))?;
+        let mut spec = match launch.resolved() {
+            Ok(spec) => spec,
+            Err(reason) => return Ok(Answer::Cannot(format!("cannot start `{name}`: {reason}"))),
+        };
         spec.env.splice(..0, targets::internal::assertion_variables(dir));
         if user == User::Switched {
             // The process may open the log by name.
@@ -84,14 +87,11 @@ impl LocalNode {
         let on_crash = {
             let (on_crash, node, name, log) =
                 (Arc::clone(&self.on_crash), self.config.name.clone(), name.clone(), log.clone());
-            move |UnexpectedExit { pid, status }| {
+            move |pid, cause| {
                 // A failed `init` is reported as a failed start.
                 if name != Launch::INIT {
-                    on_crash(
-                        &node,
-                        &UnexpectedExit { pid, status: exit_of(&name, &status) },
-                        &log_tail(&log),
-                    );
+                    let process = Some(name).filter(|name| name != Launch::SERVER);
+                    on_crash(&node, &Crashed { pid, process, cause }, &log_tail(&log));
                 }
             }
         };
@@ -108,7 +108,10 @@ impl LocalNode {
         // Such a program knows nothing of the data directory, so its relative paths must lead there.
         let dir = &if self.pipes.is_some() { self.data() } else { dir.clone() };
         let log_from = log.metadata().map_or(0, |log| log.len());
-        let (process, clock) = ServerProcess::spawn_with(&spec, options, dir, &log, on_crash)?;
+        let (process, clock) = match ServerProcess::spawn_with(&spec, options, dir, &log, on_crash) {
+            Err(error @ ProcessError::Spawn { .. }) => return Ok(Answer::Cannot(error.to_string())),
+            spawned => spawned?,
+        };
         let (pid, handle) = (process.pid(), process.handle());
         let started = Supervised {
             name: name.clone(),

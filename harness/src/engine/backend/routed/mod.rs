@@ -15,11 +15,12 @@ use machines::interrupt::Interrupt;
 use machines::nodes::cluster::NodeHandle;
 use machines::nodes::local::{DATA, LOG};
 use machines::nodes::{
-    Answer, DiskOptions, LocalNode, LocalNodeConfig, Node, NodeError, OnCrash, Task, UnexpectedExit,
+    Answer, Crashed, DiskOptions, LocalNode, LocalNodeConfig, Node, NodeError, OnCrash, Task,
 };
+use results::internal::{CrashCause, ProtocolMistake};
 use serde_json::Value as Json;
 use serving::simulator::{LinkFault, Party};
-use targets::internal::maelstrom::{Maelstrom, Router, Settings};
+use targets::internal::maelstrom::{Maelstrom, Mistake, Router, Settings};
 use targets::{NodeAddress, Target};
 
 use super::AnyError;
@@ -59,13 +60,11 @@ pub(super) fn create(
     let halt = Arc::new(Halt::default());
     let on_mistake = {
         let (halt, on_crash) = (Arc::clone(&halt), Arc::clone(on_crash));
-        move |node: &str, mistake: &str| {
-            on_crash(
-                node,
-                &UnexpectedExit { pid: 0, status: format!("{}{mistake}", results::internal::MISTAKE) },
-                "",
-            );
-            halt.raise(format!("{node} {mistake}"));
+        move |node: &str, Mistake { what, text, remedy }| {
+            let mistake = ProtocolMistake { what, text, remedy };
+            let message = format!("{node} {mistake}");
+            on_crash(node, &Crashed { pid: 0, process: None, cause: CrashCause::Mistake(mistake) }, "");
+            halt.raise(message);
         }
     };
     let journal = journal::create(nodes, settings)?;
@@ -78,14 +77,14 @@ pub(super) fn create(
             on_crash(node, exit, log);
             // A failed first start has its own report, and a disk fault may excuse an exit.
             if known.was_ready(number) && !has_disks {
-                halt.raise(format!("{node} has exited ({})", exit.status));
+                halt.raise(format!("{node} has exited ({})", exit.status()));
             }
         });
         let (config, pipes) =
             (LocalNodeConfig { name: name.clone(), dir: dir.clone(), netns: None }, router.clone());
         let log = dir.join(LOG);
-        let mut node =
-            LocalNode::new(config, on_exit).with_pipes(Box::new(move || pipes.attach(number, log.clone())));
+        let mut node = LocalNode::reporting_to(config, on_exit)
+            .with_pipes(Box::new(move || pipes.attach(number, log.clone())));
         if local.disks {
             let seed = local.seed.wrapping_add(number as u64);
             node = node.with_disk(DiskOptions {

@@ -6,9 +6,9 @@ use async_trait::async_trait;
 use clock::ClockFault;
 use disk::{DiskConditions, FsyncError, PowerFailure};
 use machines::nodes::local::NO_SERVER;
-use machines::nodes::process::describe_signal;
-use machines::nodes::{Answer, Node, NodeError, ServerState, Task, UnexpectedExit};
+use machines::nodes::{Answer, Crashed, Node, NodeError, ServerState, Task};
 use nix::sys::signal::Signal;
+use results::internal::CrashCause;
 use serde_json::{Value as Json, json};
 use serving::simulator::{DiskFault, Exit, Loss, Process, World};
 
@@ -27,18 +27,16 @@ fn pid(server: usize, process: &Process) -> i32 {
     (server as i32 + 1) * 1_000_000 + process.number.cast_signed()
 }
 
-fn status(exit: &Exit) -> String {
-    match exit {
-        Exit::Failed(code, reason) => format!("exit code {code}, {reason}"),
-        _ => describe_signal(Signal::SIGKILL),
+fn cause(exit: Option<&Exit>) -> CrashCause {
+    match exit.cloned() {
+        Some(Exit::Failed(CrashCause::PANIC_CODE, reason)) => CrashCause::Panic { reason },
+        Some(Exit::Failed(code, reason)) => CrashCause::Abort { code, reason },
+        _ => CrashCause::signal(Signal::SIGKILL.as_str()),
     }
 }
 
-pub(super) fn unexpected_exit(server: usize, process: &Process) -> UnexpectedExit {
-    UnexpectedExit {
-        pid: pid(server, process),
-        status: process.exit.as_ref().map(status).unwrap_or_default(),
-    }
+pub(super) fn unexpected_exit(server: usize, process: &Process) -> Crashed {
+    Crashed { pid: pid(server, process), process: None, cause: cause(process.exit.as_ref()) }
 }
 
 pub(super) fn tail(log: &str) -> String {
@@ -58,7 +56,7 @@ impl Node for SimulatedNode {
                 pid: (process.number > 0).then_some(pid),
                 running: is_running,
                 stopped: process.is_paused,
-                end: process.exit.as_ref().map(status),
+                end: process.exit.as_ref().map(|exit| cause(Some(exit)).to_string()),
                 ended_by_us: process.exit == Some(Exit::Stopped),
             }),
             Task::Start(_) if is_running => return nothing("the server is already running"),

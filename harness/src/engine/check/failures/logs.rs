@@ -5,6 +5,7 @@ use std::io::Read;
 use memchr::{memmem, memrchr};
 use results::internal::{LogRules, is_complaint, source_position, stable};
 use results::text::shorten;
+use serving::internal::LogLine;
 
 /// A log of any length is read in blocks of this size.
 const BLOCK_BYTES: usize = 1 << 20;
@@ -143,7 +144,8 @@ impl Scanner<'_> {
             return;
         }
         let text = String::from_utf8_lossy(buffer);
-        let lines: Vec<&str> = text.lines().map(without_virtual_time).collect();
+        let printed = |line| LogLine::read(line).and_then(|it| it.printed).unwrap_or(line);
+        let lines: Vec<&str> = text.lines().map(printed).collect();
         let count = String::from_utf8_lossy(&buffer[..end]).lines().count();
         for (at, first) in lines.iter().enumerate().take(count) {
             let reach = if first.contains(PYTHON) { traceback_reach(&lines[at + 1..]) } else { REPORT_LINES };
@@ -202,19 +204,6 @@ fn traceback_reach(rest: &[&str]) -> usize {
 fn python_position(frame: &str) -> Option<String> {
     let (path, rest) = bare(frame).trim_start().strip_prefix("File \"")?.split_once("\", line ")?;
     Some(format!("{}:{}", path.rsplit('/').next()?, rest.split(',').next()?))
-}
-
-/// Removes the `1.500000s INFO ` that a simulation puts before each line that a program prints.
-fn without_virtual_time(line: &str) -> &str {
-    let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    let Some((seconds, rest)) = line.trim_start().split_once('.') else { return line };
-    match rest.split_at_checked(6) {
-        Some((micros, rest)) if is_number(seconds) && is_number(micros) => {
-            let rest = rest.strip_prefix('s').map(str::trim_start);
-            rest.and_then(|rest| rest.strip_prefix("INFO ")).unwrap_or(line)
-        }
-        _ => line,
-    }
 }
 
 /// Removes the `[NAME] ` with which the lines of a node's further processes begin.

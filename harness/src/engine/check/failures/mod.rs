@@ -74,9 +74,9 @@ impl ServerOutput {
     }
 
     /// Returns a result for each check that has found something.
-    pub(super) fn check(&self, log: &NemesisLog) -> Vec<(String, CheckerResult)> {
+    pub(super) fn check(&self, history: &History, log: &NemesisLog) -> Vec<(String, CheckerResult)> {
         let mut all = invariants::find(log);
-        all.extend(self.log_errors(log));
+        all.extend(self.log_errors(history, log));
         all.extend(self.failures.iter().cloned());
         let mut seen = BTreeSet::new();
         all.retain(|failure| seen.insert(failure.fingerprint.clone()));
@@ -101,14 +101,19 @@ impl ServerOutput {
     }
 
     /// Returns `unknown` if a server crashed unexpectedly.
-    pub(super) fn check_crashes(&self, log: &NemesisLog) -> Option<(String, CheckerResult)> {
-        crashes::check(log, self).map(|result| entry(SERVERS, result))
+    pub(super) fn check_crashes(
+        &self,
+        history: &History,
+        log: &NemesisLog,
+    ) -> Option<(String, CheckerResult)> {
+        crashes::check(history, log, self).map(|result| entry(SERVERS, result))
     }
 
     /// Adds the failures to results of version 0.3 or earlier, which have none. Their verdict stays.
-    pub(crate) fn complete(&self, results: &mut RunResults, log: &NemesisLog) {
+    pub(crate) fn complete(&self, results: &mut RunResults, history: &History) {
+        let log = &NemesisLog::of(history);
         let all = &mut results.checkers.0;
-        for (name, result) in self.check(log).into_iter().chain(self.check_crashes(log)) {
+        for (name, result) in self.check(history, log).into_iter().chain(self.check_crashes(history, log)) {
             match all.iter_mut().find(|(known, _)| *known == name) {
                 Some((_, stored)) if Failure::attached(stored).is_empty() => *stored = result,
                 Some(_) => {}
@@ -118,10 +123,10 @@ impl ServerOutput {
     }
 
     /// Returns the errors of the logs that no crash accounts for.
-    fn log_errors(&self, log: &NemesisLog) -> Vec<Failure> {
+    fn log_errors(&self, history: &History, log: &NemesisLog) -> Vec<Failure> {
         let mut failures = Vec::new();
         for (node, errors) in &self.errors {
-            let of_crashes = crashes::logged_causes(log, node, self);
+            let of_crashes = crashes::logged_causes(history, log, node, self);
             for error in
                 errors.iter().filter(|it| !it.may_be_handled && !of_crashes.contains(&it.fingerprint))
             {

@@ -169,6 +169,11 @@ func (io *IO) OK(request uint64, result ...any) {
 // Fail responds that a request had no effect and never will.
 func (io *IO) Fail(request uint64, reason string) { io.effect("fail", "id", request, "text", reason) }
 
+// Contention responds that a request had no effect because it lost against another client, which is no outage.
+func (io *IO) Contention(request uint64, reason string) {
+	io.effect("fail", "id", request, "text", reason, "contention", true)
+}
+
 // Mismatch responds that a "cas" found another value.
 func (io *IO) Mismatch(request uint64) { io.Fail(request, "mismatch") }
 

@@ -168,6 +168,12 @@ impl Io {
         self.refuse("fail", request, &reason.to_string());
     }
 
+    /// Responds that a request had no effect because it lost against another client, which is no outage.
+    pub fn contention(&self, request: u64, reason: impl Display) {
+        let reason = reason.to_string();
+        self.effect("fail").with("id", request).with("text", reason).with("contention", true);
+    }
+
     /// Responds that a `cas` found another value.
     pub fn mismatch(&self, request: u64) {
         self.refuse("fail", request, "mismatch");

@@ -73,6 +73,7 @@ pub(super) fn result(response: Response, asked: &Value) -> Result<Value, ClientE
             return Err(ClientError::refused(workloads::action::INSUFFICIENT_FUNDS));
         }
         Response::Failed(reason) => return Err(ClientError::refused(reason)),
+        Response::Contention(reason) => return Err(ClientError::contention(reason)),
         Response::Elsewhere(reason) => return Err(ClientError { meaning: ErrorClass::NotHere, reason }),
         Response::Unknown(reason) => return Err(ClientError::unanswered(reason)),
         other => return Err(ClientError::unanswered(crate::systems::in_repo::unexpected(&other))),

@@ -2,6 +2,7 @@
 
 use super::{Exchange, Party, Record, Stage};
 use crate::systems::maelstrom::line::{begins_with_object, quoted};
+use crate::systems::maelstrom::mistake::Mistake;
 
 const MAX_LINE_BYTES: usize = 16 << 20;
 /// The limit for the messages on their way, and for those that wait for one node.
@@ -49,7 +50,7 @@ pub(super) struct Watch {
     partial: Still,
     unread: Still,
     /// The mistake to report unless the node sends a reply that its client recognizes.
-    pub(super) stray_reply: Option<String>,
+    pub(super) stray_reply: Option<Mistake>,
     uncorrected: Still,
 }
 
@@ -84,16 +85,15 @@ impl Limits {
 
 impl Exchange {
     /// Returns the node that has passed a limit, and how.
-    pub(in crate::systems::maelstrom) fn excess(&mut self) -> Option<(usize, String)> {
+    pub(in crate::systems::maelstrom) fn excess(&mut self) -> Option<(usize, Mistake)> {
         let (now, sent) = (self.now(), self.of_servers.sent + self.of_clients.sent);
         let is_due = now >= self.limits.checked_at + INTERVAL_US;
         let storm = |limits: &Limits, extent: String| {
             let (node, message_type, _) = &limits.busiest;
-            let text = format!(
-                "caused a message storm: {extent}, many of the type {}; forward a message only if it is new, do not answer a reply, and wait between retries",
-                quoted(message_type.as_bytes())
-            );
-            Some((*node, text))
+            let remedy =
+                "forward a message only if it is new, do not answer a reply, and wait between retries";
+            let details = format!("{extent}, many of the type {}", quoted(message_type.as_bytes()));
+            Some((*node, Mistake::new("caused a message storm", remedy).showing(&details)))
         };
         let is_calm = is_due && !self.links.has_faults();
         if self.travelling_bytes > MAX_QUEUED_BYTES {
@@ -113,14 +113,9 @@ impl Exchange {
             }
             let Some(pipes) = &node.pipes else { continue };
             if pipes.partial.len() > MAX_LINE_BYTES {
-                let start = quoted(&pipes.partial);
-                return Some((
-                    number,
-                    format!(
-                        "wrote a line of over {} MiB: {start}; end each message with a newline",
-                        MAX_LINE_BYTES >> 20
-                    ),
-                ));
+                let what = format!("wrote a line of over {} MiB", MAX_LINE_BYTES >> 20);
+                let mistake = Mistake::new(&what, "end each message with a newline");
+                return Some((number, mistake.showing(&quoted(&pipes.partial))));
             }
             if !is_due {
                 continue;
@@ -129,11 +124,9 @@ impl Exchange {
             if self.settings.storm > 0
                 && logged > MAX_LOG_BYTES + LOG_BYTES_PER_REQUEST * self.limits.requests
             {
-                let text = format!(
-                    "wrote {} MiB to its standard error; look in its log for a loop, or allow that with --opt storm=0",
-                    logged >> 20
-                );
-                return Some((number, text));
+                let what = format!("wrote {} MiB to its standard error", logged >> 20);
+                let remedy = "look in its log for a loop, or allow that with --opt storm=0";
+                return Some((number, Mistake::new(&what, remedy)));
             }
             let is_stray = node.watch.stray_reply.is_some() && is_calm && !node.is_hindered;
             if node.watch.uncorrected.lasts(is_stray.then_some(0), now, CORRECTION_US) {
@@ -145,13 +138,9 @@ impl Exchange {
                 now,
                 NEWLINE_US,
             ) {
-                return Some((
-                    number,
-                    format!(
-                        "wrote a message without a newline: {}; end each message with a newline, and flush it",
-                        quoted(&pipes.partial)
-                    ),
-                ));
+                let remedy = "end each message with a newline, and flush it";
+                let mistake = Mistake::new("wrote a message without a newline", remedy);
+                return Some((number, mistake.showing(&quoted(&pipes.partial))));
             }
             // A program that retries in its only thread reads nothing while its peers are cut off.
             if node.watch.unread.lasts(
@@ -159,13 +148,9 @@ impl Exchange {
                 now,
                 UNREAD_US,
             ) {
-                let seconds = UNREAD_US / 1_000_000;
-                return Some((
-                    number,
-                    format!(
-                        "has not read its standard input for {seconds} s; look in its log for a failed thread, and keep reading while a request waits for other nodes"
-                    ),
-                ));
+                let what = format!("has not read its standard input for {} s", UNREAD_US / 1_000_000);
+                let remedy = "look in its log for a failed thread, and keep reading while a request waits for other nodes";
+                return Some((number, Mistake::new(&what, remedy)));
             }
         }
         if !is_due {
@@ -187,17 +172,17 @@ impl Exchange {
         .filter(|_| is_storm)
     }
 
-    fn silence(&mut self, now: u64, is_calm: bool) -> Option<(usize, String)> {
+    fn silence(&mut self, now: u64, is_calm: bool) -> Option<(usize, Mistake)> {
         let Limits { has_reply, calls, silent, .. } = &mut self.limits;
         let (node, request, count) = calls.as_ref().filter(|_| !*has_reply && self.settings.storm > 0)?;
         let can_reply = is_calm && self.nodes.iter().all(|it| it.stage == Stage::Ready && !it.is_hindered);
         let limit = SILENT_US + (SILENT_LATENCIES * self.settings.latency_us) as u64;
         (silent.lasts(can_reply.then_some(0), now, limit) && *count >= MIN_UNANSWERED).then(|| {
-            let text = format!(
-                "did not answer `{request}`: none of {count} requests got a reply in {} s; send `{request}_ok` to the request's `src`, with its `msg_id` as `in_reply_to`, and flush the line, or allow the wait with --opt storm=0",
-                limit / 1_000_000
+            let remedy = format!(
+                "send `{request}_ok` to the request's `src`, with its `msg_id` as `in_reply_to`, and flush the line, or allow the wait with --opt storm=0"
             );
-            (*node, text)
+            let details = format!("none of {count} requests got a reply in {} s", limit / 1_000_000);
+            (*node, Mistake::new(&format!("did not answer `{request}`"), &remedy).showing(&details))
         })
     }
 }

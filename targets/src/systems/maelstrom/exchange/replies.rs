@@ -3,6 +3,7 @@
 use super::{Exchange, Party, SETUP, Stage, setup_id};
 use crate::systems::maelstrom::deviation::Deviation;
 use crate::systems::maelstrom::line::{Fields, field, quoted};
+use crate::systems::maelstrom::mistake::Mistake;
 
 const LIST_OFFSETS: &str = "list_committed_offsets";
 
@@ -23,7 +24,7 @@ impl Exchange {
         (src, dest): (Party, Party),
         fields: &Fields<'_>,
         line: &[u8],
-    ) -> Option<String> {
+    ) -> Option<Mistake> {
         let ((_, Party::Client(client, _)) | (Party::Client(client, _), _)) = (src, dest) else {
             return None;
         };
@@ -31,7 +32,7 @@ impl Exchange {
         let kind = field::<String>(fields, "type").unwrap_or_default();
         let is_ok = kind.strip_suffix("_ok") == Some(&request);
         let is_reply = is_ok || kind == "error";
-        let mistake = |what: &str, remedy: &str| Some(format!("{what}: {}; {remedy}", quoted(line)));
+        let mistake = |what: &str, remedy: &str| Some(Mistake::new(what, remedy).showing(&quoted(line)));
         match field::<i64>(fields, "in_reply_to") {
             _ if is_ok && dest == Party::Node(node) => {
                 return mistake(
