@@ -16,20 +16,25 @@ use crate::nemesis::events::phase;
 use crate::nemesis::{Attempt, NemesisLog};
 use crate::overview::Overview;
 use crate::run_results::RunResults;
-use crate::words::{counted, moment, sentence};
+use crate::summary::markdown::{fenced, markdown};
+use crate::text::visible_lines;
+use crate::words::{capitalized, counted, sentence};
 
 /// The later elections are left out of the steps.
 const MAX_ELECTIONS: usize = 6;
+const MAX_TITLE_BYTES: usize = 400;
 
 /// One failure in plain words.
 #[derive(Clone, Debug)]
 pub struct Account {
     /// Its title, time, operations and faults.
     pub explanation: Explanation,
-    /// A sentence without its capital and full stop: `an update was lost after a kill of n2`.
+    /// A sentence without its full stop: `After a kill of n2, an update was lost`.
     pub statement: String,
     /// What happened, for a list of failures.
     pub line: String,
+    /// What happened, as Markdown without a heading.
+    pub markdown: String,
     /// The warnings of the run, which can name an assumption on which the failure rests.
     pub warnings: Vec<String>,
 }
@@ -41,15 +46,21 @@ impl Account {
         let record = Record::new(results, history, &log);
         let explanation = explain(&record, failure, &overview.explanation);
         let faults = Faults::of_listed(&record, &explanation.faults);
-        let mut statement = statement(failure);
-        if let Some(phrase) = faults.phrase(&record) {
-            statement += &format!(" {phrase}");
+        let when = faults.phrase(&record).map(|phrase| format!("{phrase}, ")).unwrap_or_default();
+        let statement = capitalized(&(when + &statement(failure)));
+        let mut blocks = explanation.markdown_blocks();
+        let mut line = failure.sentence.clone();
+        // The sentences of the other kinds are complete without a title.
+        if matches!(failure.kind, FailureKind::Anomaly | FailureKind::NotRecovered) {
+            line = explanation.line();
+            blocks.insert(0, format!("**{}**", markdown(&sentence(&explanation.title), MAX_TITLE_BYTES)));
         }
-        let line = match failure.kind {
-            FailureKind::Anomaly | FailureKind::NotRecovered => explanation.line(),
-            _ => failure.sentence.clone(),
-        };
-        Account { explanation, statement, line, warnings: overview.warnings.clone() }
+        if explanation.log_tail.is_empty() && !failure.excerpt.trim().is_empty() {
+            let excerpt = fenced("text", visible_lines(&failure.excerpt).trim_end());
+            blocks.insert(1, format!("From the server's log:\n\n{}", excerpt.trim_end()));
+        }
+        let markdown = blocks.join("\n\n");
+        Account { explanation, statement, line, markdown, warnings: overview.warnings.clone() }
     }
 
     /// Returns the steps up to the failure, which is the last. `trigger` says what a fault has waited for.
@@ -75,15 +86,11 @@ impl Account {
         let time = self.explanation.time.filter(|_| self.explanation.outcome != Outcome::NotRecovered);
         events.retain(|(at, _)| time.is_none_or(|time| *at <= time));
         cold::sort_by_key(&mut events, |(at, _)| *at);
+        let moment = |ns: u64| format!("{:.3} s", ns as f64 / 1e9);
         let mut steps = Vec::from_iter(events.iter().map(|(at, text)| format!("{}: {text}", moment(*at))));
-        let when = time.map_or("At the end".to_owned(), moment);
+        let when = time.map_or("By the end".to_owned(), moment);
         steps.push(format!("{when}: {}", sentence(&self.explanation.title)));
         steps
-    }
-
-    /// Returns what happened as Markdown, without a heading.
-    pub fn markdown(&self) -> String {
-        self.explanation.markdown_blocks().join("\n\n")
     }
 }
 
@@ -101,9 +108,6 @@ fn explain(record: &Record<'_>, failure: &Failure, of_run: &Explanation) -> Expl
     }
     if failure.kind == FailureKind::BrokenInvariant && Some(&own.sentence) == of_run.invariant.as_ref() {
         own.cause = of_run.cause.clone();
-    }
-    if own.log_tail.is_empty() {
-        own.log_tail = outcomes::tail(&Vec::from_iter(failure.excerpt.lines()));
     }
     own
 }

@@ -146,7 +146,7 @@ impl Explanation {
     }
 }
 
-pub(super) fn tail(lines: &[impl AsRef<str>]) -> Vec<String> {
+fn tail(lines: &[impl AsRef<str>]) -> Vec<String> {
     let lines = abridged(&lines.iter().map(AsRef::as_ref).collect::<Vec<_>>());
     let last = &lines[lines.len().saturating_sub(LOG_LINES)..];
     last.iter().map(|line| clean(&line.replace('\t', " "), 300)).collect()

@@ -109,7 +109,7 @@ pub(super) fn statement(failure: &Failure) -> String {
         FailureKind::SeveralPrimaries => format!("{nodes} each claimed to be primary"),
         FailureKind::NotRecovered => "the system did not recover".to_owned(),
         FailureKind::LogError => format!("the log of {nodes} has an error"),
-        FailureKind::NotJudged => "a run has no verdict".to_owned(),
+        FailureKind::NotJudged => "a run could not be judged".to_owned(),
         FailureKind::HarnessFailure => "the harness failed".to_owned(),
     }
 }
@@ -120,6 +120,8 @@ fn next_step(failure: &Failure) -> String {
         FailureKind::BrokenInvariant => format!("how each node came to its value of {subject}"),
         FailureKind::Assertion => "how the program reached the state that the assertion forbids".to_owned(),
         FailureKind::SeveralPrimaries => "how a former or restarted primary learns of the new one".to_owned(),
+        FailureKind::CorruptAnswer => "whether the data was damaged, or the client misreads it".to_owned(),
+        FailureKind::NotJudged => "why the system was in that state".to_owned(),
         _ => "what caused the error".to_owned(),
     };
     let logs = if failure.nodes.len() == 1 { "log" } else { "logs" };

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use results::internal::Finding;
+use results::internal::{Failure, Finding};
 use results::store::RunDir;
 use sha2::{Digest, Sha256};
 
@@ -81,7 +81,7 @@ pub(super) fn create(
     if scenario.args.replayed.is_some() {
         finding.rerun = case_run.results.rerun().unwrap_or_default().to_owned();
     }
-    let aftermath = issue::aftermath(&case_run.results, &case_run.history);
+    let aftermath = issue::aftermath(&case_run.failure, &case_run.results, &case_run.history);
     Issue { hunter, finding, case_run: &case_run, shrunk: None, aftermath }.write(&out)?;
     Ok(mask_files(hunter, &out)?)
 }
@@ -115,8 +115,8 @@ pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> 
         .flatten()
         .collect::<Vec<_>>()
         .join("; ");
-    let aftermath = issue::aftermath(&case_run.results, &case_run.history)
-        .or_else(|| run_to_the_end(hunter, &best, &scratch, began + time));
+    let aftermath = issue::aftermath(&case_run.failure, &case_run.results, &case_run.history)
+        .or_else(|| run_to_the_end(hunter, &best, &case_run.failure, &scratch, began + time));
     Issue { hunter, finding, case_run: &case_run, shrunk: Some(&shrunk), aftermath }.write(&out)?;
     mask_files(hunter, &out)?;
     Ok(shrunk)
@@ -133,7 +133,13 @@ fn mask_files(hunter: &Hunter<'_>, dir: &Path) -> std::io::Result<()> {
 }
 
 /// Repeats a case that ended at the proof of its violation, to see what remains after healing.
-fn run_to_the_end(hunter: &Hunter<'_>, best: &Best, scratch: &Path, deadline: Instant) -> Option<String> {
+fn run_to_the_end(
+    hunter: &Hunter<'_>,
+    best: &Best,
+    failure: &Failure,
+    scratch: &Path,
+    deadline: Instant,
+) -> Option<String> {
     let (mut scenario, found) = (best.scenario.clone(), std::sync::OnceLock::new());
     scenario.args.keep_going = true;
     let is_cancelled = || found.get().is_some() || Instant::now() >= deadline;
@@ -148,7 +154,7 @@ fn run_to_the_end(hunter: &Hunter<'_>, best: &Best, scratch: &Path, deadline: In
             let read = |sample: Sample| {
                 let dir =
                     RunDir::open(&sample.files.as_ref().filter(|_| !sample.anomalies.is_empty())?.0).ok()?;
-                issue::aftermath(&dir.read_results().ok()??, &dir.read_history().ok()??.0)
+                issue::aftermath(failure, &dir.read_results().ok()??, &dir.read_history().ok()??.0)
             };
             sample
                 .and_then(read)

@@ -5,7 +5,9 @@ use std::path::Path;
 
 use checkers::History;
 use results::headline::{anomaly, quoted};
-use results::internal::{Finding, escaped, fenced, moment, power_failures, promise, reported_anomalies};
+use results::internal::{
+    Failure, FailureKind, Finding, escaped, fenced, moment, power_failures, promise, reported_anomalies,
+};
 use results::nemesis::events::{CommandEvent, FromValue, ProofEvent, ServerEvent, phase};
 use results::nemesis::{NemesisLog, Outcome};
 use results::run_results::RunResults;
@@ -33,17 +35,17 @@ pub(super) struct Issue<'a> {
 }
 
 /// Says whether the damage lasts after healing, or returns `None` if the run ended before that.
-pub(super) fn aftermath(results: &RunResults, history: &History) -> Option<String> {
+pub(super) fn aftermath(failure: &Failure, results: &RunResults, history: &History) -> Option<String> {
     let log = NemesisLog::of(history);
     if log.first::<ProofEvent>().is_some() {
         return None;
     }
     let healed = log.phases.iter().find(|it| it.name == phase::RECOVERY)?.time;
-    let mut evidence = results.evidence().filter(|_| results.headline.is_some());
-    let late = evidence.find_map(|(_, evidence)| {
+    let late = results.evidence().filter(|_| results.headline.is_some()).filter_map(|(_, evidence)| {
         let operation = quoted(evidence).iter().rfind(|it| it.call_time >= healed)?;
         Some((anomaly(evidence), operation.ret_time.unwrap_or(operation.call_time)))
     });
+    let late = late.min_by_key(|(name, _)| *name != failure.name);
     let lasting = reported_anomalies(results).into_iter().find(|name| LASTING.contains(&name.as_str()));
     let has_faults = log.attempts.iter().any(|attempt| attempt.outcome != Outcome::Skipped);
     let when = if has_faults { "After all faults were healed" } else { "After the load" };
@@ -52,6 +54,9 @@ pub(super) fn aftermath(results: &RunResults, history: &History) -> Option<Strin
             "For as long as the run waited. {when}, the system did not recover within --recovery-limit: {}.",
             results.recovery.reason.trim_end_matches('.')
         ),
+        _ if failure.kind == FailureKind::SeveralPrimaries => {
+            format!("For as long as the run waited. {when}, several nodes still claimed to be primary.")
+        }
         (_, Some((name, time)), _) => {
             format!("Yes. {when}, an operation showed the anomaly \"{name}\" at {}.", moment(time))
         }
@@ -77,14 +82,13 @@ impl Issue<'_> {
         let until = account.explanation.time.filter(|_| results.recovery.recovered != Some(false));
         let sections = [
             ("What was promised", Some(self.promise())),
-            ("What happened", Some(account.markdown())),
+            ("What happened", Some(account.markdown.clone())),
             ("Steps", Some(self.steps())),
             ("What the power failures lost", power_failures(&folder.join(RUN), history, until)),
             ("Does the damage last?", Some(escaped(self.aftermath.as_deref().unwrap_or(unknown)))),
             ("How to repeat it", Some(self.repetition(folder))),
         ];
-        let title = escaped(&format!("In {}, {}", self.hunter.hunt.target, account.statement));
-        let mut blocks = vec![format!("# {title}"), self.versions(&log)];
+        let mut blocks = vec![format!("# {}", escaped(&account.statement)), self.versions(&log)];
         blocks.extend(server_command(&log));
         for (heading, text) in sections {
             blocks.extend(text.map(|text| format!("## {heading}\n\n{text}")));
@@ -97,11 +101,12 @@ impl Issue<'_> {
         let servers = log.marks_of::<ServerEvent>().filter_map(|mark| ServerEvent::from_value(&mark.value));
         let versions: BTreeSet<String> =
             servers.filter_map(|it| Some(format!("{} {}", it.product?, it.version?))).collect();
-        let system = match Vec::from_iter(versions).join(", ") {
-            _ if self.hunter.base.repeats_exactly() => "simulated servers".to_owned(),
-            versions if versions.is_empty() => "an unknown version".to_owned(),
+        let version = match Vec::from_iter(versions).join(", ") {
+            _ if self.hunter.base.repeats_exactly() => "in a simulation".to_owned(),
+            versions if versions.is_empty() => "version unknown".to_owned(),
             versions => versions,
         };
+        let system = format!("{} ({version})", self.hunter.hunt.target);
         let mut text = format!("Found by Stormglass {} in {system}.", env!("CARGO_PKG_VERSION"));
         let plan = self.case_run.results.plan();
         for (name, values) in [("Options", &plan.options), ("Seeded bugs", &plan.bugs)] {

@@ -58,6 +58,9 @@ fn without_numbers(text: &str) -> String {
 
 fn outputs(base: &str, option: &str) -> String {
     let project = Project::new();
+    // Python then names the script in its traces without a directory, whose length would move line breaks.
+    let launcher = r#""-c", "import runpy; runpy.run_path('simulated.py')"]"#;
+    project.0.file("simulated.toml", &project.read("simulated.toml").replace(r#""simulated.py"]"#, launcher));
     let run = format!("{base} --opt {option}");
     let ended = project.execute(&format!("run {run} --seed 1"));
     let mut summary = ended.stdout;
@@ -105,12 +108,12 @@ fn the_issue_of_a_power_failure_names_the_files_and_works_in_another_place() {
 
     let issue = receiver.read("ISSUE.md");
     for part in [
-        "# In real, acknowledged data was lost after a power failure on n1",
+        "# After a power failure on n1, acknowledged data was lost",
         "real.py 10.",
         " never-syncs\n```",
         "`lose-unsynced` then drops every change that was not synced.",
         " bytes of elements.log",
-        "```text\nwrite elements.log",
+        "fsync elements.log\nwrite elements.log",
         "```text\nelements.log has no end marker\n```",
     ] {
         assert!(issue.contains(part), "`{part}` is not in\n{issue}");
