@@ -66,6 +66,11 @@ export interface Span {
 
 /** An attempt to inject a fault. */
 export interface Band extends Span {
+  /** Each shape of a partition that moved, in ticks. `Run.faults` has a band for each instead of this one. */
+  shapes: {position: number; nodes: string[]; value: Band["value"]; from: number; to: number | null}[];
+  /** Whether such a band directly follows another shape, or is directly followed by one. */
+  followsMove?: boolean;
+  movesOn?: boolean;
   position: number;
   class: string;
   kind: string | null;

@@ -86,11 +86,19 @@ export function loadRun() {
     band.color = faultColor(band.class);
   });
   data.reigns = reigns(data, scale);
-  data.faults = data.bands.filter(band => band.outcome !== "skipped");
+  data.faults = data.bands.filter(band => band.outcome !== "skipped").flatMap(band => band.shapes.length ? shapesOf(band, scale) : band);
   data.ops = {...decodeOperations(data.operations, data.clock), clients: data.clients};
   delete data.operations;
   data.evidence = data.checkers.flatMap(checker => checker.evidence.map(e => ({...e, checker: checker.name})));
   return data;
+}
+
+/** A partition that moved is drawn as one fault for each of its shapes. @param {Band} band @param {number} scale @returns {Band[]} */
+function shapesOf(band, scale) {
+  return band.shapes.map((shape, n, shapes) => ({
+    ...band, ...shape, from: shape.from * scale, to: shape.to === null ? band.to : shape.to * scale, open: shape.to === null,
+    followsMove: shapes[n - 1]?.to === shape.from, movesOn: shapes[n + 1]?.from === shape.to,
+  }));
 }
 
 /** The client of a process. After an unknown outcome, a client continues as a new process. */

@@ -28,8 +28,8 @@ export function logsSection(data) {
 function faultLines(data) {
   return data.faults.flatMap(fault => {
     const line = (/** @type {number} */ time, /** @type {string} */ verb) => ({time, color: fault.color, text: `${verb} ${timelineSpanLabel(fault)}`});
-    const start = line(fault.from, fault.outcome === "installed" ? "Injected" : "Attempted");
-    return fault.open ? [start] : [start, line(fault.to, fault.healed ? "Healed" : "Tried to heal")];
+    const start = line(fault.from, fault.followsMove ? "Moved" : fault.outcome === "installed" ? "Injected" : "Attempted");
+    return fault.open || fault.movesOn ? [start] : [start, line(fault.to, fault.healed ? "Healed" : "Tried to heal")];
   });
 }
 

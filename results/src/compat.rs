@@ -21,6 +21,7 @@ pub(crate) mod coverage {
 }
 
 pub(crate) mod evidence;
+pub(crate) mod messages;
 
 pub(crate) mod nemesis {
     #[deprecated(note = "use `HarnessCpu`")]

@@ -44,7 +44,7 @@ pub fn impacts(history: &History, log: &NemesisLog) -> Vec<Impact> {
         let others = || log.attempts.iter().filter(|other| other.position != attempt.position);
         let (start, end) = (attempt.in_force_from(history), to.unwrap_or(u64::MAX));
         Impact {
-            fault: attempt.label(),
+            fault: log.whole(attempt).label(),
             position: attempt.position,
             from: attempt.time,
             to,

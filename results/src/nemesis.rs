@@ -5,6 +5,7 @@
 //! The reason for a skipped or indeterminate fault is in `evidence.reason`, or else in `error`. Events
 //! without their own list in [`NemesisLog`], including those from other tools, are kept as [`Mark`]s.
 
+mod changes;
 pub mod events;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,8 @@ use self::events::{
     PhaseEvent, PrimariesEvent,
 };
 
+#[doc(hidden)]
+pub use self::changes::{LeaderChange, LeadersEvent};
 #[doc(hidden)]
 pub use crate::compat::nemesis::*;
 use crate::text::natural_key;

@@ -22,12 +22,12 @@ pub use crate::addresses::Addresses;
 use crate::check_results::{MAIN_ERROR, SERVICE};
 use crate::compose::exit_code;
 use crate::explanation::Explanation;
-use crate::failures::{self, BrokenInvariantEvent, FailureKind, Judgement};
+use crate::failures::{self, BrokenInvariantEvent, Failure, FailureKind, Judgement};
 use crate::lanes::Clients;
 use crate::log_errors;
 use crate::low_service::LowService;
 use crate::messages::Journal;
-use crate::messages::cause::Cause;
+use crate::messages::cause::{Cause, Violation};
 use crate::nemesis::events::{FromValue, TeardownFailureEvent, WallClockEvent, WarningEvent};
 use crate::nemesis::{NemesisLog, Outcome};
 use crate::run_results::RunResults;
@@ -150,11 +150,13 @@ impl Overview {
         };
         let clients = plan.concurrency.unwrap_or(u32::MAX);
         let explanation = &mut overview.explanation;
-        let cause = Cause::of(&journal, explanation, clients);
+        let invariant = listed_invariant(results);
+        let violation = Violation { explanation, history, invariant: invariant.as_ref(), clients };
+        let cause = Cause::of(&journal, &violation);
         if let Some(cause) = &cause {
             explanation.cause = cause.story(&journal);
             // The results of version 0.3 and earlier have a broken invariant only as a warning.
-            let is_unlisted = explanation.anomaly.is_some() && !lists_invariant(results);
+            let is_unlisted = explanation.anomaly.is_some() && invariant.is_none();
             if let Some(entry) = cause.conflict.filter(|_| is_unlisted).map(|at| &journal.entries[at]) {
                 explanation.invariant =
                     Some(format!("At {}, {}.", moment(entry.time), clean(&entry.text, 400)));
@@ -220,15 +222,15 @@ pub fn clarify(results: &mut RunResults, history: &History, log: &NemesisLog) {
     }
 }
 
-fn lists_invariant(results: &RunResults) -> bool {
-    failures::attached(results).iter().any(|failure| failure.kind == FailureKind::BrokenInvariant)
+fn listed_invariant(results: &RunResults) -> Option<Failure> {
+    failures::attached(results).into_iter().find(|failure| failure.kind == FailureKind::BrokenInvariant)
 }
 
 fn warnings(results: &RunResults, log: &NemesisLog, addresses: &Addresses) -> Vec<String> {
     // Leftovers come first, because the user must act on them.
     let left = log.marks_of::<TeardownFailureEvent>();
     let left = left.flat_map(|mark| TeardownFailureEvent::read(&mark.value).what);
-    let is_listed = lists_invariant(results);
+    let is_listed = listed_invariant(results).is_some();
     let recorded = log
         .marks_of::<WarningEvent>()
         .filter(|mark| !is_listed || BrokenInvariantEvent::read(mark).is_none());

@@ -1,13 +1,14 @@
 // Decodes the journal that results/src/report/messages.rs encodes. A chunk is decoded when it is first needed.
 
 import {bytesOfBase64, readNumbers} from "../data.js";
+import {LEADS} from "./states.js";
 
 /** @typedef {import("./types.js").Chunk} Chunk */
 /** @typedef {import("./types.js").Entry} Entry */
 
 /** @type {import("./types.js").Kind[]} In the order of `Kind` in results/src/messages/mod.rs. */
 const KINDS = ["message", "state", "fsync", "start", "crash", "pause", "resume", "fact", "conflict", "end", "log"];
-const IS_COPY = 1, IS_HEARTBEAT = 2, COLUMNS = 9;
+const IS_COPY = 1, IS_HEARTBEAT = 2, BEGINS_TO_LEAD = 4, CEASES_TO_LEAD = 8, COLUMNS = 9;
 /** A message is delayed if it takes this many times the median latency, and at least this many µs. */
 const DELAY_FACTOR = 10, MIN_DELAY = 5000;
 
@@ -60,8 +61,8 @@ export class MessageJournal {
   async decode(n) {
     const {chunks, types, reasons} = this.packed, packed = chunks[n]?.packed;
     if (!packed) return;
-    /** @type {[ArrayBuffer, {texts: (string | Record<string, string | null>)[], states: (Record<string, string> | null)[]}]} */
-    const [bytes, {texts, states}] = await Promise.all([inflate(packed.numbers).arrayBuffer(), inflate(packed.texts).json()]);
+    /** @type {[ArrayBuffer, {texts: (string | Record<string, string | null>)[], states: (Record<string, string> | null)[], leads: boolean[]}]} */
+    const [bytes, {texts, states, leads}] = await Promise.all([inflate(packed.numbers).arrayBuffer(), inflate(packed.texts).json()]);
     const [step, kind, node, to, type, latency, lost, flags, after] = readColumns(new Uint8Array(bytes), texts.length);
     let micros = 0;
     const entries = texts.map((text, row) => {
@@ -73,11 +74,12 @@ export class MessageJournal {
         at, time: micros / 1e6, kind: KINDS[kind[row]], node: node[row], to: to[row] - 1, type: types[type[row]],
         text: typeof text === "string" ? text : "", changes, latency: seconds, lost: reasons[lost[row]],
         isCopy: (flags[row] & IS_COPY) > 0, isHeartbeat: (flags[row] & IS_HEARTBEAT) > 0, isDelayed: (seconds ?? 0) >= this.delay,
+        leads: flags[row] & (BEGINS_TO_LEAD | CEASES_TO_LEAD) ? (flags[row] & BEGINS_TO_LEAD) > 0 : null,
         after: after[row] ? at - after[row] : null,
       };
     });
     this.hasStates ||= states.some(fields => Object.keys(fields ?? {}).some(Boolean));
-    this.chunks[n] = {entries, states: states.map(fields => new Map(Object.entries(fields ?? {})))};
+    this.chunks[n] = {entries, states: states.map((fields, lane) => new Map(Object.entries(leads[lane] ? {...fields, [LEADS]: ""} : fields ?? {})))};
   }
 
   /** Returns the position of the first entry at or after a time, or of the chunk that it was left out with. @param {number} time */

@@ -113,7 +113,7 @@ function content(scene, row, states) {
   const {data, journal, lanes} = scene, {cause, causal} = journal;
   if (row.is === "fault") {
     return [["is-fault"], el("div", {class: "fault", style: `--tone:var(${row.band.color})`},
-      el("b", {}, row.hasEnded ? "Fault ended " : "Fault began "), faultWords(data, row.band))];
+      el("b", {}, row.hasEnded ? "Fault ended " : row.band.followsMove ? "Fault moved " : "Fault began "), faultWords(data, row.band))];
   }
   if (row.is === "fold") {
     if (row.sketch) return [["is-sketch"], [sketch(scene, row.sketch), el("span", {class: "visually-hidden"}, row.text)]];

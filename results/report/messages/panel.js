@@ -4,7 +4,7 @@ import {clockText} from "../data.js";
 import {el, plural} from "../dom.js";
 import {naturalOrder} from "../widgets.js";
 import {faultCovers} from "./rows.js";
-import {StateReplay, serverLeads} from "./states.js";
+import {LEADS, StateReplay, serverLeads} from "./states.js";
 import {entryTime, faultWords, namesTopic} from "./words.js";
 
 /** @typedef {import("../data.js").Run} Run */
@@ -74,7 +74,7 @@ export class StatePanel {
   server(name, before, after, reports) {
     const {data, all: {checked: showsAll}} = this, isTopic = (/** @type {string} */ it) => namesTopic(data, it);
     const rank = (/** @type {string} */ it) => ["term", "view"].includes(it) ? 0 : isTopic(it) ? 1 : !/\d/.test(it) ? 2 : before.get(it) !== after.get(it) ? 3 : 4;
-    const names = [...after.keys()].filter(it => it && it !== "role").sort((a, b) => rank(a) - rank(b) || naturalOrder(a, b));
+    const names = [...after.keys()].filter(it => it && it !== "role" && it !== LEADS).sort((a, b) => rank(a) - rank(b) || naturalOrder(a, b));
     const numbered = names.filter(it => rank(it) > 2), isLong = (/** @type {string} */ it) => rank(it) > 1 && (after.get(it) ?? "").length > MAX_VALUE;
     const isSurplus = (/** @type {string} */ it) => numbered.length > MAX_NUMBERED && (rank(it) > 3 || numbered.indexOf(it) >= MAX_NUMBERED);
     const hidden = showsAll ? [] : names.filter(it => isLong(it) || isSurplus(it));

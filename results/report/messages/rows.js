@@ -88,9 +88,12 @@ export function faultCovers(band, time) {
  */
 export function diagramRows(journal, shown, range, faults) {
   const groups = joinReplies(journal, joinBroadcasts(journal, shown));
+  const isMoveBetweenRows = (/** @type {import("../data.js").Band} */ band) => band.shapes.length > 0
+    && band.from > shown[0]?.time && band.from <= shown[shown.length - 1].time;
+  const isShown = (/** @type {import("../data.js").Band} */ band) => isMoveBetweenRows(band) || groups.some(([entry]) => faultCovers(band, entry.time));
   /** @type {Row[]} Rows that belong before the first entry at or after their time. */
-  let waiting = faults.filter(band => groups.some(([entry]) => faultCovers(band, entry.time))).slice(-MAX_FAULT_ROWS / 2)
-    .flatMap(band => (band.open ? [false] : [false, true])
+  let waiting = faults.filter(isShown).slice(-MAX_FAULT_ROWS / 2)
+    .flatMap(band => (band.open || band.movesOn ? [false] : [false, true])
       .map(hasEnded => ({is: "fault", key: `fault${band.position}-${hasEnded}`, time: hasEnded ? band.to : band.from, band, hasEnded})));
   const rows = groups.flatMap((entries, n) => {
     const [first] = entries, due = waiting.filter(row => row.time <= first.time).sort((a, b) => a.time - b.time);

@@ -4,6 +4,15 @@
 
 /** @type {Record<string, string | null | undefined>} */
 const STATUS_AFTER = {crash: "down", pause: "paused", start: null, resume: null};
+/** The field that a server has while it leads. No server can report this name, because control characters are escaped. */
+export const LEADS = "\t";
+
+/** @param {import("./types.js").Entry} entry @returns {[string, string | null][]} */
+function changesOf({kind, changes, leads}) {
+  const status = STATUS_AFTER[kind];
+  if (status !== undefined) return [["", status]];
+  return leads === null ? changes : [...changes, [LEADS, leads ? "" : null]];
+}
 
 /** Is fast if the moments ascend. */
 export class StateReplay {
@@ -27,8 +36,8 @@ export class StateReplay {
     if (n !== this.chunk || chunk.entries[this.next - 1]?.time > time) Object.assign(this, {chunk: n, next: 0, states: chunk.states});
     const before = this.states, states = [...before];
     for (; chunk.entries[this.next]?.time <= time; this.next++) {
-      const {kind, node, changes} = chunk.entries[this.next], status = STATUS_AFTER[kind];
-      for (const [name, value] of status === undefined ? changes : [/** @type {const} */ (["", status])]) {
+      const entry = chunk.entries[this.next], {node} = entry;
+      for (const [name, value] of changesOf(entry)) {
         if (states[node] === before[node]) states[node] = new Map(before[node]);
         if (value === null) states[node].delete(name); else states[node].set(name, value);
       }
@@ -44,5 +53,5 @@ export function serverStanding(fields) {
 
 /** @param {Map<string, string>} fields */
 export function serverLeads(fields) {
-  return /^(leader|primary|coordinator)/.test(serverStanding(fields));
+  return fields.has(LEADS) && !fields.has("");
 }

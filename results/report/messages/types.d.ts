@@ -27,6 +27,8 @@ export interface Entry {
   text: string;
   /** The fields of a state that changed. A field that is gone has no value. */
   changes: [string, string | null][];
+  /** Whether the server leads from this state on. Null unless that or its term has changed. */
+  leads: boolean | null;
   /** Null if no arrival was recorded. */
   latency: number | null;
   /** Why the message was dropped, or empty. */

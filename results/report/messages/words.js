@@ -30,7 +30,8 @@ export function messageRoute(journal, entries) {
 /** Prefers the words of the top of the page. @param {Run} data @param {import("../data.js").Band} band @returns {string} */
 export function faultWords(data, band) {
   const isCut = band.class === "partition" && band.nodes.length > 0 && band.outcome === "installed";
-  return data.explanation.faults.find((/** @type {{position: number}} */ it) => it.position === band.position)?.label
+  const listed = band.shapes.length ? [] : data.explanation.faults;
+  return listed.find((/** @type {{position: number}} */ it) => it.position === band.position)?.label
     ?? timelineSpanLabel(band) + (isCut ? " cut off" : "");
 }
 
@@ -51,15 +52,16 @@ export function labelText({explanation: {key}}, text) {
 }
 
 /** Such as "became leader in term 4". @param {Entry} entry @param {Map<string, string>} fields the state after it */
-export function roleWords({changes}, fields) {
-  const role = changes.find(([name]) => name === "role")?.[1], counter = ROLE_FIELDS.slice(1).find(name => fields.has(name));
+export function roleWords({changes, leads}, fields) {
+  const role = changes.find(([name]) => name === "role")?.[1] ?? (leads === null ? null : leads ? "leader" : "follower");
+  const counter = ROLE_FIELDS.slice(1).find(name => fields.has(name));
   const term = counter && `${counter} ${fields.get(counter)}`;
   return role ? `became ${role}${term ? " in " + term : ""}` : "moved to " + term;
 }
 
 /** Whether a server changed its role or term. @param {Entry} entry */
-export function changesRole({changes}) {
-  return changes.some(([name, value]) => value !== null && ROLE_FIELDS.includes(name));
+export function changesRole({changes, leads}) {
+  return leads !== null || changes.some(([name, value]) => value !== null && ROLE_FIELDS.includes(name));
 }
 
 /** What a server did, without its name. @param {Entry} entry */

@@ -12,8 +12,6 @@ import {fromTo} from "./labels.js";
 
 /** A row with more marks has no room for labels beside them. */
 const FEW = 2;
-/** These partitions change their sides while they are active. */
-const MOVING = ["rolling", "flapping", "swizzle"];
 const VERBS = new Map([["kill", "killed"], ["pause", "paused"], ["terminate", "terminated"]]);
 
 /** @param {string[]} nodes */
@@ -34,7 +32,7 @@ function otherSide({nodes, value}) {
 function faultLabels(band) {
   const nodes = listed(band.nodes), name = band.kind ? `${band.class} (${band.kind})` : band.class;
   if (band.outcome !== "installed") return [`${name}${nodes && " on " + nodes}, not confirmed`, band.class + "?"];
-  if (!nodes || band.class === "partition" && MOVING.includes(band.kind ?? "")) return [name, band.class];
+  if (!nodes) return [name, band.class];
   const others = band.class === "partition" && otherSide(band);
   if (others) return [`partition: ${nodes} cut off from ${listed(others)}`, `${nodes} cut off`, band.class];
   const subject = typeof band.value?.process === "string" ? `${band.value.process} on ${nodes}` : nodes;
@@ -46,7 +44,7 @@ function faultLabels(band) {
 /** @param {Run} data @param {Band} band @returns {Mark} */
 function faultMark(data, band) {
   const labels = faultLabels(band);
-  const end = band.open ? "no healing recorded" : band.healed ? "then healed" : "healing not confirmed";
+  const end = band.movesOn ? "then moved" : band.open ? "no healing recorded" : band.healed ? "then healed" : "healing not confirmed";
   return {
     kind: "fault" + (band.outcome === "installed" ? "" : " uncertain"), from: band.from, to: band.to, color: faultColor(band.class),
     labels: band.healed === false ? [`${labels[0]}; ${end}`, ...labels] : labels, hash: hashOf({t: band.from}),

@@ -44,7 +44,7 @@ function classTable(data, checkers) {
 function faultCell(data, band) {
   const all = clusterNodes(data), nodes = nodeList(band.nodes, all);
   const kind = band.kind && !(nodes && SELECTORS.includes(band.kind)) ? ` (${band.kind})` : "";
-  const others = data.faults.filter(other => other !== band && other.from < band.to && band.from < other.to);
+  const others = data.bands.filter(other => other !== band && other.outcome !== "skipped" && other.from < band.to && band.from < other.to);
   const observed = Object.entries({"At the start": band.evidence, "At the end": band.heal_evidence}).filter(([, evidence]) => evidence);
   const name = [swatch(faultColor(band.class)), band.class + kind, nodes && ": " + nodes + (band.class === "partition" && (!kind || band.kind === "primaries") ? " cut off" : "")];
   if (band.outcome === "skipped") return [name, subline(shortened("Skipped: " + (band.reason ?? "no reason was recorded"), 160))];

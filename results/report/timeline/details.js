@@ -42,7 +42,7 @@ export function timelineOperationTip(data, n) {
 export function timelineSpanTip(data, span) {
   return [
     el("b", {}, timelineSpanLabel(span)),
-    el("div", {}, "node" in span ? "As the node reported when it was asked" : span.reason),
+    el("div", {}, "node" in span ? "As the node itself reported" : span.reason),
     el("div", {class: "muted"}, "from " + momentText(data, span.from)),
     el("div", {class: "muted"}, "open" in span && span.open ? "no end was recorded" : "to " + momentText(data, span.to)),
   ];

@@ -53,7 +53,7 @@ impl<'a> Faults<'a> {
         let listed = self.0.iter().take(MAX_FAULTS).map(|&(attempt, relation)| RelatedFault {
             position: attempt.position,
             class: record.shown(&attempt.class),
-            label: label(record, attempt),
+            label: label(record, &record.log.whole(attempt)),
             from: attempt.time,
             to: healed_at(attempt),
             relation,
@@ -85,7 +85,9 @@ impl<'a> Faults<'a> {
             let is_frozen = attempt.heal.is_none() && record.results.stopped_at_proof();
             let open = if is_frozen { " until the run stopped" } else { ", healing not confirmed" };
             let end = healed_at(attempt).map_or(open.to_owned(), |end| format!(" to {}", moment(end)));
-            format!("{}, from {}{end}", label(record, attempt), moment(attempt.time))
+            let name = label(record, &record.log.whole(attempt));
+            let shape = time.and_then(|time| shape_at(record, attempt, time)).unwrap_or_default();
+            format!("{name}, from {}{end}{shape}", moment(attempt.time))
         };
         let Some(&(_, relation)) = self.0.first() else {
             // Other tools record their faults in other ways.
@@ -120,6 +122,14 @@ impl<'a> Faults<'a> {
     pub(super) fn kinds(&self) -> Vec<(&'a str, String)> {
         distinct(self.0.iter().map(|&(attempt, _)| (attempt.class.as_str(), kind(attempt))))
     }
+}
+
+/// Says which nodes a moving partition had cut off last at `time`.
+fn shape_at(record: &Record<'_>, attempt: &Attempt, time: u64) -> Option<String> {
+    let shape = record.log.shapes(attempt).into_iter().rfind(|shape| shape.time <= time)?;
+    let nodes = record.shown(&affected(record, &shape, 2 * MAX_NODES)?);
+    let end = healed_at(&shape).map(|end| format!(" to {}", moment(end))).unwrap_or_default();
+    Some(format!(", which cut off {nodes} from {}{end}", moment(shape.time)))
 }
 
 fn kind(attempt: &Attempt) -> String {

@@ -15,10 +15,12 @@ fn claim(sample: &Primaries, node: &str) -> Option<Option<i64>> {
 /// Only the two nodes that served the key are compared, because other leaders may belong to other shards.
 pub(super) fn phrase(record: &Record<'_>, write: &QuotedOperation, read: &QuotedOperation) -> Option<String> {
     let (writer, reader) = (record.node_name(write)?, record.node_name(read)?);
-    let samples = &record.log.primaries;
-    let before = |position: usize| samples.partition_point(|it| it.position < position).checked_sub(1);
-    let (at_write, at_read) = (before(write.ret?)?, before(read.call)?);
-    // Leaders are polled, so a node may already be in the term of the next sample.
+    let samples = record.log.leaders();
+    let before =
+        |event: (u64, usize)| samples.partition_point(|it| (it.time, it.position) < event).checked_sub(1);
+    let at_write = before((write.ret_time?, write.ret?))?;
+    let at_read = before((read.call_time, read.call))?;
+    // Real leaders are polled, so a node may already be in the term of the next sample.
     let is_replaced = |at: usize, old: &str, new: &str| {
         let term = |at: usize, node: &str| claim(samples.get(at)?, node).flatten();
         term(at, old).is_some() && term(at, old).max(term(at + 1, old)) < term(at, new)

@@ -4,7 +4,7 @@ use super::faults::Faults;
 use super::record::Record;
 use super::{Explanation, Outcome};
 use crate::failures::{self, Failure, FailureKind};
-use crate::words::{capitalized, clean, counted, list, sentence};
+use crate::words::{capitalized, clean, counted, distinct, list, sentence};
 
 /// `results.json` has all failures.
 const MAX_NOTES: usize = 3;
@@ -79,14 +79,23 @@ fn needs_note(failure: &Failure, explanation: &Explanation) -> bool {
     }
 }
 
+/// A broken invariant lists a node twice if it has contradicted itself, as after a loss of data.
+fn is_one_node(failure: &Failure) -> bool {
+    distinct(&failure.nodes).len() == 1
+}
+
 fn nodes(failure: &Failure) -> String {
-    if failure.nodes.is_empty() { "the servers".to_owned() } else { clean(&list(&failure.nodes), 100) }
+    let nodes = distinct(failure.nodes.iter().cloned());
+    if nodes.is_empty() { "the servers".to_owned() } else { clean(&list(&nodes), 100) }
 }
 
 fn title(failure: &Failure) -> String {
     let subject = clean(failure.subject.as_deref().unwrap_or("a fact"), MAX_SUBJECT_BYTES);
     let nodes = nodes(failure);
     match failure.kind {
+        FailureKind::BrokenInvariant if is_one_node(failure) => {
+            format!("Broken invariant: {nodes} contradicted itself on {subject}")
+        }
         FailureKind::BrokenInvariant => format!("Broken invariant: {nodes} disagree on {subject}"),
         FailureKind::Assertion => format!("Failed assertion \"{subject}\" on {nodes}"),
         FailureKind::LogError => format!("Error in the log of {nodes}"),
@@ -117,6 +126,9 @@ pub(super) fn statement(failure: &Failure) -> String {
 fn next_step(failure: &Failure) -> String {
     let subject = clean(failure.subject.as_deref().unwrap_or("that fact"), MAX_SUBJECT_BYTES);
     let advice = match failure.kind {
+        FailureKind::BrokenInvariant if is_one_node(failure) => {
+            format!("how it came to two values of {subject}")
+        }
         FailureKind::BrokenInvariant => format!("how each node came to its value of {subject}"),
         FailureKind::Assertion => "how the program reached the state that the assertion forbids".to_owned(),
         FailureKind::SeveralPrimaries => "how a former or restarted primary learns of the new one".to_owned(),
@@ -124,6 +136,6 @@ fn next_step(failure: &Failure) -> String {
         FailureKind::NotJudged => "why the system was in that state".to_owned(),
         _ => "what caused the error".to_owned(),
     };
-    let logs = if failure.nodes.len() == 1 { "log" } else { "logs" };
+    let logs = if is_one_node(failure) { "log" } else { "logs" };
     format!("Read the {logs} of {}, and check {advice}.", nodes(failure))
 }

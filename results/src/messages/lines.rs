@@ -18,12 +18,13 @@ pub(super) const TURN: Rank = 2;
 pub(super) const STEP: Rank = 3;
 pub(super) const DETAIL: Rank = 5;
 
-/// Further lines of one type or verb repeat what these have shown.
+/// Further lines that are alike repeat what these have shown.
 const MAX_ALIKE: u8 = 2;
 
-/// Returns the type of a message, or the first word of another entry.
-pub(super) fn verb(entry: &Entry) -> &str {
-    if entry.is_message() { &entry.message_type } else { entry.text.split(' ').next().unwrap_or_default() }
+/// Returns what entries that are alike share: the type of a message, or of the message that a server was handling.
+pub(super) fn likeness<'a>(entries: &'a [Entry], entry: &'a Entry) -> (u8, &'a str) {
+    let handled = entry.after.last().filter(|_| entry.event == Kind::Log).map(|at| &entries[*at as usize]);
+    (entry.event as u8, &handled.unwrap_or(entry).message_type)
 }
 
 /// Returns whether one line can tell `entry` too: a broadcast, the answers to it, or the same step of several servers.
@@ -57,7 +58,7 @@ pub(super) fn group(journal: &Journal, ranks: &BTreeMap<usize, Rank>, focus: usi
     let mut seen: HashMap<(u8, &str), u8> = HashMap::new();
     for (rank, line) in lines.iter_mut().filter(|(rank, _)| *rank > EVIDENCE) {
         let first = &entries[line[0]];
-        let count = seen.entry((first.event as u8, verb(first))).or_default();
+        let count = seen.entry(likeness(entries, first)).or_default();
         *count = count.saturating_add(1);
         *rank = rank.saturating_add(2 * count.saturating_sub(MAX_ALIKE).min(4));
     }

@@ -3,11 +3,13 @@
 //! | module | contents |
 //! |---|---|
 //! | `cause` | finds the entries that led to a violation |
-//! | `topic` | the key, element or transaction that an entry is about |
+//! | `topic` | the key, element or fact that an entry is about |
+//! | `heartbeats` | the messages that change nothing |
 //! | `lines` | groups similar entries, and orders them by importance |
 //! | `story` | tells them in a few lines |
 
 pub(crate) mod cause;
+mod heartbeats;
 mod lines;
 mod story;
 #[cfg(test)]
@@ -29,6 +31,8 @@ pub const MESSAGES: &str = "messages.jsonl";
 /// How the lane of a client begins. Its number follows.
 pub const CLIENT: &str = "client ";
 
+/// The first line of a file. One without it is read as version 0.3 wrote it.
+const HEADER: &str = r#"{"format":2}"#;
 /// The rest of a longer file is ignored.
 const MAX_BYTES: u64 = 1 << 30;
 const MAX_LANES: usize = 1000;
@@ -66,12 +70,24 @@ pub struct Entry {
     /// The fields of the state that changed. A field that is gone has no value.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub state: BTreeMap<String, Option<String>>,
+    /// Whether the server leads from this state on, if that or its term has changed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leads: Option<bool>,
+    /// Whether this line of a log reports that a write was discarded or applied again.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub undoes: bool,
     /// What the server claimed in a fact or a conflict.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub claim: Option<Box<Claim>>,
     /// The ids of the entries that caused this one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<u64>,
+    /// The id of the message that first took the claimed value to or from the server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub origin: Option<u64>,
+    /// Whether this message only shows that its sender is alive. The reader of a file finds that out.
+    #[serde(skip)]
+    pub is_heartbeat: bool,
 }
 
 /// One side of a broken invariant.
@@ -115,6 +131,14 @@ pub enum Kind {
 }
 
 impl Entry {
+    /// Writes the line that precedes the entries.
+    ///
+    /// # Errors
+    /// Fails if `out` does.
+    pub fn write_header(out: &mut dyn Write) -> io::Result<()> {
+        writeln!(out, "{HEADER}")
+    }
+
     /// Appends the entry as a line.
     ///
     /// # Errors
@@ -140,7 +164,7 @@ impl Entry {
     }
 }
 
-/// The entries of a run in order of time. `id` and `after` are positions in `entries`.
+/// The entries of a run in order of time. `id`, `after` and `origin` are positions in `entries`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Journal {
     pub(crate) entries: Vec<Entry>,
@@ -150,8 +174,13 @@ impl Journal {
     /// Reads the file of a run. Unreadable lines are skipped, because a diagram is no part of a verdict.
     pub(crate) fn read(dir: &Path) -> Option<Self> {
         let file = BufReader::new(File::open(dir.join(MESSAGES)).ok()?.take(MAX_BYTES));
-        let lines = file.split(b'\n').map_while(Result::ok);
-        let journal = Self::new(lines.filter_map(|line| serde_json::from_slice(&line).ok()).collect());
+        let mut lines = file.split(b'\n').map_while(Result::ok).peekable();
+        let has_header = lines.next_if(|line| line.trim_ascii() == HEADER.as_bytes()).is_some();
+        let mut entries: Vec<Entry> = lines.filter_map(|line| serde_json::from_slice(&line).ok()).collect();
+        if !has_header {
+            entries.iter_mut().for_each(crate::compat::messages::upgrade);
+        }
+        let journal = Self::new(entries);
         journal.entries.iter().any(Entry::is_message).then_some(journal)
     }
 
@@ -180,12 +209,14 @@ impl Journal {
         for (entry, position) in entries.iter_mut().zip(0..) {
             entry.id = position;
             // A cause precedes its effect, so no file can make a search go in a circle.
-            entry.after.retain_mut(|id| {
-                let found = if is_plain { id.checked_sub(1) } else { positions.get(id).copied() };
-                *id = found.unwrap_or(u64::MAX);
-                *id < position
-            });
+            let link = |id: u64| {
+                let found = if is_plain { id.checked_sub(1) } else { positions.get(&id).copied() };
+                found.filter(|cause| *cause < position)
+            };
+            entry.after = std::mem::take(&mut entry.after).into_iter().filter_map(link).collect();
+            entry.origin = entry.origin.and_then(link);
         }
+        heartbeats::mark(&mut entries);
         Journal { entries }
     }
 

@@ -86,7 +86,7 @@ fn sentence(journal: &Journal, entries: &[&Entry]) -> String {
     let text = clean(&entry.text, 2 * MAX_CONTENT);
     match entry.event {
         Kind::Message => messages(journal, entries),
-        Kind::State => format!("{who} became {}", role(journal, entry).unwrap_or_default()),
+        Kind::State => format!("{who} became {}", role(journal, entry).as_deref().unwrap_or("leader")),
         Kind::Conflict => text,
         Kind::Fact => format!("{who} {text}"),
         Kind::Start => format!("{who} started"),

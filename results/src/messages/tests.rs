@@ -2,12 +2,21 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
-use super::cause::Cause;
-use super::topic::{Mention, Topic};
+use super::cause::{Cause, Violation};
+use super::topic::Topic;
 use super::{Journal, MESSAGES};
 use crate::explanation::Explanation;
+use crate::failures::{Failure, FailureKind};
+use crate::testing::history;
 
 const MS: u64 = 1_000_000;
+
+/// The operations around the stale read.
+const HISTORY: &str = r#"
+{"process":0,"type":"invoke","f":"write","value":["r4",1]}
+{"process":2,"type":"invoke","f":"write","value":["r41",7]}
+{"process":3,"type":"invoke","f":"write","value":["old r4",7]}
+"#;
 
 fn message(id: u64, (node, to): (&str, &str), content: &str, after: &[u64]) -> Json {
     let (kind, text) = content.split_once(' ').unwrap_or((content, ""));
@@ -25,7 +34,7 @@ fn dropped(mut message: Json) -> Json {
 
 fn stale_read() -> (Vec<Json>, Explanation) {
     let entries = vec![
-        json!({"id": 1, "time": MS, "node": "n1", "event": "state", "state": {"role": "leader", "term": "2"}}),
+        json!({"id": 1, "time": MS, "node": "n1", "event": "state", "leads": true, "state": {"role": "leader", "term": "2"}}),
         message(2, ("client 0", "n1"), "write r4 = 1", &[]),
         message(3, ("client 2", "n1"), "write r41 = 7", &[]),
         message(4, ("n1", "n2"), "Append r4 = 1", &[2, 3]),
@@ -52,12 +61,21 @@ fn conflicts() -> (Vec<Json>, Explanation) {
         event(4, "n1", "log", "timed out on transaction 169", &[]),
         event(5, "n1", "conflict", "n1 aborted transaction 169 after n2 had committed it", &[3]),
     ];
-    (entries, Explanation { sentence: "Transaction 169 was split.".to_owned(), ..Explanation::default() })
+    (entries, Explanation { time: Some(5 * MS), ..Explanation::default() })
+}
+
+fn cause(journal: &Journal, explanation: &Explanation, clients: u32) -> Option<Cause> {
+    let failure = Failure::new(FailureKind::BrokenInvariant, "", String::new());
+    let failure = Failure { time: Some(5 * MS), nodes: vec!["n2".to_owned(), "n1".to_owned()], ..failure };
+    Cause::of(
+        journal,
+        &Violation { explanation, history: &history(HISTORY), invariant: Some(&failure), clients },
+    )
 }
 
 fn story((entries, explanation): (Vec<Json>, Explanation)) -> Vec<String> {
     let journal = Journal::new(entries.into_iter().map(|it| serde_json::from_value(it).unwrap()).collect());
-    Cause::of(&journal, &explanation, 3).unwrap().story(&journal)
+    cause(&journal, &explanation, 3).unwrap().story(&journal)
 }
 
 #[test]
@@ -77,7 +95,7 @@ fn a_story_leaves_out_the_other_keys_of_a_batch() {
 }
 
 #[test]
-fn a_story_tells_the_conflict_that_concerns_the_violation() {
+fn a_story_tells_the_conflict_that_the_results_list() {
     assert_eq!(
         story(conflicts()),
         [
@@ -103,7 +121,7 @@ fn the_cause_of_a_conflict_follows_links_whatever_the_messages_are_called() {
             message(8, ("n2", "n3"), &format!("{name} b"), &[]),
             event(9, "n3", "conflict", "n3 has another entry 7", &[8, 6]),
         ];
-        entries[8]["claim"] = json!({"topic": "entry 7", "value": "[1,[\"put\",4]]"});
+        entries[8]["origin"] = json!(2);
         let story = story((entries, Explanation::default()));
         let times: Vec<&str> = story.iter().map(|line| &line[4..5]).collect();
         assert_eq!(times, ["1", "2", "3", "5", "6", "8", "9"], "{story:#?}");
@@ -119,9 +137,27 @@ fn a_story_leaves_out_the_dropped_messages_of_other_writes() {
 
 #[test]
 fn a_topic_matches_only_whole_names() {
-    let topic = Topic::of(&stale_read().1);
-    let mentions = ["cas r4 from 1", "r41 = 2", "ballot for4", "r4x"].map(|text| topic.mention("", text));
-    assert_eq!(mentions, [Mention::This, Mention::Other, Mention::Nothing, Mention::Nothing]);
+    let topic = Topic::of(&stale_read().1, &history(HISTORY));
+    let texts = ["cas r4 from 1", "r41 = 2", "old r4 = 2", "ballot for4", "r4x"];
+    assert_eq!(texts.map(|text| topic.is_in(text)), [true, false, false, false, false]);
+    assert_eq!(texts.map(|text| topic.is_foreign(text)), [false, true, true, false, false]);
+    assert!(Topic::named("a \"ключ\"").values_in(r#"["a \"ключ\"",7]"#).eq(["7"]));
+}
+
+#[test]
+fn only_a_file_without_a_header_is_read_by_its_words() {
+    let entries = [
+        json!({"id": 1, "node": "n1", "event": "state", "state": {"role": "leader"}}),
+        message(2, ("n1", "n2"), "Heartbeat", &[]),
+        event(3, "n2", "log", "discarded r4 = 1", &[]),
+    ];
+    let lines: String = entries.iter().map(|it| format!("{it}\n")).collect();
+    for (header, is_old) in [("", true), ("{\"format\":2}\n", false)] {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join(MESSAGES), format!("{header}{lines}")).unwrap();
+        let read = Journal::read(dir.path()).unwrap().entries;
+        assert_eq!([read[0].leads.is_some(), read[1].is_heartbeat, read[2].undoes], [is_old; 3]);
+    }
 }
 
 #[test]
@@ -138,7 +174,7 @@ fn a_mangled_file_never_causes_a_panic() {
         json!("log"),
         Json::Null,
     ];
-    let names = ["id", "time", "arrived", "node", "to", "type", "text", "after", "event", "lost"];
+    let names = ["id", "time", "arrived", "node", "to", "type", "text", "after", "event", "lost", "origin"];
     for round in 0..1000 {
         let (mut entries, mut explanation) = if round % 3 == 0 { conflicts() } else { stale_read() };
         for _ in 0..rng.random_range(0..12) {
@@ -155,7 +191,7 @@ fn a_mangled_file_never_causes_a_panic() {
         explanation.key.take_if(|_| round % 7 == 0);
         explanation.operations.iter_mut().filter(|_| round % 5 == 0).for_each(|it| it.to = None);
         let Some(journal) = Journal::read(dir.path()) else { continue };
-        if let Some(cause) = Cause::of(&journal, &explanation, round % 4) {
+        if let Some(cause) = cause(&journal, &explanation, round % 4) {
             assert!(cause.entries.contains(&cause.focus) && cause.story(&journal).len() <= 12);
         }
     }

@@ -1,92 +1,131 @@
-//! Recognizes what an entry is about, from names such as `r42` and `transaction 1669` in its text.
+//! Recognizes what an entry is about. A batch links many operations, and only the content tells them apart.
+//!
+//! Every name comes from the run: a key or an element from its history, and the name of a fact from the server that
+//! stated it. The type of a message is never searched.
 
+use checkers::History;
+use serde_json::Value as Json;
+
+use super::Entry;
 use crate::explanation::Explanation;
 
-/// The words after which protocols put the number of something that they agree on, the most specific first.
-const SUBJECTS: [&str; 6] = ["transaction ", "saga ", "slot ", "entry ", "range ", "term "];
-const ELEMENTS: [&str; 3] = ["add ", "element ", "set/"];
-const MAX_NAMES: usize = 4;
+/// How many events before and after an operation can have a key that shares a batch with it.
+const NEAR_EVENTS: usize = 200;
+const MAX_OTHER_KEYS: usize = 64;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mention {
-    This,
-    /// The text names only others of the same kind, such as another key.
-    Other,
-    Nothing,
+/// A name, and possibly the values that must follow it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Topic {
+    spellings: Vec<String>,
+    /// The spellings of the other keys that were in use at the time.
+    others: Vec<String>,
+    values: Vec<String>,
 }
 
-/// Names, each split into a stem and the number after it.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Topic(Vec<(String, String)>);
-
 impl Topic {
-    pub(super) fn of(explanation: &Explanation) -> Self {
+    /// Returns the element or else the key of a violation.
+    pub(super) fn of(explanation: &Explanation, history: &History) -> Self {
         match (&explanation.element, &explanation.key) {
-            (Some(element), _) => Topic(ELEMENTS.map(|stem| (stem.to_owned(), element.clone())).into()),
-            (None, Some(key)) => {
-                let (stem, number) = key.split_at(key.trim_end_matches(|c: char| c.is_ascii_digit()).len());
-                Topic(vec![(stem.to_owned(), number.to_owned())])
-            }
-            (None, None) => Self::subject_in(&explanation.sentence.to_lowercase()),
+            (Some(element), _) => Topic::named(element),
+            (None, Some(key)) => Topic { others: other_keys(key, explanation, history), ..Topic::named(key) },
+            (None, None) => Topic::default(),
         }
     }
 
-    /// Returns the transaction, slot or the like that `text` names.
-    pub(super) fn subject_in(text: &str) -> Self {
-        let named = |stem: &&str| {
-            Some(((*stem).to_owned(), numbers_after(text, stem).find(|it| !it.is_empty())?.to_owned()))
-        };
-        Topic(SUBJECTS.iter().find_map(named).into_iter().collect())
+    /// Returns what a server calls its fact, such as `slot 7`: a number, and the word before it.
+    pub(super) fn of_fact(fact: &Entry) -> Self {
+        // A fact whose id is a hash has its number only in the server's description.
+        let texts = fact.claim.iter().map(|claim| &claim.topic).chain([&fact.text]);
+        let mut numbered = texts.filter(|text| text.ends_with(|last: char| last.is_ascii_digit()));
+        let Some(text) = numbered.next() else { return Topic::default() };
+        let start = text.rmatch_indices(' ').nth(1).map_or(0, |(at, _)| at + 1);
+        Topic::named(&text[start..])
     }
 
-    /// Returns the values that `text` gives to this key, such as `r42 = 1`.
-    pub(super) fn values_in(&self, text: &str) -> Self {
-        let mut values = Vec::new();
-        for stem in self.0.iter().map(|(stem, number)| format!("{stem}{number} = ")) {
-            let numbers = numbers_after(text, &stem).filter(|it| !it.is_empty()).take(MAX_NAMES);
-            values.extend(numbers.map(|number| (stem.clone(), number.to_owned())));
-        }
-        Topic(values)
+    pub(super) fn named(name: &str) -> Self {
+        Topic { spellings: spellings(name), ..Topic::default() }
+    }
+
+    /// Narrows the topic to these values, as in `r4 = 1`. Without a value, no text has it.
+    pub(super) fn with_values(&self, values: Vec<String>) -> Self {
+        if values.is_empty() { Topic::default() } else { Topic { values, ..self.clone() } }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.spellings.is_empty()
     }
 
     pub(super) fn is_in(&self, text: &str) -> bool {
-        self.mention("", text) == Mention::This
+        if self.values.is_empty() {
+            return self.mentions(text).next().is_some();
+        }
+        self.values_in(text).any(|value| self.values.iter().any(|own| own == value))
     }
 
-    /// A message's type is searched too, because it is the stem in `add 7`.
-    pub(super) fn mention(&self, message_type: &str, text: &str) -> Mention {
-        let mut mention = Mention::Nothing;
-        for (stem, number) in &self.0 {
-            let first = (stem.strip_suffix(' ') == Some(message_type)).then(|| number_at(text));
-            for found in first.into_iter().chain(numbers_after(text, stem)) {
-                if found == number {
-                    return Mention::This;
-                } else if !found.is_empty() {
-                    mention = Mention::Other;
-                }
+    /// Returns whether `text` is only about other keys.
+    pub(super) fn is_foreign(&self, text: &str) -> bool {
+        !self.is_in(text) && self.others.iter().any(|key| occurrences(text, key).next().is_some())
+    }
+
+    /// Returns whether `text` gives the name only other values.
+    pub(super) fn has_other_value(&self, text: &str) -> bool {
+        !self.is_in(text) && self.values_in(text).next().is_some()
+    }
+
+    /// Returns the numbers that follow the name after nothing but punctuation, as in `r4 = 1` and `["r4",1]`.
+    pub(super) fn values_in<'a>(&'a self, text: &'a str) -> impl Iterator<Item = &'a str> {
+        self.mentions(text).filter_map(|end| {
+            let rest = text[end..].trim_start_matches(|letter: char| !letter.is_alphanumeric());
+            let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
+            (digits > 0).then(|| &rest[..digits])
+        })
+    }
+
+    /// Returns where each mention of the name ends.
+    fn mentions<'a>(&'a self, text: &'a str) -> impl Iterator<Item = usize> {
+        self.spellings.iter().flat_map(move |name| {
+            let own = occurrences(text, name).filter(move |at| !self.is_inside_other_key(text, name, *at));
+            own.map(|at| at + name.len())
+        })
+    }
+
+    /// The key `orders` is a whole word in the key `new orders`.
+    fn is_inside_other_key(&self, text: &str, name: &str, at: usize) -> bool {
+        let mut longer = self.others.iter().filter(|key| key.contains(name));
+        longer.any(|key| occurrences(text, key).any(|start| (start..start + key.len()).contains(&at)))
+    }
+}
+
+/// Returns a name as it is, and as it is inside a JSON string.
+fn spellings(name: &str) -> Vec<String> {
+    let quoted = Json::from(name).to_string();
+    let mut all = vec![name.to_owned(), quoted[1..quoted.len() - 1].to_owned()];
+    all.dedup();
+    all.retain(|spelling| !spelling.is_empty());
+    all
+}
+
+fn other_keys(key: &str, explanation: &Explanation, history: &History) -> Vec<String> {
+    let mut keys: Vec<String> = Vec::new();
+    for operation in explanation.operations.iter().rev() {
+        let near = operation.call.saturating_sub(NEAR_EVENTS)..operation.call.saturating_add(NEAR_EVENTS);
+        let events = near.map_while(|position| history.get(position));
+        for (other, _) in events.filter_map(|event| event.value.as_pair()) {
+            let other = other.as_str().map_or_else(|| other.to_value().to_string(), str::to_owned);
+            if other != key && keys.len() < MAX_OTHER_KEYS && !keys.contains(&other) {
+                keys.push(other);
             }
         }
-        mention
     }
+    keys.iter().flat_map(|other| spellings(other)).collect()
 }
 
-/// Returns the number at the start of `text`, which may have parts as in `1.2.57`.
-fn number_at(text: &str) -> &str {
-    let end = text.bytes().take_while(|byte| byte.is_ascii_digit() || *byte == b'.').count();
-    text[..end].trim_end_matches('.')
-}
-
-/// Returns the number after each word that begins with `stem` and has no further letters.
-fn numbers_after<'a>(text: &'a str, stem: &'a str) -> impl Iterator<Item = &'a str> {
-    text.match_indices(stem).filter_map(move |(at, _)| {
-        let rest = &text[at + stem.len()..];
-        let number = number_at(rest);
-        let is_word = !text[..at].ends_with(char::is_alphanumeric)
-            && !rest[number.len()..].starts_with(char::is_alphabetic);
-        is_word.then_some(number)
+/// Returns where `name` begins in `text`, unless it is a part of a longer word or of a number such as `1.2.57`.
+fn occurrences<'a>(text: &'a str, name: &'a str) -> impl Iterator<Item = usize> {
+    text.match_indices(name).map(|(at, _)| at).filter(move |at| {
+        let after = &text[at + name.len()..];
+        let has_fraction = after.strip_prefix('.').is_some_and(|rest| rest.starts_with(char::is_numeric));
+        let is_continued = has_fraction || after.starts_with(char::is_alphanumeric);
+        !is_continued && !text[..*at].ends_with(char::is_alphanumeric)
     })
 }

@@ -15,7 +15,7 @@ use crate::lanes::Clients;
 use crate::nemesis::events::{
     CommandEvent, OperationsEvent, PacingEvent, Payload, ServerEvent, WallClockEvent, WarningEvent,
 };
-use crate::nemesis::{Attempt, NemesisLog};
+use crate::nemesis::{Attempt, LeadersEvent, NemesisLog};
 use crate::overview::{Addresses, Overview};
 use crate::run_results::RunResults;
 use crate::stats::Stats;
@@ -30,12 +30,13 @@ const FAULTS_WITH_EVIDENCE: usize = 400;
 /// The maximum number of nemesis events of each type.
 const MARKS_SHOWN: usize = 5000;
 /// Events that have their own section, or are too frequent for a line across the timeline.
-const UNDRAWN_MARKS: [&str; 6] = [
+const UNDRAWN_MARKS: [&str; 7] = [
     OperationsEvent::NAME,
     WallClockEvent::NAME,
     ServerEvent::NAME,
     CommandEvent::NAME,
     WarningEvent::NAME,
+    LeadersEvent::NAME,
     "client",
 ];
 /// The parts of the data that contain node names. The sentences of the results already have addresses.
@@ -90,16 +91,27 @@ fn assemble(
     let ticks = |position: usize| scale.ticks(history, position);
     let last = history.len().checked_sub(1).map_or(0, ticks);
     let first = if history.is_empty() { 0 } else { ticks(0) };
+    // A command, a drill or a simulated election happens before its event is recorded.
+    let began = |time: u64, position: usize| if scale.timed { time / scale.tick_ns } else { ticks(position) };
+    let extent = |attempt: &Attempt, with_value: bool| {
+        json!({
+            "position": attempt.position,
+            "nodes": trimmed(&json!(attempt.affected()), SMALL),
+            "value": with_value.then(|| trimmed(&json!(attempt.value), SMALL)),
+            "from": began(attempt.time, attempt.position),
+            "to": attempt.heal.as_ref().map(|heal| ticks(heal.position)),
+        })
+    };
     let bands: Vec<Value> = log
         .attempts
         .iter()
         .take(MARKS_SHOWN)
         .enumerate()
         .map(|(n, attempt)| {
-            // A command or drill begins before its event is recorded.
-            let from = if scale.timed { attempt.time / scale.tick_ns } else { ticks(attempt.position) };
-            let to = attempt.heal.as_ref().map(|heal| ticks(heal.position));
-            band(attempt, from, to, n < FAULTS_WITH_EVIDENCE)
+            let with_evidence = n < FAULTS_WITH_EVIDENCE;
+            let shapes = log.shapes(attempt);
+            let shapes = shapes.iter().take(MARKS_SHOWN).map(|shape| extent(shape, with_evidence));
+            band(attempt, extent(attempt, with_evidence), shapes.collect(), with_evidence)
         })
         .collect();
     let mut data = json!({
@@ -143,14 +155,14 @@ fn assemble(
         })
         .collect();
     data["primaries"] = log
-        .primaries
+        .leaders()
         .iter()
         .take(MARKS_SHOWN)
         .map(|primaries| {
             let claims = primaries.claims.iter().take(ROWS_SHOWN);
             let claims: serde_json::Map<String, Value> =
                 claims.map(|(node, term)| (trimmed_text(node, 60), json!(term))).collect();
-            json!({"at": ticks(primaries.position), "claims": claims})
+            json!({"at": began(primaries.time, primaries.position), "claims": claims})
         })
         .collect();
     data["clocks"] = log
@@ -238,26 +250,22 @@ fn statistics(stats: &Stats, history: &History, log: &NemesisLog) -> Value {
     })
 }
 
-fn band(attempt: &Attempt, from: u64, to: Option<u64>, with_evidence: bool) -> Value {
+/// Adds what is known of a fault to its `extent`.
+fn band(attempt: &Attempt, mut extent: Value, shapes: Value, with_evidence: bool) -> Value {
     let shown = |evidence: &Option<Value>| {
         evidence.as_ref().filter(|_| with_evidence).map(|evidence| trimmed(evidence, SMALL))
     };
     let heal = attempt.heal.as_ref();
-    json!({
-        "position": attempt.position,
-        "class": trimmed_text(&attempt.class, 60),
-        "kind": attempt.kind.as_ref().map(|kind| trimmed_text(kind, 60)),
-        "nodes": trimmed(&json!(attempt.affected()), SMALL),
-        "value": with_evidence.then(|| trimmed(&json!(attempt.value), SMALL)),
-        "outcome": attempt.outcome,
-        "reason": attempt.reason.as_ref().map(|reason| trimmed_text(reason, 400)),
-        "evidence": shown(&attempt.evidence),
-        "from": from,
-        "to": to,
-        "healed": heal.map(|heal| heal.healed),
-        "heal_reason": heal.and_then(|heal| heal.reason.as_ref()).map(|reason| trimmed_text(reason, 400)),
-        "heal_evidence": heal.and_then(|heal| shown(&heal.evidence)),
-    })
+    extent["shapes"] = shapes;
+    extent["class"] = json!(trimmed_text(&attempt.class, 60));
+    extent["kind"] = json!(attempt.kind.as_ref().map(|kind| trimmed_text(kind, 60)));
+    extent["outcome"] = json!(attempt.outcome);
+    extent["reason"] = json!(attempt.reason.as_ref().map(|reason| trimmed_text(reason, 400)));
+    extent["evidence"] = json!(shown(&attempt.evidence));
+    extent["healed"] = json!(heal.map(|heal| heal.healed));
+    extent["heal_reason"] = json!(heal.and_then(|heal| Some(trimmed_text(heal.reason.as_ref()?, 400))));
+    extent["heal_evidence"] = json!(heal.and_then(|heal| shown(&heal.evidence)));
+    extent
 }
 
 fn checkers(results: &RunResults, history: &History) -> Value {

@@ -28,8 +28,16 @@ const MAX_NAMES: usize = 500;
 
 const IS_COPY: u64 = 1;
 const IS_HEARTBEAT: u64 = 2;
+const BEGINS_TO_LEAD: u64 = 4;
+const CEASES_TO_LEAD: u64 = 8;
 
-type State<'a> = BTreeMap<&'a str, &'a str>;
+/// What is known of a server at some entry.
+#[derive(Clone, Default)]
+struct State<'a> {
+    /// The field without a name says whether the server runs.
+    fields: BTreeMap<&'a str, &'a str>,
+    leads: bool,
+}
 
 /// Numbers names in the order of their first use.
 #[derive(Default)]
@@ -61,7 +69,6 @@ pub(super) fn json(journal: &Journal, cause: Option<&Cause>) -> Json {
     let (mut lanes, mut types, mut reasons) = (lanes(entries), Names::default(), Names::default());
     types.number("");
     reasons.number("");
-    let heartbeats = heartbeats(entries);
     let chunks: Vec<&[Entry]> = entries.chunks(CHUNK_ENTRIES).collect();
     let states = states_before(&chunks);
     let focus = cause.map_or(0, |cause| cause.focus / CHUNK_ENTRIES);
@@ -83,15 +90,18 @@ pub(super) fn json(journal: &Journal, cause: Option<&Cause>) -> Json {
             latency
                 .push_option(entry.arrived.map(|arrived| (arrived / 1000).saturating_sub(entry.time / 1000)));
             lost.push(reasons.limited(&entry.lost));
-            flags.push(
-                u64::from(entry.copy) * IS_COPY + u64::from(heartbeats[entry.id as usize]) * IS_HEARTBEAT,
-            );
+            let leads = entry.leads.map_or(0, |leads| if leads { BEGINS_TO_LEAD } else { CEASES_TO_LEAD });
+            flags
+                .push(u64::from(entry.copy) * IS_COPY + u64::from(entry.is_heartbeat) * IS_HEARTBEAT + leads);
             after.push(entry.after.last().map_or(0, |cause| entry.id - cause));
             texts.push(text(entry));
         }
         let numbers = deflated(&columns.each_ref().map(Column::bytes).concat());
         let before: Json = lanes.names.iter().map(|lane| json!(states[at].get(lane).map(fields))).collect();
-        let texts = deflated(format!(r#"{{"texts":{},"states":{before}}}"#, Json::Array(texts)).as_bytes());
+        let leads: Json =
+            lanes.names.iter().map(|lane| states[at].get(lane).is_some_and(|it| it.leads)).collect();
+        let texts = Json::Array(texts);
+        let texts = deflated(format!(r#"{{"texts":{texts},"states":{before},"leads":{leads}}}"#).as_bytes());
         bytes += numbers.len() + texts.len();
         if bytes > MAX_BYTES {
             break;
@@ -141,38 +151,15 @@ fn lanes(entries: &[Entry]) -> Names<'_> {
     sorted
 }
 
-/// Marks the messages that only show that their sender is alive: those that are named so, those that repeat the last
-/// two of their type and link, and answers to such messages that are all that they caused.
-fn heartbeats(entries: &[Entry]) -> Vec<bool> {
-    let mut has_effect = vec![false; entries.len()];
-    for entry in entries.iter().filter(|entry| !entry.is_message()) {
-        entry.after.iter().for_each(|cause| has_effect[*cause as usize] = true);
-    }
-    let mut last: FastMap<(&str, &str, &str), (&str, usize, bool)> = FastMap::default();
-    let mut marks = vec![false; entries.len()];
-    for entry in entries.iter().filter(|entry| entry.is_message() && entry.client().is_none()) {
-        let (text, repeats, is_named) =
-            last.entry((&entry.node, &entry.to, &entry.message_type)).or_insert_with(|| {
-                let name = entry.message_type.to_lowercase();
-                ("", 0, name.contains("heartbeat") || ["ping", "pong"].contains(&name.as_str()))
-            });
-        *repeats = if *text == entry.text { *repeats + 1 } else { 1 };
-        *text = &entry.text;
-        let is_idle = |cause: &u64| marks[*cause as usize] && !has_effect[*cause as usize];
-        let is_answer = !entry.after.is_empty() && entry.after.iter().all(is_idle);
-        marks[entry.id as usize] = *is_named || !has_effect[entry.id as usize] && (*repeats > 2 || is_answer);
-    }
-    marks
-}
-
-/// Returns the state of each server at the start of each chunk. The field without a name says whether it runs.
+/// Returns the state of each server at the start of each chunk.
 fn states_before<'a>(chunks: &[&'a [Entry]]) -> Vec<BTreeMap<&'a str, State<'a>>> {
     let mut states: BTreeMap<&str, State<'_>> = BTreeMap::new();
     let mut all = Vec::new();
     for chunk in chunks {
         all.push(states.clone());
         for entry in chunk.iter().filter(|entry| !entry.is_message()) {
-            let state = states.entry(&entry.node).or_default();
+            let State { fields: state, leads } = states.entry(&entry.node).or_default();
+            *leads = entry.leads.unwrap_or(*leads);
             match entry.event {
                 Kind::Crash => drop(state.insert("", "down")),
                 Kind::Pause => drop(state.insert("", "paused")),
@@ -196,7 +183,7 @@ fn states_before<'a>(chunks: &[&'a [Entry]]) -> Vec<BTreeMap<&'a str, State<'a>>
 }
 
 fn fields(state: &State<'_>) -> Json {
-    state.iter().map(|(name, value)| (clean(name, MAX_NAME), clean(value, MAX_TEXT))).collect()
+    state.fields.iter().map(|(name, value)| (clean(name, MAX_NAME), clean(value, MAX_TEXT))).collect()
 }
 
 /// Returns the text of an entry, or the changes of a state as an object.

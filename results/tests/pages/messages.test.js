@@ -106,6 +106,17 @@ test("the diagram follows the timeline, and names each fate and event in words",
   assert.ok(from < 2 && to > 8 && to < 10, "the timeline shows the cause too");
 });
 
+test("each move of a partition has a row, and the state names the nodes that are cut off by then", async t => {
+  const around = (node, others) => ({[node]: others, ...Object.fromEntries(others.map(it => [it, [node]]))});
+  const move = (time, grudge) => nemesis(time, "partition-move", {action: "move", id: 0, kind: "one", grudge}, "installed");
+  const moves = [move(3, around("n1", ["n2", "n3"])), move(6, around("n2", ["n1", "n3"]))];
+  const page = await open(t, reportWith([...history(null), ...moves], JOURNAL));
+  const rows = ["began partition: n3", "moved partition: n1", "moved partition: n2"];
+  assert.deepEqual(await texts(page, ".is-fault .fault"), rows.map(row => `Fault ${row} cut off`));
+  assert.deepEqual(await texts(page, ".states .fault"), ["partition: n2 cut off"]);
+  assert.deepEqual(await texts(page, ".states .is-leader b"), ["n1", "n3"]);
+});
+
 test("filters search the whole run, and a broadcast takes one row", async t => {
   const page = await openRun(t);
   await page.selectOption("#messages [aria-label=Type]", {label: "Append"});

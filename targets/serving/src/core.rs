@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use crate::failpoints::FailpointCommand;
 use crate::identity::{Members, NodeId};
+#[doc(hidden)]
+pub use crate::this_thread::log_undo;
 use crate::wire::Encodable;
 
 /// A server without I/O. Its behavior depends only on its inputs and its seed.

@@ -22,6 +22,13 @@ fn joined(count: usize, mut backwards: Vec<String>) -> String {
     if count == 0 { "none".to_owned() } else { backwards.join(", ") }
 }
 
+/// Splits the description of a message by a server in Rust, whose first word is the type, from the content.
+pub(crate) fn split_type(description: &str) -> (String, String) {
+    let (message_type, content) =
+        description.split_at(description.find([' ', '(']).unwrap_or(description.len()));
+    (message_type.to_owned(), content.trim_start().to_owned())
+}
+
 /// Returns the name of the server with this index.
 pub fn server(index: usize) -> String {
     format!("n{}", index + 1)

@@ -1,11 +1,12 @@
 //! Whether this thread runs a simulation, and whether the simulated server has just crashed.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 thread_local! {
     static IS_SIMULATED: Cell<bool> = const { Cell::new(false) };
     static IS_RECORDING: Cell<bool> = const { Cell::new(false) };
     static IS_LOGGING: Cell<bool> = const { Cell::new(false) };
+    static UNDOING_LINES: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
     static HAS_CRASHED: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -34,6 +35,20 @@ pub(crate) fn set_logging(is_logging: bool) {
 /// Returns whether the simulation keeps the logs of its servers.
 pub(crate) fn is_logging() -> bool {
     IS_LOGGING.get()
+}
+
+/// Logs that a write was discarded or applied again, which the journal records with the line. A line that names
+/// several writes begins with the damaged one.
+pub fn log_undo(line: std::fmt::Arguments<'_>) {
+    tracing::info!("{line}");
+    if is_recording() {
+        UNDOING_LINES.with_borrow_mut(|lines| lines.push(line.to_string()));
+    }
+}
+
+/// Returns the lines of [`log_undo`] since the last call.
+pub(crate) fn take_undoing_lines() -> Vec<String> {
+    UNDOING_LINES.take()
 }
 
 /// Crashes the server that is being simulated. Returns `false` outside a simulation.

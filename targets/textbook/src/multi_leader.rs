@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::core::log_undo;
 use serving::internal::{RecentKeys, field, listed, server, shown};
 use serving::simple::{About, Caller, Request, Response, Routing, SeededBug, Server, Setting, Status};
 use tracing::info;
@@ -306,7 +307,7 @@ impl Site {
                 self.held.insert((update.origin, update.number()), update);
             // BUG multi.ring-loops: the site takes its own update for a new one.
             } else if update.origin == io.me() && io.has_bug(RING_LOOPS) {
-                info!("repeated its own update: {}", update.describe());
+                log_undo(format_args!("repeated its own update: {}", update.describe()));
                 self.apply(io, &update);
             }
         }
@@ -363,13 +364,13 @@ impl Site {
                 && (loser.origin == update.origin && loser.number == update.number()
                     || loser.number >= update.after[loser.origin])
             {
-                info!(
+                log_undo(format_args!(
                     "discarded {key} = {} from {}, because {key} = {} from {} has a later timestamp",
                     shown(loser.value),
                     server(loser.origin),
                     shown(winner.value),
                     server(winner.origin)
-                );
+                ));
             }
             versions.drain(..versions.len() - 1);
         }

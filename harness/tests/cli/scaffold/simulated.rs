@@ -1,5 +1,7 @@
 //! Programs that the simulator steps, in the projects of `stormglass new --simulated`.
 
+mod renamed;
+
 use std::fs;
 use std::path::PathBuf;
 
@@ -292,6 +294,28 @@ fn every_language_passes_its_test_logs_what_it_prints_and_locates_a_crash() {
         project.edit(file, old, new);
         project.assert_fails("--seeds 1 -f none", "server-crash", &[&format!("at {file}:{line}")]);
         assert!(project.read("runs/latest/nodes/n1/server.log").contains("hello"), "{language}");
+    }
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn every_language_can_say_what_a_node_did_to_a_fact() {
+    for (language, tool, file, call) in [
+        ("python", "python3", "register.py", "self.io.agree('wall', 7, [self.io.me], 'painted wall 7') #"),
+        ("node", "node", "register.mjs", "this.io.agree('wall', 7, [this.io.me], 'painted wall 7'); //"),
+        ("go", "go", "register.go", "r.io.AgreeThat(`wall`, 7, []string{r.io.Me}, `painted wall %d`, 7) //"),
+        ("rust", "cargo", "src/main.rs", r#"io.agree_that("wall", 7, [io.me()], "painted wall 7"); //"#),
+    ] {
+        if !have(tool) {
+            continue;
+        }
+        let project = Project::new(language);
+        project.edit(
+            file,
+            if language == "python" { "# A counter would" } else { "// A counter would" },
+            call,
+        );
+        project.assert_fails("--seeds 1 -f none", "broken-invariant", &["painted wall 7", r#"has ["n"#]);
     }
 }
 

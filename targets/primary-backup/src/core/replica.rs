@@ -2,6 +2,7 @@
 
 use std::ops::Bound;
 
+use serving::core::log_undo;
 use serving::internal::RecentKeys;
 use serving::{NodeId, Outputs, Stored, Write};
 use tracing::{Level, info};
@@ -164,7 +165,7 @@ impl Node {
                 );
                 let gone = self.data().iter().filter(|(key, _)| !data.contains_key(*key));
                 for (key, value) in gone.take(MAX_LOGGED) {
-                    info!("discarded {key} = {value}, which the copy from {from} lacks");
+                    log_undo(format_args!("discarded {key} = {value}, which the copy from {from} lacks"));
                 }
             }
             self.replica.replace(place, data, self.config.backlog, &mut self.out);

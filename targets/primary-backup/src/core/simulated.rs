@@ -38,6 +38,10 @@ impl Simulated for Node {
         seen
     }
 
+    fn leads(&self) -> bool {
+        self.primary_state.is_some()
+    }
+
     fn describe_message(&self, message: &Message) -> String {
         words::message(message)
     }

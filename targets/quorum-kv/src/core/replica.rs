@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::core::log_undo;
 use serving::internal::RecentKeys;
 use serving::{NodeId, Outputs, Stored, Write, wire};
 
@@ -205,7 +206,7 @@ impl Node {
         let oldest = self.now.wall.saturating_sub(self.config.tombstone_grace).as_micros() as u64;
         let is_old = |versions: &Versions| versions.is_deleted() && versions.time() < oldest;
         for (key, _) in self.replica.data.extract_if(.., |_, versions| is_old(versions)) {
-            tracing::info!("discarded the tombstone of {key}, because its grace period is over");
+            log_undo(format_args!("discarded the tombstone of {key}, because its grace period is over"));
             self.out.writes.push(Write::Delete { key: [&[on_disk::DATA], key.as_bytes()].concat() });
         }
     }

@@ -88,6 +88,10 @@ impl Simulated for RaftServer {
         seen
     }
 
+    fn leads(&self) -> bool {
+        self.raft.role_name() == RoleName::Leader
+    }
+
     fn take_facts(&mut self) -> Vec<Fact> {
         self.facts.as_mut().map(std::mem::take).unwrap_or_default()
     }

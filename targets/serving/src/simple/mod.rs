@@ -55,8 +55,8 @@ pub trait Server: Sized + Send + 'static {
         Status::default()
     }
 
-    /// Describes a message for the report's diagram. The first word is its type, and types that contain
-    /// `Heartbeat` are folded. The default is the name of its variant, followed by JSON.
+    /// Describes a message for the report's diagram. The first word is its type. The default is the
+    /// name of its variant, followed by JSON.
     fn describe(&self, message: &Self::Message) -> String {
         words::message(serde_json::to_value(message).unwrap_or_default())
     }

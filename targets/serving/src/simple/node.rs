@@ -291,6 +291,10 @@ impl Simulated for Node {
         Observation { role: leads.into(), term, last_term: term, last: applied, committed: applied }
     }
 
+    fn leads(&self) -> bool {
+        self.server.status().leads
+    }
+
     fn take_facts(&mut self) -> Vec<Fact> {
         self.around.facts.as_mut().map(std::mem::take).unwrap_or_default()
     }

@@ -14,7 +14,7 @@ use super::model::{Abort, Fact};
 use super::trace::Tracer;
 use crate::core::Now;
 use crate::server::EXIT_DISK_FAILED;
-use crate::this_thread::take_crash;
+use crate::this_thread::{take_crash, take_undoing_lines};
 
 pub(super) const EXIT_PANIC: i32 = 101;
 
@@ -69,9 +69,11 @@ impl Common {
     pub(super) fn collect_log(&mut self, server: usize) {
         let Some(log) = self.keeps_logs.then(take_log).filter(|log| !log.is_empty()) else { return };
         self.hosts[server].write_log(self.now, &log);
+        let undoing = take_undoing_lines();
         for line in log.lines() {
             let line = line.trim_start();
-            self.journal.note(self.now, server, "log", line.strip_prefix("INFO ").unwrap_or(line));
+            let text = line.strip_prefix("INFO ").unwrap_or(line);
+            self.journal.log(self.now, server, text, undoing.iter().any(|it| it == text));
         }
     }
 
@@ -136,6 +138,7 @@ impl Common {
         process.exit.get_or_insert(exit);
         process.is_paused = false;
         self.links.disconnect(server);
+        self.tracer.lead(self.now, server, None);
         self.tracer.event(self.now, server, 0);
         self.tracer.sample(&self.hosts, self.in_flight);
     }

@@ -19,6 +19,7 @@ use super::links::Party;
 use super::model::{Notice, Simulated};
 use super::stream::Stream;
 use crate::core::{Envelope, Input, Outputs, Token};
+use crate::describe::split_type;
 use crate::failpoints::{Failpoint, FailpointCommand, Failpoints};
 use crate::identity::{Identity, Members};
 use crate::server::EXIT_DISK_FAILED;
@@ -355,7 +356,12 @@ impl<C: Simulated> Engine<C> {
             self.common.collect_log(number);
             let journal = &mut self.common.journal;
             if journal.is_on {
-                journal.state(now, number, live.core.state());
+                journal.state(
+                    now,
+                    number,
+                    live.core.state(),
+                    live.core.leads().then(|| live.core.observe().term),
+                );
             }
             if !writes.is_empty() {
                 disk.queue(writes);
@@ -434,7 +440,9 @@ impl<C: Simulated> Engine<C> {
             self.common.tracer.trace.warning.get_or_insert_with(|| format!("at {seconds:.3} s, {warning}"));
         }
         let Common { now, tracer, hosts, in_flight, .. } = &mut self.common;
-        if tracer.observe(number, live.core.observe()) {
+        let observation = live.core.observe();
+        tracer.lead(*now, number, live.core.leads().then_some(observation.term));
+        if tracer.observe(number, observation) {
             tracer.sample(hosts, *in_flight);
         }
         let deadline = live.core.next_deadline();
@@ -456,7 +464,7 @@ impl<C: Simulated> Engine<C> {
         let Common { now, tracer, links, journal, in_flight, .. } = &mut self.common;
         tracer.trace.messages += 1;
         let live = &self.servers[from].live;
-        let text = || live.as_ref().map(|live| live.core.describe_message(&message)).unwrap_or_default();
+        let text = || live.as_ref().map(|live| live.core.split_message(&message)).unwrap_or_default();
         let entry = journal.send(*now, (Party::Server(from), Party::Server(to)), after, &text);
         let link = links.link(from, to);
         let [Some(at), duplicate] = link.send(*now, || size(&message)) else {
@@ -476,8 +484,8 @@ impl<C: Simulated> Engine<C> {
         let Common { now, journal, links, open, .. } = &mut self.common;
         let (at, mut after) = (*now + client_stream.within(CLIENT_LATENCY), journal.causes());
         after.extend((request != 0 && !after.contains(&request)).then_some(request));
-        let entry =
-            journal.send(*now, (Party::Server(number), client), &after, &|| C::describe_response(&response));
+        let text = || split_type(&C::describe_response(&response));
+        let entry = journal.send(*now, (Party::Server(number), client), &after, &text);
         if links.is_cut(Party::Server(number), client) {
             *open -= 1;
             journal.settle(entry, Err(PARTITION));

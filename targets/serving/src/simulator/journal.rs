@@ -14,7 +14,7 @@ const MAX_ENTRIES: usize = 2_000_000;
 const MAX_TEXT_BYTES: usize = 2_000;
 /// A server that resumes after a pause takes thousands of inputs at once. Only the last are kept as causes.
 const MAX_CAUSES: usize = 8;
-/// The violation that a run reports often concerns a later conflict than the first.
+/// One mistake can make servers disagree on every later fact.
 const MAX_CONFLICTS: usize = 500;
 
 /// The number of an [`Entry`], from 1. What is not recorded has 0.
@@ -29,7 +29,7 @@ pub struct Entry {
     pub place: Party,
     /// The kind of event.
     pub event: Happening,
-    /// The content of a message, beginning with its type, or what to say about another event.
+    /// The content of a message, or what to say about another event.
     pub text: String,
     /// The numbers of the entries that caused this one. Entries are numbered from 1.
     pub after: Vec<u32>,
@@ -40,11 +40,15 @@ pub struct Entry {
 #[expect(missing_docs, reason = "each variant describes its fields")]
 pub enum Happening {
     /// A message, with the time at which it was handled or the reason why it was not.
-    Message { to: Party, fate: Option<Result<u64, &'static str>>, is_copy: bool },
+    Message { to: Party, message_type: String, fate: Option<Result<u64, &'static str>>, is_copy: bool },
     /// The fields of a server's state that changed. A field that is gone has no value.
-    State(Vec<(String, Option<String>)>),
+    /// `leads` says whether the server leads, if that or its term has changed.
+    State { changes: Vec<(String, Option<String>)>, leads: Option<bool> },
+    /// A line of a server's log, which may report that a write was discarded or applied again.
+    Log { undoes: bool },
     /// One side of a broken invariant, with the value that the server had for the topic.
-    Stated { contradicts: bool, topic: String, value: String },
+    /// `origin` is the message that first took that value to or from the server.
+    Stated { contradicts: bool, topic: String, value: String, origin: Option<u32> },
     /// Another event, by its name in `messages.jsonl`.
     Named(&'static str),
 }
@@ -55,6 +59,7 @@ pub(super) type Causes = Vec<Id>;
 #[derive(Default)]
 struct Server {
     state: Vec<(String, String)>,
+    led_term: Option<u64>,
     /// The causes of each batch of writes that is not durable yet.
     batches: VecDeque<(u64, Causes)>,
 }
@@ -115,13 +120,15 @@ impl Journal {
         time: Micros,
         (from, to): (Party, Party),
         after: &[Id],
-        text: &dyn Fn() -> String,
+        describe: &dyn Fn() -> (String, String),
     ) -> Id {
         if !self.is_on || from == Party::Harness || to == Party::Harness {
             return 0;
         }
-        let event = Happening::Message { to, fate: None, is_copy: false };
-        self.add(Entry { time, place: from, event, text: text(), after: after.to_vec() })
+        let (mut message_type, text) = describe();
+        message_type.truncate(message_type.floor_char_boundary(MAX_TEXT_BYTES));
+        let event = Happening::Message { to, message_type, fate: None, is_copy: false };
+        self.add(Entry { time, place: from, event, text, after: after.to_vec() })
     }
 
     pub(super) fn copy(&mut self, id: Id) -> Id {
@@ -146,12 +153,19 @@ impl Journal {
         }
     }
 
-    pub(super) fn note(&mut self, time: Micros, server: usize, name: &'static str, text: &str) -> Id {
-        if !self.is_on {
-            return 0;
+    pub(super) fn note(&mut self, time: Micros, server: usize, name: &'static str, text: &str) {
+        self.add_to_step(time, server, Happening::Named(name), text);
+    }
+
+    pub(super) fn log(&mut self, time: Micros, server: usize, text: &str, undoes: bool) {
+        self.add_to_step(time, server, Happening::Log { undoes }, text);
+    }
+
+    fn add_to_step(&mut self, time: Micros, server: usize, event: Happening, text: &str) {
+        if self.is_on {
+            let place = Party::Server(server);
+            self.add(Entry { time, place, event, text: text.to_owned(), after: self.causes() });
         }
-        let (place, event) = (Party::Server(server), Happening::Named(name));
-        self.add(Entry { time, place, event, text: text.to_owned(), after: self.causes() })
     }
 
     pub(super) fn write(&mut self, server: usize, batch: u64) {
@@ -178,10 +192,19 @@ impl Journal {
         self.servers.entry(server).or_default().batches.clear();
     }
 
-    /// Records how a server's state differs from its last one.
-    pub(super) fn state(&mut self, time: Micros, server: usize, state: Vec<(String, String)>) {
-        let known = &mut self.servers.entry(server).or_default().state;
-        if *known == state {
+    /// Records how a server's state differs from its last one. `term` is the one in which it leads, if it does.
+    pub(super) fn state(
+        &mut self,
+        time: Micros,
+        server: usize,
+        state: Vec<(String, String)>,
+        term: Option<u64>,
+    ) {
+        let Server { state: known, led_term, .. } = self.servers.entry(server).or_default();
+        // A server without a role can still offer itself to the faults that select a leader.
+        let term = term.filter(|_| state.iter().any(|(name, _)| name == "role"));
+        let leads = (std::mem::replace(led_term, term) != term).then_some(term.is_some());
+        if *known == state && leads.is_none() {
             return;
         }
         let gone = known.iter().filter(|(name, _)| state.iter().all(|(other, _)| other != name));
@@ -189,8 +212,7 @@ impl Journal {
         let changed = state.iter().filter(|field| !known.contains(field));
         changes.extend(changed.map(|(name, value)| (name.clone(), Some(value.clone()))));
         *known = state;
-        let (place, event) = (Party::Server(server), Happening::State(changes));
-        self.add(Entry { time, place, event, text: String::new(), after: self.causes() });
+        self.add_to_step(time, server, Happening::State { changes, leads }, "");
     }
 
     /// Remembers what led to a fact, if it is new.
@@ -201,28 +223,47 @@ impl Journal {
     /// Records both sides of a disagreement.
     pub(super) fn conflict(&mut self, disagreement: &Disagreement) {
         let &Disagreement { subject, key, ref first, ref second } = disagreement;
-        let is_full = self.conflicts.len() >= MAX_CONFLICTS
-            && self.conflicts.iter().any(|(known, ..)| *known == subject);
+        let is_first = self.conflicts.iter().all(|(known, ..)| *known != subject);
+        let is_full = self.conflicts.len() >= MAX_CONFLICTS && !is_first;
         if is_full || !self.conflicts.insert((subject, key, second.server)) {
             return;
         }
-        let entry = |side: &Statement, text, after| Entry {
+        // The search for an origin reads the whole journal, and a run lists only the first conflict of each subject.
+        let [old, new] = [first, second].map(|side| is_first.then(|| self.origin(side)).flatten());
+        let entry = |side: &Statement, origin, text, after| Entry {
             time: side.time,
             place: Party::Server(side.server),
             event: Happening::Stated {
                 contradicts: side == second,
                 topic: disagreement.topic(),
                 value: side.value.clone().unwrap_or_default(),
+                origin,
             },
             text,
             after,
         };
         let first_causes = self.facts.get(&(subject, key)).cloned().unwrap_or_default();
         let mut causes = self.causes();
-        causes.push(self.add(entry(first, disagreement.first_deed(), first_causes)));
+        causes.push(self.add(entry(first, old, disagreement.first_deed(), first_causes)));
         if self.is_on {
-            self.add(entry(second, disagreement.sentence(), causes));
+            self.add(entry(second, new, disagreement.sentence(), causes));
         }
+    }
+
+    /// Returns the first message with the value of a statement that its server has sent or handled.
+    fn origin(&self, side: &Statement) -> Option<Id> {
+        // A small number or a boolean occurs in many messages by chance.
+        let is_distinct =
+            |value: &&str| value.parse::<i16>().is_err() && !["true", "false", "null"].contains(value);
+        let value = side.value.as_deref().filter(is_distinct)?;
+        let server = Party::Server(side.server);
+        let carries = |entry: &Entry| {
+            let Happening::Message { to, fate, .. } = &entry.event else { return false };
+            let was_handled = *to == server && matches!(fate, Some(Ok(at)) if *at <= side.time);
+            (entry.place == server || was_handled) && entry.text.contains(value)
+        };
+        let position = self.entries.iter().take_while(|entry| entry.time <= side.time).position(carries)?;
+        Some(position as Id + 1)
     }
 
     pub(super) fn take(&mut self) -> Vec<Entry> {

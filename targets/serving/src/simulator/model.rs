@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::core::{Core, Now};
+use crate::describe::split_type;
 use crate::identity::{Identity, NodeId};
 use crate::server::NodeArgs;
 
@@ -62,12 +63,18 @@ pub trait Simulated: Core {
     /// Summarizes the state. This is called after every flush, so it must be cheap.
     fn observe(&self) -> Observation;
 
+    /// Returns whether the server believes that it leads, in the term that it [observes](Self::observe).
+    #[doc(hidden)]
+    fn leads(&self) -> bool {
+        false
+    }
+
     /// Returns the facts that the core has established since the last call.
     fn take_facts(&mut self) -> Vec<Fact> {
         Vec::new()
     }
 
-    /// Describes a message for the diagram. The first word is its type. Types that contain `Heartbeat` are folded.
+    /// Describes a message for the diagram. The first word is its type.
     #[doc(hidden)]
     fn describe_message(&self, message: &Self::Message) -> String {
         format!("{message:?}")
@@ -77,6 +84,18 @@ pub trait Simulated: Core {
     #[doc(hidden)]
     fn describe_request(request: &Self::Request) -> String {
         format!("{request:?}")
+    }
+
+    /// Returns the type and the content of a message. A server whose types can have several words overrides this.
+    #[doc(hidden)]
+    fn split_message(&self, message: &Self::Message) -> (String, String) {
+        split_type(&self.describe_message(message))
+    }
+
+    /// The same for a client's request.
+    #[doc(hidden)]
+    fn split_request(request: &Self::Request) -> (String, String) {
+        split_type(&Self::describe_request(request))
     }
 
     /// Describes a response for the diagram.

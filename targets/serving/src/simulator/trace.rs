@@ -11,6 +11,8 @@ use super::stream::Digest;
 
 /// The first value of every fact is kept until the run ends, so a longer one is cut.
 const MAX_VALUE_BYTES: usize = 1000;
+/// The changes of leadership go into one event of the history.
+const MAX_LEADER_CHANGES: usize = 5000;
 
 /// The record of a simulation.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +34,9 @@ pub struct Trace {
     /// The first disagreement on each subject, in order of time.
     #[doc(hidden)]
     pub disagreements: Vec<Disagreement>,
+    /// Each change of leadership, or none if there were too many.
+    #[doc(hidden)]
+    pub leaders: Vec<Leadership>,
     /// The first mistake of a server that no client could see.
     #[doc(hidden)]
     pub warning: Option<String>,
@@ -40,10 +45,23 @@ pub struct Trace {
     pub defect: Option<String>,
 }
 
+/// A server began or ceased to lead.
+#[derive(Clone, Copy, Debug)]
+pub struct Leadership {
+    /// The time in microseconds.
+    pub time: u64,
+    /// The index of the server.
+    pub server: usize,
+    /// The term in which it leads from then on, if it does.
+    pub term: Option<u64>,
+}
+
 pub(super) struct Tracer {
     pub(super) trace: Trace,
     digest: Digest,
     seen: Vec<Observation>,
+    /// The term in which each server leads.
+    led_terms: Vec<Option<u64>>,
     /// The hash of the value of each fact, and its first statement.
     facts: HashMap<(&'static str, u64), (u64, Statement), BuildHasherDefault<Digest>>,
 }
@@ -51,7 +69,13 @@ pub(super) struct Tracer {
 impl Tracer {
     pub(super) fn new(servers: usize) -> Self {
         let (trace, digest, facts) = Default::default();
-        Tracer { trace, digest, seen: vec![Observation::default(); servers], facts }
+        Tracer {
+            trace,
+            digest,
+            seen: vec![Observation::default(); servers],
+            led_terms: vec![None; servers],
+            facts,
+        }
     }
 
     pub(super) fn event(&mut self, at: Micros, server: usize, kind: u64) {
@@ -64,6 +88,14 @@ impl Tracer {
         now.hash(&mut self.digest);
         let before = std::mem::replace(&mut self.seen[server], now);
         (before.role, before.term, before.last_term) != (now.role, now.term, now.last_term)
+    }
+
+    /// Notes the term in which a server leads, if it does. This is no part of the hash.
+    pub(super) fn lead(&mut self, time: Micros, server: usize, term: Option<u64>) {
+        let has_changed = std::mem::replace(&mut self.led_terms[server], term) != term;
+        if has_changed && self.trace.leaders.len() <= MAX_LEADER_CHANGES {
+            self.trace.leaders.push(Leadership { time, server, term });
+        }
     }
 
     /// Records the state of the cluster. It leaves out names and absolute numbers, with which almost every
@@ -109,6 +141,10 @@ impl Tracer {
     }
 
     pub(super) fn finish(&mut self) -> Trace {
+        // With only the first changes, the last of those leaders would seem to lead until the end.
+        if self.trace.leaders.len() > MAX_LEADER_CHANGES {
+            self.trace.leaders.clear();
+        }
         Trace { hash: self.digest.finish(), ..std::mem::take(&mut self.trace) }
     }
 }

@@ -1,5 +1,7 @@
 //! One node of a stepped program: turns the simulator's inputs into events, and the program's effects into outputs.
 
+mod words;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write as _;
 use std::panic::resume_unwind;
@@ -112,23 +114,6 @@ fn log_lines(text: &str) -> impl Iterator<Item = String> {
     })
 }
 
-/// Describes an object by its field `type` or `f`, or by its only field, and then the others.
-fn words(text: &str) -> String {
-    let Ok(mut fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) else {
-        return serde_json::from_str(text).unwrap_or_else(|_| format!("message {text}"));
-    };
-    let named = ["type", "f"]
-        .iter()
-        .find_map(|name| Some((*name, serde_json::from_str::<String>(fields.get(*name)?.get()).ok()?)));
-    let kind = match (named, fields.first_key_value()) {
-        (Some((name, kind)), _) => fields.remove(name).map_or(String::new(), |_| kind),
-        (None, Some((variant, inner))) if fields.len() == 1 => return format!("{variant} {}", inner.get()),
-        _ => "message".to_owned(),
-    };
-    let fields: Vec<String> = fields.iter().map(|(name, value)| format!("{name}: {}", value.get())).collect();
-    format!("{kind} {}", fields.join(", "))
-}
-
 impl Node {
     fn add(&mut self, event: std::fmt::Arguments<'_>) {
         if !self.events.is_empty() {
@@ -221,7 +206,7 @@ impl Node {
             Kind::Agree => {
                 let fact = Fact { subject: subject(name), key: *id, value: effect.digest() };
                 self.facts.push(fact);
-                self.deeds.insert(fact, effect.value().to_owned(), text.to_string());
+                self.deeds.insert(fact, words::readable(effect.value()), text.to_string());
             }
             Kind::Log => log_lines(text).for_each(|line| tracing::info!("{line}")),
             Kind::Crash => {
@@ -459,14 +444,18 @@ impl Simulated for Node {
         std::mem::take(&mut self.facts)
     }
 
-    fn describe_message(&self, message: &String) -> String {
-        words(message)
+    fn leads(&self) -> bool {
+        self.status.leads
     }
 
-    fn describe_request(call: &Call) -> String {
+    fn split_message(&self, message: &String) -> (String, String) {
+        words::split(message)
+    }
+
+    fn split_request(call: &Call) -> (String, String) {
         match call {
-            Call::Status => "status".to_owned(),
-            Call::Operation(_, request) | Call::Membership(request) => words(request),
+            Call::Status => ("status".to_owned(), String::new()),
+            Call::Operation(_, request) | Call::Membership(request) => words::split(request),
         }
     }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::core::log_undo;
 use serving::internal::{RecentKeys, shown};
 use serving::simple::{Caller, Request, Response};
 use tracing::info;
@@ -219,13 +220,13 @@ impl Registers {
         let is_new = std::mem::replace(&mut acceptor.promised, *ballot) != *ballot;
         if let Kind::Accept(value) = kind {
             if *ballot < acceptor.accepted {
-                info!(
+                log_undo(format_args!(
                     "discarded {key} = {} from {} for {key} = {} from the lower {}",
                     shown(acceptor.value),
                     describe_ballot(acceptor.accepted),
                     shown(*value),
                     describe_ballot(*ballot)
-                );
+                ));
             }
             (acceptor.accepted, acceptor.value) = (*ballot, *value);
             io.put("acceptors", key, acceptor);

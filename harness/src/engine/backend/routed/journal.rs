@@ -19,7 +19,9 @@ const FOLLOW_INTERVAL: Duration = Duration::from_millis(50);
 /// `nodes` has the name and the directory of each node, which is `nodes/NAME` in the run's directory.
 pub(super) fn create(nodes: &[(String, PathBuf)], settings: &Settings) -> io::Result<Journal> {
     let dir = nodes.first().and_then(|(_, dir)| dir.ancestors().nth(2)).ok_or(io::ErrorKind::NotFound)?;
-    let mut out = Some(BufWriter::with_capacity(1 << 16, File::create(dir.join(MESSAGES))?));
+    let mut file = BufWriter::with_capacity(1 << 16, File::create(dir.join(MESSAGES))?);
+    Entry::write_header(&mut file)?;
+    let mut out = Some(file);
     let logs = |word: &str| settings.log.iter().any(|it| it == word);
     let (prints_sent, prints_received, names) = (logs("send"), logs("recv"), settings.names.clone());
     if logs("stderr") {

@@ -21,26 +21,32 @@ pub(super) fn write(path: &Path, names: &[String], recorded: Vec<simulator::Entr
         _ => "harness".to_owned(),
     };
     let mut out = BufWriter::new(File::create(path)?);
+    Entry::write_header(&mut out)?;
     for (simulator::Entry { time, place, event, text, after }, id) in select(recorded, MAX_WHOLE) {
         let after = after.into_iter().map(u64::from).collect();
         let mut entry = Entry { id, time: time * 1000, node: name(place), text, after, ..Entry::default() };
         match event {
-            Happening::Message { to, fate, is_copy } => {
-                let end = entry.text.find([' ', '(']).unwrap_or(entry.text.len());
-                entry.message_type = entry.text.drain(..end).collect();
-                entry.text.drain(..entry.text.len() - entry.text.trim_start().len());
-                (entry.to, entry.copy) = (name(to), is_copy);
+            Happening::Message { to, message_type, fate, is_copy } => {
+                entry.to = name(to);
+                entry.message_type = message_type;
+                entry.copy = is_copy;
                 match fate {
                     Some(Ok(at)) => entry.arrived = Some(at * 1000),
                     Some(Err(reason)) => reason.clone_into(&mut entry.lost),
                     None => {}
                 }
             }
-            Happening::State(changes) => {
+            Happening::State { changes, leads } => {
                 entry.event = Kind::State;
                 entry.state.extend(changes);
+                entry.leads = leads;
             }
-            Happening::Stated { contradicts, topic, value } => {
+            Happening::Log { undoes } => {
+                entry.event = Kind::Log;
+                entry.undoes = undoes;
+            }
+            Happening::Stated { contradicts, topic, value, origin } => {
+                entry.origin = origin.map(u64::from);
                 entry.event = if contradicts { Kind::Conflict } else { Kind::Fact };
                 entry.claim = Some(Box::new(Claim { topic, value }));
             }
@@ -64,7 +70,7 @@ fn select(
                 return None;
             }
             (entry.event, entry.text, entry.after) =
-                (Happening::Named("log"), OMISSION.to_owned(), Vec::new());
+                (Happening::Log { undoes: false }, OMISSION.to_owned(), Vec::new());
         }
         Some((entry, position as u64 + 1))
     })
@@ -81,8 +87,8 @@ fn idle_repeats(recorded: &[simulator::Entry]) -> Vec<bool> {
             }
         }
         is_idle.push(match (entry.place, &entry.event) {
-            (Party::Server(from), Happening::Message { to: Party::Server(to), .. }) => {
-                let count = counts.entry((from, *to, entry.text.as_str())).or_default();
+            (Party::Server(from), Happening::Message { to: Party::Server(to), message_type, .. }) => {
+                let count = counts.entry((from, *to, message_type, entry.text.as_str())).or_default();
                 *count += 1;
                 *count > KEPT_REPEATS
             }
@@ -97,7 +103,12 @@ mod tests {
     use super::*;
 
     fn message(from: Party, text: &str, after: &[u32]) -> simulator::Entry {
-        let event = Happening::Message { to: Party::Server(1), fate: None, is_copy: false };
+        let event = Happening::Message {
+            to: Party::Server(1),
+            message_type: String::new(),
+            fate: None,
+            is_copy: false,
+        };
         simulator::Entry { time: 0, place: from, event, text: text.to_owned(), after: after.to_vec() }
     }
 

@@ -16,6 +16,7 @@ use machines::nodes::cluster::NodeHandle;
 use machines::nodes::local::{DATA, LOG};
 use results::internal::{BrokenInvariantEvent, SimulationSummary};
 use results::nemesis::events::WarningEvent;
+use results::nemesis::{LeaderChange, LeadersEvent};
 use results::store::RunDir;
 use results::store::file::LOG_TIMES;
 use serde_json::json;
@@ -125,6 +126,14 @@ impl Simulation {
                 time: Some(micros * 1000),
             };
             record_event(recorder, &event);
+        }
+        if !trace.leaders.is_empty() {
+            let changes = trace.leaders.iter().map(|change| LeaderChange {
+                time: change.time * 1000,
+                node: self.names[change.server].clone(),
+                term: change.term.map(|term| term.try_into().unwrap_or(i64::MAX)),
+            });
+            record_event(recorder, &LeadersEvent { changes: changes.collect() });
         }
         trace
     }

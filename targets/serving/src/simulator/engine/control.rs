@@ -105,8 +105,7 @@ impl<C: Simulated> DynEngine for Engine<C> {
     fn ask(&mut self, number: usize, client: Party, request: Payload, reply: oneshot::Sender<Payload>) {
         let Ok(request) = request.downcast::<C::Request>() else { return };
         let Common { now, journal, links, open, .. } = &mut self.common;
-        let entry =
-            journal.send(*now, (client, Party::Server(number)), &[], &|| C::describe_request(&request));
+        let entry = journal.send(*now, (client, Party::Server(number)), &[], &|| C::split_request(&request));
         if links.is_cut(client, Party::Server(number)) {
             journal.settle(entry, Err(PARTITION));
             return self.swallow(reply);
