@@ -20,7 +20,7 @@ use crate::summary::markdown::{fenced, markdown};
 use crate::text::visible_lines;
 use crate::words::{capitalized, counted, sentence};
 
-/// The later elections are left out of the steps.
+/// Earlier elections are left out of the steps.
 const MAX_ELECTIONS: usize = 6;
 const MAX_TITLE_BYTES: usize = 400;
 
@@ -72,18 +72,21 @@ impl Account {
     ) -> Vec<String> {
         let log = NemesisLog::of(history);
         let record = Record::new(results, history, &log);
+        // An outage is dated from the last success, but it is a failure only once all faults are healed.
+        let time = self.explanation.time.filter(|_| self.explanation.outcome != Outcome::NotRecovered);
         let mut events = Vec::from_iter(start_of_load(&record));
-        events.extend(elections(&log));
+        events.extend(elections(&log, time));
         for attempt in injected(&record) {
             let when = trigger(attempt).map(|text| format!(", {text}")).unwrap_or_default();
             events.push((attempt.time, format!("Fault{when}: {}.", label(&record, attempt))));
+            for shape in log.shapes(attempt).iter().skip(1) {
+                events.push((shape.time, format!("The fault moves: {}.", label(&record, shape))));
+            }
             if let Some(heal) = &attempt.heal {
                 let end = if heal.healed { "is healed" } else { "could not be healed" };
                 events.push((heal.time, format!("The {} fault {end}.", attempt.class)));
             }
         }
-        // An outage is dated from the last success, but it is a failure only once all faults are healed.
-        let time = self.explanation.time.filter(|_| self.explanation.outcome != Outcome::NotRecovered);
         events.retain(|(at, _)| time.is_none_or(|time| *at <= time));
         cold::sort_by_key(&mut events, |(at, _)| *at);
         let moment = |ns: u64| format!("{:.3} s", ns as f64 / 1e9);
@@ -136,11 +139,14 @@ fn start_of_load(record: &Record<'_>) -> Option<(u64, String)> {
     Some((load.time, format!("The load begins, with {clients} on {nodes}.")))
 }
 
-fn elections(log: &NemesisLog) -> Vec<(u64, String)> {
+fn elections(log: &NemesisLog, until: Option<u64>) -> Vec<(u64, String)> {
+    let changes = log.leaders();
     let mut events = Vec::new();
-    for pair in log.primaries.windows(2).take(2 * MAX_ELECTIONS) {
-        let elected = pair[1].claims.iter().filter(|claim| !pair[0].claims.contains(claim));
-        events.extend(elected.map(|(node, _)| (pair[1].time, format!("{node} reports that it leads."))));
+    let mut before: &[(String, Option<i64>)] = &[];
+    for change in changes.iter().take_while(|change| until.is_none_or(|time| change.time <= time)) {
+        let elected = change.claims.iter().filter(|claim| !before.contains(*claim));
+        events.extend(elected.map(|(node, _)| (change.time, format!("{node} reports that it leads."))));
+        before = &change.claims;
     }
-    events
+    events.split_off(events.len().saturating_sub(MAX_ELECTIONS))
 }
