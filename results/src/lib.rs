@@ -97,6 +97,7 @@ pub mod internal;
 mod issue;
 mod lanes;
 mod log_errors;
+mod log_step;
 pub mod low_service;
 mod maelstrom;
 mod messages;

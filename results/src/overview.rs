@@ -162,10 +162,7 @@ impl Overview {
                     Some(format!("At {}, {}.", moment(entry.time), clean(&entry.text, 400)));
                 overview.warnings.retain(|warning| !warning.ends_with(&entry.text));
             }
-            if let Some(step) = explanation.next_step.as_mut().filter(|step| step.starts_with("Read the ")) {
-                let advice = step.split_once(", and ").map_or("", |(_, advice)| advice);
-                *step = format!("Follow the cause in the report's message diagram, and {advice}");
-            }
+            explanation.prefer_diagram();
         }
         overview.explanation.avoid_empty_logs(dir);
         Overview { messages: Some(Arc::new((journal, cause))), ..overview }

@@ -1,6 +1,5 @@
 //! Says where to look for the cause of a violation.
 
-use std::fs;
 use std::path::Path;
 
 use checkers::Evidence;
@@ -8,12 +7,11 @@ use checkers::internal::{AnomalyFacts, System};
 use checkers::registry::anomaly_name;
 
 use super::record::Record;
-use super::{Explanation, KeyOperation, Role};
+use super::{Explanation, Role};
 use crate::evidence::roles::{Roles, Shape};
 use crate::headline::{anomaly, quoted};
-use crate::words::{capitalized, distinct, list, moment, sentence};
-
-const MAX_NODES: usize = 3;
+use crate::log_step::LogStep;
+use crate::words::{distinct, moment, sentence};
 
 /// Returns what to check, for the parts that the tested system has.
 fn advice(record: &Record<'_>, evidence: &Evidence, shape: Shape<'_>, has_release: bool) -> &'static str {
@@ -45,68 +43,59 @@ fn advice(record: &Record<'_>, evidence: &Evidence, shape: Shape<'_>, has_releas
     }
 }
 
-pub(super) fn of(
-    record: &Record<'_>,
-    evidence: &Evidence,
-    roles: Roles<'_>,
-    operations: &[KeyOperation],
-    interval: Option<(u64, u64)>,
-) -> String {
-    // The only operation that an explanation adds to the evidence is a release by another client.
-    let has_release = operations.iter().any(|it| quoted(evidence).iter().all(|own| own.call != it.call));
-    let advice = advice(record, evidence, roles.shape, has_release);
-    let Some((from, to)) = interval.filter(|_| record.is_run()) else {
-        return sentence(&format!("check {advice}"));
-    };
-    let involved =
-        operations.iter().rev().filter(|it| roles.contradicts.is_none() || it.role != Role::Context);
-    let nodes = distinct(involved.filter_map(|it| it.node.clone()));
-    let logs = match nodes.len() {
-        1 => format!("the log of {}", nodes[0]),
-        2..=MAX_NODES => format!("the logs of {}", list(&nodes)),
-        _ => "the server logs".to_owned(),
-    };
-    let when = match to.saturating_sub(from) {
-        0..100_000_000 => format!("around {}", moment(to)),
-        _ => format!("from {} to {}", moment(from), moment(to)),
-    };
-    format!("Read {logs} {when}, and check {advice}.")
-}
-
 impl Explanation {
-    /// Rewords a next step that points to server logs which are empty in the run directory `dir`.
-    pub(crate) fn avoid_empty_logs(&mut self, dir: &Path) {
-        let Some(step) = &mut self.next_step else { return };
-        let size = |node: fs::DirEntry| {
-            Some((
-                node.file_name().into_string().ok()?,
-                fs::metadata(node.path().join("server.log")).ok()?.len(),
-            ))
+    /// Sets the next step for a violation, which the system caused within `interval`.
+    pub(super) fn advise_on(
+        &mut self,
+        record: &Record<'_>,
+        evidence: &Evidence,
+        roles: Roles<'_>,
+        interval: Option<(u64, u64)>,
+    ) {
+        // The only operation that an explanation adds to the evidence is a release by another client.
+        let has_release =
+            self.operations.iter().any(|it| quoted(evidence).iter().all(|own| own.call != it.call));
+        let check = format!("check {}", advice(record, evidence, roles.shape, has_release));
+        let Some((from, to)) = interval.filter(|_| record.is_run()) else { return self.advise(&check) };
+        let involved =
+            self.operations.iter().rev().filter(|it| roles.contradicts.is_none() || it.role != Role::Context);
+        let nodes = distinct(involved.filter_map(|it| it.node.clone()));
+        let part = match to.saturating_sub(from) {
+            0..100_000_000 => format!(" around {}", moment(to)),
+            _ => format!(" from {} to {}", moment(from), moment(to)),
         };
-        // Existing servers have no log here, but their operator can read them.
-        let mut logs: Vec<_> =
-            fs::read_dir(dir.join("nodes")).into_iter().flatten().flatten().filter_map(size).collect();
-        if step.starts_with("Read the log") {
-            logs.retain(|(node, _)| step.split([' ', ',', '.']).any(|word| word == node));
-        }
-        if !logs.is_empty() && logs.iter().all(|(_, bytes)| *bytes == 0) {
-            *step = without_logs(step, self.time).unwrap_or_else(|| step.clone());
-        }
+        self.advise_reading(LogStep { nodes, part, then: Some(check) });
     }
-}
 
-fn without_logs(step: &str, time: Option<u64>) -> Option<String> {
-    if let Some(rest) = step.strip_prefix("Read the errors and the server logs") {
-        return Some(format!("Read the errors{rest}"));
+    pub(super) fn advise(&mut self, step: &str) {
+        self.next_step = Some(sentence(step));
+        self.log_step = None;
     }
-    if !step.starts_with("Read the log") && !step.starts_with("Read the server logs") {
-        return None;
+
+    pub(super) fn advise_reading(&mut self, step: LogStep) {
+        self.next_step = Some(step.text());
+        self.log_step = Some(step);
     }
-    let around = time.map(|time| format!(" around {}", moment(time))).unwrap_or_default();
-    Some(match step.split_once(", and ") {
-        Some((_, advice)) => capitalized(advice),
-        None => format!(
-            "The server logged nothing. Look at the faults and the errors{around}, and turn on its logging."
-        ),
-    })
+
+    pub(super) fn reading(mut self, step: LogStep) -> Self {
+        self.advise_reading(step);
+        self
+    }
+
+    /// Points to the message diagram instead of the logs.
+    pub(crate) fn prefer_diagram(&mut self) {
+        if let Some(then) = self.log_step.as_ref().and_then(|step| step.then.as_ref()) {
+            self.advise(&format!("Follow the cause in the report's message diagram, and {then}"));
+        }
+    }
+
+    /// Leaves out the logs if they are empty in the run directory `dir`.
+    pub(crate) fn avoid_empty_logs(&mut self, dir: &Path) {
+        let Some(step) = self.log_step.take_if(|step| step.has_empty_logs(dir)) else { return };
+        let around = self.time.map(|time| format!(" around {}", moment(time))).unwrap_or_default();
+        let silent = format!(
+            "The server logged nothing. Look at the faults and the errors{around}, and turn on its logging"
+        );
+        self.advise(&step.then.unwrap_or(silent));
+    }
 }

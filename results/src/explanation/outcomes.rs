@@ -13,6 +13,7 @@ use crate::coverage::CoverageVerdict;
 use crate::crash_cause::{CrashCause, ProtocolMistake};
 use crate::early_end::EarlyEnd;
 use crate::headline::PROGRAM;
+use crate::log_step::LogStep;
 use crate::low_service::LowService;
 use crate::nemesis::Crash;
 use crate::nemesis::events::{ProofEvent, phase};
@@ -167,15 +168,19 @@ fn not_started(record: &Record<'_>, failure: &StartFailure) -> Explanation {
         }
         (_, Some(_)) => "Check the server's command, and the address and port on which it listens".to_owned(),
         (Some(_), None) => "Check that the server's program is installed on the node".to_owned(),
-        (None, None) => "Read the server logs, and check how the servers find each other".to_owned(),
+        (None, None) => "check how the servers find each other".to_owned(),
     };
     let empty = if failure.log.is_some() && failure.log_tail.is_empty() { " Its log is empty." } else { "" };
-    Explanation {
+    let mut explanation = Explanation {
         extent: Some("Nothing was tested: no operation ran and no fault was injected.".to_owned()),
         node: failure.node.as_ref().map(|node| record.shown(node)),
         log_tail: tail(&failure.log_tail),
         ..plain(Outcome::NotStarted, &failure.title, &format!("{}{empty}", failure.sentence), Some(&next))
+    };
+    if failure.node.is_none() && failure.log.is_none() {
+        explanation.advise_reading(LogStep { then: Some(next), ..LogStep::default() });
     }
+    explanation
 }
 
 pub(super) fn not_recovered(record: &Record<'_>) -> Explanation {
@@ -205,10 +210,15 @@ pub(super) fn not_recovered(record: &Record<'_>) -> Explanation {
     let node = restart.as_ref().and_then(|it| it.node.as_ref()).map(|node| record.shown(node));
     let since = time.map(|time| format!(" from {} on", moment(time))).unwrap_or_default();
     let next = match &node {
-        Some(node) => format!("Read the log of {node}{since} to see why its server did not restart"),
-        None => format!(
-            "Read the errors and the server logs{since}. If the system only needs more time, raise --recovery-limit"
-        ),
+        Some(node) => LogStep {
+            nodes: vec![node.clone()],
+            part: format!("{since} to see why its server did not restart"),
+            then: None,
+        },
+        None => {
+            let then = "look at the errors. If the system only needs more time, raise --recovery-limit";
+            LogStep { nodes: Vec::new(), part: since, then: Some(then.to_owned()) }
+        }
     };
     let safety = match results.verdict {
         Verdict::Valid => "No violation was found".to_owned(),
@@ -229,9 +239,10 @@ pub(super) fn not_recovered(record: &Record<'_>) -> Explanation {
             Outcome::NotRecovered,
             &format!("The system did not recover{}", after.unwrap_or_default()),
             &text,
-            Some(&next),
+            None,
         )
     }
+    .reading(next)
 }
 
 /// Names the error that [`clarify`](crate::overview::clarify) has found.
@@ -259,24 +270,23 @@ fn unknown(record: &Record<'_>) -> Explanation {
     if let Some(crash) = crash(record) {
         let (node, time) = (record.shown(&crash.node), crash.time);
         let faults = Faults::around(record, time, time, time);
-        let (title, text, next) = match crash.cause(record.history) {
+        let (title, text, remedy) = match crash.cause(record.history) {
             CrashCause::Mistake(ProtocolMistake { what, text, remedy }) => {
-                (format!("No verdict: {node} {what}"), format!("The program on {node} {text}"), remedy)
+                (format!("No verdict: {node} {what}"), format!("The program on {node} {text}"), Some(remedy))
             }
-            _ => (
-                format!("No verdict: the server on {node} crashed"),
-                text.to_owned(),
-                format!("Read the log of {node} before {}", moment(time)),
-            ),
+            _ => (format!("No verdict: the server on {node} crashed"), text.to_owned(), None),
         };
-        return Explanation {
+        let log =
+            LogStep { nodes: vec![node.clone()], part: format!(" before {}", moment(time)), then: None };
+        let explanation = Explanation {
             fault_sentence: faults.sentence(record, Some(time)),
             node: Some(node),
             time: Some(time),
             faults: faults.listed(record),
             log_tail: tail(&crash.log_tail.lines().collect::<Vec<_>>()),
-            ..plain(Outcome::Unknown, &title, &text, Some(&next))
+            ..plain(Outcome::Unknown, &title, &text, remedy.as_deref())
         };
+        return if remedy.is_some() { explanation } else { explanation.reading(log) };
     }
     let undecided = format!("No verdict: the checker {} could not decide", checker.unwrap_or_default());
     let program = checker.and_then(|name| results.checker(name)).filter(|it| it.algorithm == PROGRAM);
@@ -296,7 +306,10 @@ fn unknown(record: &Record<'_>) -> Explanation {
         (false, _) => MORE_LOAD,
     };
     let (title, next) = match checker {
-        Some("servers") => ("No verdict: a server crashed", Some("Read the server logs")),
+        Some("servers") => {
+            return plain(Outcome::Unknown, "No verdict: a server crashed", text, None)
+                .reading(LogStep::default());
+        }
         Some("clients") => (
             "No verdict: an answer was corrupt or malformed",
             Some("If the server sent this, check where its data was damaged. Otherwise correct the client"),

@@ -4,6 +4,7 @@ use super::faults::Faults;
 use super::record::Record;
 use super::{Explanation, Outcome};
 use crate::failures::{self, Failure, FailureKind};
+use crate::log_step::LogStep;
 use crate::words::{capitalized, clean, counted, distinct, list, sentence};
 
 /// `results.json` has all failures.
@@ -19,13 +20,13 @@ pub(super) fn explain(record: &Record<'_>, failure: &Failure) -> Explanation {
         title: title(failure) + &cause,
         sentence: sentence(&failure.sentence),
         fault_sentence: failure.time.and_then(|time| faults.sentence(record, Some(time))),
-        next_step: Some(next_step(failure)),
         anomaly: Some(clean(&failure.name, 60)),
         node: failure.nodes.last().map(|node| record.shown(node)),
         time: failure.time,
         faults: faults.listed(record),
         ..Explanation::default()
     }
+    .reading(next_step(failure))
 }
 
 /// Adds the failures that the explanation does not have yet. `shown` is the one that it describes.
@@ -41,11 +42,12 @@ pub(super) fn add_others(record: &Record<'_>, shown: Option<&Failure>, explanati
     let Some(first) = others.first() else { return };
     if explanation.outcome == Outcome::Valid {
         explanation.title += &format!(", but {} logged an error", nodes(first));
-        explanation.next_step = Some(next_step(first) + " With --fail-on-log-errors, such a run fails.");
+        let then = "check what caused the error. With --fail-on-log-errors, such a run fails".to_owned();
+        explanation.advise_reading(LogStep { then: Some(then), ..next_step(first) });
     } else if shown.is_none() && first.kind.is_violation() {
         // The servers' own check is closer to the cause than what the clients saw.
         explanation.title = format!("{}. {}", title(first), explanation.title);
-        explanation.next_step = Some(next_step(first));
+        explanation.advise_reading(next_step(first));
         if first.kind == FailureKind::BrokenInvariant {
             explanation.invariant = Some(sentence(&others.remove(0).sentence));
         }
@@ -64,7 +66,7 @@ pub(super) fn add_others(record: &Record<'_>, shown: Option<&Failure>, explanati
 fn name_reason(failure: &Failure, explanation: &mut Explanation) {
     if failure.kind == FailureKind::SeveralPrimaries {
         explanation.title = format!("No verdict: {} each claim to be primary", nodes(failure));
-        explanation.next_step = Some(next_step(failure));
+        explanation.advise_reading(next_step(failure));
     }
 }
 
@@ -123,7 +125,7 @@ pub(super) fn statement(failure: &Failure) -> String {
     }
 }
 
-fn next_step(failure: &Failure) -> String {
+fn next_step(failure: &Failure) -> LogStep {
     let subject = clean(failure.subject.as_deref().unwrap_or("that fact"), MAX_SUBJECT_BYTES);
     let advice = match failure.kind {
         FailureKind::BrokenInvariant if is_one_node(failure) => {
@@ -136,6 +138,9 @@ fn next_step(failure: &Failure) -> String {
         FailureKind::NotJudged => "why the system was in that state".to_owned(),
         _ => "what caused the error".to_owned(),
     };
-    let logs = if is_one_node(failure) { "log" } else { "logs" };
-    format!("Read the {logs} of {}, and check {advice}.", nodes(failure))
+    LogStep {
+        nodes: distinct(failure.nodes.iter().cloned()),
+        part: String::new(),
+        then: Some(format!("check {advice}")),
+    }
 }

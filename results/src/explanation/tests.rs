@@ -11,6 +11,7 @@ use serde_json::json;
 use super::*;
 use crate::compose::RunError;
 use crate::coverage::{Coverage, Requirements};
+use crate::log_step::LogStep;
 use crate::run_results::{CheckerResult, CheckerResults, Recovery};
 use crate::testing::{history, writes};
 
@@ -59,16 +60,18 @@ fn the_next_step_points_only_to_logs_with_content() {
         std::fs::create_dir_all(dir.path().join("nodes").join(node)).unwrap();
         std::fs::write(dir.path().join("nodes").join(node).join("server.log"), log).unwrap();
     }
-    let reworded = |step: &str| {
-        let mut it = Explanation { next_step: Some(step.to_owned()), ..Explanation::default() };
+    let reworded = |nodes: &[&str], then: Option<&str>| {
+        let nodes = nodes.iter().map(|node| (*node).to_owned()).collect();
+        let step = LogStep { nodes, part: " around 1.000 s".to_owned(), then: then.map(str::to_owned) };
+        let mut it = Explanation::default().reading(step);
         it.avoid_empty_logs(dir.path());
         it.next_step.unwrap()
     };
-    assert_eq!(reworded("Read the log of n1 around 1.000 s, and check the lease."), "Check the lease.");
-    assert!(reworded("Read the log of n1 before 1.000 s.").starts_with("The server logged nothing."));
-    for step in ["Read the logs of n1 and n10 around 1.000 s, and check it.", "Read the log of db:1."] {
-        assert_eq!(reworded(step), step);
-    }
+    assert_eq!(reworded(&["n1"], Some("check the lease, and the term")), "Check the lease, and the term.");
+    assert!(reworded(&["n1"], None).starts_with("The server logged nothing."));
+    let both = reworded(&["n1", "n10"], Some("check it"));
+    assert_eq!(both, "Read the logs of n1 and n10 around 1.000 s, and check it.");
+    assert_eq!(reworded(&["db:1"], None), "Read the log of db:1 around 1.000 s.");
 }
 
 #[test]
@@ -162,6 +165,9 @@ fn any_text_fits_the_brief_and_stays_text() {
             assert!(brief.len() < 1999 && !brief.contains('\x1b'), "{brief}");
         }
         assert!(!it.markdown(&results).contains(['<', '\x1b']));
-        assert_eq!(serde_json::from_value::<Explanation>(json!(it)).unwrap(), it);
+        assert_eq!(
+            serde_json::from_value::<Explanation>(json!(it)).unwrap(),
+            Explanation { log_step: None, ..it }
+        );
     }
 }

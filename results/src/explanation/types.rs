@@ -5,6 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::log_step::LogStep;
+
 /// What happened in a run, in the words that every output shows.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -22,6 +24,9 @@ pub struct Explanation {
     pub fault_sentence: Option<String>,
     /// What the reader should do next.
     pub next_step: Option<String>,
+    /// The parts of `next_step`, if it begins with the logs.
+    #[serde(skip)]
+    pub(crate) log_step: Option<LogStep>,
     /// Sentences that qualify the result, such as that the run was interrupted.
     pub notes: Vec<String>,
     /// The name of the anomaly, as `stormglass list anomalies` shows it.

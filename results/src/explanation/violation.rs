@@ -7,7 +7,7 @@ use checkers::{Evidence, Value};
 
 use super::case::{Placed, kind_title, place};
 use super::record::Record;
-use super::{Explanation, KeyOperation, Outcome, Role, groups, leaders, next_step, sentences};
+use super::{Explanation, KeyOperation, Outcome, Role, groups, leaders, sentences};
 use crate::check_results::CheckerResult;
 use crate::evidence::contrast::Contrast;
 use crate::evidence::roles::{Roles, Shape};
@@ -80,11 +80,10 @@ pub(super) fn explain<'a>(
     title.extend(cause.or(released).or_else(|| faults.phrase(record)).map(|cause| format!(", {cause}")));
     let operations = operations(record, evidence, roles, contrast.as_ref(), release.as_ref());
     let is_cycle = matches!(evidence, Evidence::TransactionCycle(_));
-    Explanation {
+    let mut explanation = Explanation {
         title,
         sentence: case.sentence,
         fault_sentence: faults.sentence(record, case.time).or_else(|| stored_faults(record, case.time)),
-        next_step: Some(next_step::of(record, evidence, roles, &operations, interval)),
         notes,
         anomaly: Some(clean(anomaly_name(anomaly(evidence)), 60)),
         key: case.key,
@@ -98,7 +97,9 @@ pub(super) fn explain<'a>(
         operations,
         faults: faults.listed(record),
         ..general
-    }
+    };
+    explanation.advise_on(record, evidence, roles, interval);
+    explanation
 }
 
 /// Names the faults without a history, if the stored headline is about the same moment.

@@ -26,14 +26,14 @@ pub(super) fn amend(record: &Record<'_>, explanation: &mut Explanation) {
                  arrived in the last {:.1} s of the run.",
                 wait.quiet_seconds
             );
-            explanation.next_step =
-                Some(format!("Check that the consumers still run, and that they reconnect. {LONGER_WAIT}"));
+            explanation.advise(&format!(
+                "Check that the consumers still run, and that they reconnect. {LONGER_WAIT}"
+            ));
         }
         Outcome::Unknown if wait.unproven() == Some(Unproven::StillProgressing) && !has_crash => {
             "No verdict: the system was still catching up".clone_into(&mut explanation.title);
             explanation.sentence = sentence(&wait.reason(Unproven::StillProgressing));
-            explanation.next_step =
-                Some("Run again with a longer --recovery-limit, or with a lower --rate.".to_owned());
+            explanation.advise("Run again with a longer --recovery-limit, or with a lower --rate.");
         }
         _ => explanation.notes.extend(withdrawn.map(|why| sentence(&wait.reason(why)))),
     }
