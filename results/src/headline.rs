@@ -149,7 +149,7 @@ pub(crate) fn strongest(result: &CheckerResult) -> Option<(usize, &Evidence)> {
 /// Returns the labels of the faults that were active between the two times, or up to `lookback` before.
 pub(crate) fn active_faults(log: &NemesisLog, since: u64, time: u64, lookback: u64) -> Vec<String> {
     let mut named = BTreeSet::new();
-    let relevant = log.attempts.iter().filter(|attempt| {
+    let relevant = log.attempts.iter().flat_map(|attempt| log.in_shapes(attempt)).filter(|attempt| {
         let healed = attempt.heal.as_ref().filter(|heal| heal.healed);
         let end = healed.map_or(u64::MAX, |heal| heal.time.saturating_add(lookback));
         attempt.outcome != Outcome::Skipped && attempt.time <= time && since <= end

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serving::core::log_undo;
 use serving::internal::CollectTree;
 use serving::simple::{Caller, Response};
 use tracing::info;
@@ -141,12 +142,10 @@ impl Sagas {
                     matches!(event.step, Step::Refund) && !event.is_report && io.has_bug(COMPENSATES_TWICE);
                 let is_new = self.handled.insert(id, ()).is_none();
                 if is_new || is_careless {
-                    if !event.is_report {
-                        info!(
-                            "{} the step \"{}\"",
-                            if is_new { "took" } else { "repeated" },
-                            event.describe()
-                        );
+                    if !is_new {
+                        log_undo(format_args!("repeated the step \"{}\"", event.describe()));
+                    } else if !event.is_report {
+                        info!("took the step \"{}\"", event.describe());
                     }
                     io.put("handled", &id, &());
                     self.handle(io, accounts, event);
