@@ -8,6 +8,7 @@ pub use crate::explanation::titles::is_built_in_anomaly;
 pub use crate::failures::{
     BrokenInvariantEvent, Failure, FailureKind, Gap, Judgement, SeveralPrimariesEvent,
 };
+pub use crate::fault_classes::Effect as FaultEffect;
 pub use crate::final_wait::{FinalWaitEvent, Unproven};
 pub use crate::hunt::{
     Cell, ClassAttempts, CutOffRun, Finding, HUNT, Hunt, Measured, NO_FAULTS, Point, Weight,

@@ -11,6 +11,7 @@
 //! | `stored_plan` | the schema of `plan.json` |
 //! | [`compose`] | the overall verdict and exit code of a run |
 //! | `failures` | the list of a run's failures and harmless gaps, which every command reads |
+//! | `fault_classes` | the words for each class of faults, and what it does to servers |
 //! | [`coverage`] | whether the run exercised the system enough |
 //! | [`service`] | successful operations during the load and under each fault class |
 //! | [`stats`] | counts, latencies, errors, availability, as `checkers` computes them |
@@ -87,6 +88,7 @@ mod evidence;
 mod expectation;
 pub mod explanation;
 mod failures;
+mod fault_classes;
 mod final_wait;
 mod hash;
 pub mod headline;

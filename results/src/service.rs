@@ -21,6 +21,7 @@ use serde_json::Value as Json;
 use crate::check_results::PROGRESS;
 pub use crate::check_results::SERVICE;
 use crate::coverage::{Coverage, CoverageVerdict, Requirements, capitalized, installed};
+use crate::fault_classes::Effect;
 use crate::nemesis::NemesisLog;
 use crate::nemesis::events::phase;
 use crate::run_results::RunResults;
@@ -173,7 +174,7 @@ impl Service {
 
     /// Returns whether every fault stopped the only server.
     fn had_no_server(&self) -> bool {
-        let stops = |class: &String| ["kill", "terminate", "pause", "wipe"].contains(&class.as_str());
+        let stops = |class: &String| Effect::of(class) != Effect::Other;
         self.is_single_server
             && self.under_faults.ok == 0
             && !self.by_fault.is_empty()

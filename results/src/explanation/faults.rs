@@ -4,6 +4,7 @@ use checkers::internal::cold;
 
 use super::record::Record;
 use super::{RelatedFault, Relation};
+use crate::fault_classes::{Class, Effect};
 use crate::headline::FAULT_LOOKBACK;
 use crate::nemesis::{Attempt, Outcome};
 use crate::words::{counted, distinct, list, moment};
@@ -65,8 +66,7 @@ impl<'a> Faults<'a> {
     pub(super) fn phrase(&self, record: &Record<'_>) -> Option<String> {
         let confirmed = || self.0.iter().filter(|(attempt, _)| attempt.outcome == Outcome::Installed);
         let (first, relation) = confirmed().next()?;
-        let is_instant =
-            first.is_power_failure() || ["kill", "terminate", "wipe"].contains(&first.class.as_str());
+        let is_instant = first.is_power_failure() || Effect::of(&first.class) == Effect::Stops;
         let when = if *relation == Relation::During && !is_instant { "during" } else { "after" };
         let name = noun(record, first);
         // With different faults, naming only one would suggest that it is the cause.
@@ -161,32 +161,17 @@ pub(super) fn label(record: &Record<'_>, attempt: &Attempt) -> String {
 
 fn noun(record: &Record<'_>, attempt: &Attempt) -> String {
     let other = format!("the fault {}", kind(attempt));
-    let (noun, link) = match attempt.class.as_str() {
+    // In a ring, bridge or moving partition, no node is cut off from the rest all the time.
+    let splits = matches!(
+        attempt.kind.as_deref(),
+        Some("one" | "primaries" | "majority" | "halves" | "minority-third" | "primary-minority")
+    );
+    let (noun, link) = match Class::named(&attempt.class) {
         _ if attempt.is_power_failure() => ("a power failure", "on"),
         _ if attempt.cuts_only_clients() => return "a client partition".to_owned(),
-        "partition" => {
-            // In a ring, bridge or moving partition, no node is cut off from the rest all the time.
-            let splits = matches!(
-                attempt.kind.as_deref(),
-                Some("one" | "primaries" | "majority" | "halves" | "minority-third" | "primary-minority")
-            );
-            if !splits {
-                return "a partition".to_owned();
-            }
-            ("a partition", "that cut off")
-        }
-        "kill" => ("a kill", "of"),
-        "terminate" => ("a shutdown", "of"),
-        "pause" => ("a pause", "of"),
-        "slow" => ("a slowdown", "of"),
-        "crash-loop" => ("a crash loop", "of"),
-        "wipe" => ("a loss of data", "on"),
-        "clock" => ("a clock fault", "on"),
-        "disk" => ("a disk fault", "on"),
-        "network" => ("a network fault", "on"),
-        "limit" => ("a resource limit", "on"),
-        "membership" => ("a membership change", "of"),
-        _ => (other.as_str(), "on"),
+        Some(class) if attempt.class == "partition" && !splits => return class.noun.to_owned(),
+        Some(class) => (class.noun, class.link),
+        None => (other.as_str(), "on"),
     };
     let link = attempt.value["process"].as_str().map_or(link.to_owned(), |name| format!("{link} {name} on"));
     let nodes = affected(record, attempt, MAX_NODES).map(|nodes| format!(" {link} {nodes}"));

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use checkers::History;
 use disk::internal::FilePoint;
 use results::headline::Headline;
+use results::internal::FaultEffect;
 use results::nemesis::events::phase;
 use results::nemesis::{Attempt, NemesisLog, Outcome};
 
@@ -52,8 +53,7 @@ impl Moment {
             .primaries
             .windows(2)
             .filter(|pair| pair[1].claims.iter().any(|it| !pair[0].claims.contains(it)));
-        let restarted =
-            installed.clone().filter(|it| ["kill", "terminate", "wipe"].contains(&it.class.as_str()));
+        let restarted = installed.clone().filter(|it| FaultEffect::of(&it.class) == FaultEffect::Stops);
         let crashed_at = |attempt: &Attempt| {
             let (id, nodes) = (attempt.id? as u64, attempt.evidence.as_ref()?["nodes"].as_array()?);
             let point = |node: &serde_json::Value| node["file_operations"]["point"].as_str()?.parse().ok();
