@@ -1,5 +1,6 @@
 //! Items for the other crates of Stormglass. They can change in any release.
 
+pub use crate::built_in::{built_in_target, built_in_targets, is_routed};
 pub use crate::clients::error_cause::ErrorCause;
 pub use crate::types::assertions::{assertion_variables, holds_assertions};
 pub use crate::types::masking::{secret_in, spellings};
@@ -15,7 +16,7 @@ pub mod maelstrom {
 /// Fails like [`load`](crate::file::load).
 pub fn load_target(
     path: &std::path::Path,
-) -> Result<std::sync::Arc<dyn crate::adapter::target::Target>, crate::file::FileError> {
+) -> Result<std::sync::Arc<dyn crate::adapter::Adapter>, crate::file::FileError> {
     crate::file::load_any(path)
 }
 

@@ -20,6 +20,7 @@ const TARGETS_LAYERS: &[&str] = &[
     "client_program",
     "systems",
     "file",
+    "built_in",
     "internal",
     "compat",
 ];

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use clock::{ClockFault, ProcessClock};
 use results::internal::CrashCause;
-use targets::ProcessSpec;
+use targets::{ProcessSpec, Target, TargetOptions};
 
 use crate::agent::{AgentError, AgentNode, Pipe};
 use crate::backend::docker::leftovers::RunResources;
 use crate::backend::docker::owner::ControllerState;
-use crate::nodes::cluster::DeployOptions;
 use crate::nodes::cluster::StartError;
+use crate::nodes::cluster::{DeployOptions, NodeHandle};
 use crate::nodes::process::{ServerProcess, SpawnOptions};
 use crate::nodes::process_tree::Threads;
 use crate::nodes::{
@@ -92,6 +92,18 @@ impl ServerProcess {
 }
 
 impl Cluster {
+    /// Creates a cluster without starting any server.
+    pub fn new(target: Arc<dyn Target>, options: TargetOptions, nodes: Vec<NodeHandle>) -> Self {
+        let mut cluster = Self::of_adapter(Arc::clone(&target).to_adapter(), options, nodes);
+        cluster.released = target.into();
+        cluster
+    }
+
+    /// Returns the system under test.
+    pub fn target(&self) -> &Arc<dyn Target> {
+        self.released.get_or_init(|| <dyn Target>::of_adapter(Arc::clone(self.adapter())))
+    }
+
     /// Starts a node's server if it is not running and waits until it responds. Returns the pid and the
     /// startup time as evidence.
     ///

@@ -24,7 +24,6 @@ use crate::drivers::failure_search::sighting::is_failure_name;
 use crate::drivers::failure_search::{pool, repeat};
 use crate::engine::flags::RunArgs;
 use crate::engine::flags::shell::shell_words;
-use crate::engine::lookup::is_stepped;
 use crate::engine::perform::directory::Stored;
 use crate::engine::plan::Plan;
 
@@ -113,7 +112,7 @@ fn search(args: &ExploreArgs, interrupt: &Interrupt) -> Result<Exploration, (Exi
     let differing = store(&mut found)
         .map_err(|error| (Exit::HarnessFailure, format!("cannot store a failure: {error}")))?;
     for failure in differing {
-        if is_stepped(plan.target.as_ref()) && !interrupt.is_raised() {
+        if plan.target.about().is_stepped && !interrupt.is_raised() {
             found.add_difference(&failure, || repeat::explain(&failure.scenario, interrupt));
         } else {
             output::note(&format!("warning: the stored run of seed {} differs from the first", failure.seed));
@@ -124,7 +123,7 @@ fn search(args: &ExploreArgs, interrupt: &Interrupt) -> Result<Exploration, (Exi
 
 /// Returns the other workloads, and the classes that `--faults all` would add.
 fn left_out(base: &Scenario, plan: &Plan) -> Vec<String> {
-    let workloads = plan.target.workloads().iter().filter(|name| **name != plan.workload.name());
+    let workloads = plan.target.about().workloads.iter().filter(|name| **name != plan.workload.name());
     let mut all = base.with_steps(Vec::new());
     (all.args.replayed, all.args.faults) = (None, Some("all".to_owned()));
     let mut classes = all.plan().map(|all| all.class_names()).unwrap_or_default();

@@ -11,7 +11,8 @@ use machines::exit::Exit;
 use machines::output::{self, print_error, print_json};
 use results::text::visible;
 use serde_json::{Map, Value as Json};
-use targets::{Target, TargetOptions};
+use targets::TargetOptions;
+use targets::adapter::Adapter;
 use workloads::Workload;
 use workloads::nearest::did_you_mean;
 
@@ -82,7 +83,9 @@ fn named(topic: Listing, name: &str) -> Result<Vec<Entry>, PlanError> {
     if let Some(place) = all.iter().position(|entry| entry.name == name) {
         return Ok(vec![all.swap_remove(place)]);
     }
-    if topic == Listing::Workloads && (is_file_name(name) || targets::by_name(name).is_some()) {
+    if topic == Listing::Workloads
+        && (is_file_name(name) || targets::internal::built_in_target(name).is_some())
+    {
         let defined = Custom::all_in(name)?;
         if defined.is_empty() {
             return Err(PlanError::Bad(format!("{name} has no [workload.NAME] table")));
@@ -94,9 +97,9 @@ fn named(topic: Listing, name: &str) -> Result<Vec<Entry>, PlanError> {
     Err(PlanError::Bad(format!("unknown name `{name}`{hint}; see `stormglass list {}`", title(topic))))
 }
 
-fn target(target: &dyn Target) -> Entry {
-    let mut entry = Entry::new(&visible(target.name()), &visible(target.summary()))
-        .with("workloads", visible(&target.workloads().join(", ")))
+fn target(target: &dyn Adapter) -> Entry {
+    let mut entry = Entry::new(&visible(target.name()), &visible(target.about().summary))
+        .with("workloads", visible(&target.about().workloads.join(", ")))
         .with("processes", visible(&target.process_names("n1").join(", ")));
     entry.missing =
         target.missing(&TargetOptions { nodes: default_nodes(target), ..TargetOptions::default() });
@@ -108,7 +111,7 @@ fn target(target: &dyn Target) -> Entry {
     })
 }
 
-/// Returns the package that a message of [`Target::missing`] names, with its channel.
+/// Returns the package that a message of `Installation::missing` names, with its channel.
 fn package(message: &str) -> String {
     let named = message.split_once("install the package ").and_then(|(_, rest)| rest.split(',').next());
     named.unwrap_or("a program").replace('`', "")
@@ -136,15 +139,19 @@ fn title(listing: Listing) -> &'static str {
 
 fn entries(listing: Listing) -> Vec<Entry> {
     match listing {
-        Listing::Targets => targets::all().iter().map(|it| target(it.as_ref())).collect(),
+        Listing::Targets => {
+            targets::internal::built_in_targets().iter().map(|it| target(it.as_ref())).collect()
+        }
         Listing::Workloads => {
             let built_in =
                 workloads::all().iter().map(|entry| workload(entry.name, (entry.build)().as_ref()));
-            let own = targets::all().into_iter().flat_map(|it| Custom::of_target(it.as_ref(), it.name()));
+            let own = targets::internal::built_in_targets()
+                .into_iter()
+                .flat_map(|it| Custom::of_target(it.as_ref(), it.name()));
             built_in.chain(own.map(|it| workload(&it.source, &it.workload))).collect()
         }
         Listing::Faults => faults(),
-        Listing::Bugs => targets::all()
+        Listing::Bugs => targets::internal::built_in_targets()
             .iter()
             .flat_map(|target| target.bugs().into_iter().map(|bug| (target.name(), bug)))
             .map(|(target, bug)| {
@@ -221,7 +228,7 @@ fn named_faults() -> impl Iterator<Item = Entry> {
         )
         .with("amount", "command:NAME=… (the time until `end` runs, such as `5s`)");
     let mut drills = entry(FaultClass::Drill);
-    for target in targets::all() {
+    for target in targets::internal::built_in_targets() {
         for drill in target.drills(&TargetOptions::default()) {
             let aim = if drill.takes_nodes { "@…" } else { "" };
             drills = drills

@@ -15,7 +15,7 @@ pub(super) fn serve_target(words: impl Iterator<Item = std::ffi::OsString>) -> O
     {
         return None;
     }
-    let ended = targets::by_name(rest.first()?)?.serve(rest)?;
+    let ended = targets::internal::built_in_target(rest.first()?)?.capabilities().embedded?.serve(rest)?;
     Some(ended.map_or_else(|error| print_error(Exit::HarnessFailure, &error), |()| Exit::Valid))
 }
 

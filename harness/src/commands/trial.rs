@@ -83,9 +83,10 @@ fn plans(args: &TryArgs) -> Result<Vec<Plan>, PlanError> {
             let options = typed.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
             let typed = targets::TargetOptions { options, ..Default::default() };
             // A sharded cluster has no replicas to compare.
-            let suits =
-                |name: &&&str| **name != "convergence" || target.validate_workload(name, &typed).is_ok();
-            target.workloads().iter().filter(suits).map(|name| Some((*name).to_owned())).collect()
+            let suits = |name: &&&str| {
+                **name != "convergence" || target.guarantees().validate_workload(name, &typed).is_ok()
+            };
+            target.about().workloads.iter().filter(suits).map(|name| Some((*name).to_owned())).collect()
         }
         (named, _) => named.iter().cloned().map(Some).collect(),
     };
@@ -98,8 +99,8 @@ fn plans(args: &TryArgs) -> Result<Vec<Plan>, PlanError> {
             workload: workload.clone(),
             nodes: args
                 .nodes
-                .or(target.default_nodes())
-                .or(Some(DEFAULT_NODES.clamp(*target.nodes().start(), *target.nodes().end()))),
+                .or(target.about().default_nodes)
+                .or(Some(DEFAULT_NODES.clamp(*target.about().nodes.start(), *target.about().nodes.end()))),
             opt: args.opt.clone(),
             op_timeout: args.op_timeout,
             recovery_limit: args.recovery_limit,
@@ -126,6 +127,6 @@ fn plans(args: &TryArgs) -> Result<Vec<Plan>, PlanError> {
         plans.push(plan);
     }
     // The clients of all workloads are connected at once.
-    plans[0].target.expect_clients(plans.iter().map(|plan| plan.concurrency).sum());
+    plans[0].target.lifecycle().expect_clients(plans.iter().map(|plan| plan.concurrency).sum());
     Ok(plans)
 }

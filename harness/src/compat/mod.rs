@@ -14,3 +14,4 @@ pub mod nemesis;
 pub(crate) mod nodes_and_backends;
 pub(crate) mod paths;
 mod plan;
+mod target;

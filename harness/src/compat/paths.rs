@@ -191,8 +191,9 @@ pub mod exit {
 /// Validates the arguments of `run` and turns them into a plan.
 pub mod plan {
     pub use crate::compat::plan::Plan;
+    pub use crate::compat::target::target_by_name;
     pub use crate::engine::flags::shell::shell_words;
-    pub use crate::engine::lookup::{PlanError, target_by_name, workload_by_name};
+    pub use crate::engine::lookup::{PlanError, workload_by_name};
     pub use crate::engine::plan::FORMAT;
     pub use crate::engine::secrets::{message_without_secrets, without_secrets};
 }
@@ -202,9 +203,12 @@ pub mod run {
     #[doc(hidden)]
     pub use crate::compat::commands::run::*;
     pub use crate::compat::plan::execute;
-    pub use crate::engine::run::{
-        ExecuteError, Progress, Verbosity, cpu_usage, load, monitor, opener, recovery,
-    };
+    pub use crate::engine::run::{ExecuteError, Progress, Verbosity, cpu_usage, load, monitor, recovery};
+
+    /// Opens the target's clients for the load loop.
+    pub mod opener {
+        pub use crate::compat::target::TargetClients;
+    }
 
     /// Executes the phases of a run, from deployment to teardown.
     pub mod execute {

@@ -80,7 +80,7 @@ impl Plan {
             Servers::Assume,
         )?;
         Ok(Plan {
-            target: plan.target.clone(),
+            target: <dyn Target>::of_adapter(plan.target.clone()),
             workload: plan.workload.clone(),
             settings: plan.settings.clone(),
             nodes: plan.nodes.clone(),
@@ -105,7 +105,7 @@ impl Plan {
 
     fn current(&self) -> engine::Plan {
         let mut plan = self.built.clone();
-        plan.target = self.target.clone();
+        plan.target = self.target.clone().to_adapter();
         plan.workload = self.workload.clone();
         plan.settings = self.settings.clone();
         plan.nodes = self.nodes.clone();

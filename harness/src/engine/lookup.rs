@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use network::PartitionError;
 use results::internal::LogRules;
-use targets::Target;
+use targets::adapter::Adapter;
 use thiserror::Error;
 use workloads::Workload;
 use workloads::nearest::did_you_mean;
@@ -62,7 +62,7 @@ impl PlanError {
 ///
 /// # Errors
 /// Fails if the name is unknown or the file is invalid.
-pub fn target_by_name(name: &str) -> Result<Arc<dyn Target>, PlanError> {
+pub(crate) fn target_by_name(name: &str) -> Result<Arc<dyn Adapter>, PlanError> {
     if name.contains("://") {
         return Err(PlanError::Bad(
             "a URL is not a target; write `stormglass run redis --endpoint URL`, or the same with etcd"
@@ -73,20 +73,10 @@ pub fn target_by_name(name: &str) -> Result<Arc<dyn Target>, PlanError> {
         return targets::internal::load_target(Path::new(name))
             .map_err(|error| PlanError::Bad(error.to_string()));
     }
-    targets::by_name(name).ok_or_else(|| {
-        let all = targets::all();
+    targets::internal::built_in_target(name).ok_or_else(|| {
+        let all = targets::internal::built_in_targets();
         PlanError::unknown("target", name, &all.iter().map(|target| target.name()).collect::<Vec<_>>())
     })
-}
-
-/// Returns whether the target is a program that only the simulator can run.
-pub(crate) fn is_stepped(target: &dyn Target) -> bool {
-    target.adapter().is_some_and(|adapter| adapter.about().is_stepped)
-}
-
-/// Returns the varieties of `network` that break the target's assumptions.
-pub(crate) fn excluded_varieties(target: &dyn Target) -> &[&'static str] {
-    target.adapter().map_or(&[], |adapter| adapter.about().excluded_varieties)
 }
 
 pub(crate) fn is_file_name(target: &str) -> bool {
@@ -104,8 +94,8 @@ pub fn workload_by_name(name: &str) -> Result<Box<dyn Workload>, PlanError> {
 }
 
 /// Returns which lines in the logs of the target's servers are errors.
-pub(crate) fn log_rules(target: &dyn Target) -> LogRules {
-    let hunting = target.adapter().and_then(|adapter| adapter.capabilities().hunting);
+pub(crate) fn log_rules(target: &dyn Adapter) -> LogRules {
+    let hunting = target.capabilities().hunting;
     let settings = hunting.map(|it| it.hunt_settings()).unwrap_or_default();
     LogRules { errors: settings.log_errors, ignore: settings.log_ignore, fail: false }
 }

@@ -23,12 +23,13 @@ use std::time::Duration;
 use checkers::initial::Initial;
 use machines::nodes::kept::Keeping;
 use results::internal::{LogRules, TimeoutScope};
+use targets::TargetOptions;
+use targets::adapter::Adapter;
 use targets::endpoints::redact;
 use targets::target::Contact;
-use targets::{Target, TargetOptions};
 use workloads::{Workload, WorkloadOptions};
 
-use super::lookup::{PlanError, is_stepped, log_rules, target_by_name};
+use super::lookup::{PlanError, log_rules, target_by_name};
 use crate::engine::backend::Backend;
 use crate::engine::flags::defaults::{backend_kind, default_nodes};
 use crate::engine::flags::opt_file::OptFile;
@@ -52,7 +53,7 @@ pub(crate) const MIN_RATE: f64 = 0.01;
 #[derive(Clone)]
 pub(crate) struct Plan {
     /// The system under test.
-    pub(crate) target: Arc<dyn Target>,
+    pub(crate) target: Arc<dyn Adapter>,
     /// The workload, with its options applied.
     pub(crate) workload: Arc<dyn Workload>,
     /// The definition and the programs of a workload from a file.
@@ -155,14 +156,14 @@ impl Plan {
         let bad = |message: String| Err(PlanError::Bad(message));
         let seed = args.seed.unwrap_or(drawn_seed);
         let target = target_by_name(&args.target)?;
-        let redelivers_within = target.adapter().map_or(Duration::ZERO, |it| it.about().redelivers_within);
+        let redelivers_within = target.about().redelivers_within;
         let custom = Custom::of_run(args, target.as_ref())?;
         let target = match target {
             target if args.endpoint.is_empty() => target,
             target => endpoints::target(target.as_ref(), &args.endpoint, seed)?,
         };
         let client = args.client.as_deref().map(client::command).transpose()?;
-        let has_programs = client.is_some() || target.has_client_program();
+        let has_programs = client.is_some() || target.about().has_client_program;
         let mut workload = match custom {
             Some(custom) => Chosen::Custom(Box::new(custom)),
             None => Chosen::built_in(args, target.as_ref(), client.is_some())?,
@@ -216,8 +217,8 @@ impl Plan {
         }
         let seed = options.seed;
         if capabilities.has_virtual_time() {
-            simulated::validate(args, target.as_ref(), &options, workload.custom(), has_programs)?;
-        } else if is_stepped(target.as_ref()) {
+            simulated::validate(args, target.as_ref(), workload.custom(), has_programs)?;
+        } else if target.about().is_stepped {
             return bad(format!(
                 "{} names a program for the simulator; use `run` or `explore` without another backend",
                 args.target
@@ -245,7 +246,7 @@ impl Plan {
         };
         let fault_plan = faults::plan(args, &cluster)?;
         let refusal = faults::refusal::reason(&fault_plan, &cluster);
-        target.expect_clients(concurrency);
+        target.lifecycle().expect_clients(concurrency);
         let partitioned_clients =
             faults::partitioned_clients(target.as_ref(), &fault_plan.classes, concurrency);
         let backend = backend::configure(
@@ -258,7 +259,7 @@ impl Plan {
             partitioned_clients,
         )?;
         let host_name_warning =
-            host_names::warning(&backend, has_programs).filter(|_| target.uses_host_names());
+            host_names::warning(&backend, has_programs).filter(|_| target.about().uses_host_names);
         let rerun = rerun_command(program, typed_args, target.as_ref(), seed);
         let initial = initial::for_run(args, &args.initial, workload.as_ref())?;
         let may_stop = !args.keep_going && capabilities.can_end_early();
@@ -346,7 +347,7 @@ impl Plan {
         WorkloadOptions {
             concurrency: self.concurrency,
             nodes: self.nodes.len() as u32,
-            compare_and_set: self.target.compares_and_sets(&self.options),
+            compare_and_set: self.target.guarantees().compares_and_sets(&self.options),
         }
     }
 }
@@ -370,7 +371,7 @@ fn with_opt_file(args: &RunArgs) -> Result<RunArgs, PlanError> {
 }
 
 fn target_options(
-    target: &dyn Target,
+    target: &dyn Adapter,
     args: &RunArgs,
     options: Vec<(String, String)>,
     nodes: usize,
@@ -389,7 +390,7 @@ fn target_options(
 }
 
 /// Returns the shell command that repeats the run, with its seed and without secrets.
-fn rerun_command(program: &str, args: &RunArgs, target: &dyn Target, seed: u64) -> String {
+fn rerun_command(program: &str, args: &RunArgs, target: &dyn Adapter, seed: u64) -> String {
     let opt = args.opt.iter().map(|option| mask_secret(target, option)).collect();
     let endpoint = args.endpoint.iter().map(|endpoint| redact(endpoint)).collect();
     let args = RunArgs { seed: Some(seed), opt, endpoint, ..args.clone() };

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use checkers::{Event, Value};
 use results::internal::MESSAGES;
-use targets::Target;
+use targets::adapter::Adapter;
 use targets::endpoints::redact;
 use targets::internal::{holds_assertions, spellings};
 
@@ -31,8 +31,8 @@ pub(crate) struct Secrets(Vec<String>);
 
 impl Secrets {
     /// Returns those that the setup of a cluster has created. Only the process of the run knows them.
-    pub(crate) fn of_setup(target: &dyn Target) -> Self {
-        let secrets = target.formation().map(|it| it.setup_secrets()).unwrap_or_default();
+    pub(crate) fn of_setup(target: &dyn Adapter) -> Self {
+        let secrets = target.capabilities().formation.map(|it| it.setup_secrets()).unwrap_or_default();
         Self::new(&Vec::from_iter(secrets.into_values()))
     }
 
@@ -203,11 +203,11 @@ fn is_reference(value: &str) -> bool {
 }
 
 /// Returns `option` (`name=value`) with the value masked if it is a secret.
-pub(crate) fn mask_secret(target: &dyn Target, option: &str) -> String {
+pub(crate) fn mask_secret(target: &dyn Adapter, option: &str) -> String {
     let (name, value) = option.split_once('=').unwrap_or((option, ""));
     let is_secret = target.options().iter().any(|option| option.name == name && option.secret);
     // A reference to a secret is not itself secret.
-    if is_secret && !(is_reference(value) && target.refers_to_secrets()) {
+    if is_secret && !(is_reference(value) && target.about().refers_to_secrets) {
         format!("{name}=***")
     } else {
         mask_urls(option)
@@ -231,7 +231,7 @@ pub fn without_secrets(words: &[String]) -> Vec<String> {
 }
 
 /// Like [`without_secrets`], for a known target or none.
-fn mask_words(target: Option<&dyn Target>, words: &[String]) -> Vec<String> {
+fn mask_words(target: Option<&dyn Adapter>, words: &[String]) -> Vec<String> {
     let mask = |flag: &str, text: &str| match (flag, text.split_once('='), target) {
         ("--endpoint", ..) if !text.starts_with('-') => redact(text),
         ("--opt", Some((_, value)), _) if is_reference(value) => text.to_owned(),

@@ -161,7 +161,7 @@ impl FaultRunner {
         FaultRunner {
             partitions: Partitions::new(Arc::clone(&links)),
             connections: links.proxy().map(|proxy| ConnectionFaults::new(proxy, cluster.names())),
-            link_faults: LinkFaults::new(links, cluster.target().has_independent_servers()),
+            link_faults: LinkFaults::new(links, cluster.adapter().about().has_independent_servers),
             node_faults: NodeFaults::new(
                 Arc::clone(&cluster),
                 Arc::clone(&processes),

@@ -6,18 +6,19 @@ use async_trait::async_trait;
 use checkers::Value;
 use workloads::{Client, Op, Outcome};
 
-use crate::adapter::target::Target;
+use crate::adapter::Adapter;
 use crate::types::{NodeAddress, NodeStatus};
 
 /// A client that polls the status of one node.
 pub struct ElectionClient {
-    target: Arc<dyn Target>,
+    target: Arc<dyn Adapter>,
     node: NodeAddress,
 }
 
 impl ElectionClient {
     /// Creates a client that polls `node`.
-    pub fn new(target: Arc<dyn Target>, node: NodeAddress) -> Self {
+    #[doc(hidden)]
+    pub fn of_adapter(target: Arc<dyn Adapter>, node: NodeAddress) -> Self {
         ElectionClient { target, node }
     }
 }

@@ -1,8 +1,8 @@
 //! What the author of a target implements: the core trait [`Adapter`], and optional [`Capabilities`].
 //!
-//! Most systems need no Rust: a [target file](crate::file) describes them. Every adapter is a
-//! [`Target`](crate::Target), which is how the harness calls it. The two traits share method names, so import only
-//! one of them in a module. `Target` is the released trait; a new target implements only `Adapter`.
+//! Most systems need no Rust: a [target file](crate::file) describes them. Every adapter is also a
+//! [`Target`](crate::Target), the older trait that some released functions take. The two traits share method names,
+//! so import only one of them in a module.
 //!
 //! | Module | Contents |
 //! |---|---|
@@ -11,7 +11,6 @@
 //! | `guarantees`, `hunting` | what the system promises, and what a hunt may do to it |
 //! | `election` | a client that polls any target's node for its leader |
 //! | `queries` | what the harness asks, with the answers for an adapter that lacks the capability |
-//! | `target`, `as_target` | the released trait, and its implementation for every adapter |
 //!
 //! This adapter runs one Redis server, and has one capability:
 //!
@@ -88,7 +87,6 @@
 //! ```
 
 mod about;
-mod as_target;
 mod capabilities;
 pub(crate) mod election;
 pub(crate) mod formation;
@@ -96,7 +94,6 @@ mod guarantees;
 mod hunting;
 pub(crate) mod membership;
 mod queries;
-pub(crate) mod target;
 
 use std::path::Path;
 

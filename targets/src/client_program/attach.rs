@@ -5,7 +5,7 @@ use serde_json::json;
 use serving::internal::CollectTree;
 
 use super::{ExternalClient, Hello, PROTOCOL, Program, Server};
-use crate::adapter::target::Target;
+use crate::adapter::Adapter;
 use crate::io::proxy;
 use crate::types::masking::url_encode;
 use crate::types::{Access, Kind, NodeAddress, TargetOptions};
@@ -15,9 +15,10 @@ impl ExternalClient {
     ///
     /// # Errors
     /// Fails if the target does not support client programs, or the proxy cannot listen.
-    pub async fn attach(
+    #[doc(hidden)]
+    pub async fn of_adapter(
         program: Program,
-        target: &dyn Target,
+        target: &dyn Adapter,
         cluster: &[NodeAddress],
         home: usize,
         process: Process,
@@ -53,10 +54,10 @@ impl ExternalClient {
             seed: options.seed,
             op_timeout_ms: u64::try_from(options.op_timeout.as_millis()).unwrap_or(u64::MAX),
         };
-        let from_setup = target.formation().map(|it| it.setup_secrets()).unwrap_or_default();
+        let from_setup = target.capabilities().formation.map(|it| it.setup_secrets()).unwrap_or_default();
         let mut client =
             ExternalClient::new(program, hello).with_ips(cluster).with_secret_options(&from_setup);
-        client.footprint = target.footprint(options);
+        client.footprint = target.existing_servers().footprint(options);
         client.greeting.extend(&json!({
             "url": url(&access, &access.addresses[first]),
             "cluster": access.is_sharded.then_some(true),

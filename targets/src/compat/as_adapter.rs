@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use checkers::{Name, Process};
 use workloads::Client;
 
-use crate::adapter::target::Target;
+use super::released_trait::Target;
 use crate::adapter::{
     About, Adapter, Basis, Capabilities, Drills, ExistingServers, Failpoints, Guarantees, Inspection,
     Installation, Lifecycle, Processes, UserPrograms, WorkloadDefault,

@@ -4,7 +4,10 @@
 #![allow(deprecated, missing_docs)]
 
 mod as_adapter;
+mod as_target;
+pub(crate) mod functions;
 pub(crate) mod paths;
+pub(crate) mod released_trait;
 
 use crate::clients::stream::{Stream, TlsConfig};
 use crate::clients::web::WebConnection;

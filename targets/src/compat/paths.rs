@@ -31,9 +31,9 @@ pub mod membership {
     pub use crate::adapter::membership::{JoiningOrder, Membership};
 }
 
-/// The trait through which callers use a system under test, and the values that they exchange.
+/// The older trait for a system under test, and the values that adapters and the harness exchange.
 pub mod target {
-    pub use crate::adapter::target::Target;
+    pub use crate::compat::released_trait::Target;
     pub use crate::types::{
         Access, Bug, Contact, Failpoint, FileContent, Launch, NodeAddress, NodeFile, NodeStatus, OptionError,
         OwnWorkloads, ProcessSpec, Program, READY_WITHIN, RESERVED, ServerInfo, StopSignal, TargetOption,

@@ -133,7 +133,7 @@ pub fn load(path: &Path) -> Result<FileTarget, FileError> {
 }
 
 /// Like [`load`], and also reads a file with a `[simulation]` table.
-pub(crate) fn load_any(path: &Path) -> Result<Arc<dyn crate::adapter::target::Target>, FileError> {
+pub(crate) fn load_any(path: &Path) -> Result<Arc<dyn crate::adapter::Adapter>, FileError> {
     let (text, base_dir) = read_file(path)?;
     let top = Field::from_toml(path, &text)?;
     if top.get(stepped::TABLE).is_some() {

@@ -72,7 +72,7 @@ impl FileTarget {
 }
 
 /// Folds `init` and the settings of `server` into one command line for this machine. It serves programs
-/// that run [`Target::process`](crate::Target::process) themselves; the harness runs the stages.
+/// that run [`Adapter::process`](crate::adapter::Adapter::process) themselves; the harness runs the stages.
 pub(super) fn standalone(server: ProcessSpec, stages: &[Stage], data: &Path) -> ProcessSpec {
     let launch = |name| stages.iter().map(|stage| &stage.launch).find(|launch| launch.name == name);
     let words = |spec: &ProcessSpec| match &spec.program {

@@ -70,7 +70,8 @@ impl DrillRequest {
     }
 
     /// Returns the outcome for a system that does not have this drill.
-    pub(crate) fn unsupported(&self) -> DrillOutcome {
+    #[doc(hidden)]
+    pub fn unsupported(&self) -> DrillOutcome {
         DrillOutcome::Refused(format!("this system has no drill `{}`", self.name))
     }
 }

@@ -7,14 +7,15 @@ mod stages;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use results::internal::NotStarted;
 use serde_json::{Value as Json, json};
+use targets::adapter::Adapter;
 use targets::formation::Formation;
 use targets::target::Launch;
-use targets::{NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOptions};
+use targets::{NodeAddress, NodeStatus, OptionError, ProcessSpec, TargetOptions};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -52,7 +53,9 @@ pub struct NodeHandle {
 
 /// All nodes of a run.
 pub struct Cluster {
-    target: Arc<dyn Target>,
+    target: Arc<dyn Adapter>,
+    /// The same, for the released method `target`, which returns a reference.
+    pub(crate) released: OnceLock<Arc<dyn targets::Target>>,
     options: TargetOptions,
     addresses: Vec<NodeAddress>,
     names: Vec<String>,
@@ -72,12 +75,14 @@ pub struct Cluster {
 
 impl Cluster {
     /// Creates a cluster without starting any server.
-    pub fn new(target: Arc<dyn Target>, options: TargetOptions, nodes: Vec<NodeHandle>) -> Self {
+    #[doc(hidden)]
+    pub fn of_adapter(target: Arc<dyn Adapter>, options: TargetOptions, nodes: Vec<NodeHandle>) -> Self {
         let addresses: Vec<NodeAddress> = nodes.iter().map(|handle| handle.address.clone()).collect();
         let names = addresses.iter().map(|address| address.name.to_string()).collect();
         let (starts, joining) = (Mutex::default(), Mutex::default());
         Cluster {
             target,
+            released: OnceLock::new(),
             options,
             addresses,
             names,
@@ -102,7 +107,8 @@ impl Cluster {
     }
 
     /// Returns the system under test.
-    pub fn target(&self) -> &Arc<dyn Target> {
+    #[doc(hidden)]
+    pub fn adapter(&self) -> &Arc<dyn Adapter> {
         &self.target
     }
 
@@ -164,7 +170,14 @@ impl Cluster {
     pub async fn start_server(&self, name: &str) -> Result<Json, FailedStart> {
         self.start_until(name, Readiness::Serving).await.map_err(|mut failure| {
             // The error quotes the server's log.
-            for secret in self.target.formation().map(Formation::setup_secrets).unwrap_or_default().values() {
+            for secret in self
+                .target
+                .capabilities()
+                .formation
+                .map(Formation::setup_secrets)
+                .unwrap_or_default()
+                .values()
+            {
                 failure.mask(secret);
             }
             failure
@@ -174,7 +187,7 @@ impl Cluster {
     async fn start_until(&self, name: &str, readiness: Readiness<'_>) -> Result<Json, FailedStart> {
         let handle = self.handle(name)?;
         // An existing server may stay down. The recovery phase shows whether the system serves without it.
-        if self.target.endpoint(&handle.address).is_some() {
+        if self.target.existing_servers().endpoint(&handle.address).is_some() {
             return Ok(json!({"node": name, "already_running": true}));
         }
         let already_running = !self.start_unless_running(name, handle).await?;
@@ -194,7 +207,7 @@ impl Cluster {
             let answer = self.probe(handle, readiness).await;
             let state = handle.server_state().await?;
             let waited = began.elapsed();
-            if let Some(reason) = self.target.misconfigured() {
+            if let Some(reason) = self.target.lifecycle().misconfigured() {
                 return Err(handle.error(reason).into());
             }
             match (&state.end, &answer) {
@@ -213,11 +226,12 @@ impl Cluster {
                 (None, Err(_)) if state.stopped => {
                     return Ok(json!({"node": name, "pid": state.pid, "stopped": true}));
                 }
-                (None, Err(reason)) if waited >= self.target.ready_within() => {
-                    let seconds = self.target.ready_within().as_secs();
+                (None, Err(reason)) if waited >= self.target.about().ready_within => {
+                    let seconds = self.target.about().ready_within.as_secs();
                     let advice = self
                         .target
-                        .formation()
+                        .capabilities()
+                        .formation
                         .map_or("", |_| "; `within = SECONDS` in the target file's `ready` raises the limit");
                     let what = format!("did not answer within {seconds} s ({reason}){advice}");
                     return Err(handle.with_log(what).await);
@@ -234,7 +248,7 @@ impl Cluster {
             match readiness {
                 Readiness::Up(formation) => formation.is_up(&handle.address).await,
                 Readiness::Serving => {
-                    if let Some(formation) = self.target.formation() {
+                    if let Some(formation) = self.target.capabilities().formation {
                         formation.after_start(&handle.address, &self.addresses).await?;
                     }
                     self.target.status(&handle.address).await.map(drop)
@@ -260,7 +274,7 @@ impl Cluster {
     async fn start_unless_running(&self, name: &str, handle: &NodeHandle) -> Result<bool, FailedStart> {
         // Targets track every request for a process as a start, so ask only if one is needed.
         let mut before = Survey::default();
-        if let Some(stages) = self.target.stages(name) {
+        if let Some(stages) = self.target.capabilities().processes.and_then(|it| it.stages(name)) {
             before = handle.survey().await?;
             if before.running(Launch::SERVER).is_some() {
                 return self.start_stages(handle, &stages, &before).await;
@@ -275,7 +289,7 @@ impl Cluster {
             let error = if self.joins(name) { StartError::Server(error) } else { StartError::Ours(error) };
             FailedStart { error, facts: None }
         })?;
-        if let Some(stages) = self.target.stages(name) {
+        if let Some(stages) = self.target.capabilities().processes.and_then(|it| it.stages(name)) {
             self.processes.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), process);
             return self.start_stages(handle, &stages, &before).await;
         }
@@ -329,7 +343,7 @@ impl Cluster {
     async fn process(&self, name: &str, handle: &NodeHandle) -> Result<ProcessSpec, OptionError> {
         let (joins, options) = (self.joins(name), self.options_of(name));
         let (address, all, data) = (&handle.bound, &self.addresses, &handle.data_dir);
-        match self.target.membership().filter(|_| joins) {
+        match self.target.capabilities().membership.filter(|_| joins) {
             Some(membership) => membership.joining_process(address, all, data, &options).await,
             None => self.target.process(address, all, data, &options),
         }

@@ -12,9 +12,8 @@ use machines::nodes::cluster::{Cluster, NodeHandle};
 use machines::nodes::local::{DATA, LOG, LocalNode, LocalNodeConfig, OnCrash};
 use machines::nodes::node::{Answer, Node, Task};
 use serde_json::Value as Json;
-use targets::{
-    Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, Target, TargetOption, TargetOptions,
-};
+use targets::adapter::{About, Adapter};
+use targets::{NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, TargetOptions};
 use workloads::Client;
 
 /// A server command that does nothing.
@@ -37,24 +36,9 @@ impl Default for FakeTarget {
 }
 
 #[async_trait]
-impl Target for FakeTarget {
-    fn name(&self) -> &'static str {
-        "fake"
-    }
-    fn summary(&self) -> &'static str {
-        "any program"
-    }
-    fn workloads(&self) -> &'static [&'static str] {
-        &["register"]
-    }
-    fn bugs(&self) -> Vec<Bug> {
-        Vec::new()
-    }
-    fn options(&self) -> Vec<TargetOption<'_>> {
-        Vec::new()
-    }
-    fn validate(&self, _: &TargetOptions) -> Result<(), OptionError> {
-        Ok(())
+impl Adapter for FakeTarget {
+    fn about(&self) -> About<'_> {
+        About::new("fake", "any program", &["register"])
     }
 
     fn process(
@@ -120,7 +104,7 @@ pub(crate) fn cluster_of(
         NodeHandle { bound: address.clone(), address, data_dir, log, node: make(node) }
     };
     let nodes = (1..=nodes).map(handle).collect();
-    (Arc::new(Cluster::new(Arc::new(target), TargetOptions::default(), nodes)), crashes)
+    (Arc::new(Cluster::of_adapter(Arc::new(target), TargetOptions::default(), nodes)), crashes)
 }
 
 /// Performs a task and returns its evidence, or `None` if there was nothing to do.

@@ -16,7 +16,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use targets::{Target, TargetOptions};
+use targets::TargetOptions;
+use targets::adapter::Adapter;
 
 use super::disk::NodeDisk;
 use super::keep_task::{Action, KeepTask};
@@ -39,8 +40,10 @@ impl Keeping {
     }
 
     /// Creates the cache before the sandbox is entered, where a new directory in `/tmp` would not last.
-    pub fn prepare(&self, target: &dyn Target, options: &TargetOptions) {
-        if !self.fresh && matches!(target.formation().map(|it| it.keep(&[], options)), Some(Ok(Some(_)))) {
+    pub fn prepare(&self, target: &dyn Adapter, options: &TargetOptions) {
+        if !self.fresh
+            && matches!(target.capabilities().formation.map(|it| it.keep(&[], options)), Some(Ok(Some(_))))
+        {
             // The deployment reports the error.
             let Ok(cache) = cache::Cache::open() else { return };
             // Machines that share a home directory may have different networks.

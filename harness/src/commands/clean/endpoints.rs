@@ -9,8 +9,9 @@ use machines::backend::docker::owner::{ControllerState, Owner};
 use machines::exit::Exit;
 use machines::output::{self, print_error};
 use results::text::visible;
+use targets::TargetOptions;
+use targets::adapter::Adapter;
 use targets::endpoints::{FROM_ENVIRONMENT, Footprint, Record};
-use targets::{Target, TargetOptions};
 
 use crate::commands::cli::CleanArgs;
 use crate::engine::flags::opt_file::OptFile;
@@ -126,8 +127,13 @@ async fn connect(args: &CleanArgs) -> Result<Arc<Footprint>, String> {
     for name in names {
         match target(name, &addresses, &args.opt) {
             Err(error) => unfit.push((name, error.to_string())),
-            Ok(target) => match target.connect(&settings).await {
-                Ok(_) => return target.footprint(&settings).ok_or(format!("{name} keeps no list of keys")),
+            Ok(target) => match target.existing_servers().connect(&settings).await {
+                Ok(_) => {
+                    return target
+                        .existing_servers()
+                        .footprint(&settings)
+                        .ok_or(format!("{name} keeps no list of keys"));
+                }
                 Err(error) if REDIS_ERRORS.iter().any(|text| error.reason.contains(text)) => {
                     return Err(error.reason);
                 }
@@ -143,7 +149,7 @@ async fn connect(args: &CleanArgs) -> Result<Arc<Footprint>, String> {
 }
 
 /// Only the `typed` options must be the target's, because a file may also have those of a workload.
-fn target(name: &str, addresses: &[String], typed: &[String]) -> Result<Arc<dyn Target>, PlanError> {
+fn target(name: &str, addresses: &[String], typed: &[String]) -> Result<Arc<dyn Adapter>, PlanError> {
     let target = endpoints::target(target_by_name(name)?.as_ref(), addresses, 0)?;
     let known: Vec<_> = target.options().iter().map(|option| option.name).collect();
     match typed.iter().filter_map(|pair| pair.split('=').next()).find(|name| !known.contains(name)) {

@@ -169,7 +169,7 @@ impl Search for Explorer<'_> {
         self.issued += 1;
         let varied = self.guide.as_ref().and_then(|guide| {
             let plan = fresh.plan().ok()?;
-            guide.vary(&fresh, &plan.schedule.steps, plan.target.elects_primary())
+            guide.vary(&fresh, &plan.schedule.steps, plan.target.about().elects_primary)
         });
         Some(varied.unwrap_or(fresh))
     }

@@ -113,8 +113,7 @@ impl Scenario {
     /// Returns what the target says about hunts, or else the defaults.
     pub(crate) fn hunt_settings(&self) -> HuntSettings {
         let target = target_by_name(&self.args.target).ok();
-        let adapter = target.as_ref().and_then(|target| target.adapter());
-        adapter.map(|it| it.hunt_settings(&typed_options(&self.args))).unwrap_or_default()
+        target.map(|it| it.hunt_settings(&typed_options(&self.args))).unwrap_or_default()
     }
 
     pub(crate) fn plan(&self) -> Result<Plan, PlanError> {

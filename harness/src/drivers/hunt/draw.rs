@@ -249,9 +249,13 @@ impl Drawer<'_> {
     fn sizes(&self) -> Vec<usize> {
         let target = &self.menu.plan().target;
         let sizes = target
-            .default_nodes()
+            .about()
+            .default_nodes
             .map_or(vec![3, 3, 3, 4, 5, 5], |usual| vec![usual, usual, usual, usual + 2]);
-        sizes.into_iter().map(|size| size.clamp(*target.nodes().start(), *target.nodes().end())).collect()
+        sizes
+            .into_iter()
+            .map(|size| size.clamp(*target.about().nodes.start(), *target.about().nodes.end()))
+            .collect()
     }
 
     fn attempt(&self, seed: u64, classic: Option<&Classic>, random: &mut ChaCha8Rng) -> Drawn {

@@ -62,7 +62,8 @@ impl Drawer<'_> {
     /// Returns the same with a long fault, if the short one showed no failover and the budget has room.
     pub(super) fn slow_failover(&self, seed: u64) -> Option<Drawn> {
         let length = LONG_FAULT.min(Duration::from_secs(self.longest as u64));
-        let is_needed = self.measured.failover_seconds.is_none() && self.menu.plan().target.elects_primary();
+        let is_needed =
+            self.measured.failover_seconds.is_none() && self.menu.plan().target.about().elects_primary;
         self.failover(seed, length).filter(|_| is_needed && length > 2 * SHORT_FAULT)
     }
 }

@@ -9,7 +9,7 @@ use super::choice::{Choice, Varieties, on_nodes};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::engine::doctor;
-use crate::engine::lookup::{PlanError, excluded_varieties};
+use crate::engine::lookup::PlanError;
 use crate::engine::plan::Plan;
 use crate::faults::kinds::network::HOLDS_MESSAGES;
 use crate::faults::spec::FaultError;
@@ -75,7 +75,7 @@ impl Menu {
 
     /// Returns whether faults can be aimed at a primary.
     pub(super) fn has_primary(&self) -> bool {
-        self.plan().target.adapter().is_some_and(|it| it.about().has_primary())
+        self.plan().target.about().has_primary()
     }
 
     pub(super) fn plan(&self) -> &Plan {
@@ -89,7 +89,9 @@ impl Menu {
         for entry in &self.settings.survives {
             let mut choices = Choice::expand(entry)?;
             if choices.len() > 1 {
-                choices.retain(|choice| !choice.is_any_of(FaultClass::Network, excluded_varieties(target)));
+                choices.retain(|choice| {
+                    !choice.is_any_of(FaultClass::Network, target.about().excluded_varieties)
+                });
             }
             all.extend(choices);
         }
@@ -111,7 +113,7 @@ impl Menu {
         others.retain(|other| !has(&all, &other.spec));
         all.extend(others.into_iter().map(|other| Choice { is_promised: false, ..other }));
         // Servers that do not talk to each other have no traffic that a `network` fault could touch.
-        if target.has_independent_servers() {
+        if target.about().has_independent_servers {
             let is_network = |choice: &Choice| choice.class() == Some(FaultClass::Network);
             let is_named =
                 self.settings.survives.iter().flat_map(|it| Choice::parse(it)).any(|it| is_network(&it));
@@ -185,7 +187,7 @@ fn lacking_classes(plan: &Plan) -> BTreeMap<String, String> {
     if plan.impossible.is_empty() {
         return BTreeMap::new();
     }
-    let applies = |class: &&FaultClass| **class != FaultClass::Disk || plan.target.uses_disk();
+    let applies = |class: &&FaultClass| **class != FaultClass::Disk || plan.target.about().uses_disk;
     let lack =
         |class: &FaultClass| Some((class.to_string(), doctor::lack_of_machine(*class, plan.backend.kind())?));
     plan.fault_classes.iter().filter(applies).filter_map(lack).collect()
@@ -210,7 +212,7 @@ fn workloads(args: &HuntArgs, calm: &Scenario) -> Result<Vec<(String, Plan)>, St
         crate::engine::lookup::target_by_name(&args.run.target).map_err(|error| error.to_string())?;
     // Nothing says which workloads a program from the command line has.
     let has_one = args.run.client.is_some() || calm.hunt_settings().tuning.has_one_workload;
-    let offered = target.workloads().iter().take(if has_one { 1 } else { usize::MAX });
+    let offered = target.about().workloads.iter().take(if has_one { 1 } else { usize::MAX });
     let names = args
         .run
         .workload

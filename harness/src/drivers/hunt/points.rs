@@ -252,7 +252,7 @@ fn step_at(
     ];
     // A crash before a call is much like one after the previous call, so the two begin with different faults.
     faults.rotate_right(if point.is_after { 0 } else { 2 });
-    let aims: &[NodeSelector] = match menu.plan().target.elects_primary() && nodes.len() > 1 {
+    let aims: &[NodeSelector] = match menu.plan().target.about().elects_primary && nodes.len() > 1 {
         true => &[NodeSelector::All, NodeSelector::All, NodeSelector::Primaries, NodeSelector::One],
         false => &[NodeSelector::All, NodeSelector::One],
     };

@@ -21,7 +21,6 @@ use crate::drivers::failure_search::repeat;
 use crate::drivers::failure_search::sample::{Sample, Sampler};
 use crate::drivers::failure_search::shrink::case::copy_without_data;
 use crate::drivers::failure_search::sighting::Sighting;
-use crate::engine::lookup::is_stepped;
 
 /// A simulated run depends on the results up to this many runs before it.
 const WINDOW: usize = 16;
@@ -232,7 +231,7 @@ impl Searcher<'_, '_> {
             || hunt.runs == FIRST_REUSE
             || hunt.findings.len() < MAX_FINDINGS && sample.failures.iter().any(is_new);
         let problem = sample.trace.defect.clone().or_else(|| {
-            let is_due = is_due && sample.has_verdict() && is_stepped(menu.plan().target.as_ref());
+            let is_due = is_due && sample.has_verdict() && menu.plan().target.about().is_stepped;
             is_due.then(|| repeat::in_new_process(&drawn.scenario, sample, interrupt))?
         });
         problem.map_or(Ok(()), |problem| {

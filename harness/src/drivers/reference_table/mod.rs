@@ -176,10 +176,10 @@ fn a_history_in_maelstroms_format_gets_the_verdict_of_its_run() {
 #[test]
 fn every_workload_and_promise_has_its_cells() {
     let sections = table::read();
-    let target = targets::by_name("reference").unwrap();
+    let target = targets::internal::built_in_target("reference").unwrap();
     for entry in workloads::all() {
         let name = entry.name;
-        assert!(target.workloads().contains(&name), "the reference store does not serve `{name}`");
+        assert!(target.about().workloads.contains(&name), "the reference store does not serve `{name}`");
         let section = sections.iter().find(|section| section.heading == name);
         let listed = section.unwrap_or_else(|| panic!("table.txt has no section `{name}`")).promises();
         for promise in promises_of(entry) {

@@ -237,7 +237,7 @@ fn words(source: &Source<'_>, field: &Field) -> Parsed<(Vec<String>, Estimate)> 
 
 /// Expands a `[[bugs]]` table. The bug catalogue supplies the commands.
 fn bug_cases(source: &Source<'_>, table: &Field, size: &mut Size) -> Parsed<Vec<Case>> {
-    let catalogue: Vec<(String, Bug)> = targets::all()
+    let catalogue: Vec<(String, Bug)> = targets::internal::built_in_targets()
         .iter()
         .flat_map(|target| target.bugs().into_iter().map(|bug| (target.name().to_owned(), bug)))
         .collect();

@@ -39,7 +39,7 @@ pub(crate) fn test_clients(
     });
     let (Environment { seats, links, keeper, .. }, _) =
         backend.create(&plan.keeping, &nodes, &on_crash, &runtime, &interrupt, std::time::Instant::now())?;
-    let cluster = Cluster::new(Arc::clone(&plan.target), plan.options.clone(), seats);
+    let cluster = Cluster::of_adapter(Arc::clone(&plan.target), plan.options.clone(), seats);
     let on_event = |event| match event {
         DeployEvent::Notice(line) => output::note(&visible(&line)),
         DeployEvent::Warning(text) => output::note(&format!("warning: {}", visible(&text))),

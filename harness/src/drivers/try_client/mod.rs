@@ -69,7 +69,7 @@ async fn run(
         let greeted = subject.programs.scope(async {
             match plan.client {
                 Some(_) => clients(plan).try_program().await,
-                None => plan.target.try_client(cluster.addresses(), &plan.options).await,
+                None => plan.target.lifecycle().try_client(cluster.addresses(), &plan.options).await,
             }
         });
         if let Err(reason) = greeted.await {
@@ -90,8 +90,7 @@ async fn run(
                     false => generated::ask(subject, &subjects[..at], &options, logs, &mut section).await,
                 };
                 section.detects = Some(Detects::of(detections(plan)));
-                let inspection = plan.target.adapter().and_then(|adapter| adapter.capabilities().inspection);
-                if inspection.is_some_and(|it| it.has_sent_unmarked_body()) {
+                if plan.target.inspection().has_sent_unmarked_body() {
                     section.find(&problem::UNMARKED_BODY, "");
                 }
                 // Under faults, a workload that is already wrong would only repeat its findings.

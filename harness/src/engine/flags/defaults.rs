@@ -1,7 +1,7 @@
 //! The values of flags whose default depends on the target or on other flags.
 
-use targets::Target;
-use targets::internal::{is_stepped, maelstrom};
+use targets::adapter::Adapter;
+use targets::internal::{is_routed, is_stepped};
 
 use super::args::RunArgs;
 use crate::engine::backend::BackendKind;
@@ -11,8 +11,9 @@ use crate::engine::lookup::is_file_name;
 const DEFAULT_NODES: usize = 5;
 
 /// Returns the cluster size of a run without `--nodes`.
-pub(crate) fn default_nodes(target: &dyn Target) -> usize {
-    target.default_nodes().unwrap_or(DEFAULT_NODES).clamp(*target.nodes().start(), *target.nodes().end())
+pub(crate) fn default_nodes(target: &dyn Adapter) -> usize {
+    let about = target.about();
+    about.default_nodes.unwrap_or(DEFAULT_NODES).clamp(*about.nodes.start(), *about.nodes.end())
 }
 
 /// Returns the selected backend. `--endpoint`, `--node` and `--image` each imply one, and so does a target file
@@ -32,5 +33,5 @@ pub(crate) fn backend_kind(args: &RunArgs) -> BackendKind {
         }
         (true, None) => BackendKind::Local,
     });
-    if kind == BackendKind::Local && args.target == maelstrom::NAME { BackendKind::Routed } else { kind }
+    if kind == BackendKind::Local && is_routed(&args.target) { BackendKind::Routed } else { kind }
 }

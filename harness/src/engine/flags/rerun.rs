@@ -65,7 +65,9 @@ fn shortened(command: &str) -> Option<String> {
     let (start, rest) = words.split_at_checked(2).filter(|(start, _)| start[1] == "run")?;
     let mut args = parse(rest.iter().map(String::as_str)).ok()?;
     // The default size of a target file is unknown, because the file may have changed.
-    if let Some(target) = targets::all().iter().find(|target| target.name() == args.target) {
+    if let Some(target) =
+        targets::internal::built_in_targets().iter().find(|target| target.name() == args.target)
+    {
         args.nodes.take_if(|nodes| *nodes == default_nodes(target.as_ref()));
     }
     Some(shell_words(&[start.to_vec(), arguments(&args)].concat()))

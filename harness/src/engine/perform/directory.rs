@@ -16,6 +16,7 @@ use results::store::{RunDir, RunName};
 use results::text::visible;
 use serde_json::Value as Json;
 use serving::simulator::Trace;
+use targets::adapter::Basis;
 use tracing::subscriber::DefaultGuard;
 
 use super::steps::perform;
@@ -123,7 +124,9 @@ fn announce(plan: &Plan, progress: &Progress) {
         plan.seed
     ));
     // `valid` means less than usual if the target has lowered the guarantee.
-    for (name, value) in plan.target.workload_defaults(plan.workload.name(), &plan.options) {
+    for (name, value) in
+        plan.target.workload_defaults(plan.workload.name(), &plan.options, Basis::Configuration)
+    {
         if ["isolation", "promise"].contains(&&*name) && plan.settings.contains(&format!("{name}={value}")) {
             progress
                 .println(&format!("guarantee to check: {}; --opt promise selects another", visible(&value)));

@@ -14,7 +14,6 @@ use super::storage::{AnyError, Storage};
 use crate::engine::backend::simulated::Simulation;
 use crate::engine::check::failures::ServerOutput;
 use crate::engine::check::{Detail, Options};
-use crate::engine::lookup::is_stepped;
 use crate::engine::plan::Plan;
 use crate::engine::run::{Progress, Verbosity};
 use crate::engine::secrets::Secrets;
@@ -57,7 +56,7 @@ impl Storage for Memory<'_> {
 
     fn begin(&self, plan: &Plan, _: &StoredPlan, simulation: Option<&Simulation>) -> Result<(), AnyError> {
         // Logs cost time, and a server in this process cannot panic without crashing.
-        let may_log_errors = is_stepped(plan.target.as_ref()) || !plan.log_rules.errors.is_empty();
+        let may_log_errors = plan.target.about().is_stepped || !plan.log_rules.errors.is_empty();
         if let Some(simulation) = simulation.filter(|_| may_log_errors) {
             simulation.keep_logs();
         }

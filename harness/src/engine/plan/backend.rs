@@ -6,8 +6,9 @@ use disk::NameRule;
 use machines::backend::docker;
 use machines::backend::local::LocalOptions;
 use machines::backend::ssh::SshOptions;
+use targets::TargetOptions;
+use targets::adapter::Adapter;
 use targets::internal::maelstrom::{Maelstrom, Settings};
-use targets::{Target, TargetOptions};
 
 use super::faults::FaultPlan;
 use crate::engine::backend::{Backend, BackendKind, routed, simulated};
@@ -19,7 +20,7 @@ use crate::faults::{Fault, FaultClass};
 pub(super) fn node_names(
     args: &RunArgs,
     backend_kind: BackendKind,
-    target: &dyn Target,
+    target: &dyn Adapter,
     options: &TargetOptions,
 ) -> Result<Vec<String>, PlanError> {
     let bad = |message: &str| Err(PlanError::Bad(message.to_owned()));
@@ -43,7 +44,7 @@ fn router_settings(options: &TargetOptions) -> Result<Settings, PlanError> {
 pub(super) fn configure(
     args: &RunArgs,
     backend_kind: BackendKind,
-    target: &Arc<dyn Target>,
+    target: &Arc<dyn Adapter>,
     options: &TargetOptions,
     workload: &'static str,
     fault_plan: &FaultPlan,

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use network::address::MAX_NODES;
+use targets::TargetOptions;
+use targets::adapter::Adapter;
 use targets::clients::connect_limit;
 use targets::endpoints::Endpoints;
 use targets::target::Contact;
-use targets::{Target, TargetOptions};
 
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
@@ -24,15 +25,15 @@ pub(crate) enum Servers {
 
 /// Returns a target that connects to running servers of the same system.
 pub(crate) fn target(
-    target: &dyn Target,
+    target: &dyn Adapter,
     addresses: &[String],
     seed: u64,
-) -> Result<Arc<dyn Target>, PlanError> {
-    let Some(kind) = target.elsewhere() else {
+) -> Result<Arc<dyn Adapter>, PlanError> {
+    let Some(kind) = target.about().endpoint_kind else {
         let name = target.name();
         return Err(PlanError::Bad(format!("--endpoint supports redis, redis-lock and etcd, not {name}")));
     };
-    let is_redlock = target.name() == targets::redis_lock::NAME && target.has_independent_servers();
+    let is_redlock = target.name() == targets::redis_lock::NAME && target.about().has_independent_servers;
     let target = Endpoints::new(kind, addresses, seed).map_err(|error| PlanError::Bad(error.to_string()))?;
     Ok(Arc::new(if is_redlock { target.with_redlock() } else { target }))
 }
@@ -53,14 +54,15 @@ pub(super) fn connect_timeout(args: &RunArgs) -> Result<Duration, PlanError> {
 
 /// Contacts the servers. Those beyond the maximum number of nodes are used, but are no client's home.
 pub(super) fn contact(
-    target: &dyn Target,
+    target: &dyn Adapter,
     options: &TargetOptions,
     connect_timeout: Duration,
 ) -> Result<Contact, PlanError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime =
         runtime.map_err(|error| PlanError::Bad(format!("cannot contact the endpoints: {error}")))?;
-    let contact = runtime.block_on(connect_limit::scope(connect_timeout, target.connect(options)));
+    let contact =
+        runtime.block_on(connect_limit::scope(connect_timeout, target.existing_servers().connect(options)));
     // A name lookup that timed out may still be blocking a thread.
     runtime.shutdown_timeout(Duration::from_millis(100));
     let contact =

@@ -13,12 +13,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use network::address::MAX_LANES;
-use targets::{Target, TargetOptions};
+use targets::TargetOptions;
+use targets::adapter::Adapter;
 
 use crate::engine::backend::{BackendKind, Capabilities};
 use crate::engine::doctor;
 use crate::engine::flags::RunArgs;
-use crate::engine::lookup::{PlanError, excluded_varieties};
+use crate::engine::lookup::PlanError;
 use crate::faults::kinds::rolling::Roll;
 use crate::faults::profile::{Profile, standard_specs};
 use crate::faults::spec::NamedSpec;
@@ -77,15 +78,15 @@ impl FaultTiming {
 
 /// Returns how many clients are partitioned along with their home nodes. Otherwise a partition between
 /// servers that do not talk to each other would cut no traffic.
-pub(super) fn partitioned_clients(target: &dyn Target, classes: &[FaultClass], clients: u32) -> u32 {
-    let applies = target.has_independent_servers() && classes.contains(&FaultClass::Partition);
+pub(super) fn partitioned_clients(target: &dyn Adapter, classes: &[FaultClass], clients: u32) -> u32 {
+    let applies = target.about().has_independent_servers && classes.contains(&FaultClass::Partition);
     // The other lanes are left for clients that the schedule names.
     if applies { clients.min(MAX_LANES as u32 / 2) } else { 0 }
 }
 
 /// The cluster for which faults are planned.
 pub(super) struct ClusterInfo<'a> {
-    pub(super) target: &'a dyn Target,
+    pub(super) target: &'a dyn Adapter,
     pub(super) nodes: &'a [String],
     pub(super) backend_kind: BackendKind,
     pub(super) clients: u32,
@@ -107,7 +108,7 @@ impl ClusterInfo<'_> {
 
     /// Existing servers report their roles, although a run does not wait for them to elect a primary.
     fn has_primaries(&self) -> bool {
-        self.target.adapter().is_some_and(|it| it.about().has_primary()) || !self.backend().manages_servers()
+        self.target.about().has_primary() || !self.backend().manages_servers()
     }
 }
 
@@ -287,7 +288,7 @@ fn drawn(
         after: triggers::trigger(args),
         most_at_once: args.max_faults.map(|most| most as usize).or(profile.most_at_once()),
         clients,
-        has_primaries: target.elects_primary(),
+        has_primaries: target.about().elects_primary,
         impossible: not_drawn(cluster, is_profile),
         failpoints: target.failpoints().iter().map(|point| point.name.to_owned()).collect(),
     };
@@ -330,11 +331,12 @@ fn drawn(
 
 /// Returns the kinds that a request for their whole class does not include.
 fn not_drawn(cluster: &ClusterInfo<'_>, is_profile: bool) -> Vec<(FaultClass, &'static str)> {
+    let about = cluster.target.about();
     let mut kinds = cluster.backend().not_drawn.to_vec();
-    if is_profile && cluster.backend().has_local_processes() && !cluster.target.restarts_after_fsync_error() {
+    if is_profile && cluster.backend().has_local_processes() && !about.restarts_after_fsync_error {
         kinds.push((FaultClass::Disk, "fsync-error"));
     }
-    kinds.extend(excluded_varieties(cluster.target).iter().map(|variety| (FaultClass::Network, *variety)));
+    kinds.extend(about.excluded_varieties.iter().map(|variety| (FaultClass::Network, *variety)));
     kinds
 }
 
@@ -343,12 +345,10 @@ fn not_drawn(cluster: &ClusterInfo<'_>, is_profile: bool) -> Vec<(FaultClass, &'
 fn has_no_effect(class: FaultClass, args: &RunArgs, cluster: &ClusterInfo<'_>) -> bool {
     use FaultClass::*;
     match class {
-        Kill | Terminate | CrashLoop | Limit | Disk => cluster
-            .target
-            .adapter()
-            .and_then(|it| it.capabilities().guarantees)
-            .is_some_and(|it| !it.survives_restarts(cluster.options)),
-        Network => cluster.target.has_independent_servers(),
+        Kill | Terminate | CrashLoop | Limit | Disk => {
+            cluster.target.capabilities().guarantees.is_some_and(|it| !it.survives_restarts(cluster.options))
+        }
+        Network => cluster.target.about().has_independent_servers,
         // Servers reach failpoints only when they write.
         Failpoint => {
             let workload = args.workload.as_deref().and_then(workloads::by_name);
@@ -475,7 +475,7 @@ fn request(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultRequest, Pl
 }
 
 /// Rejects a fault that needs more nodes or names an unknown failpoint.
-fn validate(spec: &FaultSpec, target: &dyn Target, nodes: &[String]) -> Result<(), PlanError> {
+fn validate(spec: &FaultSpec, target: &dyn Adapter, nodes: &[String]) -> Result<(), PlanError> {
     let least = spec.min_nodes();
     if nodes.len() < least {
         let name = match spec {
@@ -504,9 +504,11 @@ fn unavailable_reason(class: FaultClass, kind: Option<&str>, cluster: &ClusterIn
     use FaultClass::*;
     let target = cluster.target;
     let target_limitation = match class {
-        Membership => target.membership().is_none().then_some("does not support membership changes"),
+        Membership => {
+            target.capabilities().membership.is_none().then_some("does not support membership changes")
+        }
         Failpoint => target.failpoints().is_empty().then_some("has no failpoints"),
-        Disk => (!target.uses_disk()).then_some("keeps no data on disk"),
+        Disk => (!target.about().uses_disk).then_some("keeps no data on disk"),
         _ => None,
     };
     match target_limitation {

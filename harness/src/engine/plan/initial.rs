@@ -21,7 +21,9 @@ pub(super) fn for_run(
     if values.is_empty() {
         return Ok(Initial::default());
     }
-    if args.endpoint.is_empty() && targets::all().iter().any(|target| target.name() == args.target) {
+    if args.endpoint.is_empty()
+        && targets::internal::built_in_targets().iter().any(|target| target.name() == args.target)
+    {
         return Err(bad(format_args!(
             "`{}` always starts empty; the option is for target files and --endpoint",
             args.target

@@ -1,6 +1,7 @@
 //! Divides the values of `--opt` between the target and the workload.
 
-use targets::{Target, TargetOptions};
+use targets::TargetOptions;
+use targets::adapter::{Adapter, Basis};
 use workloads::Workload;
 
 use super::workload::Chosen;
@@ -36,7 +37,7 @@ pub(crate) fn typed_options(args: &RunArgs) -> TargetOptions {
 /// Splits the values of `--opt` and applies the workload's options to `workload`. `has_client` says whether
 /// `--client` replaces the target's clients.
 pub(super) fn split_options(
-    target: &dyn Target,
+    target: &dyn Adapter,
     workload: &mut Chosen,
     args: &RunArgs,
     nodes: usize,
@@ -44,13 +45,16 @@ pub(super) fn split_options(
 ) -> Result<SplitOptions, PlanError> {
     let (is_custom, base) = (matches!(workload, Chosen::Custom(_)), workload.base());
     let typed = TargetOptions { nodes, ..typed_options(args) };
-    target.validate_workload(base, &typed).map_err(|error| PlanError::Bad(error.to_string()))?;
+    target.guarantees().validate_workload(base, &typed).map_err(|error| PlanError::Bad(error.to_string()))?;
     let mut target_options = target.options();
     // Such a target's `isolation` is a level of the database, from which the level to check follows.
     let mut maps_isolation = target_options.iter().any(|option| option.name == ISOLATION)
-        && target.workload_defaults("append", &TargetOptions::default()).iter().any(|it| it.0 == ISOLATION);
-    let mut computed = target.workload_defaults(base, &typed);
-    if maps_isolation && has_client && !target.has_client_program() {
+        && target
+            .workload_defaults("append", &TargetOptions::default(), Basis::Configuration)
+            .iter()
+            .any(|it| it.0 == ISOLATION);
+    let mut computed = target.workload_defaults(base, &typed, Basis::Configuration);
+    if maps_isolation && has_client && !target.about().has_client_program {
         // The program chooses the database's level.
         target_options.retain(|option| option.name != ISOLATION);
         computed.retain(|(name, _)| name != ISOLATION);
@@ -60,16 +64,20 @@ pub(super) fn split_options(
     let settings = settings.map(|name| if maps_isolation && name == ISOLATION { "promise" } else { name });
     let known: Vec<&str> = target_options.iter().map(|option| option.name).chain(settings).collect();
 
-    let for_client = match has_client || target.has_client_program() {
-        true => workload.workload().program_settings(),
-        false => target.implied_settings(base, &typed),
+    let of_design = target.workload_defaults(base, &typed, Basis::Design);
+    let of_own_clients = target.workload_defaults(base, &typed, Basis::OwnClients);
+    let for_client: Vec<_> = match has_client || target.about().has_client_program {
+        true => workload.workload().program_settings().to_vec(),
+        false => borrowed(&of_own_clients).collect(),
     };
-    let fixed = target.settings(base).iter().chain(for_client).copied();
-    let defaults = fixed.chain(computed.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let defaults = borrowed(&of_design).chain(for_client).chain(borrowed(&computed));
     let mut defaults: Vec<_> = defaults.filter(|(name, _)| workload.inherits(name)).collect();
     let workload = workload.workload();
     // A file's own option of this name gets the level that the database claims for the typed one.
-    let claim = target.workload_defaults("append", &typed).into_iter().find(|(name, _)| name == ISOLATION);
+    let claim = target
+        .workload_defaults("append", &typed, Basis::Configuration)
+        .into_iter()
+        .find(|(name, _)| name == ISOLATION);
     if let Some((_, level)) = claim.as_ref().filter(|_| maps_isolation)
         && typed.options.iter().any(|(name, _)| name == ISOLATION)
         && workload.settings().iter().any(|setting| setting.name == ISOLATION)
@@ -115,6 +123,10 @@ pub(super) fn split_options(
     }
     chosen.settings.splice(..0, defaults.iter().map(|(name, value)| format!("{name}={value}")));
     Ok(chosen)
+}
+
+fn borrowed(settings: &[(String, String)]) -> impl Iterator<Item = (&str, &str)> {
+    settings.iter().map(|(name, value)| (name.as_str(), value.as_str()))
 }
 
 impl super::Plan {

@@ -28,7 +28,7 @@ impl Plan {
         let proxy = self.uses_proxy.then(|| Proxy::new(self.endpoints.clone()))?;
         let target = Arc::clone(&self.target);
         Some(match self.needs_listeners() {
-            true => proxy.with_listeners(move |address| target.resolve_announced(address)),
+            true => proxy.with_listeners(move |address| target.existing_servers().resolve_announced(address)),
             false => proxy,
         })
     }

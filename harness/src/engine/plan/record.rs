@@ -59,7 +59,7 @@ impl Plan {
             log_rules: Some(self.log_rules.clone()).filter(|rules| *rules != LogRules::default()),
             ..StoredPlan::default()
         };
-        if let Some(installation) = self.target.adapter().and_then(|it| it.capabilities().installation) {
+        if let Some(installation) = self.target.capabilities().installation {
             if !self.backend.kind().has_virtual_time() {
                 let changed = installation.changed_settings(&self.options).into_iter();
                 record.changed_settings = changed
@@ -67,7 +67,7 @@ impl Plan {
                     .collect();
             }
             // A program from `--client` chooses the level itself.
-            if self.client.is_none() || self.target.has_client_program() {
+            if self.client.is_none() || self.target.about().has_client_program {
                 record.client_isolation = installation.client_isolation(&self.options);
             }
         }

@@ -1,7 +1,8 @@
 //! Refuses client options that a run cannot honor.
 
 use checkers::internal::{Clients, Facts};
-use targets::{Target, TargetOptions};
+use targets::TargetOptions;
+use targets::adapter::Adapter;
 use workloads::{Capability, Workload};
 
 use crate::engine::flags::Resilience;
@@ -10,7 +11,7 @@ use crate::engine::lookup::PlanError;
 /// Returns a warning if a violation may be the fault of the clients.
 pub(super) fn validate(
     resilience: &Resilience,
-    target: &dyn Target,
+    target: &dyn Adapter,
     options: &TargetOptions,
     workload: &dyn Workload,
     has_programs: bool,
@@ -37,7 +38,7 @@ pub(super) fn validate(
         bad(&format!("{harm}; remove --retries"))
     } else if resilience.backoff.is_some() && resilience.retries.is_none() {
         bad("--backoff is the pause before a retry; add --retries N")
-    } else if resilience.idempotency_keys && !target.deduplicates(options) {
+    } else if resilience.idempotency_keys && !target.guarantees().deduplicates(options) {
         bad(
             "--idempotency-keys: this system would ignore the keys; pbft and `paxos-kv --opt mode=log` use them",
         )

@@ -1,6 +1,6 @@
 //! Refuses what a simulated run cannot do.
 
-use targets::{Target, TargetOptions};
+use targets::adapter::Adapter;
 
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
@@ -8,15 +8,14 @@ use crate::engine::workload_file::Custom;
 
 pub(super) fn validate(
     args: &RunArgs,
-    target: &dyn Target,
-    options: &TargetOptions,
+    target: &dyn Adapter,
     custom: Option<&Custom>,
     has_programs: bool,
 ) -> Result<(), PlanError> {
     let bad = |message: String| Err(PlanError::Bad(message));
-    if target.world(&TargetOptions { nodes: 0, ..options.clone() }).is_none() {
-        let all = targets::all();
-        let possible = all.iter().filter(|target| target.world(&TargetOptions::default()).is_some());
+    if target.capabilities().embedded.is_none() {
+        let all = targets::internal::built_in_targets();
+        let possible = all.iter().filter(|target| target.capabilities().embedded.is_some());
         let names: Vec<&str> = possible.map(|target| target.name()).collect();
         return bad(format!(
             "{} cannot be simulated; choose one of {}, or see docs/results/simulation.md for your own server",

@@ -5,14 +5,15 @@ use checkers::internal::{Clients, Facts};
 use results::nemesis::events::OperationsEvent;
 use results::service::ProgressRules;
 use serde_json::Value as Json;
-use targets::{Target, TargetOptions};
+use targets::TargetOptions;
+use targets::adapter::Adapter;
 use workloads::client::CRASH;
 use workloads::file::Requests;
 use workloads::{Capability, Operation, Workload};
 
 use super::Plan;
 use crate::engine::flags::RunArgs;
-use crate::engine::lookup::{PlanError, is_stepped, workload_by_name};
+use crate::engine::lookup::{PlanError, workload_by_name};
 use crate::engine::workload_file::{Custom, RunFacts};
 
 /// Refuses a run in which a checker would never hear from some node, because a client asks only its own.
@@ -36,8 +37,12 @@ pub(super) enum Chosen {
 
 impl Chosen {
     /// `has_client` says whether `--client` replaces the target's clients.
-    pub(super) fn built_in(args: &RunArgs, target: &dyn Target, has_client: bool) -> Result<Self, PlanError> {
-        let offered = target.workloads();
+    pub(super) fn built_in(
+        args: &RunArgs,
+        target: &dyn Adapter,
+        has_client: bool,
+    ) -> Result<Self, PlanError> {
+        let offered = target.about().workloads;
         let name = args.workload.as_deref().or(offered.first().copied()).unwrap_or_default();
         let workload = workload_by_name(name).map_err(|_| {
             let own = offered.iter().copied().filter(|name| workloads::by_name(name).is_none());
@@ -45,7 +50,7 @@ impl Chosen {
             PlanError::unknown("workload", name, &known)
         })?;
         if !has_client && !offered.contains(&name) && !offered.contains(&workload.name()) {
-            if target.has_client_program() || is_stepped(target) {
+            if target.about().has_client_program || target.about().is_stepped {
                 return Err(PlanError::Bad(format!(
                     "the target offers only {}; if its client supports `{name}`, add that to `workloads` in the target file",
                     offered.join(", ")
@@ -83,7 +88,7 @@ impl Chosen {
     /// Validates the workload after its options are set.
     pub(super) fn validated(
         self,
-        target: &dyn Target,
+        target: &dyn Adapter,
         options: &TargetOptions,
         concurrency: u32,
         has_programs: bool,
@@ -96,8 +101,10 @@ impl Chosen {
             }
         };
         custom.workload.validate(concurrency, has_programs).map_err(PlanError::Bad)?;
-        if !has_programs && !is_stepped(target) {
-            let supported = custom.workload.require(&capabilities(target), target.compares_and_sets(options));
+        if !has_programs && !target.about().is_stepped {
+            let supported = custom
+                .workload
+                .require(&capabilities(target), target.guarantees().compares_and_sets(options));
             supported.map_err(|error| PlanError::Bad(error.to_string()))?;
         }
         custom.find(custom.programs())?;
@@ -106,8 +113,8 @@ impl Chosen {
 }
 
 /// Returns what the built-in client of a target can do.
-fn capabilities(target: &dyn Target) -> Vec<Capability> {
-    let names = target.own_workloads().map_or(target.workloads(), |own| &own.of_client);
+fn capabilities(target: &dyn Adapter) -> Vec<Capability> {
+    let names = target.about().own_workloads.map_or(target.about().workloads, |own| &own.of_client);
     let entries = names.iter().filter_map(|name| workloads::by_name(name));
     entries.flat_map(|entry| (entry.build)().requires()).copied().collect()
 }
@@ -154,7 +161,7 @@ impl Plan {
     pub(crate) fn has_custom_operations(&self) -> bool {
         let (requests, operations) = (Requests::of(self.workload.requires()), self.workload.operations());
         self.custom.is_some()
-            && (self.has_client_program() || is_stepped(self.target.as_ref()))
+            && (self.has_client_program() || self.target.about().is_stepped)
             && (operations.is_empty()
                 || operations.iter().any(|it| it.name() != CRASH && !requests.contains(&it.example)))
     }
@@ -166,7 +173,7 @@ impl Plan {
     }
 
     pub(crate) fn has_client_program(&self) -> bool {
-        self.client.is_some() || self.target.has_client_program()
+        self.client.is_some() || self.target.about().has_client_program
     }
 
     /// Returns the name of a built-in workload that sends the same kind of requests, or an empty one.

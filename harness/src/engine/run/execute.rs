@@ -73,7 +73,7 @@ pub(crate) fn execute(
     let load_runtime = (!plan.backend.kind().has_virtual_time()).then(own_runtime).transpose();
 
     let Environment { seats, links, keeper, description: _ } = environment;
-    let cluster = Arc::new(Cluster::new(Arc::clone(&plan.target), plan.options.clone(), seats));
+    let cluster = Arc::new(Cluster::of_adapter(Arc::clone(&plan.target), plan.options.clone(), seats));
     let runner = FaultRunner::new(
         Arc::clone(&cluster),
         Arc::clone(&links),
@@ -133,7 +133,7 @@ pub(crate) fn execute(
     let has_written = phases.clients_started.get();
     let mut cleaned = Ok(());
     if has_written && shared.is_none() {
-        cleaned = fault_runtime.block_on(plan.target.leave(&plan.options));
+        cleaned = fault_runtime.block_on(plan.target.existing_servers().leave(&plan.options));
     }
     fault_runtime.block_on(cluster.teardown());
     progress.unwatch();
@@ -395,7 +395,7 @@ impl Phases<'_> {
         let (target, cluster) = (&self.plan.target, self.cluster.addresses());
         if !self.interrupt.is_raised()
             && cluster.len() > 1
-            && let Some(digests) = target.digests(cluster).await
+            && let Some(digests) = target.inspection().digests(cluster).await
         {
             let replicas = digests.into_iter().map(|(node, digest)| match digest {
                 Ok(digest) => {
@@ -454,10 +454,10 @@ impl Phases<'_> {
     }
 
     async fn try_own_client(&self) -> Result<(), String> {
-        if self.plan.client.is_some() && self.plan.target.has_client_program() {
+        if self.plan.client.is_some() && self.plan.target.about().has_client_program {
             return Ok(());
         }
-        self.plan.target.try_client(self.cluster.addresses(), &self.plan.options).await
+        self.plan.target.lifecycle().try_client(self.cluster.addresses(), &self.plan.options).await
     }
 
     fn clients(&self) -> RunClients {
@@ -506,7 +506,7 @@ impl Phases<'_> {
         let asked = if self.plan.workload.takes_turns() { all.min(names.len() as u32) } else { all };
         let required = (0..asked).filter(|thread| home_node(thread).is_none_or(|home| !lost.contains(home)));
         let mut until_serving = UntilServing::new(generator, required).with_changes(changes);
-        let needs_one = self.plan.target.adapter().is_some_and(|it| it.about().may_serve_on_one_node);
+        let needs_one = self.plan.target.about().may_serve_on_one_node;
         if needs_one {
             until_serving = until_serving.taking_one();
         } else if self.plan.workload.takes_turns() {

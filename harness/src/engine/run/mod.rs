@@ -32,7 +32,7 @@ mod failure;
 mod final_reads;
 pub mod load;
 pub mod monitor;
-pub mod opener;
+pub(crate) mod opener;
 mod pacing;
 pub(crate) mod program;
 pub mod progress;

@@ -35,11 +35,11 @@ pub async fn watch(cluster: Arc<Cluster>, recorder: Arc<Recorder>) {
 
 /// Records an event whenever the set of primaries changes.
 async fn primaries(cluster: &Cluster, recorder: &Recorder) {
-    if !cluster.target().elects_primary() {
+    if !cluster.adapter().about().elects_primary {
         return;
     }
     // The probes of a target file have their own limits, which the file can raise.
-    let limit = cluster.target().formation().map_or(STATUS_TIMEOUT, |_| Duration::MAX);
+    let limit = cluster.adapter().capabilities().formation.map_or(STATUS_TIMEOUT, |_| Duration::MAX);
     let claims = Mutex::new(Claims::new());
     let follow = |name: &String| {
         let (name, claims) = (name.clone(), &claims);

@@ -6,9 +6,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use checkers::Process;
 use machines::backend::Links;
+use targets::adapter::Adapter;
 use targets::clients::connect_limit;
 use targets::election::ElectionClient;
-use targets::{NodeAddress, Target, TargetOptions};
+use targets::{NodeAddress, TargetOptions};
 use workloads::Client;
 
 use super::load::OpenClient;
@@ -25,28 +26,28 @@ impl OpenClient for WithConnectLimit {
 }
 
 /// Opens the target's clients on a cluster.
-pub struct TargetClients {
+pub(crate) struct OwnClients {
     /// The system under test.
-    pub target: Arc<dyn Target>,
+    pub(crate) target: Arc<dyn Adapter>,
     /// The addresses of the nodes.
-    pub cluster: Vec<NodeAddress>,
+    pub(crate) cluster: Vec<NodeAddress>,
     /// The target's options.
-    pub options: TargetOptions,
+    pub(crate) options: TargetOptions,
     /// Determines the addresses by which each client reaches the nodes.
-    pub links: Arc<dyn Links>,
+    pub(crate) links: Arc<dyn Links>,
     /// The number of client threads. Process *p* runs on thread *p* mod `concurrency`.
-    pub concurrency: u32,
+    pub(crate) concurrency: u32,
     /// Whether clients only query the current leader.
-    pub ask_for_leaders: bool,
+    pub(crate) ask_for_leaders: bool,
 }
 
 #[async_trait]
-impl OpenClient for TargetClients {
+impl OpenClient for OwnClients {
     async fn open(&self, home: usize, process: Process) -> Result<Box<dyn Client>, String> {
         let thread = process.number().map_or(0, |number| number % self.concurrency.max(1));
         let cluster = self.links.nodes_for(thread, &self.cluster);
         if let Some(node) = cluster.get(home).filter(|_| self.ask_for_leaders) {
-            return Ok(Box::new(ElectionClient::new(Arc::clone(&self.target), node.clone())));
+            return Ok(Box::new(ElectionClient::of_adapter(Arc::clone(&self.target), node.clone())));
         }
         self.target.open(&cluster, home, process, &self.options).await
     }

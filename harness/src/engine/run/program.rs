@@ -11,7 +11,7 @@ use targets::clients::external::{ExternalClient, Program, Programs};
 use workloads::{Capability, Client};
 
 use super::load::OpenClient;
-use super::opener::TargetClients;
+use super::opener::OwnClients;
 use crate::engine::plan::Plan;
 use crate::faults::Fault;
 use crate::faults::runner;
@@ -52,7 +52,7 @@ pub(crate) fn registry_with(
 
 /// The clients of a run.
 pub(crate) struct RunClients {
-    own: TargetClients,
+    own: OwnClients,
     /// The words of `--client`.
     command: Option<Vec<String>>,
     /// The directory in which the run keeps the logs of each node.
@@ -61,14 +61,14 @@ pub(crate) struct RunClients {
 
 impl RunClients {
     pub(crate) fn new(plan: &Plan, cluster: &Cluster, links: &Arc<dyn Links>, nodes_dir: PathBuf) -> Self {
-        let own = TargetClients {
+        let own = OwnClients {
             target: Arc::clone(&plan.target),
             cluster: cluster.addresses().to_vec(),
             options: plan.options.clone(),
             links: Arc::clone(links),
             concurrency: plan.concurrency,
             ask_for_leaders: plan.workload.requires() == [Capability::Election]
-                && plan.target.tells_leaders(),
+                && plan.target.about().tells_leaders,
         };
         RunClients { own, command: plan.client.clone(), nodes_dir }
     }
@@ -83,11 +83,11 @@ impl RunClients {
         home: usize,
         process: Process,
     ) -> Result<ExternalClient, String> {
-        let TargetClients { target, cluster, options, links, concurrency, .. } = &self.own;
+        let OwnClients { target, cluster, options, links, concurrency, .. } = &self.own;
         let thread = process.number().map_or(0, |number| number % (*concurrency).max(1));
         let cluster = links.nodes_for(thread, cluster);
         let program = Program { command: command.to_vec(), dir: PathBuf::from("."), log: self.log(home) };
-        ExternalClient::attach(program, target.as_ref(), &cluster, home, process, options).await
+        ExternalClient::of_adapter(program, target.as_ref(), &cluster, home, process, options).await
     }
 
     /// Tests the handshake of the program, if there is one.
@@ -107,7 +107,7 @@ impl OpenClient for RunClients {
         match &self.command {
             Some(command) => {
                 let client: Box<dyn Client> = Box::new(self.program(command, home, process).await?);
-                Ok(match self.own.target.footprint(&self.own.options) {
+                Ok(match self.own.target.existing_servers().footprint(&self.own.options) {
                     Some(footprint) => footprint.track(client),
                     None => client,
                 })

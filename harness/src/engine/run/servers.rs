@@ -81,7 +81,9 @@ impl ServerLog {
     }
 
     async fn ask(&self, node: NodeAddress) {
-        let answer = timeout(TIMEOUT, self.cluster.target().describe(&node, self.cluster.options())).await;
+        let answer =
+            timeout(TIMEOUT, self.cluster.adapter().inspection().describe(&node, self.cluster.options()))
+                .await;
         let Ok(Some(ServerInfo { product, version, role, process, .. })) = answer else { return };
         let short = |text: String| shorten(&text, MAX_CHARS);
         self.note(&node, |server| {
@@ -90,7 +92,9 @@ impl ServerLog {
             server.role = role.map(short);
         });
         // The harness records the restarts of its own servers as faults or crashes.
-        if let Some((id, uptime)) = process.filter(|_| self.cluster.target().endpoint(&node).is_some()) {
+        if let Some((id, uptime)) =
+            process.filter(|_| self.cluster.adapter().existing_servers().endpoint(&node).is_some())
+        {
             let mut all = self.processes.lock().unwrap_or_else(PoisonError::into_inner);
             let node = node.name.to_string();
             if let Some(started) = all.entry(node.clone()).or_default().note(id, uptime, self.recorder.now())
@@ -103,14 +107,14 @@ impl ServerLog {
     /// Returns all nodes, including servers that clients discovered during the run. Those have the next
     /// free names.
     pub(super) fn note_addresses(&self) -> Vec<NodeAddress> {
-        let (target, planned) = (self.cluster.target(), self.cluster.addresses());
+        let (target, planned) = (self.cluster.adapter(), self.cluster.addresses());
         let discovered = (planned.len() + 1..=MAX_NODES).map_while(|number| {
             let node = NodeAddress { name: format!("n{number}").as_str().into(), ..planned.first()?.clone() };
-            target.endpoint(&node).map(|_| node)
+            target.existing_servers().endpoint(&node).map(|_| node)
         });
         let nodes: Vec<_> = planned.iter().cloned().chain(discovered).collect();
         for node in &nodes {
-            self.note(node, |server| server.address = target.endpoint(node));
+            self.note(node, |server| server.address = target.existing_servers().endpoint(node));
         }
         nodes
     }

@@ -106,10 +106,10 @@ impl<'a> Settled<'a> {
     }
 
     async fn check(&self, nodes: &[NodeAddress]) -> Result<(), Unsettled> {
-        let target = self.cluster.target();
+        let target = self.cluster.adapter();
         // Existing servers may stay down, and two addresses may lead to one server.
-        if nodes.iter().any(|node| target.endpoint(node).is_some()) {
-            return Ok(target.settled(nodes, self.cluster.options()).await?);
+        if nodes.iter().any(|node| target.existing_servers().endpoint(node).is_some()) {
+            return Ok(target.lifecycle().settled(nodes, self.cluster.options()).await?);
         }
         let mut primaries = Vec::new();
         for (node, status) in
@@ -120,12 +120,12 @@ impl<'a> Settled<'a> {
             }
         }
         match primaries.len() {
-            0 if target.elects_primary() => Err("no node is primary".to_owned().into()),
+            0 if target.about().elects_primary => Err("no node is primary".to_owned().into()),
             2.. if self.has_one_primary => {
                 let reason = format!("{} each claim to be primary", primaries.join(" and "));
                 Err(Unsettled { reason, primaries })
             }
-            _ => Ok(target.settled(nodes, self.cluster.options()).await?),
+            _ => Ok(target.lifecycle().settled(nodes, self.cluster.options()).await?),
         }
     }
 }

@@ -35,7 +35,7 @@ pub(super) struct SharedServers<'a> {
 impl<'a> SharedServers<'a> {
     /// Returns `None` if the run starts its own servers.
     pub(super) fn of(plan: &'a Plan, recorder: &Arc<Recorder>, interrupt: &Interrupt) -> Option<Self> {
-        let footprint = plan.target.footprint(&plan.options)?;
+        let footprint = plan.target.existing_servers().footprint(&plan.options)?;
         let exit = interrupt.delay_exit(format!(
             "a background process is still removing the keys with the prefix `{}`; if it fails, remove them with: {}",
             visible(&footprint.record().prefix),
@@ -101,7 +101,7 @@ impl<'a> SharedServers<'a> {
     pub(super) fn leave(&self, runtime: &Runtime) -> Result<(), String> {
         let Evictions { footprint, recorder, .. } = &*self.evictions;
         let left = runtime.block_on(async {
-            let left = self.plan.target.leave(&self.plan.options).await;
+            let left = self.plan.target.existing_servers().leave(&self.plan.options).await;
             // The removal has found the current primaries.
             if !self.exit.requested.is_raised() {
                 self.evictions.poll().await;

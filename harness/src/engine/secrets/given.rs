@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
+use targets::TargetOptions;
+use targets::adapter::Adapter;
 use targets::internal::secret_in;
-use targets::{Target, TargetOptions};
 
 /// A variable that no file names may be unrelated, so its value must be too long for an ordinary word.
 const MIN_UNNAMED_BYTES: usize = 12;
@@ -21,7 +22,7 @@ static VARIABLES: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
 });
 
 /// Returns the values that a target file gives its secret options, which include their defaults.
-pub(crate) fn in_target_file(target: &dyn Target, options: &TargetOptions) -> Vec<String> {
+pub(crate) fn in_target_file(target: &dyn Adapter, options: &TargetOptions) -> Vec<String> {
     let mut declared = target.options();
     declared.retain(|option| option.secret);
     if declared.is_empty() {

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use targets::{Target, user_file};
+use targets::adapter::Adapter;
+use targets::user_file;
 use workloads::Workload;
 use workloads::file::Definition;
 use workloads::internal::MAX_MIB;
@@ -39,8 +40,8 @@ impl Custom {
     }
 
     /// Returns the workloads that a target defines. `place` is the target as the user named it.
-    pub(crate) fn of_target(target: &dyn Target, place: &str) -> Vec<Self> {
-        let own = target.own_workloads();
+    pub(crate) fn of_target(target: &dyn Adapter, place: &str) -> Vec<Self> {
+        let own = target.about().own_workloads;
         own.map_or_else(Vec::new, |own| Self::of_tables(&own.definitions, place, Some(&own.dir)))
     }
 
@@ -72,8 +73,8 @@ impl Custom {
     }
 
     /// Returns the workload of a run, or `None` if it is built in.
-    pub(crate) fn of_run(args: &RunArgs, target: &dyn Target) -> Result<Option<Self>, PlanError> {
-        let name = args.workload.as_deref().or(target.workloads().first().copied()).unwrap_or_default();
+    pub(crate) fn of_run(args: &RunArgs, target: &dyn Adapter) -> Result<Option<Self>, PlanError> {
+        let name = args.workload.as_deref().or(target.about().workloads.first().copied()).unwrap_or_default();
         let own = || Self::of_target(target, &args.target).into_iter().find(|it| it.workload.name() == name);
         Ok(Self::named(name, None)?.or_else(own))
     }

@@ -132,7 +132,7 @@ impl Commands {
     /// Returns an existing server that is down although no command is active. An earlier command may have
     /// restarted it, and the schedule waits only until the other servers serve clients.
     async fn missing_endpoint(&self) -> Option<String> {
-        self.cluster.target().endpoint(self.cluster.addresses().first()?)?;
+        self.cluster.adapter().existing_servers().endpoint(self.cluster.addresses().first()?)?;
         if !lock(&self.active).is_empty() {
             return None;
         }

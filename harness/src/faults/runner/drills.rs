@@ -15,7 +15,12 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 pub(super) async fn perform(cluster: &Cluster, drill: &mut NamedFault) -> Injection {
     let request =
         DrillRequest::new(&drill.name, drill.nodes.clone().unwrap_or_default(), drill.choice.into());
-    let performing = cluster.target().drill(&request, cluster.addresses(), cluster.options());
+    let performing = async {
+        match cluster.adapter().capabilities().drills {
+            Some(drills) => drills.drill(&request, cluster.addresses(), cluster.options()).await,
+            None => request.unsupported(),
+        }
+    };
     let reason = match tokio::time::timeout(TIME_LIMIT, performing).await {
         Ok(DrillOutcome::Observed { nodes, evidence }) => {
             drill.nodes = Some(nodes);

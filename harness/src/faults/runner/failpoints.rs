@@ -75,9 +75,12 @@ impl FaultRunner {
         }
         let address = self.cluster.addresses().iter().find(|address| address.name.as_str() == name.as_str());
         let address = address.ok_or_else(|| format!("unknown node `{name}`"))?;
+        let target = self.cluster.adapter();
+        let failpoints = target.capabilities().failpoints;
+        let failpoints = failpoints.ok_or_else(|| format!("{} has no failpoint {point:?}", target.name()))?;
         // A busy server can reach the failpoint before it confirms the request, so watch it after an
         // error too.
-        let unconfirmed = self.cluster.target().arm(address, point).await.err();
+        let unconfirmed = failpoints.arm(address, point).await.err();
         let died = |now: &ServerState| match &now.end {
             _ if now.pid != Some(pid) => Some(Err(EXITED_ELSEWHERE.to_owned())),
             Some(_) if now.ended_by_us => Some(Err(EXITED_ELSEWHERE.to_owned())),
@@ -94,7 +97,7 @@ impl FaultRunner {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        self.disarm(name, address).await?;
+        self.disarm(failpoints, name, address).await?;
         // The server may have crashed while it was being disarmed.
         match died(&state().await?) {
             Some(Ok(crash)) => Ok(crash),
@@ -104,9 +107,14 @@ impl FaultRunner {
 
     /// Disarms the failpoint. An unresponsive server is restarted instead, so that it cannot crash there
     /// later.
-    async fn disarm(&self, name: &str, address: &NodeAddress) -> Result<(), String> {
+    async fn disarm(
+        &self,
+        failpoints: &dyn targets::adapter::Failpoints,
+        name: &str,
+        address: &NodeAddress,
+    ) -> Result<(), String> {
         let is_down = async || self.cluster.server_state(name).await.is_ok_and(|state| !state.running);
-        if self.cluster.target().disarm(address).await.is_ok() || is_down().await {
+        if failpoints.disarm(address).await.is_ok() || is_down().await {
             return Ok(());
         }
         self.cluster.perform(name, Task::Kill).await.map_err(|error| error.to_string())?;

@@ -129,8 +129,8 @@ impl Members {
 
     /// Changes the nodes sequentially, because a cluster accepts one change at a time.
     async fn change_each(&self, id: u64, nodes: &[String], change: Change) -> Injection {
-        let target = Arc::clone(self.cluster.target());
-        let Some(membership) = target.membership() else {
+        let target = Arc::clone(self.cluster.adapter());
+        let Some(membership) = target.capabilities().membership else {
             return Injection::Skipped(format!("{} does not support membership changes", target.name()));
         };
         let mut seen = Vec::new();
@@ -158,11 +158,11 @@ impl Members {
     async fn rejoin_all(&self, which: impl Fn(&AbsentMember) -> bool) -> Healing {
         let names: Vec<String> =
             self.lock().iter().filter(|(_, absent)| which(absent)).map(|(name, _)| name.clone()).collect();
-        let target = Arc::clone(self.cluster.target());
+        let target = Arc::clone(self.cluster.adapter());
         let (mut seen, mut errors) = (Vec::new(), Vec::new());
         for name in &names {
             // Nodes can only be absent if the target supports membership changes.
-            let Some(membership) = target.membership() else { continue };
+            let Some(membership) = target.capabilities().membership else { continue };
             match self.rejoin(membership, name).await {
                 Ok(evidence) => seen.push(evidence),
                 Err(reason) => errors.push(reason),

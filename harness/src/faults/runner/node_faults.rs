@@ -145,7 +145,7 @@ impl NodeFaults {
             return;
         };
         while self.cluster.server_state(name).await.is_ok_and(|state| state.running && !state.stopped)
-            && self.cluster.target().status(address).await.is_err()
+            && self.cluster.adapter().status(address).await.is_err()
         {
             tokio::time::sleep(CRASH_DELAY).await;
         }

@@ -84,8 +84,7 @@ impl Processes {
     }
 
     fn promises_to_survive_wipes(&self) -> bool {
-        let hunting = self.cluster.target().adapter().and_then(|adapter| adapter.capabilities().hunting);
-        let promised = hunting.map(|it| it.hunt_settings().survives).unwrap_or_default();
+        let promised = self.cluster.adapter().hunt_settings(self.cluster.options()).survives;
         promised.iter().any(|entry| entry.starts_with(FaultClass::Wipe.name()))
     }
 

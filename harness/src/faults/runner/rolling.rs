@@ -110,7 +110,8 @@ impl FaultRunner {
         let options = cluster.options_of(node);
         let mut found = json!({"pid": cluster.server_state(node).await.ok().and_then(|state| state.pid)});
         if let Some(address) = cluster.addresses().iter().find(|address| address.name.as_str() == node)
-            && let Ok(Some(server)) = timeout(QUERY_LIMIT, cluster.target().describe(address, &options)).await
+            && let Ok(Some(server)) =
+                timeout(QUERY_LIMIT, cluster.adapter().inspection().describe(address, &options)).await
         {
             found["version"] = json!(server.version);
         }
@@ -145,10 +146,13 @@ impl FaultRunner {
                 primaries.push(node);
             }
         }
-        if primaries.is_empty() && cluster.target().elects_primary() {
+        if primaries.is_empty() && cluster.adapter().about().elects_primary {
             return Err(super::NO_PRIMARY.to_owned());
         }
-        let settled = timeout(QUERY_LIMIT, cluster.target().settled(cluster.addresses(), cluster.options()));
+        let settled = timeout(
+            QUERY_LIMIT,
+            cluster.adapter().lifecycle().settled(cluster.addresses(), cluster.options()),
+        );
         settled.await.map_err(|_| "a server does not respond".to_owned())??;
         Ok(primaries)
     }

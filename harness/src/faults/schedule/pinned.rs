@@ -20,7 +20,8 @@ fn check(file: &str, faults: &str, seconds: u64, seed: u64) {
     let nodes = ["n1", "n2", "n3", "n4", "n5"].map(str::to_owned);
     let pinned: Schedule = serde_json::from_str(file).unwrap();
     pinned.validate(Path::new("pinned"), &nodes).unwrap();
-    let target = targets::all().into_iter().find(|target| target.name() == "raft-kv").unwrap();
+    let target =
+        targets::internal::built_in_targets().into_iter().find(|target| target.name() == "raft-kv").unwrap();
     let options = ScheduleOptions {
         faults: faults.split(' ').map(|fault| fault.parse().unwrap()).collect(),
         interval: Duration::from_secs(1),

@@ -68,8 +68,8 @@ pub struct Maelstrom {
 
 impl Maelstrom {
     /// Returns the target if it is this one.
-    pub fn of(target: &dyn crate::adapter::target::Target) -> Option<&Self> {
-        target.adapter()?.capabilities().routed?.downcast_ref()
+    pub fn of(target: &dyn Adapter) -> Option<&Self> {
+        target.capabilities().routed?.downcast_ref()
     }
 
     /// Makes the servers and clients use this router.

@@ -43,7 +43,7 @@ impl Cluster {
     /// Returns the first failure. For a server that does not start, it includes the end of the log.
     #[doc(hidden)]
     pub async fn deploy_with(&self, options: &DeployOptions) -> Result<(), ClusterError> {
-        match self.target.formation() {
+        match self.target.capabilities().formation {
             Some(formation) => match formation.keep(&self.addresses, &self.options).map_err(apart)? {
                 Some(keep) if !options.fresh => self.deploy_kept(formation, &keep, options).await?,
                 _ => self.create(formation, options).await?,
@@ -112,13 +112,13 @@ impl Cluster {
     async fn await_service(&self) -> Result<(), ClusterError> {
         // Stop at the first error, because the other servers could wait a long time for the failed one.
         try_join_all(self.names.iter().map(|name| self.start_server(name))).await?;
-        self.target.assemble(&self.addresses, &self.options).await.map_err(apart)?;
+        self.target.lifecycle().assemble(&self.addresses, &self.options).await.map_err(apart)?;
         self.await_primary().await
     }
 
     async fn await_primary(&self) -> Result<(), ClusterError> {
         let deadline = Instant::now() + PRIMARY_LIMIT;
-        while self.target.elects_primary() {
+        while self.target.about().elects_primary {
             let statuses = self.statuses().await;
             if statuses.iter().any(|(_, status)| status.as_ref().is_ok_and(|s| s.primary)) {
                 break;
@@ -128,8 +128,11 @@ impl Cluster {
                     Ok(status) => format!("{name} {}", json!(status)),
                     Err(reason) => format!("{name} {reason}"),
                 });
-                let advice =
-                    self.target.formation().map(|_| "a `barrier` in [cluster] can wait longer".to_owned());
+                let advice = self
+                    .target
+                    .capabilities()
+                    .formation
+                    .map(|_| "a `barrier` in [cluster] can wait longer".to_owned());
                 return Err(ClusterError::NoPrimary {
                     states: states.chain(advice).collect::<Vec<_>>().join("; "),
                 });
@@ -150,7 +153,8 @@ impl Cluster {
             loop {
                 sleep(EXIT_INTERVAL).await;
                 self.check_running().await?;
-                for line in self.target.formation().into_iter().flat_map(Formation::take_notices) {
+                for line in self.target.capabilities().formation.into_iter().flat_map(Formation::take_notices)
+                {
                     (options.report)(DeployEvent::Notice(line));
                 }
             }

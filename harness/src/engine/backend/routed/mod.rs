@@ -20,8 +20,9 @@ use machines::nodes::{
 use results::internal::{CrashCause, ProtocolMistake};
 use serde_json::Value as Json;
 use serving::simulator::{LinkFault, Party};
+use targets::NodeAddress;
+use targets::adapter::Adapter;
 use targets::internal::maelstrom::{Maelstrom, Mistake, Router, Settings};
-use targets::{NodeAddress, Target};
 
 use super::AnyError;
 use super::message_links::{Carrier, Ended, MessageLinks};
@@ -30,7 +31,7 @@ use super::message_links::{Carrier, Ended, MessageLinks};
 #[derive(Clone)]
 pub(crate) struct Options {
     pub(crate) local: LocalOptions,
-    pub(crate) target: Arc<dyn Target>,
+    pub(crate) target: Arc<dyn Adapter>,
     pub(crate) settings: Settings,
     pub(crate) workload: &'static str,
 }

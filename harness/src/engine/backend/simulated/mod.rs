@@ -21,7 +21,8 @@ use results::store::RunDir;
 use results::store::file::LOG_TIMES;
 use serde_json::json;
 use serving::simulator::{Digest, Entered, Party, Trace, World};
-use targets::{NodeAddress, Target, TargetOptions};
+use targets::adapter::Adapter;
+use targets::{NodeAddress, TargetOptions};
 
 use super::kind::BackendKind;
 use super::message_links::MessageLinks;
@@ -32,7 +33,7 @@ use node::SimulatedNode;
 /// What to simulate.
 #[derive(Clone)]
 pub(crate) struct Options {
-    pub(crate) target: Arc<dyn Target>,
+    pub(crate) target: Arc<dyn Adapter>,
     pub(crate) target_options: TargetOptions,
     /// Whether a fault waits for a line in a server's log.
     pub(crate) has_log_trigger: bool,
@@ -57,7 +58,8 @@ impl Simulation {
         names: Vec<String>,
         on_crash: OnCrash,
     ) -> Result<(Self, Environment), String> {
-        let world = options.target.world(&options.target_options).ok_or("the target cannot be simulated")?;
+        let embedded = options.target.capabilities().embedded.ok_or("the target cannot be simulated")?;
+        let world = embedded.world(&options.target_options);
         if options.has_log_trigger {
             world.keep_logs();
         }

@@ -26,7 +26,7 @@ pub(super) fn uses_proxy(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> bool {
 pub(super) fn drawable(specs: &[FaultSpec], cluster: &ClusterInfo<'_>) -> Vec<FaultSpec> {
     let kinds = |spec: &FaultSpec| match spec {
         FaultSpec::AnyPartition if uses_proxy(spec, cluster) => {
-            let has_sides = cluster.target.has_independent_servers() && cluster.nodes.len() > 1;
+            let has_sides = cluster.target.about().has_independent_servers && cluster.nodes.len() > 1;
             let shapes = PartitionKind::ALL.into_iter().filter(|shape| !shape.is_drawn());
             shapes.map(FaultSpec::Partition).chain(has_sides.then(|| spec.clone())).collect()
         }
@@ -45,7 +45,7 @@ pub(super) fn drawable(specs: &[FaultSpec], cluster: &ClusterInfo<'_>) -> Vec<Fa
 
 /// Rejects a shape that separates servers, before the number of nodes is held against it.
 pub(super) fn validate_spec(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
-    let needs_clients = cluster.backend().has_proxy() && !cluster.target.has_independent_servers();
+    let needs_clients = cluster.backend().has_proxy() && !cluster.target.about().has_independent_servers;
     let name = match spec {
         FaultSpec::Partition(shape) if needs_clients && shape.is_drawn() => {
             format!("partition:{}", shape.name())
@@ -95,7 +95,9 @@ fn problem_elsewhere(fault: &Fault) -> Option<String> {
 fn problem_on_endpoints(fault: &Fault, cluster: &ClusterInfo<'_>) -> Option<String> {
     match fault {
         // Clients take the side of their home server.
-        Fault::Partition { kind, .. } if kind != CUSTOM && cluster.target.has_independent_servers() => None,
+        Fault::Partition { kind, .. } if kind != CUSTOM && cluster.target.about().has_independent_servers => {
+            None
+        }
         Fault::Partition { grudge, .. } => {
             let is_server = |name: &str| cluster.nodes.iter().any(|node| node == name);
             let separates_servers = grudge.as_ref().is_none_or(|partition| {

@@ -67,7 +67,7 @@ pub(super) fn validate_links(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> 
         Some(
             "Stormglass sees the traffic between nodes only with `--backend local` or `simulated`".to_owned(),
         )
-    } else if cluster.nodes.len() < 2 || cluster.target.has_independent_servers() {
+    } else if cluster.nodes.len() < 2 || cluster.target.about().has_independent_servers {
         Some("no server of this cluster talks to another; use another trigger, such as `log:TEXT`".to_owned())
     } else {
         unavailable_reason(FaultClass::Network, None, cluster)
@@ -117,7 +117,9 @@ mod tests {
         let faults = args.faults.as_deref().unwrap_or_default().split(',');
         let specs: Vec<FaultSpec> = faults.map(|fault| fault.parse().expect("a fault")).collect();
         let target = crate::engine::lookup::target_by_name(&args.target).expect("a target");
-        validate(&specs, &args, target.name(), target.elects_primary()).err().map(|error| error.to_string())
+        validate(&specs, &args, target.name(), target.about().elects_primary)
+            .err()
+            .map(|error| error.to_string())
     }
 
     #[test]

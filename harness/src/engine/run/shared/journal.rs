@@ -49,7 +49,9 @@ impl KeyRemover {
     /// This must be called before the run starts threads. The child is a fork, so that it knows the
     /// credentials and the discovered servers without a file or a command line that holds them.
     pub(crate) fn start(plan: &Plan, dir: &RunDir) -> io::Result<Option<Self>> {
-        let Some(footprint) = plan.target.footprint(&plan.options) else { return Ok(None) };
+        let Some(footprint) = plan.target.existing_servers().footprint(&plan.options) else {
+            return Ok(None);
+        };
         // Without an owner, `clean` goes by the expiry of the record.
         let owner = Owner::new().map(|owner| owner.labels().into_iter().collect()).unwrap_or_default();
         footprint

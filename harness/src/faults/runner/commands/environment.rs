@@ -17,11 +17,11 @@ pub(super) struct Environment {
 impl Environment {
     /// Returns the environment for `node`. A fault without an aim gets that of the first node.
     pub(super) fn new(cluster: &Cluster, fault: &NamedFault, node: Option<&str>) -> Self {
-        let (target, nodes) = (cluster.target(), cluster.addresses());
+        let (target, nodes) = (cluster.adapter(), cluster.addresses());
         let context = target.command_context(nodes, cluster.options());
         let address = |node: &targets::NodeAddress| {
             let known = context.addresses.iter().find(|(name, _)| *name == node.name);
-            known.map(|(_, address)| address.clone()).or_else(|| target.endpoint(node))
+            known.map(|(_, address)| address.clone()).or_else(|| target.existing_servers().endpoint(node))
         };
         let mut values = vec![
             ("FAULT", fault.name.clone()),

@@ -1,4 +1,4 @@
-//! [`Target`], through which the harness calls a system under test.
+//! [`Target`], the released trait for a system under test. The harness calls [`Adapter`].
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -308,6 +308,6 @@ pub trait Target: Send + Sync {
     }
 }
 
-pub(crate) fn no_failpoint(target: &str, failpoint: &str) -> String {
+pub(super) fn no_failpoint(target: &str, failpoint: &str) -> String {
     format!("{target} has no failpoint {failpoint:?}")
 }

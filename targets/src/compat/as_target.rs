@@ -12,10 +12,10 @@ use serving::server::ServerError;
 use serving::simulator::World;
 use workloads::Client;
 
-use super::{Adapter, Basis, no_client_programs};
+use super::released_trait::{Target, no_failpoint};
 use crate::adapter::formation::Formation;
 use crate::adapter::membership::Membership;
-use crate::adapter::target::{Target, no_failpoint};
+use crate::adapter::{Adapter, Basis, no_client_programs};
 use crate::existing_servers::footprint::Footprint;
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::fault_command::CommandContext;
