@@ -227,7 +227,7 @@ impl Cluster {
                     return Ok(json!({"node": name, "pid": state.pid, "stopped": true}));
                 }
                 (None, Err(reason)) if waited >= self.target.about().ready_within => {
-                    let seconds = self.target.about().ready_within.as_secs();
+                    let seconds = self.target.about().ready_within.as_secs_f64();
                     let advice = self
                         .target
                         .capabilities()

@@ -136,7 +136,7 @@ impl Keeper<'_> {
                     return Err(apart(format!(
                         "the server on {name} did not shut down within {} s for `keep`; correct `stop` in [node], \
                          or use keep = {{ within = SECONDS }} or keep = {{ kill = true }}",
-                        limit.as_secs()
+                        limit.as_secs_f64()
                     )));
                 }
             }

@@ -117,7 +117,8 @@ impl Start<'_> {
                 // The pause ends with its step, and does not count against the process.
                 began = Instant::now();
             } else if began.elapsed() >= stage.within {
-                let (seconds, field) = (stage.within.as_secs(), if is_init { "init" } else { "ready" });
+                let seconds = stage.within.as_secs_f64();
+                let field = if is_init { "init" } else { "ready" };
                 let what = format!(
                     "did not start: the process `{name}` exceeded {field}.within = {seconds} seconds ({reason})"
                 );
