@@ -13,9 +13,9 @@ const MS: u64 = 1_000_000;
 
 /// The operations around the stale read.
 const HISTORY: &str = r#"
-{"process":0,"type":"invoke","f":"write","value":["r4",1]}
-{"process":2,"type":"invoke","f":"write","value":["r41",7]}
-{"process":3,"type":"invoke","f":"write","value":["old r4",7]}
+{"time":0,"process":0,"type":"invoke","f":"write","value":["r4",1]}
+{"time":0,"process":2,"type":"invoke","f":"write","value":["r41",7]}
+{"time":0,"process":3,"type":"invoke","f":"write","value":["old r4",7]}
 "#;
 
 fn message(id: u64, (node, to): (&str, &str), content: &str, after: &[u64]) -> Json {

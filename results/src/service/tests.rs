@@ -94,6 +94,7 @@ fn successes_are_counted_by_class_and_not_during_healing() {
         json!(service.check_result().details),
         json!({
             "progress": 5,
+            "conflicts": 0,
             "load": {"ok": 6, "changes": 5},
             "load_span": [0, 6 * SECOND],
             "under_faults": {"ok": 3, "changes": 2},

@@ -295,7 +295,7 @@ mod tests {
         for (nodes, option, value, expected) in [
             (5, "algorithm", "paxos", "redlock"),
             (5, "algorithm", "owned", "--nodes 1"),
-            (1, "ttl", "soon", "300ms"),
+            (1, "ttl", "soon", "500ms"),
             (1, "drift", "2s", "less than the ttl"),
             (3, "server-timeout", "0", "more than 0"),
             (3, "restart-delay", "1000s", "10 s"),

@@ -269,7 +269,7 @@ mod tests {
             (5, "reads", "some", "home"),
             (5, "appendfsync", "later", "everysec"),
             (5, "min-replicas", "most", "number"),
-            (5, "down-after", "soon", "300ms"),
+            (5, "down-after", "soon", "500ms"),
             (3, "wait", "3", "needs 3 replicas, but a primary has 2"),
             (3, "wait", "-1", "number of replicas"),
             (1, "waitaof", "1,1", "needs 1 replica with"),
