@@ -1,11 +1,12 @@
 //! Renders an explanation as the Markdown of an issue.
 
 use crate::context::Context;
+use crate::explanation::account::Account;
 use crate::explanation::{Explanation, KeyOperation, Role};
 use crate::run_results::RunResults;
 use crate::summary::markdown::{fenced, markdown};
-use crate::text::visible_command;
-use crate::words::{duration, moment};
+use crate::text::{visible_command, visible_lines};
+use crate::words::{duration, moment, sentence};
 
 fn escaped(text: &str) -> String {
     markdown(text, 1000)
@@ -51,7 +52,7 @@ impl Explanation {
     }
 
     /// Returns the paragraphs and tables that say what happened.
-    pub(crate) fn markdown_blocks(&self) -> Vec<String> {
+    fn markdown_blocks(&self) -> Vec<String> {
         let mut blocks = Vec::new();
         let sentences = [&self.sentence]
             .into_iter()
@@ -79,6 +80,21 @@ impl Explanation {
         blocks.extend(table(["Violation", "How many", "Longest"], groups).filter(|_| self.groups.len() > 1));
         blocks.extend(self.next_step.iter().map(|step| format!("**Next step:** {}", escaped(step))));
         blocks
+    }
+}
+
+impl Account {
+    /// Returns what happened as Markdown, without a heading.
+    pub fn markdown(&self) -> String {
+        let mut blocks = self.explanation.markdown_blocks();
+        if let Some(excerpt) = &self.excerpt {
+            let code = fenced("text", visible_lines(excerpt).trim_end());
+            blocks.insert(1, format!("From the server's log:\n\n{}", code.trim_end()));
+        }
+        if self.needs_title {
+            blocks.insert(0, format!("**{}**", escaped(&sentence(&self.explanation.title))));
+        }
+        blocks.join("\n\n")
     }
 }
 

@@ -174,6 +174,11 @@ impl Overview {
     }
 
     #[doc(hidden)]
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    #[doc(hidden)]
     pub fn judgement(&self) -> &Judgement {
         &self.judgement
     }

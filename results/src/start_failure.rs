@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 use crate::compat::failures as old;
 use crate::coverage::capitalized;
 use crate::stack_trace::abridged;
-use crate::store::file::NODES;
 use crate::text::shorten;
 
 const NOT_STARTED: &str = "A server did not start";
@@ -62,7 +61,7 @@ impl NotStarted {
                 let at = address.as_ref().map(|address| format!(" ({address})")).unwrap_or_default();
                 StartFailure {
                     address: address.clone(),
-                    log: Some(format!("{NODES}/{node}/server.log")),
+                    log: Some(format!("nodes/{node}/server.log")),
                     log_tail: last_lines(log_tail),
                     ..on_node(node, format!("The server on {node}{at} {reason}."))
                 }

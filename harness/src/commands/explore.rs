@@ -151,7 +151,10 @@ fn store(found: &mut Exploration) -> Result<Vec<Failure>, Box<dyn std::error::Er
             }
             let mut lines = Vec::new();
             for listed in &overview.judgement().failures {
-                lines.push((listed.name.clone(), Account::of(listed, &overview, &results, &history).line));
+                lines.push((
+                    listed.name.clone(),
+                    Account::of(listed, overview.explanation(), &results, &history).line,
+                ));
             }
             place.insert((display_path(dir.path()), lines));
         }

@@ -14,15 +14,11 @@ use crate::failures::{Failure, FailureKind};
 use crate::headline::{anomaly, is_violation, ranked};
 use crate::nemesis::events::phase;
 use crate::nemesis::{Attempt, NemesisLog};
-use crate::overview::Overview;
 use crate::run_results::RunResults;
-use crate::summary::markdown::{fenced, markdown};
-use crate::text::visible_lines;
 use crate::words::{capitalized, counted, sentence};
 
 /// Earlier elections are left out of the steps.
 const MAX_ELECTIONS: usize = 6;
-const MAX_TITLE_BYTES: usize = 400;
 
 /// One failure in plain words.
 #[derive(Clone, Debug)]
@@ -33,34 +29,26 @@ pub struct Account {
     pub statement: String,
     /// What happened, for a list of failures.
     pub line: String,
-    /// What happened, as Markdown without a heading.
-    pub markdown: String,
-    /// The warnings of the run, which can name an assumption on which the failure rests.
-    pub warnings: Vec<String>,
+    /// Whether the explanation's sentence is incomplete without its title.
+    pub(crate) needs_title: bool,
+    /// Lines of the server's log, if the explanation has none.
+    pub(crate) excerpt: Option<String>,
 }
 
 impl Account {
-    /// Describes a `failure` of the run that has this `overview`.
-    pub fn of(failure: &Failure, overview: &Overview, results: &RunResults, history: &History) -> Self {
+    /// Describes a `failure` of the run that has the explanation `of_run`.
+    pub fn of(failure: &Failure, of_run: &Explanation, results: &RunResults, history: &History) -> Self {
         let log = NemesisLog::of(history);
         let record = Record::new(results, history, &log);
-        let explanation = explain(&record, failure, &overview.explanation);
+        let explanation = explain(&record, failure, of_run);
         let faults = Faults::of_listed(&record, &explanation.faults);
         let when = faults.phrase(&record).map(|phrase| format!("{phrase}, ")).unwrap_or_default();
         let statement = capitalized(&(when + &statement(failure)));
-        let mut blocks = explanation.markdown_blocks();
-        let mut line = failure.sentence.clone();
-        // The sentences of the other kinds are complete without a title.
-        if matches!(failure.kind, FailureKind::Anomaly | FailureKind::NotRecovered) {
-            line = explanation.line();
-            blocks.insert(0, format!("**{}**", markdown(&sentence(&explanation.title), MAX_TITLE_BYTES)));
-        }
-        if explanation.log_tail.is_empty() && !failure.excerpt.trim().is_empty() {
-            let excerpt = fenced("text", visible_lines(&failure.excerpt).trim_end());
-            blocks.insert(1, format!("From the server's log:\n\n{}", excerpt.trim_end()));
-        }
-        let markdown = blocks.join("\n\n");
-        Account { explanation, statement, line, markdown, warnings: overview.warnings.clone() }
+        let needs_title = matches!(failure.kind, FailureKind::Anomaly | FailureKind::NotRecovered);
+        let line = if needs_title { explanation.line() } else { failure.sentence.clone() };
+        let has_excerpt = explanation.log_tail.is_empty() && !failure.excerpt.trim().is_empty();
+        let excerpt = has_excerpt.then(|| failure.excerpt.clone());
+        Account { explanation, statement, line, needs_title, excerpt }
     }
 
     /// Returns the steps up to the failure, which is the last. `trigger` says what a fault has waited for.

@@ -82,7 +82,7 @@ impl Issue<'_> {
         let until = account.explanation.time.filter(|_| results.recovery.recovered != Some(false));
         let sections = [
             ("What was promised", Some(self.promise())),
-            ("What happened", Some(account.markdown.clone())),
+            ("What happened", Some(account.markdown())),
             ("Steps", Some(self.steps())),
             ("What the power failures lost", power_failures(&folder.join(RUN), history, until)),
             ("Does the damage last?", Some(escaped(self.aftermath.as_deref().unwrap_or(unknown)))),
@@ -118,7 +118,7 @@ impl Issue<'_> {
     }
 
     fn promise(&self) -> String {
-        let CaseRun { results, failure, account, .. } = self.case_run;
+        let CaseRun { results, failure, overview, .. } = self.case_run;
         let mut text = match failure.is_anomaly() {
             true => guarantee(results),
             false => {
@@ -136,7 +136,8 @@ impl Issue<'_> {
             }
         };
         let mut text = escaped(&text);
-        for warning in account.warnings.iter().take(MAX_WARNINGS) {
+        // A warning can name an assumption on which the finding rests.
+        for warning in overview.warnings().iter().take(MAX_WARNINGS) {
             text += &format!("\n\nWarning: {}", escaped(warning));
         }
         text

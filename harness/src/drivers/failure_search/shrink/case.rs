@@ -187,6 +187,7 @@ pub(crate) struct CaseRun {
     pub(crate) report: PathBuf,
     pub(crate) failure: Sighting,
     pub(crate) results: RunResults,
+    pub(crate) overview: Overview,
     pub(crate) history: History,
 }
 
@@ -206,7 +207,7 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
     let sample = Sample::of_stored(&results, &history, dir.path(), &best.scenario);
     let failure = sample.shown(wanted).ok_or("the stored run does not show the failure")?.clone();
     let overview = Overview::of_stored(dir.path(), &results, &history);
-    let account = Account::of(&failure, &overview, &results, &history);
+    let account = Account::of(&failure, overview.explanation(), &results, &history);
     let steps = story::tell(&best.scenario, &results, &history, &account);
     let mut story = steps.clone();
     if let Some(last) = story.last_mut() {
@@ -235,6 +236,7 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
         report: dir.join(file::REPORT),
         failure,
         results,
+        overview,
         history,
     })
 }
