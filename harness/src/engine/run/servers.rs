@@ -12,7 +12,8 @@ use targets::internal::spellings;
 use targets::{NodeAddress, Program, ServerInfo};
 use tokio::time::{sleep, timeout};
 
-use crate::engine::inputs::spells_password;
+use crate::engine::inputs::{Index, spells_password};
+use crate::engine::secrets::given::SECRET_WORDS;
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 
@@ -121,6 +122,10 @@ impl ServerLog {
 
     /// Records the command line of the first server that was started. No word of it has one of the `secrets`.
     pub(super) fn note_command(&self, secrets: &[String]) {
+        // A file that seems to hold a password may pass it on in any form.
+        if !Index::read(&self.recorder.beside("")).withheld.is_empty() {
+            return;
+        }
         let mut names = self.cluster.names().iter();
         let Some((node, process)) = names.find_map(|name| Some((name, self.cluster.last_process(name)?)))
         else {
@@ -147,12 +152,16 @@ impl ServerLog {
 
 fn without_secrets(arguments: &[String], secrets: &[String]) -> Vec<String> {
     let spelled = Vec::from_iter(secrets.iter().filter(|it| !it.is_empty()).flat_map(|it| spellings(it)));
+    let names_secret = |name: &str| SECRET_WORDS.iter().any(|part| name.to_lowercase().contains(part));
     let mut previous = "";
     let mut words = Vec::new();
     for word in arguments {
-        let follows_flag = previous.starts_with("--") && !previous.contains('=');
-        let phrase = if follows_flag { format!("{previous} {word}") } else { word.clone() };
-        let is_secret = spells_password(&phrase, false) || spelled.iter().any(|secret| word.contains(secret));
+        let follows_name =
+            names_secret(previous) && !previous.contains(['=', '/']) && !word.starts_with("--");
+        let is_secret = follows_name
+            || word.split_once('=').is_some_and(|(name, _)| names_secret(name))
+            || spells_password(word, false)
+            || spelled.iter().any(|secret| word.contains(secret));
         words.push(if is_secret { "***".to_owned() } else { word.clone() });
         previous = word;
     }
@@ -165,11 +174,11 @@ mod tests {
 
     #[test]
     fn a_command_line_keeps_its_flags_and_no_secret() {
-        let arguments = "-f 0 --password x1 --password=x2 --port 7 --requirepass abc --peer redis://u:x3@db";
+        let arguments = "-f 0 -password $x1 --auth=x2 --port 7 --requirepass x3 abc --peer redis://u:x4@db";
         let arguments = Vec::from_iter(arguments.split(' ').map(str::to_owned));
         assert_eq!(
             without_secrets(&arguments, &["abc".to_owned(), String::new()]).join(" "),
-            "-f 0 --password *** *** --port 7 --requirepass *** --peer ***"
+            "-f 0 -password *** *** --port 7 --requirepass *** *** --peer ***"
         );
     }
 

@@ -12,7 +12,8 @@ const MIN_UNNAMED_BYTES: usize = 12;
 const MIN_TOKEN_BYTES: usize = 16;
 /// How much text before `env.NAME` says what the value is for, as in `--password {{ env.X }}`.
 const CONTEXT_BYTES: usize = 24;
-const SECRET_WORDS: [&str; 8] = ["pass", "_pw", "secret", "token", "auth", "bearer", "_key", "credential"];
+pub(crate) const SECRET_WORDS: [&str; 8] =
+    ["pass", "_pw", "secret", "token", "auth", "bearer", "_key", "credential"];
 
 /// A search plans thousands of runs. The path of a key is no secret.
 static VARIABLES: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
