@@ -11,7 +11,7 @@ use checkers::{Name, Process, Value};
 use futures_util::future::{Either, select};
 use results::nemesis::events::AttemptsEvent;
 use serving::simulator::Stream;
-use targets::clients::request_number;
+use targets::clients::{backoff, request_number};
 use targets::internal::ErrorCause;
 use tokio::time::{Instant, sleep, timeout};
 use workloads::{Client, Op, Outcome};
@@ -125,6 +125,13 @@ impl Drop for Permit<'_> {
 
 /// Returns whether the system has served a request, if only to reject it correctly.
 fn is_answer(op: &Op, outcome: &Outcome) -> bool {
+    // The stored cases of earlier releases repeat only if a simulation retries as they did, by the words of the error.
+    if let Outcome::Fail(error) = outcome
+        && serving::simulator::is_active()
+        && error.as_str().is_some_and(backoff::is_contention)
+    {
+        return true;
+    }
     ErrorCause::of(op, outcome).is_none_or(|cause| cause == ErrorCause::Contention)
 }
 

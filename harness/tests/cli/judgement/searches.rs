@@ -106,3 +106,15 @@ fn a_hunt_does_not_pass_if_a_class_never_had_an_effect() {
     let ended = project.execute(&format!("hunt {flags} {HUNT} --runs 4")).with_code(2);
     assert!(ended.stdout.contains("No `command` fault took effect in 2 runs"), "{}", ended.stdout);
 }
+
+#[test]
+fn a_simulation_retries_no_conflict_so_that_stored_cases_repeat() {
+    let project = Project::new();
+    let run = "run simulated.toml -n 1 -c 2 -r 40 -t 2s -f none --seed 1 --retries 2 --opt behavior=often-conflicts";
+    let _ = project.execute(run).with_code(0);
+    let history = project.read("runs/latest/history.jsonl");
+    assert!(
+        history.contains("conflict with another client") && history.contains(r#""retries":0"#),
+        "{history}"
+    );
+}

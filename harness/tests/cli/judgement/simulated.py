@@ -61,6 +61,8 @@ class Set(Server):
             raise RuntimeError("the index is gone")
         elif self.after_restart("refuses") or self.has("often-busy") and self.io.random.random() < 0.3:
             self.io.fail(request.id, "busy")
+        elif self.has("often-conflicts") and self.requests % 3 == 0:
+            self.io.fail(request.id, "conflict with another client")
         elif self.after_restart("read-only") and request.f == "add":
             self.io.fail(request.id, "the disk is read-only")
         elif self.has("slow") or self.after_restart("slows-down"):

@@ -162,9 +162,10 @@ fn describe(kind: FailureKind, explained: &Explained<'_>) -> Failure {
     let Crash { node, log_tail, time, .. } = explained.crash;
     let failure = match &explained.cause {
         CrashCause::Mistake(mistake) => {
-            let what = stable(&mistake.what);
+            // Users' files have the fingerprints of version 0.3, which end before these characters.
+            let what = mistake.what.split([':', ';', '(']).next().unwrap_or_default();
             let kind = if kind == FailureKind::NoRestart { FailureKind::ServerCrash } else { kind };
-            Failure::new(kind, &what, format!("the program on {node} {mistake}"))
+            Failure::new(kind, &stable(what.trim_end()), format!("the program on {node} {mistake}"))
         }
         _ => Failure { excerpt: log_tail.clone(), ..describe_exit(kind, explained) },
     };
