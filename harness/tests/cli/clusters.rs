@@ -91,7 +91,7 @@ fn nodes_and_steps_run_in_order_and_restarts_repeat_neither() {
     let events = fs::read_to_string(dir.path().join("events")).expect(&ended.stderr).replace('\n', ",");
     assert_eq!(events, "new n1,new n2,new n3,try,try,n2,n3,barrier,restart n2,");
     let log = fs::read_to_string(dir.latest().join("setup.log")).unwrap();
-    assert_has(&log, &["db.toml:10: cluster.setup for n1, attempt 2: ok\n***\n"]);
+    assert_has(&log, &["db.toml:10: cluster.setup[0] for n1, attempt 2: ok\n***\n"]);
     assert!(!log.contains("hunter2") && !dir.path().join("cache").exists());
 }
 

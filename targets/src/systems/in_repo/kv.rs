@@ -39,8 +39,8 @@ pub(crate) fn failed(failure: &dyn Display, is_definite: bool) -> ClientError {
     ClientError { meaning, reason: failure.to_string() }
 }
 
-/// Returns the error of a `cas` that found another value. A simulated client backs off after it as after an outage,
-/// which the runs of stored seeds depend on.
+/// Returns the error of a `cas` that found another value. In a simulation it is not marked as contention,
+/// because retries and the wait for recovery would change, and with them the runs of stored seeds.
 pub(crate) fn mismatch(failure: &dyn Display) -> ClientError {
     ClientError::refused(failure).contention_if(!serving::simulator::is_active())
 }

@@ -27,7 +27,7 @@ class Store(Server):
 
     def request(self, request):
         self.requests += 1
-        if self.io.options["mistake"] == "refuses" and self.io.now > 0.2 and self.io.now < 9.8 and self.requests % 20:
+        if self.io.options["mistake"] == "refuses" and self.io.now > 0.2 and self.io.now < 9.8 and self.requests % 100:
             self.io.fail(request.id, self.names["busy"])
         elif not self.leads:
             self.io.redirect(request.id, self.names["elsewhere"])
