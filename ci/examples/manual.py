@@ -1,0 +1,95 @@
+"""Reads the pages of the manual: their code blocks, the files that those show, and their commands."""
+
+import re
+import subprocess
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+EXACT = "output"
+VARYING = "output varies"
+FENCED = re.compile(r"^```([^\n`]*)\n(.*?)^```$", re.DOTALL | re.MULTILINE)
+
+
+class PageError(Exception):
+    """A page is malformed, or one of its commands failed."""
+
+
+@dataclass(frozen=True)
+class Output:
+    """What a page shows as the standard output of a command."""
+
+    text: str
+    varies: bool
+    line: int
+    start: int
+    """The offset of `text` in the page."""
+
+
+@dataclass(frozen=True)
+class Command:
+    text: str
+    exit_code: int
+
+
+@dataclass(frozen=True)
+class Script:
+    """A block marked `sh`, and the output of its last command if the page shows that."""
+
+    commands: list[Command]
+    output: Output | None
+
+
+@dataclass(frozen=True)
+class File:
+    """A code block whose first line is a comment with a file name."""
+
+    name: str
+    text: str
+
+
+def pages() -> list[Path]:
+    return [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))]
+
+
+def is_complete(text: str) -> bool:
+    """Asks Bash whether a quotation, a loop or a here-document is still open."""
+    parsed = subprocess.run(["bash", "-n"], input=text, capture_output=True, text=True, check=False)
+    return not parsed.stderr
+
+
+def commands(script: str) -> Iterator[Command]:
+    text = ""
+    for line in script.splitlines(keepends=True):
+        if not text and re.match(r"\s*(#|$)", line):
+            continue
+        text += line
+        if line.endswith("\\\n") or not is_complete(text):
+            continue
+        shown = re.search(r"\s#.*\bexits with (\d+)", text)
+        yield Command(text.rstrip(), int(shown[1]) if shown else 0)
+        text = ""
+    if text:
+        raise PageError(f"Bash cannot parse this command:\n{text}")
+
+
+def steps(page: str) -> Iterator[Script | File]:
+    """Yields the files and scripts of a page in order."""
+    blocks = list(FENCED.finditer(page))
+    outputs: dict[int, Output] = {}
+    for index, block in enumerate(blocks):
+        if block[1] not in (EXACT, VARYING):
+            continue
+        line = page.count("\n", 0, block.start()) + 1
+        above = blocks[index - 1]
+        if index == 0 or above[1] != "sh" or page[above.end() : block.start()].strip():
+            raise PageError(f"the output in line {line} is not directly below a block marked `sh`")
+        outputs[index - 1] = Output(block[2], block[1] == VARYING, line, block.start(2))
+    for index, block in enumerate(blocks):
+        if block[1] in (EXACT, VARYING):
+            continue
+        if named := re.match(r"(?:#|//) ([\w/-]+\.\w+)\n", block[2]):
+            yield File(named[1], block[2])
+        elif block[1] == "sh":
+            yield Script(list(commands(block[2])), outputs.get(index))

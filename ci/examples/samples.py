@@ -1,0 +1,109 @@
+"""Checks that the manual shows the real output of its commands.
+
+A block marked `output` directly below a block marked `sh` is the standard output of that block's last command, at
+80 columns. It must repeat exactly, apart from wall times. A block marked `output varies` need not, and runs only with
+--varying. A line `…` stands for lines that are left out; --update keeps such gaps.
+
+The samples of a page run in order, in one Bash, in a directory with a copy of examples/. Commands without output do
+not run. A comment `# exits with 1` gives an exit code. A code block whose first line is a comment with a file name
+becomes that file. STORMGLASS names the binary; the default is the debug build.
+"""
+
+import argparse
+import os
+import sys
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import manual
+import outputs
+import shell
+from manual import File, Output, PageError, Script
+
+
+@dataclass
+class Outcome:
+    samples: int = 0
+    rewritten: int = 0
+    problems: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True)
+class Options:
+    binary: Path
+    update: bool
+    varying: bool
+
+
+def printed(text: str, options: Options) -> list[tuple[Output, str]]:
+    """Runs the samples of a page, and pairs what it shows with what they printed."""
+    steps: list[Script | File] = []
+    shown: list[Output] = []
+    for step in manual.steps(text):
+        if isinstance(step, File):
+            steps.append(step)
+        elif step.output and (options.varying or not step.output.varies):
+            steps.append(step)
+            shown.append(step.output)
+    if not shown:
+        return []
+    with tempfile.TemporaryDirectory(prefix="samples-") as directory:
+        return list(zip(shown, shell.run(steps, options.binary, Path(directory).resolve()), strict=True))
+
+
+def check(page: Path, options: Options) -> Outcome:
+    name = os.path.relpath(page)
+    try:
+        original = page.read_text()
+        samples = printed(original, options)
+    except (OSError, PageError) as error:
+        return Outcome(problems=[f"{name}: {error}"])
+    outcome = Outcome(samples=len(samples))
+    text = original
+    # From the last sample to the first, so that a replacement moves none that is still to come.
+    for shown, actual in reversed(samples):
+        if outputs.matches(shown.text, actual):
+            continue
+        if options.update:
+            end = shown.start + len(shown.text)
+            text = text[: shown.start] + outputs.refreshed(shown.text, actual) + text[end:]
+            outcome.rewritten += 1
+        elif not shown.varies:
+            difference = outputs.difference(shown.text, actual)
+            remedy = f"If the new output is right, run `ci/samples --update {name}` and read the text around it."
+            outcome.problems.insert(0, f"{name}:{shown.line}: the output is stale\n{difference}\n{remedy}")
+    if text != original:
+        if page.read_text() != original:
+            return Outcome(problems=[f"{name}: the page was edited while its samples ran; repeat the update"])
+        page.write_text(text)
+    return outcome
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser("ci/samples", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("pages", nargs="*", type=Path, metavar="PAGE", help="default: README.md and all of docs/")
+    parser.add_argument("--update", action="store_true", help="rewrite stale output")
+    parser.add_argument("--varying", action="store_true", help="also run the samples marked `output varies`")
+    arguments = parser.parse_args()
+    built = manual.ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug/stormglass"
+    binary = Path(os.environ.get("STORMGLASS", built)).resolve()
+    if not binary.is_file():
+        parser.error(f"{binary} does not exist; run `cargo build`, or set STORMGLASS")
+    options = Options(binary, arguments.update, arguments.varying)
+    # Runs on real processes would compete for the CPU and for ports.
+    jobs = 1 if options.varying else len(os.sched_getaffinity(0))
+    with ThreadPoolExecutor(jobs) as pool:
+        outcomes = list(pool.map(lambda page: check(page, options), arguments.pages or manual.pages()))
+    problems = [problem for outcome in outcomes for problem in outcome.problems]
+    for problem in problems:
+        print(problem, end="\n\n")
+    samples = sum(outcome.samples for outcome in outcomes)
+    rewritten = sum(outcome.rewritten for outcome in outcomes)
+    print(f"samples: {samples} ran, {rewritten} rewritten, {len(problems)} failed")
+    return 1 if problems else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
