@@ -9,7 +9,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 EXACT = "output"
 VARYING = "output varies"
-FENCED = re.compile(r"^```([^\n`]*)\n(.*?)^```$", re.DOTALL | re.MULTILINE)
+FENCED = re.compile(r"^(?P<fence>`{3,})(?P<mark>[^\n`]*)\n(?P<text>.*?)^(?P=fence)$", re.DOTALL | re.MULTILINE)
 
 
 class PageError(Exception):
@@ -25,6 +25,7 @@ class Output:
     line: int
     start: int
     """The offset of `text` in the page."""
+    fence: str
 
 
 @dataclass(frozen=True)
@@ -79,17 +80,17 @@ def steps(page: str) -> Iterator[Script | File]:
     blocks = list(FENCED.finditer(page))
     outputs: dict[int, Output] = {}
     for index, block in enumerate(blocks):
-        if block[1] not in (EXACT, VARYING):
+        if block["mark"] not in (EXACT, VARYING):
             continue
         line = page.count("\n", 0, block.start()) + 1
         above = blocks[index - 1]
-        if index == 0 or above[1] != "sh" or page[above.end() : block.start()].strip():
+        if index == 0 or above["mark"] != "sh" or page[above.end() : block.start()].strip():
             raise PageError(f"the output in line {line} is not directly below a block marked `sh`")
-        outputs[index - 1] = Output(block[2], block[1] == VARYING, line, block.start(2))
+        outputs[index - 1] = Output(block["text"], block["mark"] == VARYING, line, block.start("text"), block["fence"])
     for index, block in enumerate(blocks):
-        if block[1] in (EXACT, VARYING):
+        if block["mark"] in (EXACT, VARYING):
             continue
-        if named := re.match(r"(?:#|//) ([\w/-]+\.\w+)\n", block[2]):
-            yield File(named[1], block[2])
-        elif block[1] == "sh":
-            yield Script(list(commands(block[2])), outputs.get(index))
+        if named := re.match(r"(?:#|//) ([\w/-]+\.\w+)\n", block["text"]):
+            yield File(named[1], block["text"])
+        elif block["mark"] == "sh":
+            yield Script(list(commands(block["text"])), outputs.get(index))

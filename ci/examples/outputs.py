@@ -10,8 +10,10 @@ MASKS = [
     (r"^(  speed +).*", r"\1WALL TIME"),
     (r"^(  simulated .*), [\d.,]+ times the real time", r"\1"),
     (r"^(  [\d,]+ runs?, .* operations in ).*", r"\1WALL TIME"),
-    (r"(first after )[\d.]+ s", r"\1WALL TIME"),
+    (r"(first after ).*", r"\1WALL TIME"),
 ]
+# The start of a result of `run`, `check`, `explore` or `confirm`, without any count or time.
+VERDICT = re.compile(r"^(?:[✓✕!?] [A-Z][A-Z ]+(?=  )|(?:valid|invalid|confirmed|not fixed)(?=:))", re.MULTILINE)
 
 
 def masked(line: str) -> str:
@@ -23,6 +25,11 @@ def masked(line: str) -> str:
 def matches(shown: str, actual: str) -> bool:
     lines = [r"(?:.*\n)*?" if line.strip() == GAP else re.escape(masked(line)) + "\n" for line in shown.splitlines()]
     return re.fullmatch("".join(lines), "".join(masked(line) + "\n" for line in actual.splitlines())) is not None
+
+
+def missing_verdicts(shown: str, actual: str) -> set[str]:
+    """Returns the verdicts that the page shows and the output lacks. Nothing else must repeat in varying output."""
+    return set(VERDICT.findall(shown)) - set(VERDICT.findall(actual))
 
 
 def most_similar(line: str, lines: list[str], first: int) -> int:

@@ -1,80 +1,87 @@
-"""Runs the samples of one page in one Bash, as a reader would type them."""
+"""Runs the commands of one page in one Bash, as a reader would type them."""
 
+import contextlib
 import os
+import select
 import shlex
 import shutil
+import signal
 import subprocess
 import tempfile
+from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
 
-from manual import ROOT, Command, File, PageError, Script
+from manual import ROOT, Command, File, PageError
 
 LIMIT_SECONDS = 900
 # `serve` runs until Ctrl-C.
 INTERRUPT = "timeout --preserve-status --signal INT 3 "
 
 
-def environment(binary: Path, folder: Path) -> dict[str, str]:
+@dataclass
+class Shell:
+    bash: subprocess.Popen[str]
+    scratch: Path
+    count: int = 0
+    is_stuck: bool = False
+    """A command did not finish, so no further one can run."""
+
+    def write(self, file: File) -> None:
+        # An earlier command may have changed the directory.
+        path = Path(f"/proc/{self.bash.pid}/cwd", file.name)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(file.text)
+
+    def run(self, command: Command) -> str:
+        """Returns the standard output, or raises `PageError` if the exit code is not the expected one."""
+        assert self.bash.stdin and self.bash.stdout
+        self.count += 1
+        out = self.scratch / f"{self.count}.out"
+        err = self.scratch / f"{self.count}.err"
+        prefix = INTERRUPT if command.text.startswith("stormglass serve") else ""
+        streams = f"</dev/null >{shlex.quote(str(out))} 2>{shlex.quote(str(err))}"
+        print(f"{{ {prefix}{command.text}\n}} {streams}; echo $?", file=self.bash.stdin, flush=True)
+        answered, _, _ = select.select([self.bash.stdout], [], [], LIMIT_SECONDS)
+        code = self.bash.stdout.readline().strip() if answered else ""
+        self.is_stuck = not code
+        printed = out.read_text(errors="replace")
+        if code != str(command.exit_code):
+            problem = f"exited with {code}, not {command.exit_code}" if code else "did not finish"
+            ending = printed[-1500:] + err.read_text(errors="replace")[-1500:]
+            raise PageError(f"this command {problem}:\n{command.text}\n{ending}")
+        return printed
+
+
+def environment(binary: Path, scratch: Path) -> dict[str, str]:
     """Puts the binary on PATH as `stormglass`, because it repeats its own name in the commands that it prints."""
-    (folder / "bin").mkdir()
-    (folder / "bin/stormglass").symlink_to(binary)
+    (scratch / "bin").mkdir()
+    (scratch / "bin/stormglass").symlink_to(binary)
     variables = dict(os.environ)
     for name in ("GITHUB_ACTIONS", "GITHUB_STEP_SUMMARY", "CLICOLOR_FORCE"):
         variables.pop(name, None)
-    variables.update(PATH=f"{folder}/bin:{os.environ['PATH']}", COLUMNS="80", PYTHONDONTWRITEBYTECODE="1")
+    variables.update(PATH=f"{scratch}/bin:{os.environ['PATH']}", COLUMNS="80", PYTHONDONTWRITEBYTECODE="1")
     return variables
 
 
-def writing(file: File) -> str:
-    name = shlex.quote(file.name)
-    return f'mkdir -p "$(dirname {name})" && printf %s {shlex.quote(file.text)} >{name}\n'
-
-
-def running(command: Command, record: Path) -> str:
-    """Returns Bash code that stores the command's output, and stops at an unexpected exit code."""
-    prefix = INTERRUPT if command.text.startswith("stormglass serve") else ""
-    path = shlex.quote(str(record))
-    return (
-        f"{{ {prefix}{command.text}\n}} >{path}.out 2>{path}.err\n"
-        f"echo $? >{path}.code\n"
-        f'[ "$(<{path}.code)" = {command.exit_code} ] || exit\n'
-    )
-
-
-def output_of(command: Command, record: Path) -> str:
-    def stored(suffix: str) -> str:
-        file = record.with_suffix(suffix)
-        return file.read_text(errors="replace") if file.exists() else ""
-
-    code = stored(".code").strip()
-    if code != str(command.exit_code):
-        problem = f"exited with {code}, not {command.exit_code}" if code else "did not finish"
-        raise PageError(f"this command {problem}:\n{command.text}\n{stored('.out')[-2000:]}{stored('.err')[-2000:]}")
-    return stored(".out")
-
-
-def run(steps: list[Script | File], binary: Path, directory: Path) -> list[str]:
-    """Returns the output of each script's last command. `directory` must be empty, and keeps what they wrote."""
+@contextlib.contextmanager
+def started(binary: Path, directory: Path) -> Iterator[Shell]:
+    """Copies examples/ into `directory`, and starts Bash there."""
     shutil.copytree(ROOT / "examples", directory / "examples", ignore=shutil.ignore_patterns("target", "runs"))
-    with tempfile.TemporaryDirectory(prefix="samples-") as name:
-        folder = Path(name)
-        # A sample may start a server in the background.
-        program = "trap 'jobs -p | xargs -r kill' EXIT\n"
-        scripts: list[list[tuple[Command, Path]]] = []
-        for position, step in enumerate(steps):
-            if isinstance(step, File):
-                program += writing(step)
-                continue
-            records = [(command, folder / f"{position}-{index}") for index, command in enumerate(step.commands)]
-            program += "".join(running(command, record) for command, record in records)
-            scripts.append(records)
-        (folder / "page.sh").write_text(program)
-        subprocess.run(
-            ["timeout", "--kill-after", "30", str(LIMIT_SECONDS), "bash", folder / "page.sh"],
+    with (
+        tempfile.TemporaryDirectory(prefix="samples-") as scratch,
+        subprocess.Popen(
+            ["bash"],
             cwd=directory,
-            env=environment(binary, folder),
-            stdin=subprocess.DEVNULL,
-            check=False,
-        )
-        printed = [[output_of(command, record) for command, record in records] for records in scripts]
-    return [texts[-1].replace(str(directory), "/home/you") for texts in printed]
+            env=environment(binary, Path(scratch)),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            start_new_session=True,
+        ) as bash,
+    ):
+        try:
+            yield Shell(bash, Path(scratch))
+        finally:
+            # This also ends the servers that a page started in the background.
+            os.killpg(bash.pid, signal.SIGTERM)

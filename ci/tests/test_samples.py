@@ -60,5 +60,14 @@ class Samples(unittest.TestCase):
         self.finish(0, page, "--update", "--varying")
         self.assertIn("\nnew\n", self.page.read_text())
 
+    def test_varying_output_must_keep_its_verdict(self):
+        shown = "✓ VALID  store\n  5 operations\n"
+        self.finish(0, sample("echo '✓ VALID  store'", shown, "output varies"), "--varying")
+        self.finish(1, sample("echo '! VALID  store'", shown, "output varies"), "--varying")
+
+    def test_output_with_a_code_block_needs_a_longer_fence(self):
+        self.assertIn("use a longer fence", self.finish(1, sample("echo '```'", ""), "--update"))
+        self.finish(0, "```sh\necho '```'\n```\n````output\n```\n````\n")
+
     def test_output_without_a_command_is_refused(self):
         self.assertIn("not directly below", self.finish(1, "```sh\ntrue\n```\nText.\n```output\n```\n"))

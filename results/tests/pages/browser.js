@@ -9,10 +9,10 @@ import {chromium} from "playwright-core";
 
 let browser;
 
-function launch() {
+export function launchOptions() {
   const search = "command -v chromium || command -v chromium-browser || command -v google-chrome";
   const executablePath = process.env.STORMGLASS_BROWSER ?? execFileSync("sh", ["-c", search], {encoding: "utf8"}).trim();
-  return chromium.launch({executablePath, args: ["--disable-gpu", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]});
+  return {executablePath, args: ["--disable-gpu", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]};
 }
 
 export async function closeBrowser() {
@@ -22,7 +22,7 @@ export async function closeBrowser() {
 /** Opens a file or URL until test `t` ends. Other options, such as `colorScheme`, are Playwright's. */
 export async function open(t, address, {hash = "", width = 1280, height = 800, ...options} = {}) {
   const url = address.startsWith("http:") ? new URL(address) : pathToFileURL(address);
-  const page = await (await (browser ??= launch())).newPage({viewport: {width, height}, timezoneId: "UTC", ...options});
+  const page = await (await (browser ??= chromium.launch(launchOptions()))).newPage({viewport: {width, height}, timezoneId: "UTC", ...options});
   page.setDefaultTimeout(60_000);
   const problems = [];
   page.on("pageerror", error => problems.push(error.stack));
