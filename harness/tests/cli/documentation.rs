@@ -1,12 +1,8 @@
 //! Keeps the documentation true. Every command that it and the pipelines show is accepted by the parser.
 //!
-//! | module | subject |
-//! |---|---|
-//! | `manual` | links, the index and the length |
-//! | `samples` | the output that the pages show |
+//! The module `manual` checks the links and the index. `ci/samples` checks the output that the pages show.
 
 mod manual;
-mod samples;
 
 use std::fs;
 use std::path::{Path, PathBuf};
