@@ -6,13 +6,13 @@ use serde_json::Value as Json;
 
 use crate::program::{finish, stormglass};
 
-const DATABASES: &str = include_str!("../../../docs/systems/databases.md");
-const ETCD: &str = include_str!("../../../docs/systems/etcd.md");
+const DATABASES: &str = include_str!("../../../docs/reference/databases.md");
+const ENDPOINTS: &str = include_str!("../../../docs/reference/endpoints.md");
+const ETCD: &str = include_str!("../../../docs/reference/etcd.md");
 const FAULTS: &str = include_str!("../../../docs/reference/faults.md");
-const LOCKS: &str = include_str!("../../../docs/systems/locks.md");
+const LOCKS: &str = include_str!("../../../docs/reference/locks.md");
 const MEASUREMENTS: &str = include_str!("../../../docs/about/measurements.md");
-const REDIS: &str = include_str!("../../../docs/systems/redis.md");
-const RUNNING_SERVERS: &str = include_str!("../../../docs/systems/running-servers.md");
+const REDIS: &str = include_str!("../../../docs/reference/redis.md");
 const WORKLOADS: &str = include_str!("../../../docs/reference/workloads.md");
 
 /// The entries of one topic of `stormglass list`.
@@ -114,7 +114,7 @@ fn every_fault_is_documented() {
     let (faults, header) = (Listing::of("faults"), "| class |");
     assert_eq!(column(FAULTS, header, 0), faults.names());
 
-    let on_endpoints = column(RUNNING_SERVERS, "| fault |", 0);
+    let on_endpoints = column(ENDPOINTS, "| fault |", 0);
     let shapes: BTreeSet<&str> = faults.details("partition", "shapes")[0].split(", ").collect();
     let mut documented = column(FAULTS, "| shape |", 0);
     documented.extend(["unreachable", "no-clients", "one-client"]);
@@ -140,7 +140,7 @@ fn every_fault_is_documented() {
 fn the_measured_bugs_exist() {
     let bugs = Listing::of("bugs");
     let known = bugs.names();
-    for name in column(MEASUREMENTS, "| bug |", 0) {
+    for name in column(MEASUREMENTS, "| method | found | exceptions |", 2) {
         assert!(known.contains(name), "{name} is not a seeded bug");
     }
 }

@@ -339,7 +339,7 @@ fn the_example_systems_are_valid() {
 
 #[test]
 fn the_documented_file_for_a_database_without_a_package_is_valid() {
-    let page = include_str!("../../../docs/systems/databases.md");
+    let page = include_str!("../../../docs/reference/databases.md");
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("cockroach.toml");
     fs::write(&path, page.split("```toml").nth(1).unwrap().split("```").next().unwrap()).unwrap();
