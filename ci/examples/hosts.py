@@ -1,7 +1,6 @@
 """Starts the servers at the endpoints that the examples name."""
 
 import contextlib
-import re
 import subprocess
 import tempfile
 import time
@@ -61,8 +60,6 @@ def redis(example: str) -> Iterator[contextlib.AbstractContextManager[None]]:
             config += f"replicaof {ADDRESSES['db1']} 6379\nreplica-announce-ip {ip}"
         elif name != "db1" and name not in example:
             continue
-        if name == "localhost" and (port := re.search(r"localhost:(\d+)", example)):
-            config += f"port {port[1]}\n"
         if name.startswith("sentinel"):
             command, ready = [*command, "--sentinel"], "+slave"
             config += f"sentinel announce-ip {ip}\nsentinel monitor mymaster {ADDRESSES['db1']} 6379 2"

@@ -62,7 +62,8 @@ def run_example(bash: shell.Shell, command: Command) -> None:
 
 def run_sample(bash: shell.Shell, command: Command, shown: Output | None) -> None:
     """Compares only the verdict. ci/samples compares all of an exact output, without the page's other commands."""
-    actual = bash.run(command)
+    engine = "ci/docker " if "--backend docker" in command.text else ""
+    actual = bash.run(Command(engine + command.text, command.exit_code))
     if shown and (missing := outputs.missing_verdicts(shown.text, actual)):
         raise PageError(f"the output lacks {', '.join(missing)}, which line {shown.line} shows:\n{actual}")
 
