@@ -11,7 +11,7 @@ use crate::ssh::{install_dir, make};
 use crate::sshd::Servers;
 
 #[track_caller]
-fn output_of(command: &mut Command, code: i32) -> String {
+pub fn output_of(command: &mut Command, code: i32) -> String {
     let output = command.output().expect("the program starts");
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert_eq!(output.status.code(), Some(code), "{text}");

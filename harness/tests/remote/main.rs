@@ -6,6 +6,7 @@
 mod agents;
 mod cleanup;
 mod hosts;
+mod logins;
 mod machines;
 mod programs;
 mod runs;
@@ -43,6 +44,10 @@ const TESTS: &[(&str, Test)] = &[
     ("runs_on_a_host_behind_nat", runs::behind_nat),
     ("controller_killed_during_faults_leaves_nothing", runs::killed_during_faults),
     ("login_requires_known_host_and_credentials", ssh::authentication),
+    ("login_presents_a_user_certificate", logins::user_certificate),
+    ("login_trusts_only_a_valid_host_certificate", logins::host_certificate),
+    ("login_uses_the_agent_of_ssh_config", logins::identity_agent),
+    ("login_selects_an_agent_key_by_its_public_key", logins::selected_agent_key),
     ("follows_aliases_and_proxies_of_ssh_config", hosts::user_config),
     ("second_run_on_a_host_is_named_as_such", hosts::second_run),
     ("removes_old_builds_and_stale_directories", hosts::old_builds_and_directories),

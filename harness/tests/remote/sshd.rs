@@ -90,6 +90,11 @@ impl Servers {
 
     /// Starts or restarts a machine's server with its current host key.
     pub fn serve(&mut self, machine: usize) {
+        self.serve_with(machine, "");
+    }
+
+    /// Like [`Self::serve`], with further lines for `sshd_config`.
+    pub fn serve_with(&mut self, machine: usize, settings: &str) {
         if let Some(mut old) = (machine < self.servers.len()).then(|| self.servers.remove(machine)) {
             old.kill().expect("a server");
             old.wait().expect("a child process");
@@ -99,7 +104,7 @@ impl Servers {
         // The first machine accepts only keys. The others also accept passwords.
         let text = format!(
             "HostKey {dir}/host{machine}\nAuthorizedKeysFile {dir}/authorized\nPermitRootLogin yes\n\
-             PasswordAuthentication {}\nUsePAM no\nStrictModes no\nPidFile none\nPrintMotd no\n",
+             PasswordAuthentication {}\nUsePAM no\nStrictModes no\nPidFile none\nPrintMotd no\n{settings}\n",
             if machine == 0 { "no" } else { "yes" }
         );
         fs::write(&config, text).expect("a file");

@@ -55,7 +55,10 @@ pub enum SshError {
         line: usize,
     },
     /// The host key is marked as revoked.
-    #[error("the host key of {host} ({fingerprint}) is revoked in {file}; do not log in to this host")]
+    #[error(
+        "the host key of {host} or its authority ({fingerprint}) is revoked in {file}; do not log in \
+         to this host"
+    )]
     RevokedKey {
         /// The host, as `[user@]host[:port]`.
         host: String,
@@ -63,6 +66,15 @@ pub enum SshError {
         fingerprint: String,
         /// The file that revokes the key.
         file: String,
+    },
+    /// The host's certificate is invalid, and its key is not in `known_hosts` either.
+    #[doc(hidden)]
+    #[error("cannot verify the identity of {host}: its certificate {flaw}")]
+    Certificate {
+        /// The host, as `[user@]host[:port]`.
+        host: String,
+        /// The problem and how to fix it.
+        flaw: String,
     },
     /// A `known_hosts` file, or the host's entry in it, is unreadable.
     #[error("cannot verify the identity of {host}: {place} is unreadable ({reason}); fix or delete it")]

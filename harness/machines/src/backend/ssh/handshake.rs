@@ -32,13 +32,13 @@ impl client::Handler for HostKeyCheck {
     type Error = LoginError;
 
     async fn check_server_key(&mut self, key: &PublicKeyOrCertificate) -> Result<bool, LoginError> {
-        match key {
-            PublicKeyOrCertificate::PublicKey { key, .. } => {
-                self.known.check(&self.host, key).map_err(LoginError::Rejected)?;
-                Ok(true)
+        let checked = match key {
+            PublicKeyOrCertificate::PublicKey { key, .. } => self.known.check(&self.host, key),
+            PublicKeyOrCertificate::Certificate(certificate) => {
+                self.known.check_certificate(&self.host, certificate)
             }
-            // Certificates are not requested, and no certificate authority is trusted.
-            PublicKeyOrCertificate::Certificate(_) => Ok(false),
-        }
+        };
+        checked.map_err(LoginError::Rejected)?;
+        Ok(true)
     }
 }

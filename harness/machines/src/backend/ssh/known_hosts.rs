@@ -1,4 +1,4 @@
-//! Verifies host keys against `known_hosts` files.
+//! Verifies host keys and certificates against `known_hosts` files.
 //!
 //! The syntax follows OpenSSH: patterns with `*`, `?` and `!`, case-insensitive names, hashed names and
 //! `[host]:port`. OpenSSH skips a malformed line, but Stormglass rejects the host, because that line may
@@ -9,11 +9,13 @@ use std::path::{Path, PathBuf};
 
 use data_encoding::BASE64;
 use ring::hmac;
+use russh::Preferred;
 use russh::keys::known_hosts::learn_known_hosts_path;
-use russh::keys::{Algorithm, HashAlg, PublicKey};
+use russh::keys::{Algorithm, Certificate, HashAlg, PublicKey};
 
 use super::error::SshError;
 use super::host::SshHost;
+use super::host_certificate;
 
 const SYSTEM_FILE: &str = "/etc/ssh/ssh_known_hosts";
 
@@ -31,9 +33,17 @@ struct Entry {
     file: PathBuf,
     /// The line number, starting at 1.
     line: usize,
-    is_revoked: bool,
+    role: Role,
     /// `None` if the key is malformed.
     key: Option<PublicKey>,
+}
+
+/// What a line says about its key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Role {
+    HostKey,
+    Authority,
+    Revoked,
 }
 
 impl KnownHosts {
@@ -47,22 +57,31 @@ impl KnownHosts {
             };
             let text = String::from_utf8_lossy(&text);
             let lines = text.lines().enumerate().filter_map(|(at, line)| {
-                let (is_revoked, key) = read(line, name)?;
-                Some(Entry { file: file.to_owned(), line: at + 1, is_revoked, key })
+                let (role, key) = read(line, name)?;
+                Some(Entry { file: file.to_owned(), line: at + 1, role, key })
             });
             entries.extend(lines);
         }
         Ok(entries)
     }
 
-    /// Sorts the algorithms of the host's known keys first. A server has several keys, and the others
-    /// would not be recognized.
-    pub(super) fn prefer(&self, host: &SshHost, algorithms: &[Algorithm]) -> Vec<Algorithm> {
+    /// Returns the authorities that may certify the host. One that is known without a port applies to any port.
+    fn authorities(&self, host: &SshHost) -> Result<Vec<PublicKey>, SshError> {
+        let mut entries = self.entries(host, &host.known_name())?;
+        entries.extend(self.entries(host, &host.host)?);
+        let authorities = entries.into_iter().filter(|entry| entry.role == Role::Authority);
+        Ok(authorities.filter_map(|entry| entry.key).collect())
+    }
+
+    /// Asks for the algorithms of the host's known keys first. A server has several keys, and the others
+    /// would not be recognized. Asks for a certificate only if an authority could verify it.
+    pub(super) fn preferred(&self, host: &SshHost) -> Preferred {
         // `check` reports unreadable files later.
         let entries = self.entries(host, &host.known_name()).unwrap_or_default();
+        let has_authority = !self.authorities(host).unwrap_or_default().is_empty();
         let known: Vec<Algorithm> = entries
             .iter()
-            .filter(|entry| !entry.is_revoked)
+            .filter(|entry| entry.role == Role::HostKey)
             .filter_map(|entry| Some(entry.key.as_ref()?.algorithm()))
             .collect();
         let is_known = |algorithm: &Algorithm| {
@@ -72,8 +91,42 @@ impl KnownHosts {
                 (known, algorithm) => known == algorithm,
             })
         };
-        let (first, last): (Vec<_>, Vec<_>) = algorithms.iter().cloned().partition(is_known);
-        first.into_iter().chain(last).collect()
+        let defaults = Preferred::DEFAULT;
+        let (first, last): (Vec<_>, Vec<_>) = defaults.key.iter().cloned().partition(is_known);
+        let certificates = match (has_authority, first.is_empty()) {
+            (false, _) => Vec::new(),
+            (true, true) => last.clone(),
+            // If the certificate is invalid, the key inside it must be one that can be recognized.
+            (true, false) => first.clone(),
+        };
+        Preferred {
+            key: [first, last].concat().into(),
+            host_key_certificates: certificates.into(),
+            ..defaults
+        }
+    }
+
+    /// Verifies that `certificate` belongs to the host. As in OpenSSH, an invalid one counts as a plain key.
+    ///
+    /// # Errors
+    /// Fails if its key or its authority is revoked, or if it is invalid and [`Self::check`] rejects its key.
+    pub(super) fn check_certificate(
+        &self,
+        host: &SshHost,
+        certificate: &Certificate,
+    ) -> Result<(), SshError> {
+        let key = PublicKey::from(certificate.public_key().clone());
+        let authority = PublicKey::from(certificate.signature_key().clone());
+        let entries = self.entries(host, &host.known_name())?;
+        ensure_not_revoked(host, &entries, &key)?;
+        ensure_not_revoked(host, &entries, &authority)?;
+        let Err(flaw) = host_certificate::verify(certificate, &host.host, &self.authorities(host)?) else {
+            return Ok(());
+        };
+        self.check(host, &key).map_err(|error| match error {
+            SshError::UnknownHost { host, .. } => SshError::Certificate { host, flaw: flaw.to_string() },
+            error => error,
+        })
     }
 
     /// Verifies that `key` belongs to the host.
@@ -82,23 +135,14 @@ impl KnownHosts {
     /// Fails if the key has changed or is revoked, if the host's entry is malformed, or if the host is
     /// unknown and `accept_new` is false.
     pub(super) fn check(&self, host: &SshHost, key: &PublicKey) -> Result<(), SshError> {
-        let fingerprint = format!("{} {}", key.algorithm(), key.fingerprint(HashAlg::Sha256));
-        let is_same =
-            |entry: &&Entry| entry.key.as_ref().is_some_and(|known| known.key_data() == key.key_data());
+        let fingerprint = fingerprint_of(key);
         let entries = self.entries(host, &host.known_name())?;
-        let (revoked, known): (Vec<&Entry>, Vec<&Entry>) = entries.iter().partition(|entry| entry.is_revoked);
-        if let Some(entry) = revoked.iter().find(|entry| is_same(entry)) {
-            let (host, file) = (host.to_string(), entry.file.display().to_string());
-            return Err(SshError::RevokedKey { host, fingerprint, file });
-        }
-        let unparsable = |entry: &&&Entry| entry.key.is_none();
-        if let Some(entry) = revoked.iter().find(unparsable) {
-            return Err(entry.unparsable(host));
-        }
-        if known.iter().any(is_same) {
+        ensure_not_revoked(host, &entries, key)?;
+        let known: Vec<&Entry> = entries.iter().filter(|entry| entry.role == Role::HostKey).collect();
+        if known.iter().any(|entry| entry.has(key)) {
             return Ok(());
         }
-        if let Some(entry) = known.iter().find(unparsable) {
+        if let Some(entry) = known.iter().find(|entry| entry.key.is_none()) {
             return Err(entry.unparsable(host));
         }
         if let Some(entry) = known.first() {
@@ -112,7 +156,7 @@ impl KnownHosts {
         }
         // A key known for the host without a port is accepted on any port.
         let of_machine = self.entries(host, &host.host)?;
-        if of_machine.iter().any(|entry| !entry.is_revoked && is_same(&entry)) {
+        if of_machine.iter().any(|entry| entry.role == Role::HostKey && entry.has(key)) {
             return Ok(());
         }
         if !self.accept_new {
@@ -133,9 +177,27 @@ impl KnownHosts {
 }
 
 impl Entry {
+    fn has(&self, key: &PublicKey) -> bool {
+        self.key.as_ref().is_some_and(|known| known.key_data() == key.key_data())
+    }
+
     fn unparsable(&self, host: &SshHost) -> SshError {
         unreadable(host, &self.file, Some(self.line), "the line has no valid key".to_owned())
     }
+}
+
+/// Fails if `key` is revoked, or if a malformed line may have revoked it.
+fn ensure_not_revoked(host: &SshHost, entries: &[Entry], key: &PublicKey) -> Result<(), SshError> {
+    let mut revoked = entries.iter().filter(|entry| entry.role == Role::Revoked);
+    if let Some(entry) = revoked.clone().find(|entry| entry.has(key)) {
+        let file = entry.file.display().to_string();
+        return Err(SshError::RevokedKey { host: host.to_string(), fingerprint: fingerprint_of(key), file });
+    }
+    revoked.find(|entry| entry.key.is_none()).map_or(Ok(()), |entry| Err(entry.unparsable(host)))
+}
+
+fn fingerprint_of(key: &PublicKey) -> String {
+    format!("{} {}", key.algorithm(), key.fingerprint(HashAlg::Sha256))
 }
 
 fn unreadable(host: &SshHost, file: &Path, line: Option<usize>, reason: String) -> SshError {
@@ -144,27 +206,27 @@ fn unreadable(host: &SshHost, file: &Path, line: Option<usize>, reason: String) 
     SshError::KnownHosts { host: host.to_string(), place, reason }
 }
 
-/// Parses a line into `(is_revoked, key)`. Returns `None` if it does not apply to `name`.
-fn read(line: &str, name: &str) -> Option<(bool, Option<PublicKey>)> {
-    let mut words = line.split_ascii_whitespace().peekable();
-    let is_revoked = match *words.peek()? {
-        "@revoked" => words.next().is_some(),
-        // Host certificates are never requested.
-        "@cert-authority" => return None,
+/// Parses a line. Returns `None` if it does not apply to `name`.
+fn read(line: &str, name: &str) -> Option<(Role, Option<PublicKey>)> {
+    let mut words = line.split_ascii_whitespace();
+    let (role, patterns) = match words.next()? {
+        "@revoked" => (Role::Revoked, words.next()?),
+        "@cert-authority" => (Role::Authority, words.next()?),
         comment if comment.starts_with('#') => return None,
-        _ => false,
+        patterns => (Role::HostKey, patterns),
     };
     // A revoked key is rejected for every host, regardless of the line's patterns.
-    let is_match = matches_list(&name.to_lowercase(), words.next()?);
-    if !is_match && !is_revoked {
+    let is_match = matches_list(&name.to_lowercase(), patterns);
+    if !is_match && role != Role::Revoked {
         return None;
     }
-    let key = (words.next(), words.next());
-    let key = match key {
-        (Some(kind), Some(data)) => PublicKey::from_openssh(&format!("{kind} {data}")).ok(),
-        _ => None,
+    let text = words.take(2).collect::<Vec<_>>().join(" ");
+    let key = match Certificate::from_openssh(&text) {
+        // Revoking a certificate revokes the key inside it.
+        Ok(certificate) if role == Role::Revoked => Some(certificate.public_key().clone().into()),
+        _ => PublicKey::from_openssh(&text).ok(),
     };
-    (is_match || key.is_some()).then_some((is_revoked, key))
+    (is_match || key.is_some()).then_some((role, key))
 }
 
 /// Returns whether a pattern list matches `name`. A matching `!` pattern overrides all others.

@@ -4,7 +4,8 @@
 //! |---|---|
 //! | [`host`] | the syntax of `--node` |
 //! | [`error`] | errors and their remedies |
-//! | `known_hosts`, `handshake`, `login` | host key verification and authentication |
+//! | `known_hosts`, `host_certificate`, `handshake` | verifies the identity of a host |
+//! | `key_file`, `credentials`, `login` | authenticates the user |
 //! | `user_config` | `~/.ssh/config` |
 //! | `transport`, `session` | connects, and runs remote commands |
 //! | `install` | uploads the agent |
@@ -12,11 +13,14 @@
 //! | `leftovers`, `clean` | removes what earlier runs left |
 
 mod clean;
+mod credentials;
 pub mod error;
 mod examine;
 mod handshake;
 pub mod host;
+mod host_certificate;
 mod install;
+mod key_file;
 mod known_hosts;
 mod leftovers;
 mod login;
@@ -40,13 +44,13 @@ use crate::nodes::cluster::{NodeHandle, futures_all};
 use crate::nodes::node::{DATA, LOG};
 use crate::nodes::{Answer, Node, OnCrash, Task};
 pub use clean::{CleanScope, clean};
+use credentials::Credentials;
 pub use error::SshError;
 pub use examine::examine;
 pub use examine::examine_all;
 pub use host::{HostError, SshHost};
 use install::{Installed, Package, install};
 use known_hosts::KnownHosts;
-use login::Credentials;
 use session::Session;
 use user_config::HostConfig;
 
@@ -165,7 +169,7 @@ impl<'a> Connector<'a> {
             file: file.or_else(|| Some(home.as_ref()?.join(".ssh/known_hosts"))).unwrap_or_default(),
             accept_new: self.options.accept_new || config.accept_new,
         };
-        let credentials = Credentials::gather(&self.options.identities, &config, home.as_deref())?;
+        let credentials = Credentials::gather(&self.options.identities, &config, home.as_deref()).await?;
         let mut session = Session::open(&config, known, &credentials).await?;
         // Suggested commands need the name that the user gave, since the configuration depends on it.
         session.host = host.clone();

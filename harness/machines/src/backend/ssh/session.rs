@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use russh::client::{self, Handle};
-use russh::{Channel, ChannelMsg, Preferred};
+use russh::{Channel, ChannelMsg};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Child;
 use tokio::time::timeout;
 
+use super::credentials::Credentials;
 use super::error::SshError;
 use super::handshake::{HostKeyCheck, LoginError};
 use super::host::SshHost;
 use super::known_hosts::KnownHosts;
-use super::login::{Credentials, log_in};
+use super::login::log_in;
 use super::transport::Transport;
 use super::user_config::HostConfig;
 use crate::agent::Pipe;
@@ -81,10 +82,7 @@ impl Session {
         let config = client::Config {
             keepalive_interval: Some(KEEP_ALIVE_EVERY),
             keepalive_max: MAX_MISSED_KEEP_ALIVES,
-            preferred: Preferred {
-                key: known.prefer(&settings.known_as, &Preferred::DEFAULT.key).into(),
-                ..Preferred::DEFAULT
-            },
+            preferred: known.preferred(&settings.known_as),
             ..client::Config::default()
         };
         let key_check = HostKeyCheck { host: settings.known_as.clone(), known };

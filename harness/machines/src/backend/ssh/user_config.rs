@@ -20,6 +20,9 @@ const LIMIT: Duration = Duration::from_secs(20);
 /// A file that is shared with macOS or a newer OpenSSH has keywords that this `ssh` rejects.
 const IGNORE_UNKNOWN: &str = "-oIgnoreUnknown=*";
 
+/// The environment variable that names the default ssh-agent.
+const AGENT_SOCKET: &str = "SSH_AUTH_SOCK";
+
 /// The settings for one host.
 #[derive(Debug)]
 pub(super) struct HostConfig {
@@ -29,6 +32,9 @@ pub(super) struct HostConfig {
     pub(super) known_as: SshHost,
     pub(super) identities: Vec<PathBuf>,
     pub(super) identities_only: bool,
+    pub(super) certificates: Vec<PathBuf>,
+    /// The socket of ssh-agent, from `IdentityAgent` or the environment.
+    pub(super) agent: Option<PathBuf>,
     pub(super) known_hosts: Option<PathBuf>,
     pub(super) accept_new: bool,
     /// The command whose standard input and output carry the connection. Empty for a direct connection.
@@ -91,16 +97,27 @@ impl HostConfig {
         let alias =
             get("hostkeyalias").map(|name| SshHost { host: name.to_owned(), port: SSH_PORT, ..host.clone() });
         let known_hosts = get("userknownhostsfile").and_then(|files| files.split(' ').next());
+        let agent = match get("identityagent") {
+            Some("none") => None,
+            None | Some(AGENT_SOCKET) => socket_in(AGENT_SOCKET),
+            Some(socket) => socket.strip_prefix('$').map_or_else(|| Some(path(socket)), socket_in),
+        };
         HostConfig {
             known_as: alias.unwrap_or_else(|| host.clone()),
             identities: values(settings, "identityfile").map(path).collect(),
             identities_only: get("identitiesonly") == Some("yes"),
+            certificates: values(settings, "certificatefile").map(path).collect(),
+            agent,
             known_hosts: known_hosts.map(|file| path(if file == "none" { "/dev/null" } else { file })),
             accept_new: matches!(get("stricthostkeychecking"), Some("accept-new" | "false")),
             proxy,
             host,
         }
     }
+}
+
+fn socket_in(variable: &str) -> Option<PathBuf> {
+    std::env::var_os(variable).filter(|socket| !socket.is_empty()).map(PathBuf::from)
 }
 
 /// A lowercase keyword and its value.
