@@ -38,6 +38,9 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
         output::out(format_args!("  {class}: {}", kinds.join(", ")));
     }
     output::out("  command, drill, pause@clients, kill@clients");
+    if let Some(flags) = doctor::missing_container_flags(&findings) {
+        output::out(format_args!("\n{flags}"));
+    }
     Exit::Valid
 }
 

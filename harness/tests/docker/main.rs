@@ -9,6 +9,7 @@ mod controller;
 mod engine;
 mod errors;
 mod faults;
+mod inside;
 #[path = "../remote/programs.rs"]
 mod programs;
 mod runs;
@@ -36,6 +37,7 @@ const TESTS: &[(&str, fn())] = &[
     ("clean_removes_only_leftovers_of_dead_runs", cleanup::clean),
     ("engine_errors_name_the_remedy", errors::engines),
     ("missing_image_leaves_nothing", errors::image),
+    ("doctor_and_errors_name_the_flags_of_a_container", inside::flags),
 ];
 
 /// The first argument when the binary runs under `ci/docker`.

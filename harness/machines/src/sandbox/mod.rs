@@ -26,6 +26,8 @@
 //! get none. As a consequence, the controller can write to the terminal but gets `EIO` if it reads.
 //! Ctrl-Z stops the stub and the controller until `fg`, while the nodes keep running.
 
+#[doc(hidden)]
+pub mod container;
 mod namespaces;
 mod processes;
 mod scratch;
@@ -95,10 +97,12 @@ pub enum SandboxError {
     },
     /// The namespaces could not be created.
     #[error(
-        "cannot create namespaces{}: {source}; run as root, or allow user namespaces (sysctl \
-         user.max_user_namespaces, kernel.unprivileged_userns_clone, \
-         kernel.apparmor_restrict_unprivileged_userns)",
-        if *.with_user_namespace { " even with a user namespace" } else { "" }
+        "cannot create namespaces{}: {source}; {}",
+        if *.with_user_namespace { " even with a user namespace" } else { "" },
+        container::remedy_or(
+            "run as root, or allow user namespaces (sysctl user.max_user_namespaces, \
+             kernel.unprivileged_userns_clone, kernel.apparmor_restrict_unprivileged_userns)"
+        )
     )]
     Unshare {
         /// Whether a user namespace was tried as well.
@@ -108,8 +112,10 @@ pub enum SandboxError {
     },
     /// The user or group mapping of the user namespace could not be written.
     #[error(
-        "could not write {content:?} to {path}: {source}; run as root, or on Ubuntu set the sysctl \
-         kernel.apparmor_restrict_unprivileged_userns to 0"
+        "could not write {content:?} to {path}: {source}; {}",
+        container::remedy_or(
+            "run as root, or on Ubuntu set the sysctl kernel.apparmor_restrict_unprivileged_userns to 0"
+        )
     )]
     UserMap {
         /// The file below `/proc/self`.
@@ -121,8 +127,8 @@ pub enum SandboxError {
     },
     /// A mount inside the sandbox failed.
     #[error(
-        "could not mount {what} in the sandbox: {source}; inside a container, start it with \
-         --privileged or with an unmasked /proc"
+        "could not mount {what} in the sandbox: {source}; {}",
+        container::remedy_or("run as root, and with an unmasked /proc")
     )]
     Mount {
         /// A description of the mount.
@@ -131,7 +137,11 @@ pub enum SandboxError {
         source: nix::Error,
     },
     /// The loopback interface could not be brought up.
-    #[error("could not bring up the loopback interface of the sandbox: {0}")]
+    #[error(
+        "could not bring up the loopback interface of the sandbox: {}{}",
+        .0,
+        if container::is_inside() { format!("; {}", container::REMEDY) } else { String::new() }
+    )]
     Loopback(#[from] NetlinkError),
     /// A basic system call failed, usually for lack of resources.
     #[error(

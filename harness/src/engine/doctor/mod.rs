@@ -7,9 +7,11 @@
 //! * `probe`: runs a probe in a child process
 //! * `kernel`: probes for kernel features
 //! * `services`: probes for Docker and SSH
+//! * `container`: the remedies in a container
 //! * `table`: formats the findings
 //! * `faults`: the faults that each backend supports
 
+mod container;
 mod faults;
 mod kernel;
 mod probe;
@@ -18,6 +20,7 @@ mod table;
 
 use serde::Serialize;
 
+pub(crate) use container::missing_container_flags;
 pub use faults::{Backend, FaultFinding, faults, faults_on_host, render_faults};
 pub(crate) use faults::{kinds_on_endpoints, lack_of_machine, unavailable_reason};
 pub use table::render;
@@ -51,7 +54,7 @@ const CAPABILITIES: &[Capability] = &[
     Capability {
         name: "sandbox",
         attempt: kernel::sandbox,
-        fix: "run as root, or allow user namespaces; inside a container, start it with --privileged",
+        fix: "run as root, or allow user namespaces",
         faults: &["every fault on local nodes"],
     },
     Capability {
@@ -102,7 +105,7 @@ const CAPABILITIES: &[Capability] = &[
     Capability {
         name: "ptrace",
         attempt: kernel::ptrace,
-        fix: "set sysctl kernel.yama.ptrace_scope to 0 or 1; inside a container, add SYS_PTRACE",
+        fix: "set sysctl kernel.yama.ptrace_scope to 0 or 1",
         faults: &["every clock fault"],
     },
     Capability {
@@ -148,12 +151,16 @@ impl Capability {
     fn examine(&self) -> Finding {
         let outcome = probe::in_child(self.attempt);
         let works = outcome.is_ok();
-        Finding {
+        let mut finding = Finding {
             name: self.name,
             works,
             detail: outcome.unwrap_or_else(|reason| reason),
             fix: (!works).then_some(self.fix),
             faults: self.faults,
+        };
+        if !works && machines::sandbox::container::is_inside() {
+            container::advise(&mut finding, || probe::in_child(kernel::sandbox).is_ok());
         }
+        finding
     }
 }
