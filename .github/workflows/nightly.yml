@@ -1,5 +1,3 @@
-# GitHub Actions for this repository. Copy it to .github/workflows/nightly.yml.
-#
 # Every night, each stage of ci/nightly runs in a job of its own, which builds only what that stage needs.
 name: nightly
 
@@ -48,6 +46,7 @@ jobs:
           fetch-depth: 0
       # The checkout belongs to another user than the container's.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup component add clippy rustfmt
       # ci/servers installs most server versions and the engines with it.
       - uses: mamba-org/setup-micromamba@v2
         with:

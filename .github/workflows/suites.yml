@@ -1,7 +1,5 @@
-# GitHub Actions for this repository. Copy it to .github/workflows/stormglass.yml.
-#
 # Every push runs the smoke suite, and every night four machines share the nightly suite.
-name: stormglass
+name: suites
 
 on:
   push:

@@ -1,0 +1,107 @@
+# A tag such as v0.2.0 builds the tarball, the Debian package and the image for x86-64 and arm64, tests them, and
+# publishes them. Started by hand, the workflow publishes nothing.
+name: release
+
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  package:
+    strategy:
+      matrix:
+        # ci/package runs the binary for its man pages, so each architecture has a native runner.
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    container: rust:1.95-bookworm
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v7
+      - run: ci/package dist
+      - name: Check that the tag matches the version
+        if: github.event_name == 'push'
+        run: ls dist/stormglass_"${GITHUB_REF_NAME#v}"_*.deb
+      - uses: actions/upload-artifact@v7
+        with:
+          name: packages-${{ matrix.runner }}
+          path: dist/stormglass*
+
+  install:
+    needs: package
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+        debian: [12, 13]
+    runs-on: ${{ matrix.runner }}
+    container:
+      image: debian:${{ matrix.debian }}
+      options: --privileged
+    timeout-minutes: 10
+    steps:
+      - uses: actions/download-artifact@v8
+        with:
+          name: packages-${{ matrix.runner }}
+      - run: dpkg --install stormglass_*.deb
+      - run: stormglass run raft-kv
+
+  # The container of the job `package` has no Docker.
+  image:
+    needs: package
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
+        with:
+          name: packages-${{ matrix.runner }}
+          path: dist
+      - name: Build the image, and test it with the flags of the manual
+        run: |
+          image=$(ci/image dist/stormglass-*-linux.tar.gz)
+          docker run --rm "$image" run raft-kv --backend simulated
+          docker run --rm --cap-add SYS_ADMIN --cap-add NET_ADMIN --cap-add SYS_PTRACE --device /dev/fuse \
+            --security-opt apparmor=unconfined "$image" run raft-kv --faults partition,kill,clock,disk --time-limit 60s
+      - uses: actions/upload-artifact@v7
+        with:
+          name: image-${{ matrix.runner }}
+          path: dist/stormglass-*-image.tar.gz
+
+  publish:
+    needs: [install, image]
+    if: github.event_name == 'push'
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+      packages: write
+    timeout-minutes: 15
+    env:
+      GH_TOKEN: ${{ github.token }}
+      GH_REPO: ${{ github.repository }}
+    steps:
+      - uses: actions/download-artifact@v8
+        with:
+          path: dist
+          merge-multiple: true
+      - name: Push one image for both architectures
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          image=ghcr.io/${GITHUB_REPOSITORY,,}:$version-base
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          for machine in x86_64 aarch64; do
+            docker load --input "dist/stormglass-$version-$machine-image.tar.gz"
+            docker tag "stormglass:$version-base" "$image-$machine"
+            docker push "$image-$machine"
+          done
+          docker buildx imagetools create --tag "$image" "$image-x86_64" "$image-aarch64"
+      - name: Publish the files
+        working-directory: dist
+        run: |
+          sha256sum stormglass* >SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" ./* --verify-tag --notes "See CHANGELOG.md before you upgrade."
