@@ -11,6 +11,7 @@ use std::path::Path;
 
 use checkers::{Event, Value};
 use results::internal::MESSAGES;
+use serving::stepped::EVENTS;
 use targets::adapter::Adapter;
 use targets::endpoints::redact;
 use targets::internal::{holds_assertions, spellings};
@@ -92,7 +93,7 @@ impl Secrets {
         }
     }
 
-    /// Masks the logs, assertions and messages of a run. The servers' data and configuration stay usable.
+    /// Masks the logs, assertions, messages and events of a run. The servers' data and configuration stay usable.
     ///
     /// # Errors
     /// Names a file that may still have a secret.
@@ -102,7 +103,8 @@ impl Secrets {
         let mut result = Ok(());
         for entry in dirs.flat_map(fs::read_dir).flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
-            let is_record = name.ends_with(".log") || name == MESSAGES || holds_assertions(&name);
+            let is_record =
+                name.ends_with(".log") || name == MESSAGES || name == EVENTS || holds_assertions(&name);
             if is_record && entry.file_type().is_ok_and(|kind| kind.is_file()) {
                 let path = entry.path();
                 result =

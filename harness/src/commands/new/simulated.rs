@@ -30,6 +30,7 @@ impl SimulatedLanguage {
                     ("stormglass-simulation/src/lib.rs", source!("rust/src/lib.rs")),
                     ("stormglass-simulation/src/io.rs", source!("rust/src/io.rs")),
                     ("stormglass-simulation/src/paused.rs", source!("rust/src/paused.rs")),
+                    ("stormglass-simulation/src/replay.rs", source!("rust/src/replay.rs")),
                     ("stormglass-simulation/src/steps.rs", source!("rust/src/steps.rs")),
                     (".gitignore", "/runs\n/target\n"),
                 ],

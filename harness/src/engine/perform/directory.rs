@@ -199,6 +199,7 @@ impl Storage for Directory<'_> {
         if let Some((simulation, trace)) = simulated {
             let summary = simulated::summary(trace);
             record.simulation = Some(summary.clone());
+            Simulation::write_events(self.dir)?;
             simulation.write_logs(self.dir)?;
             simulation.write_journal(self.dir)?;
             self.dir.write_plan(&record.to_json())?;

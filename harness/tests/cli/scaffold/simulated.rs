@@ -1,6 +1,7 @@
 //! Programs that the simulator steps, in the projects of `stormglass new --simulated`.
 
 mod renamed;
+mod replay;
 
 use std::fs;
 use std::path::PathBuf;
@@ -115,7 +116,10 @@ fn a_program_that_misbehaves_is_reported_with_its_seed_node_and_event() {
             project.edit("target.toml", "cas = false", "cas = false\ntimeout = 1");
         }
         // On a busy machine, the short timeout can expire at an earlier event.
-        let parts = ["seed 1", "at n", "with the event `{", text];
+        let mut parts = vec!["seed 1", "at n", "with the event `{", text];
+        if trouble == "hang" {
+            parts.push("`--replay RUN/events.jsonl NODE`");
+        }
         project.assert_fails(&format!("--seeds 1 -f none --opt trouble={trouble}"), failure, &parts);
     }
 }

@@ -4,8 +4,10 @@
 // runs, so there are no promises and no `setTimeout`. An exception is the node's crash, and
 // `console.log` writes to the node's log. This file needs Node.js 18 and no packages. See
 // docs/own/simulated-programs.md of Stormglass.
+//
+// To use a debugger, start the program with the arguments `--replay RUN/events.jsonl NODE`.
 
-import { readSync, writeSync } from "node:fs";
+import { openSync, readSync, statSync, writeSync } from "node:fs";
 import { StringDecoder } from "node:string_decoder";
 import { pathToFileURL } from "node:url";
 
@@ -242,10 +244,11 @@ function writeAll(file, text) {
   return true;
 }
 
-function* lines() {
+/** @param {number} file */
+function* lines(file) {
   const [buffer, decoder] = [Buffer.alloc(1 << 16), new StringDecoder()];
   let rest = "";
-  for (let length; (length = readSync(0, buffer)) > 0; ) {
+  for (let length; (length = readSync(file, buffer)) > 0; ) {
     const complete = decoder.write(buffer.subarray(0, length)).split("\n");
     complete[0] = rest + complete[0];
     rest = complete.pop() ?? "";
@@ -254,24 +257,108 @@ function* lines() {
 }
 
 /**
- * Serves Stormglass on standard input and output until it closes them.
+ * Returns the node that a line is for, and creates it at its start.
+ * @param {Map<string, Node>} nodes @param {any} line
+ */
+function nodeOf(nodes, line) {
+  const [first] = line.events;
+  const node = nodes.get(line.node) ?? { io: new Io(line.node, first), records: first.record, server: {} };
+  nodes.set(line.node, node);
+  return node;
+}
+
+/**
+ * Leaves out logs and states, so that you can add them while you debug.
+ * @param {{do: string}[]} all
+ */
+function compared(all) {
+  // The text of a crash has line numbers, which any edit changes.
+  if (all.some((it) => it.do === "crash")) return ["a crash"];
+  return all.filter((it) => it.do !== "log" && it.do !== "state").map((it) => JSON.stringify(it));
+}
+
+/**
+ * Returns the effects of a recorded step. A debugger stops at an uncaught exception, so only an excused one is caught.
+ * @param {Node} node @param {any} line @param {new (io: Io) => Server} Kind @param {string} place
+ */
+function replayStep(node, line, Kind, place) {
+  effects = "";
+  if (line.may_crash) {
+    try {
+      step(node, line, Kind);
+    } catch (error) {
+      console.error(error);
+      effect({ do: "crash" });
+    }
+  } else {
+    const report = () => console.log(`${line.node} stopped at ${place}`);
+    process.on("exit", report);
+    step(node, line, Kind);
+    process.off("exit", report);
+  }
+  return JSON.parse(`[${effects.slice(1)}]`);
+}
+
+/**
+ * Gives a node, or all nodes, the events of a stored run. Returns the exit code.
+ * @param {new (io: Io) => Server} Kind @param {string[]} args
+ */
+function replay(Kind, [path = "", only = "", ...rest]) {
+  if (rest.length > 0 || !statSync(path, { throwIfNoEntry: false })?.isFile()) {
+    console.error("--replay needs the file events.jsonl of a run, and optionally a node");
+    return 2;
+  }
+  /** @type {Map<string, Node>} */
+  const nodes = new Map();
+  let number = 0;
+  let steps = 0;
+  for (const text of lines(openSync(path, "r"))) {
+    const line = JSON.parse(text);
+    const place = `line ${++number} of ${path}`;
+    if (line.truncated) console.log("the run went on, but its recording reached the size limit");
+    nodes.delete(line.stop);
+    if (!line.node || !["", line.node, line.node.split("#")[0]].includes(only)) continue;
+    steps++;
+    const replayed = compared(replayStep(nodeOf(nodes, line), line, Kind, place));
+    const recorded = line.effects ? compared(line.effects) : replayed;
+    for (let at = 0; at < Math.max(recorded.length, replayed.length); at++) {
+      if (recorded[at] === replayed[at]) continue;
+      console.log(`${line.node} differs from the run at ${place}`);
+      // The server may have changed the values that it got.
+      console.log(`  events    ${JSON.stringify(JSON.parse(text).events).slice(0, 300)}`);
+      console.log(`  recorded  ${recorded[at] ?? "nothing more"}\n  replayed  ${replayed[at] ?? "nothing more"}`);
+      return 1;
+    }
+  }
+  if (steps === 0) {
+    console.error(`${path} has no events of ${only || "any node"}`);
+    return 2;
+  }
+  console.log(`replayed ${steps} steps of ${only || "all nodes"}; all effects are as recorded`);
+  return 0;
+}
+
+/**
+ * Serves Stormglass on standard input and output until it closes them, or obeys `--replay`.
  * @param {new (io: Io) => Server} Kind Its constructor sets a node up from `io.disk`.
  */
 export function serve(Kind) {
+  if (process.argv[2] === "--replay") {
+    process.exitCode = replay(Kind, process.argv.slice(3));
+    return;
+  }
   // Node.js makes the descriptor of a stream non-blocking when any module first uses the stream.
   for (const stream of /** @type {any[]} */ ([process.stdin, process.stdout])) stream._handle?.setBlocking?.(true);
   process.stdout.write = process.stderr.write = (/** @type {string | Uint8Array} */ text) => writeAll(2, text);
   writeAll(1, '{"stormglass_simulation":1}\n');
   /** @type {Map<string, Node>} */
   const nodes = new Map();
-  for (const text of lines()) {
+  for (const text of lines(0)) {
     const line = JSON.parse(text);
     if (line.reset) nodes.clear();
     if (line.stop) nodes.delete(line.stop);
     if (!line.node) continue;
-    const [first] = line.events;
-    const node = nodes.get(line.node) ?? { io: new Io(line.node, first), records: first.record, server: {} };
-    nodes.set(line.node, node);
+    const node = nodeOf(nodes, line);
     effects = "";
     try {
       step(node, line, Kind);

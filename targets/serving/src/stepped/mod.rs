@@ -1,4 +1,4 @@
-//! A program in any language as a simulated server. `docs/own/simulated-programs.md` specifies the protocol.
+//! A program in any language as a simulated server. `docs/reference/simulated-programs.md` specifies the protocol.
 //!
 //! One child process holds all nodes. Each node is a [`Core`](crate::Core) here, which sends the node's events as one
 //! line and waits for the line with their effects. Timers, the disk and the status are kept on this side, so that
@@ -9,11 +9,13 @@
 //! | `node` | **start here**: events from the simulator, and effects for it |
 //! | `effect` | the syntax of the program's answer |
 //! | `session` | the greeting, the reuse of the process, and what to say if it misbehaves |
+//! | `recording` | the events of a stored run, for a replay under a debugger |
 //! | `shared_core` | keeps the simulation and the program on one core |
 //! | `transcript` | finds the event at which two runs of a seed part |
 
 mod effect;
 mod node;
+mod recording;
 mod session;
 mod shared_core;
 mod transcript;
@@ -28,6 +30,7 @@ use crate::identity::{Members, NodeId};
 use crate::simple::{RequestId, Status};
 use crate::simulator::World;
 pub use node::Node;
+pub use recording::{EVENTS, take_events};
 pub use session::end_idle_process;
 pub use transcript::{first_difference, transcribe};
 

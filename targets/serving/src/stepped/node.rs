@@ -20,7 +20,7 @@ use crate::internal::CollectTree;
 use crate::server::NodeArgs;
 use crate::simple::Status;
 use crate::simulator::{Abort, Fact, FactWords, Notice, Observation, Simulated};
-use crate::this_thread::{is_logging, is_recording};
+use crate::this_thread::is_recording;
 
 /// Facts name their subject by a static string, so each new one is kept for ever.
 const MAX_SUBJECTS: usize = 1000;
@@ -135,7 +135,7 @@ impl Node {
             self.deeds.clear();
         }
         let session = Arc::clone(&self.run.session);
-        let exchanged = session.exchange(&self.line, &mut answer, is_logging()).and_then(|errors| {
+        let exchanged = session.exchange(&self.line, &mut answer, self.may_crash).and_then(|errors| {
             log_lines(&errors).for_each(|line| tracing::info!("{line}"));
             let applied =
                 effect::parse(&answer).and_then(|all| all.iter().try_for_each(|effect| self.apply(effect)));

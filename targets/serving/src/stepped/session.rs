@@ -10,12 +10,14 @@ use std::time::Duration;
 
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::sys::memfd::{MFdFlags, memfd_create};
+use serde_json::json;
 
 use super::Program;
+use super::recording::{self, EVENTS, Step};
 use super::shared_core::SharedCore;
 use super::transcript::{self, occasion};
 use crate::child::{Child, ChildError, Errors, command_in};
-use crate::this_thread::is_recording;
+use crate::this_thread::{is_logging, is_recording};
 
 const VERSION: u64 = 1;
 /// A command such as `cargo run` compiles before it greets.
@@ -98,12 +100,15 @@ impl Process {
     fn ask(&mut self, lines: &str, program: &Program) -> Result<String, String> {
         let answer = self.child.ask(lines.as_bytes(), program.timeout).map_err(|error| {
             let causes = match error {
-                ChildError::Ended(_) => ". The usual causes are a call of exit, a stack overflow, and a lack of memory",
-                ChildError::Silent(_) => {
-                    " (the usual causes are an endless loop, a sleep, a wait for a thread or socket, and output that \
-                     is not flushed)"
+                ChildError::Ended(_) => {
+                    ". The usual causes are a call of exit, a stack overflow, and a lack of memory".to_owned()
                 }
-                _ => "",
+                ChildError::Silent(_) => format!(
+                    " (the usual causes are a breakpoint, an endless loop, a sleep, a wait for a thread or socket, \
+                     and output that is not flushed). To use a debugger, start the program yourself with the \
+                     arguments `--replay RUN/{EVENTS} NODE`"
+                ),
+                _ => String::new(),
             };
             format!("{error}{causes}{}", self.tail())
         })?;
@@ -182,12 +187,12 @@ impl Session {
     }
 
     /// Sends a line, and returns the answer and the program's new output on standard error if that is logged.
-    /// The error is a whole message for the user.
+    /// `may_crash` is only recorded. The error is a whole message for the user.
     pub(super) fn exchange(
         &self,
         line: &str,
         answer: &mut String,
-        is_logged: bool,
+        may_crash: bool,
     ) -> Result<String, String> {
         let State { process, core, stopped } =
             &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
@@ -216,9 +221,14 @@ impl Session {
                 started
             }
         };
-        text.extend(stopped.drain(..).map(|node| format!("{{\"stop\":\"{node}\"}}\n")));
+        let stops: String = stopped.drain(..).map(|node| json!({"stop": node}).to_string() + "\n").collect();
+        text += &stops;
         let text = if text.is_empty() { line } else { &(text + line) };
-        match running.ask(text, &self.program) {
+        let asked = running.ask(text, &self.program);
+        if is_recording() {
+            recording::record(&Step { stops: &stops, line, answer: asked.as_deref().ok(), may_crash });
+        }
+        match asked {
             Ok(received) => *answer = received,
             Err(problem) => {
                 *process = None;
@@ -226,7 +236,7 @@ impl Session {
             }
         }
         transcript::note(line, answer);
-        Ok(if is_logged { running.errors(1 << 20) } else { String::new() })
+        Ok(if is_logging() { running.errors(1 << 20) } else { String::new() })
     }
 
     /// Ends the process after a wrong answer to `line`, and returns the message for the user.

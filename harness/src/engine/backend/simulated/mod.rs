@@ -17,10 +17,11 @@ use machines::nodes::local::{DATA, LOG};
 use results::internal::{BrokenInvariantEvent, SimulationSummary};
 use results::nemesis::events::WarningEvent;
 use results::nemesis::{LeaderChange, LeadersEvent};
-use results::store::RunDir;
 use results::store::file::LOG_TIMES;
+use results::store::{RunDir, StoreError};
 use serde_json::json;
 use serving::simulator::{Digest, Entered, Party, Trace, World};
+use serving::stepped::{EVENTS, take_events};
 use targets::adapter::Adapter;
 use targets::{NodeAddress, TargetOptions};
 
@@ -105,6 +106,11 @@ impl Simulation {
         let path = dir.join(results::internal::MESSAGES);
         journal::write(&path, &self.names, self.world.take_journal())
             .map_err(|error| format!("cannot write {}: {error}", path.display()))
+    }
+
+    /// Stores the events of a user's program, which its helper can replay.
+    pub(crate) fn write_events(dir: &RunDir) -> Result<(), StoreError> {
+        take_events().map_or(Ok(()), |events| dir.write_file(EVENTS, events.as_bytes()))
     }
 
     /// Ends the simulation. The hash of its trace also covers the operations of the clients.

@@ -4,11 +4,14 @@
 // A seed repeats only if the server uses IO for time and random numbers, starts no goroutines,
 // and sorts the keys of a map before it ranges over them. A panic is the node's crash, and
 // fmt.Println writes to the node's log. See docs/own/simulated-programs.md of Stormglass.
+//
+// To use a debugger, start the program with the arguments `--replay RUN/events.jsonl NODE`.
 package simulation
 
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand"
 	"os"
@@ -291,11 +294,6 @@ func (n *node[M]) handle(e *event, start func(*IO) Server[M]) {
 func (n *node[M]) step(l *line, start func(*IO) Server[M]) {
 	io := &n.io
 	io.Now, io.Wall, io.effects = time.Duration(l.Now)*time.Microsecond, time.UnixMicro(l.Wall).UTC(), io.effects[:0]
-	defer func() {
-		if cause := recover(); cause != nil {
-			io.effect("crash", "text", describePanic(cause))
-		}
-	}()
 	for i := range l.Events {
 		n.handle(&l.Events[i], start)
 	}
@@ -311,6 +309,25 @@ func (n *node[M]) step(l *line, start func(*IO) Server[M]) {
 			io.effect("state", "value", json.RawMessage(state))
 		}
 	}
+}
+
+// guardedStep turns a panic into the effect "crash".
+func (n *node[M]) guardedStep(l *line, start func(*IO) Server[M]) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			n.io.effect("crash", "text", describePanic(cause))
+		}
+	}()
+	n.step(l, start)
+}
+
+// answer returns the effects of the last step as a line.
+func (n *node[M]) answer() []byte {
+	if len(n.io.effects) == 0 {
+		n.io.effects = append(n.io.effects, ',')
+	}
+	n.io.effects[0] = '['
+	return append(n.io.effects, "]\n"...)
 }
 
 // describePanic leaves out addresses, which differ between runs.
@@ -335,6 +352,108 @@ func describePanic(cause any) string {
 		stack += fmt.Sprintf("\n  %s (%s)", frame.Function, at)
 	}
 	return "panic" + place + ": " + strings.ReplaceAll(fmt.Sprint(cause), "\n", "; ") + stack
+}
+
+// recordedLine is a line of events.jsonl.
+type recordedLine struct {
+	line
+	Effects   json.RawMessage // absent if the program gave no answer
+	MayCrash  bool            `json:"may_crash"`
+	Truncated bool
+}
+
+// compared leaves out logs and states, so that you can add them while you debug.
+func compared(answer []byte) (kept []string) {
+	var effects []JSON
+	JSON(answer).Decode(&effects)
+	for _, effect := range effects {
+		var kind struct{ Do string }
+		effect.Decode(&kind)
+		if kind.Do == "crash" {
+			// Its text has line numbers, which any edit changes.
+			return []string{"a crash", "nothing more"}
+		} else if kind.Do != "log" && kind.Do != "state" {
+			kept = append(kept, string(effect))
+		}
+	}
+	return append(kept, "nothing more")
+}
+
+// replayStep recovers only from an excused panic, because a debugger stops at any other.
+func (n *node[M]) replayStep(l *recordedLine, start func(*IO) Server[M], place string) {
+	hasEnded := false
+	defer func() {
+		if !hasEnded {
+			fmt.Printf("%s stopped at %s\n", l.Node, place)
+		}
+	}()
+	if l.MayCrash {
+		n.guardedStep(&l.line, start)
+	} else {
+		n.step(&l.line, start)
+	}
+	hasEnded = true
+}
+
+// replay gives a node, or all nodes, the events of a stored run. It returns the exit code.
+func replay[M any](args []string, start func(*IO) Server[M]) (int, error) {
+	if len(args) != 1 && len(args) != 2 {
+		return 2, errors.New("--replay needs the file events.jsonl of a run, and optionally a node")
+	}
+	path := args[0]
+	only := strings.Join(args[1:], "")
+	file, err := os.Open(path)
+	if err != nil {
+		return 2, err
+	}
+	defer file.Close()
+	input := bufio.NewScanner(file)
+	input.Buffer(nil, 1<<30)
+	nodes := map[string]*node[M]{}
+	steps := 0
+	for number := 1; input.Scan(); number++ {
+		place := fmt.Sprintf("line %d of %s", number, path)
+		var l recordedLine
+		if err := json.Unmarshal(input.Bytes(), &l); err != nil {
+			return 2, fmt.Errorf("cannot read %s: %w", place, err)
+		}
+		if l.Truncated {
+			fmt.Println("the run went on, but its recording reached the size limit")
+		}
+		name, _, _ := strings.Cut(l.Node, "#")
+		if len(l.Events) == 0 || only != "" && only != name && only != l.Node {
+			continue
+		}
+		if l.Events[0].Event == "start" {
+			nodes[l.Node] = &node[M]{io: IO{Me: l.Node}}
+		}
+		steps++
+		nodes[l.Node].replayStep(&l, start, place)
+		if l.Effects == nil {
+			continue
+		}
+		replayed := compared(nodes[l.Node].answer())
+		for at, recorded := range compared(l.Effects) {
+			if recorded != replayed[at] {
+				var text struct{ Events JSON }
+				JSON(input.Text()).Decode(&text)
+				fmt.Printf("%s differs from the run at %s\n  events    %.300s\n", l.Node, place, text.Events)
+				fmt.Printf("  recorded  %s\n  replayed  %s\n", recorded, replayed[at])
+				return 1, nil
+			}
+		}
+	}
+	if err := input.Err(); err != nil {
+		return 2, err
+	}
+	if only == "" {
+		only = "all nodes"
+	}
+	if steps == 0 {
+		return 2, fmt.Errorf("%s has no events of %s", path, only)
+	}
+	fmt.Printf("replayed %d steps of %s; all effects are as recorded\n", steps, only)
+	return 0, nil
 }
 
 // pipe bypasses Go's scheduler, which would wake other threads during each wait for a line.
@@ -366,8 +485,16 @@ func (p pipe) write(bytes []byte) (err error) {
 	return err
 }
 
-// Serve serves Stormglass on standard input and output until it closes them. It calls start at each start of a node.
+// Serve serves Stormglass on standard input and output until it closes them, or obeys `--replay`.
+// It calls start at each start of a node.
 func Serve[M any](start func(io *IO) Server[M]) {
+	if len(os.Args) > 1 && os.Args[1] == "--replay" {
+		code, err := replay(os.Args[2:], start)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+		}
+		os.Exit(code)
+	}
 	check := func(err error) {
 		if err != nil {
 			fmt.Fprintf(os.Stderr, "cannot talk to Stormglass (%v); start this program with `stormglass explore target.toml`\n", err)
@@ -398,12 +525,8 @@ func Serve[M any](start func(io *IO) Server[M]) {
 			nodes[l.Node] = &node[M]{io: IO{Me: l.Node}}
 		}
 		n := nodes[l.Node]
-		n.step(&l, start)
-		if len(n.io.effects) == 0 {
-			n.io.effects = append(n.io.effects, ',')
-		}
-		n.io.effects[0] = '['
-		check(output.write(append(n.io.effects, "]\n"...)))
+		n.guardedStep(&l, start)
+		check(output.write(n.answer()))
 	}
 	check(input.Err())
 }

@@ -4,15 +4,19 @@
 //! over a `HashMap`. A panic is the node's crash, and `println!` writes to the node's log. The feature `tokio` adds
 //! `AsyncServer`. See docs/own/simulated-programs.md of Stormglass.
 //!
+//! To use a debugger, start the program with the arguments `--replay RUN/events.jsonl NODE`.
+//!
 //! | module | contents |
 //! |---|---|
 //! | `io` | **start here**: what a node can know and do |
 //! | `steps` | the loop that reads events and writes their effects |
+//! | `replay` | the loop that takes the events from a stored run |
 //! | `paused` | async servers on a paused Tokio clock |
 
 mod io;
 #[cfg(feature = "tokio")]
 mod paused;
+mod replay;
 mod steps;
 
 pub use io::Io;
@@ -87,7 +91,7 @@ pub struct Status {
     pub applied: u64,
 }
 
-/// Serves Stormglass on standard input and output until it closes them.
+/// Serves Stormglass on standard input and output until it closes them, or obeys `--replay`.
 pub fn serve<S: Server>() {
     steps::run::<S>();
 }

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::io::Start;
-use crate::{Io, Request, Status, Value};
+use crate::{Io, Request, Status, Value, replay};
 
 thread_local! {
     /// The first panic of this step. Tokio catches those of its tasks, so only the hook sees all.
@@ -32,10 +32,10 @@ pub(crate) trait Node {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Line<'a> {
+pub(crate) struct Line<'a> {
     reset: bool,
     stop: Option<&'a str>,
-    node: &'a str,
+    pub(crate) node: &'a str,
     now: u64,
     wall: u64,
     events: Vec<Event<'a>>,
@@ -134,7 +134,79 @@ fn guard(code: impl FnOnce()) -> Option<String> {
     PANIC.take().or_else(|| unwound.then(|| "panicked; another panic hook has the message".to_owned()))
 }
 
+/// Lets [`guard`] learn the message and the place of a panic.
+fn note_panics() {
+    let default_hook = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        let payload = info.payload();
+        let text =
+            payload.downcast_ref::<&str>().copied().or(payload.downcast_ref::<String>().map(|it| &**it));
+        let text = text.unwrap_or("no message").lines().map(str::trim).collect::<Vec<_>>().join("; ");
+        let place = info.location().map_or(String::new(), |at| format!(" at {}:{}", at.file(), at.line()));
+        PANIC.with_borrow_mut(|first| _ = first.get_or_insert(format!("panicked{place}: {text}")));
+        default_hook(info);
+    }));
+}
+
+/// The nodes that run.
+pub(crate) struct Nodes<N>(BTreeMap<String, Running<N>>);
+
+/// What came of a line.
+#[derive(PartialEq)]
+pub(crate) enum Outcome {
+    /// It only stopped nodes, and gets no answer.
+    Stopped,
+    Answered,
+    Crashed,
+}
+
+impl<N: Node> Nodes<N> {
+    pub(crate) fn new() -> Self {
+        note_panics();
+        Nodes(BTreeMap::new())
+    }
+
+    /// Handles a line, whose source is `text`, and writes its effects as a line into `answer`.
+    pub(crate) fn handle(
+        &mut self,
+        line: &Line<'_>,
+        text: &str,
+        answer: &mut Vec<u8>,
+    ) -> io::Result<Outcome> {
+        let nodes = &mut self.0;
+        if line.reset || line.stop.is_some() {
+            // A crashed node has no effects, whatever its destructors do.
+            nodes.iter_mut().filter(|(name, _)| line.stop.is_none_or(|it| it == *name)).for_each(
+                |(_, it)| {
+                    guard(|| drop(it.node.take()));
+                },
+            );
+            nodes.retain(|_, it| it.node.is_some());
+            return Ok(Outcome::Stopped);
+        }
+        if line.events.first().is_some_and(|first| first.event == Kind::Start) {
+            nodes.insert(line.node.to_owned(), Running::new(line.node, text));
+        }
+        let node = nodes.get_mut(line.node).ok_or_else(|| io::Error::other("a node has not started"))?;
+        answer.clear();
+        let crash = guard(|| node.step(line, answer));
+        if let Some(text) = &crash {
+            *answer = format!(r#",{{"do":"crash","text":{}}}"#, Value::from(text.as_str())).into_bytes();
+        }
+        match answer.first_mut() {
+            Some(comma) => *comma = b'[',
+            None => answer.push(b'['),
+        }
+        answer.extend_from_slice(b"]\n");
+        Ok(if crash.is_some() { Outcome::Crashed } else { Outcome::Answered })
+    }
+}
+
 pub(crate) fn run<N: Node>() {
+    let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    if args.get(1).is_some_and(|first| first == "--replay") {
+        std::process::exit(replay::run::<N>(&args[2..]));
+    }
     if let Err(error) = try_run::<N>() {
         eprintln!(
             "cannot talk to Stormglass ({error}); start this program with `stormglass explore target.toml`"
@@ -147,19 +219,9 @@ fn try_run<N: Node>() -> io::Result<()> {
     let mut output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
     // From here on, standard output is the log.
     dup2(2, 1);
-    let default_hook = panic::take_hook();
-    panic::set_hook(Box::new(move |info| {
-        let payload = info.payload();
-        let text =
-            payload.downcast_ref::<&str>().copied().or(payload.downcast_ref::<String>().map(|it| &**it));
-        let text = text.unwrap_or("no message").lines().map(str::trim).collect::<Vec<_>>().join("; ");
-        let place = info.location().map_or(String::new(), |at| format!(" at {}:{}", at.file(), at.line()));
-        PANIC.with_borrow_mut(|first| _ = first.get_or_insert(format!("panicked{place}: {text}")));
-        default_hook(info);
-    }));
     output.write_all(b"{\"stormglass_simulation\":1}\n")?;
 
-    let mut nodes = BTreeMap::<String, Running<N>>::new();
+    let mut nodes = Nodes::<N>::new();
     let (mut input, mut text, mut answer) = (io::stdin().lock(), String::new(), Vec::new());
     loop {
         text.clear();
@@ -167,29 +229,9 @@ fn try_run<N: Node>() -> io::Result<()> {
             return Ok(());
         }
         let line: Line<'_> = serde_json::from_str(&text)?;
-        if line.reset || line.stop.is_some() {
-            // A crashed node has no effects, whatever its destructors do.
-            nodes.iter_mut().filter(|(name, _)| line.stop.is_none_or(|it| it == *name)).for_each(
-                |(_, it)| {
-                    guard(|| drop(it.node.take()));
-                },
-            );
-            nodes.retain(|_, it| it.node.is_some());
+        if nodes.handle(&line, &text, &mut answer)? == Outcome::Stopped {
             continue;
         }
-        if line.events.first().is_some_and(|first| first.event == Kind::Start) {
-            nodes.insert(line.node.to_owned(), Running::new(line.node, &text));
-        }
-        let node = nodes.get_mut(line.node).ok_or_else(|| io::Error::other("a node has not started"))?;
-        answer.clear();
-        if let Some(text) = guard(|| node.step(&line, &mut answer)) {
-            answer = format!(r#",{{"do":"crash","text":{}}}"#, Value::from(text)).into_bytes();
-        }
-        match answer.first_mut() {
-            Some(comma) => *comma = b'[',
-            None => answer.push(b'['),
-        }
-        answer.extend_from_slice(b"]\n");
         io::stdout().flush()?;
         output.write_all(&answer)?;
     }
