@@ -6,7 +6,7 @@ use crate::operation::Operation;
 
 /// A group of operations that a system supports and a workload requires.
 ///
-/// `docs/own/clients.md` specifies the operations.
+/// `docs/reference/clients.md` specifies the operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Capability {

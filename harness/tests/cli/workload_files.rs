@@ -2,7 +2,7 @@
 
 use crate::program::{TestDir, finish, stormglass};
 
-const PAGE: &str = include_str!("../../../docs/own/workload-files.md");
+const PAGE: &str = include_str!("../../../docs/reference/workload-files.md");
 
 /// Returns the path of a file in `examples/workloads`.
 fn example(name: &str) -> String {

@@ -12,7 +12,7 @@ import java.util.stream.*;
  * the constructor to {@link #serve}.
  *
  * <p>{@code stormglass new} wrote this file. It needs Java 17 and no libraries. The methods and their
- * outcomes are described in docs/own/clients.md of Stormglass.
+ * outcomes are described in docs/reference/clients.md of Stormglass.
  */
 public abstract class Stormglass {
     // These fields are set between the constructor and `connect`.

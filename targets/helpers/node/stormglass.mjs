@@ -1,7 +1,7 @@
 // Connects a client to Stormglass: extend `Client` and pass the class to `serve`.
 //
 // `stormglass new` wrote this file. It needs Node.js 18 and no packages. The methods and their
-// outcomes are described in docs/own/clients.md of Stormglass.
+// outcomes are described in docs/reference/clients.md of Stormglass.
 
 import { createInterface } from "node:readline";
 

@@ -48,7 +48,7 @@ pub mod web;
 pub mod zookeeper;
 
 /// Client programs that users supply. They exchange JSON lines with the harness over standard input and output,
-/// as `docs/own/clients.md` specifies.
+/// as `docs/reference/clients.md` specifies.
 pub mod external {
     pub use crate::client_program::{
         ExternalClient, Hello, Hit, PROTOCOL, Program, ProgramFault, ProgramHandle, Programs, STILL_STARTING,

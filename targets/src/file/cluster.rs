@@ -1,4 +1,4 @@
-//! The `[cluster]` table. `docs/own/target-files.md` documents each field.
+//! The `[cluster]` table. `docs/reference/target-files.md` documents each field.
 
 use std::path::Path;
 

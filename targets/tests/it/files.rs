@@ -226,7 +226,7 @@ fn rejects_log_probe_without_a_readable_log() {
 
 #[test]
 fn docs_have_valid_examples_and_cover_every_field() {
-    let docs = fs::read_to_string(examples().join("../../docs/own/target-files.md")).unwrap();
+    let docs = fs::read_to_string(examples().join("../../docs/reference/target-files.md")).unwrap();
     let blocks: Vec<&str> =
         docs.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     assert_eq!(error_of(blocks[0]), "nothing");

@@ -41,7 +41,7 @@ fn examples() -> Vec<Definition> {
         let (name, _) = block.trim_start_matches("# ").split_once(".toml").unwrap();
         Definition::parse(name, name, block.split_once("```").unwrap().0).unwrap()
     };
-    let page = read("../docs/own/workload-files.md");
+    let page = read("../docs/reference/workload-files.md");
     page.split("```toml\n").skip(1).map(parse).chain(files_in("workloads")).collect()
 }
 

@@ -1,5 +1,5 @@
 //! Talks to a generator program on a thread of its own, so that the load never waits for it.
-//! `docs/own/workload-programs.md` specifies the messages.
+//! `docs/reference/workload-programs.md` specifies the messages.
 
 use std::collections::BTreeSet;
 use std::fs::File;

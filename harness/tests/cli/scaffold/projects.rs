@@ -91,6 +91,9 @@ fn the_guide_leads_to_its_verdicts() {
     let (guide, _) =
         include_str!("../../../../docs/own/first-steps.md").split_once("## From pytest").unwrap();
     for (language, text) in blocks(guide) {
+        if language.starts_with("output") {
+            continue;
+        }
         if language != "sh" {
             write_block(&current, text);
             continue;
