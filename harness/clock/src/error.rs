@@ -9,8 +9,8 @@ use thiserror::Error;
 pub enum ClockError {
     /// The CPU architecture is not supported.
     #[error(
-        "per-process clock faults require x86_64, but this machine is {architecture}; remove the clock \
-         faults or run on x86_64"
+        "per-process clock faults require x86_64 or aarch64, but this machine is {architecture}; remove \
+         the clock faults"
     )]
     Architecture {
         /// The architecture of this machine.
@@ -154,7 +154,7 @@ impl ClockError {
     }
 }
 
-#[cfg(target_arch = "x86_64")]
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
 impl ClockError {
     /// Returns a `map_err` adapter that creates a [`ClockError::System`].
     pub(super) fn system(action: &'static str) -> impl Fn(Errno) -> ClockError {

@@ -11,25 +11,25 @@
 //! | | the kernel's own use of the wall clock: file timestamps and absolute timeouts (`pthread_cond_timedwait`, `sem_timedwait`, absolute `timerfd`) |
 //! | | direct system calls that bypass the vDSO |
 //!
-//! Start with [`ProcessClock`]. The implementation is in `x86_64`, the only supported architecture.
+//! Start with [`ProcessClock`]. The implementation for x86-64 and arm64 is in `supported`.
 
 mod compat;
 mod error;
 mod fault;
 mod own_filter;
 mod reading;
-#[cfg(not(target_arch = "x86_64"))]
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
+mod supported;
+#[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod unsupported;
-#[cfg(target_arch = "x86_64")]
-mod x86_64;
 
 pub use error::ClockError;
 pub use fault::ClockFault;
 pub use reading::Reading;
-#[cfg(not(target_arch = "x86_64"))]
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
+pub use supported::{ProcessClock, check, probe};
+#[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
 pub use unsupported::{ProcessClock, check, probe};
-#[cfg(target_arch = "x86_64")]
-pub use x86_64::{ProcessClock, check, probe};
 
 #[doc(hidden)]
 pub use compat::*;

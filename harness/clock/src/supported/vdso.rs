@@ -1,7 +1,9 @@
 //! A minimal ELF parser that locates the vDSO's functions.
 //!
 //! Source: *Tool Interface Standard, ELF Specification 1.2* and the *System V Application Binary
-//! Interface, AMD64*. The image is untrusted, so any offset outside it is an error.
+//! Interface*. The image is untrusted, so any offset outside it is an error.
+
+use super::prologue::{ALIGNMENT, SYSTEM_CALL};
 
 /// A parsed in-memory vDSO image.
 pub struct Vdso<'a> {
@@ -90,9 +92,9 @@ impl<'a> Vdso<'a> {
         })
     }
 
-    /// Returns the offset of a `syscall` instruction in the image.
+    /// Returns the offset of a system call instruction in the image.
     pub fn system_call(&self) -> Option<usize> {
-        self.image.windows(2).position(|code| code == [0x0f, 0x05])
+        (0..self.image.len()).step_by(ALIGNMENT).find(|at| self.image[*at..].starts_with(SYSTEM_CALL))
     }
 }
 
@@ -129,6 +131,7 @@ fn offset_at(image: &[u8], at: usize) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::code::CODE;
     use super::*;
 
     /// Returns the vDSO of the test process.
@@ -143,14 +146,15 @@ mod tests {
     fn finds_functions_by_exact_name() {
         let image = own_image();
         let vdso = Vdso::read(&image).expect("a vDSO");
-        let plain = vdso.function("clock_gettime").expect("a function");
-        assert_eq!(vdso.function("__vdso_clock_gettime"), Some(plain), "two names of one function");
-        for name in ["__vdso_gettimeofday", "__vdso_time"] {
-            assert!(vdso.function(name).is_some_and(|function| function != plain), "{name}");
+        let mut found = Vec::new();
+        for (name, _) in CODE.hooks() {
+            let function = vdso.function(name).expect(name);
+            assert!(!found.contains(&function), "{name}");
+            found.push(function);
+            assert_eq!(vdso.function(&name[..name.len() - 1]), None, "{name}");
+            assert_eq!(vdso.function(&format!("{name}_")), None, "{name}");
         }
-        for name in ["", "clock", "clock_gettime_"] {
-            assert_eq!(vdso.function(name), None, "{name}");
-        }
+        assert_eq!(vdso.function(""), None);
     }
 
     #[test]
@@ -166,14 +170,15 @@ mod tests {
     #[test]
     fn corrupt_image_does_not_panic() {
         let image = own_image();
+        let (name, _) = CODE.hooks().next().expect("a function");
         for length in (0..image.len()).step_by(7) {
-            let _ = Vdso::read(&image[..length]).map(|vdso| vdso.function("clock_gettime"));
+            let _ = Vdso::read(&image[..length]).map(|vdso| vdso.function(name));
         }
         for at in 4..2048 {
             for byte in [0, 0x7f, 0xff] {
                 let mut damaged = image.clone();
                 damaged[at..at + 4].fill(byte);
-                let _ = Vdso::read(&damaged).map(|vdso| vdso.function("clock_gettime"));
+                let _ = Vdso::read(&damaged).map(|vdso| vdso.function(name));
             }
         }
         assert!(Vdso::read(b"\x7fELF\x01\x01").is_err_and(|reason| reason.contains("32-bit")));

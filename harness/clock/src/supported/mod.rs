@@ -1,4 +1,4 @@
-//! The x86_64 implementation.
+//! The implementation for x86-64 and arm64. Only `code`, `prologue` and `registers` have a file for each.
 //!
 //! | module | purpose |
 //! |---|---|
@@ -8,6 +8,7 @@
 //! | `prologue` | relocates the instructions that a hook overwrites |
 //! | `vdso` | parses the vDSO |
 //! | `memory`, `process`, `ptrace` | inspect and trace another process |
+//! | `registers` | the calling conventions, and the state of an interrupted thread |
 //! | `session` | stops threads and runs code on them |
 //! | `patch` | installs the hooks |
 //! | `lease` | expires a fault if the controller dies |
@@ -21,6 +22,7 @@ mod probe;
 mod process;
 mod prologue;
 mod ptrace;
+mod registers;
 mod session;
 mod skew;
 mod vdso;
@@ -38,7 +40,7 @@ use self::control::{Control, Layout, PAGE};
 use self::lease::{Lease, expiry_from, true_ns};
 use self::patch::{Prepared, prepare};
 use self::process::Process;
-use self::prologue::{JUMP, destination};
+use self::prologue::{MAX_DIVERSION, destination};
 use self::ptrace::Stop;
 use self::session::{PtraceSession, TIMEOUT};
 use self::skew::Skew;
@@ -248,7 +250,7 @@ impl ProcessClock {
     /// Returns whether the vDSO of process `pid` jumps to the hooks.
     fn is_hooked_in(&self, pid: i32) -> bool {
         let entry = self.control.entry();
-        let function = memory::read(pid, entry, JUMP).unwrap_or_default();
+        let function = memory::read(pid, entry, MAX_DIVERSION).unwrap_or_default();
         destination(entry, &function) == Some(self.code + CODE.clock_gettime as u64)
     }
 

@@ -1,7 +1,7 @@
 //! Installs the hooks in a process's vDSO.
 //!
 //! Installation has two steps to keep the pause short. One thread maps the pages while the others run.
-//! Then all threads stop while the three jumps are written.
+//! Then all threads stop while the jumps are written.
 
 use std::fs::File;
 
@@ -11,7 +11,7 @@ use super::super::ClockError;
 use super::code::{CODE, SIGNATURE};
 use super::control::{Control, PAGE};
 use super::memory::{self, Region};
-use super::prologue::{JUMP, clock_gettime_trampoline, destination, jump};
+use super::prologue::{clock_gettime_trampoline, destination, diversion, diversion_size};
 use super::session::{BorrowedThread, PtraceSession};
 use super::vdso::{Function, Vdso};
 
@@ -21,16 +21,7 @@ pub struct Prepared {
     /// The address of the hook code. The control page follows it.
     pub code: u64,
     /// The jumps still to write, by address. Empty if the process was already patched.
-    jumps: Vec<(u64, [u8; JUMP])>,
-}
-
-/// Returns the vDSO's wall clock functions and the offsets of their hooks.
-fn functions() -> [(&'static str, usize); 3] {
-    [
-        ("__vdso_clock_gettime", CODE.clock_gettime),
-        ("__vdso_gettimeofday", CODE.gettimeofday),
-        ("__vdso_time", CODE.time),
-    ]
+    jumps: Vec<(u64, Vec<u8>)>,
 }
 
 /// Maps the hook code and the control page, using one thread. If an earlier controller installed the
@@ -53,9 +44,9 @@ pub fn prepare(session: &PtraceSession) -> Result<Option<Prepared>, ClockError> 
         region.start + vdso.system_call().ok_or(unusable("it contains no syscall instruction"))? as u64;
 
     let mut entries = Vec::new();
-    for (name, hook) in functions() {
+    for (name, hook) in CODE.hooks() {
         let Function { offset, size } = vdso.function(name).ok_or(unusable("it lacks a time function"))?;
-        if size < JUMP {
+        if size < diversion_size(&image[offset..]) {
             return Err(unusable("a function is too short for a jump"));
         }
         entries.push((region.start + offset as u64, hook as u64, &image[offset..]));
@@ -75,7 +66,9 @@ pub fn prepare(session: &PtraceSession) -> Result<Option<Prepared>, ClockError> 
     let mut install = || {
         session
             .write(code, &CODE.at(code, |location| clock_gettime_trampoline(location, entry, function)))?;
-        let jumps = entries.iter().map(|(entry, hook, _)| Some((*entry, jump(*entry, code + hook)?)));
+        let jumps = entries
+            .iter()
+            .map(|&(entry, hook, function)| Some((entry, diversion(entry, function, code + hook)?)));
         let jumps = jumps.collect::<Option<_>>().ok_or(unusable("there is no free address range near it"))?;
         let control = share_page(&mut worker, instruction, code, entry)?;
         Ok(Prepared { control, code, jumps })
@@ -101,7 +94,8 @@ impl Prepared {
     /// Fails if the process has exited or called exec.
     pub fn finish(&self, session: &PtraceSession) -> Result<bool, ClockError> {
         // A thread that resumes at the first byte is safe, because it takes the jump.
-        let insides: Vec<_> = self.jumps.iter().map(|(entry, _)| entry + 1..entry + JUMP as u64).collect();
+        let insides: Vec<_> =
+            self.jumps.iter().map(|(entry, jump)| entry + 1..entry + jump.len() as u64).collect();
         if session.would_resume_in(&insides)? {
             return Ok(false);
         }

@@ -3,6 +3,7 @@
 use std::arch::asm;
 use std::ffi::c_void;
 use std::num::NonZeroUsize;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use nix::sys::memfd::{MFdFlags, memfd_create};
@@ -10,7 +11,7 @@ use nix::sys::mman::{MapFlags, ProtFlags, mmap, mmap_anonymous, mprotect};
 use proptest::prelude::*;
 
 use super::super::super::ClockFault;
-use super::super::control::Control;
+use super::super::control::{Control, PAGE};
 use super::super::memory;
 use super::super::prologue::clock_gettime_trampoline;
 use super::super::skew::Skew;
@@ -37,11 +38,15 @@ enum Original {
 
 impl Installed {
     fn new(original: Original) -> Installed {
+        // Two tests would choose the same free range.
+        static MAPPING: Mutex<()> = Mutex::new(());
+        let _alone = MAPPING.lock();
         let pid = i32::try_from(std::process::id()).expect("a pid");
         let map = memory::map(pid).expect("the memory map");
         let region = map.iter().find(|region| region.name == "[vdso]").expect("a vDSO");
         let image = memory::read(pid, region.start, (region.end - region.start) as usize).expect("readable");
-        let function = Vdso::read(&image).expect("a vDSO").function("clock_gettime").expect("a function");
+        let (name, _) = CODE.hooks().next().expect("a function");
+        let function = Vdso::read(&image).expect("a vDSO").function(name).expect("a function");
         let entry = region.start + function.offset as u64;
         let location = memory::gap_near(&map, region.start, 2 * PAGE as u64).expect("a free range");
         let writable = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
@@ -59,7 +64,8 @@ impl Installed {
                     Original::SystemCall => &[][..],
                 };
                 let trampoline = clock_gettime_trampoline(location, entry, beginning);
-                assert_eq!(trampoline.starts_with(&[0xb8]), matches!(original, Original::SystemCall));
+                let is_system_call = trampoline == clock_gettime_trampoline(location, entry, &[]);
+                assert_eq!(is_system_call, matches!(original, Original::SystemCall));
                 trampoline
             };
             let bytes = CODE.at(code.addr().get() as u64, trampoline);
@@ -79,6 +85,12 @@ impl Installed {
     /// Returns the faulty time that the hooks compute for `true_ns`.
     fn shown(&self, true_ns: i64) -> i64 {
         let shown;
+        #[cfg(target_arch = "aarch64")]
+        // SAFETY: the function follows the C calling convention.
+        unsafe {
+            asm!("blr x1", in("x1") self.function(CODE.shown), inlateout("x0") true_ns => shown, clobber_abi("C"));
+        }
+        #[cfg(target_arch = "x86_64")]
         // SAFETY: the function follows the C calling convention, except that its argument is in rax.
         unsafe {
             asm!("call rsi", in("rsi") self.function(CODE.shown), inlateout("rax") true_ns => shown, clobber_abi("C"));
@@ -110,6 +122,7 @@ impl Installed {
     }
 
     /// Calls the `time` hook and returns seconds.
+    #[cfg(target_arch = "x86_64")]
     fn time(&self) -> i64 {
         type Function = extern "C" fn(*mut libc::time_t) -> libc::time_t;
         // SAFETY: a function with this signature was copied to this address.
@@ -165,7 +178,6 @@ fn assembly_matches_rust_implementation() {
 #[test]
 fn hooks_shift_only_wall_clocks() {
     const HOUR: i64 = 3_600_000_000_000;
-    const LONGEST_TICK: i64 = 10_000_000;
     for original in [Original::Moved, Original::SystemCall] {
         let installed = Installed::new(original);
         for offset in [0, HOUR, -HOUR] {
@@ -190,12 +202,51 @@ fn hooks_shift_only_wall_clocks() {
             let after = true_clock(libc::CLOCK_REALTIME);
             assert!((before - 1000..=after).contains(&(shown - offset)), "{original:?}");
             assert_ne!(zone, [i32::MIN; 2], "the time zone is filled in");
-            // `time` uses the coarse clock, which advances only on kernel ticks.
-            let (before, shown, after) =
-                (before - LONGEST_TICK, installed.time(), true_clock(libc::CLOCK_REALTIME));
-            let seconds = |ns: i64| (ns + offset) / 1_000_000_000;
-            assert!((seconds(before)..=seconds(after)).contains(&shown), "{original:?}");
+            #[cfg(target_arch = "x86_64")]
+            {
+                // `time` uses the coarse clock, which advances only on kernel ticks.
+                const LONGEST_TICK: i64 = 10_000_000;
+                let shown = installed.time();
+                let after = true_clock(libc::CLOCK_REALTIME);
+                let seconds = |ns: i64| (ns + offset) / 1_000_000_000;
+                assert!((seconds(before - LONGEST_TICK)..=seconds(after)).contains(&shown), "{original:?}");
+            }
         }
+    }
+}
+
+/// The kernel protects the vDSO like this if it was built with `CONFIG_ARM64_BTI_KERNEL`.
+#[test]
+#[cfg(target_arch = "aarch64")]
+fn diverted_function_works_with_branch_protection() {
+    use super::super::prologue::diversion;
+    const PROT_BTI: i32 = 0x10;
+    const HOOK: usize = 64;
+    // Both return 7: `bti c; mov w0, 7; ret` and `paciasp; mov w0, 7; autiasp; ret`.
+    let functions: [&[u32]; 2] =
+        [&[0xd503_245f, 0x5280_00e0, 0xd65f_03c0], &[0xd503_233f, 0x5280_00e0, 0xd503_23bf, 0xd65f_03c0]];
+    for function in functions {
+        let function: Vec<u8> = function.iter().flat_map(|word| word.to_le_bytes()).collect();
+        let size = NonZeroUsize::new(PAGE).expect("not 0");
+        let writable = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
+        let executable = libc::PROT_READ | libc::PROT_EXEC;
+        // SAFETY: the page belongs to this test, and it receives a function with this signature.
+        let diverted: extern "C" fn() -> i32 = unsafe {
+            let page = mmap_anonymous(None, size, writable, MapFlags::MAP_PRIVATE).expect("memory");
+            let entry = page.addr().get() as u64;
+            let hook = entry + HOOK as u64;
+            let jump = diversion(entry, &function, hook).expect("near enough");
+            let trampoline = clock_gettime_trampoline(hook, entry, &function);
+            for (offset, code) in [(0, &function), (0, &jump), (HOOK, &trampoline)] {
+                page.cast::<u8>().add(offset).as_ptr().copy_from_nonoverlapping(code.as_ptr(), code.len());
+            }
+            // A processor without BTI refuses the flag.
+            if libc::mprotect(page.as_ptr(), PAGE, executable | PROT_BTI) != 0 {
+                assert_eq!(libc::mprotect(page.as_ptr(), PAGE, executable), 0);
+            }
+            std::mem::transmute(page)
+        };
+        assert_eq!(diverted(), 7);
     }
 }
 

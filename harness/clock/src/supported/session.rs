@@ -15,7 +15,9 @@ use nix::unistd::gettid;
 use super::super::ClockError;
 use super::memory;
 use super::process::{ThreadState, filters, stack_pointer, thread_state, threads, tracer};
+use super::prologue::SYSTEM_CALL;
 use super::ptrace::{self, Filter, Registers, Stop};
+use super::registers::{self, Saved, program_counter, restart_epoll_wait};
 use crate::own_filter::HARMLESS_FILTERS;
 
 /// The time limit for each operation.
@@ -33,8 +35,6 @@ const YIELDING_POLLS: u32 = 50;
 const POLL_INTERVAL: Duration = Duration::from_micros(50);
 /// How many bytes of a stack to scan for the return addresses of signal handlers.
 const STACK_SEARCHED: usize = 64 << 10;
-/// A restarted wait gets its full timeout again, so waits longer than this return EINTR instead.
-const MAX_RESTARTED_WAIT_MS: i32 = 1000;
 /// The mask of signals raised by faulting instructions. If one were raised while blocked, the kernel
 /// would reset its handler.
 const FAULTS: u64 = signal_bit(libc::SIGILL)
@@ -135,11 +135,11 @@ impl PtraceSession {
         let is_there = |at: u64| locations.iter().any(|location| location.contains(&at));
         for thread in &self.threads {
             let stack = if thread.is_stopped {
-                let registers = ptrace::registers(thread.tid).map_err(|source| self.trace_error(source))?;
-                if is_there(registers.rip) {
+                let general = ptrace::registers(thread.tid).map_err(|source| self.trace_error(source))?;
+                if is_there(program_counter(&general)) {
                     return Ok(true);
                 }
-                Some(registers.rsp)
+                Some(registers::stack_pointer(&general))
             } else {
                 stack_pointer(self.pid, thread.tid)
             };
@@ -174,19 +174,20 @@ impl PtraceSession {
     /// Borrows a thread to run code on. Returns `None` if no thread can be used safely.
     pub fn borrow(&self) -> Result<Option<BorrowedThread<'_>>, ClockError> {
         for thread in self.threads.iter().filter(|thread| thread.is_stopped) {
-            let registers = ptrace::registers(thread.tid).map_err(|source| self.trace_error(source))?;
-            if in_system_call(&registers) || !self.in_restartable_sequence(thread.tid, registers.rip) {
-                let mask = ptrace::blocked_signals(thread.tid).map_err(|source| self.trace_error(source))?;
-                // Block signals, because a handler would see the modified registers.
-                ptrace::block_signals(thread.tid, !FAULTS).map_err(|source| self.trace_error(source))?;
-                return Ok(Some(BorrowedThread {
-                    session: self,
-                    tid: thread.tid,
-                    registers,
-                    mask,
-                    is_stopped: true,
-                }));
+            let tid = thread.tid;
+            let trace_error = |source| self.trace_error(source);
+            // On arm64, the first injected call erases the argument that a restart needs.
+            restart_epoll_wait(tid);
+            let saved = Saved::read(tid).map_err(trace_error)?;
+            if self.in_restartable_sequence(tid, program_counter(&saved.general)) {
+                continue;
             }
+            let mask = ptrace::blocked_signals(tid).map_err(trace_error)?;
+            // Block signals, because a handler would see the modified registers.
+            ptrace::block_signals(tid, !FAULTS).map_err(trace_error)?;
+            let mut borrowed = BorrowedThread { session: self, tid, saved, mask, is_stopped: true };
+            borrowed.keep_remaining_timeout()?;
+            return Ok(Some(borrowed));
         }
         Ok(None)
     }
@@ -332,13 +333,13 @@ impl Drop for PtraceSession {
 pub struct BorrowedThread<'a> {
     session: &'a PtraceSession,
     pub tid: i32,
-    registers: Registers,
+    saved: Saved,
     mask: u64,
     is_stopped: bool,
 }
 
 impl BorrowedThread<'_> {
-    /// Makes a system call on this thread, using the `syscall` instruction at `instruction`.
+    /// Makes a system call on this thread, using the system call instruction at `instruction`.
     ///
     /// # Errors
     /// Returns [`ClockError::Refused`] with `action` if the call fails.
@@ -349,9 +350,8 @@ impl BorrowedThread<'_> {
         number: i64,
         arguments: [u64; 6],
     ) -> Result<u64, ClockError> {
-        let [rdi, rsi, rdx, r10, r8, r9] = arguments;
-        let call = Registers { rax: number as u64, rdi, rsi, rdx, r10, r8, r9, ..self.registers };
-        let answer = self.run(&call, instruction, instruction + 2)?.cast_signed();
+        let call = registers::for_system_call(&self.saved.general, instruction, number, arguments);
+        let answer = self.run(&call, instruction + SYSTEM_CALL.len() as u64)?.cast_signed();
         if (-4095..0).contains(&answer) {
             let source = Errno::from_raw(-answer as i32);
             return Err(ClockError::Refused { pid: self.session.pid, action, source });
@@ -365,24 +365,33 @@ impl BorrowedThread<'_> {
     /// # Errors
     /// Fails if the process dies or the code crashes.
     pub fn run_code(&mut self, start: u64, stack: u64, end: u64) -> Result<(), ClockError> {
-        // Clear the direction flag, as the ABI requires.
-        let code = Registers { rsp: stack, rbp: 0, eflags: 0x202, ..self.registers };
-        self.run(&code, start, end).map(drop)
+        let code = registers::for_code(&self.saved.general, start, stack);
+        self.run(&code, end).map(drop)
     }
 
-    /// Runs from `start` through the system call that ends at `end`, and returns its result.
-    fn run(&mut self, registers: &Registers, start: u64, end: u64) -> Result<u64, ClockError> {
+    /// Lets the kernel restart an interrupted sleep once, if the saved registers would start it from the
+    /// beginning. They then continue it instead.
+    fn keep_remaining_timeout(&mut self) -> Result<(), ClockError> {
+        let general = self.saved.general;
+        if registers::would_repeat_sleep(self.tid, &general) {
+            self.run(&general, program_counter(&general) + SYSTEM_CALL.len() as u64)?;
+            self.saved = Saved::read(self.tid).map_err(|source| self.session.trace_error(source))?;
+        }
+        Ok(())
+    }
+
+    /// Runs with these registers through the system call that ends at `end`, and returns its result.
+    fn run(&mut self, start: &Registers, end: u64) -> Result<u64, ClockError> {
         let (tid, session) = (self.tid, self.session);
         let trace_error = |source| session.trace_error(source);
-        // Clear `orig_rax` so that the kernel does not restart the interrupted system call.
-        let registers = Registers { rip: start, orig_rax: u64::MAX, ..*registers };
-        ptrace::set_registers(tid, &registers).map_err(trace_error)?;
+        let current = || ptrace::registers(tid).map_err(trace_error);
+        ptrace::set_registers(tid, start).map_err(trace_error)?;
         self.is_stopped = false;
         let mut signal = 0;
         loop {
             ptrace::resume_until_syscall(tid, signal).map_err(trace_error)?;
             signal = match session.await_stop(tid)? {
-                Some(Stop::SystemCall) if ptrace::registers(tid).map_err(trace_error)?.rip == end => break,
+                Some(Stop::SystemCall) if program_counter(&current()?) == end => break,
                 // Continue past other system calls and group stops.
                 Some(Stop::SystemCall | Stop::Interrupt) => 0,
                 Some(Stop::Signal(libc::SIGSTOP)) => libc::SIGSTOP,
@@ -402,7 +411,7 @@ impl BorrowedThread<'_> {
             return Err(self.stop_error());
         }
         self.is_stopped = true;
-        Ok(ptrace::registers(tid).map_err(trace_error)?.rax)
+        Ok(registers::result(&current()?))
     }
 
     fn stop_error(&self) -> ClockError {
@@ -431,52 +440,20 @@ impl Drop for BorrowedThread<'_> {
                 std::thread::sleep(POLL_INTERVAL);
             }
         }
-        let _ = ptrace::set_registers(self.tid, &self.registers);
+        let _ = self.saved.restore(self.tid);
         let _ = ptrace::block_signals(self.tid, self.mask);
     }
-}
-
-fn in_system_call(registers: &Registers) -> bool {
-    registers.orig_rax.cast_signed() >= 0
 }
 
 /// Ranks how much a stop would disturb a thread. Returns `None` if it cannot be stopped.
 fn stop_cost(thread_state: ThreadState) -> Option<u8> {
     match thread_state {
         ThreadState::Gone => None,
-        // The kernel restarts these calls with the remaining timeout.
-        ThreadState::Sleeping(
-            libc::SYS_futex
-            | libc::SYS_nanosleep
-            | libc::SYS_clock_nanosleep
-            | libc::SYS_poll
-            | libc::SYS_ppoll
-            | libc::SYS_select
-            | libc::SYS_pselect6
-            | libc::SYS_pause
-            | libc::SYS_wait4
-            | libc::SYS_waitid,
-        ) => Some(0),
+        ThreadState::Sleeping(call) if registers::is_resumed(call) => Some(0),
         ThreadState::Running => Some(1),
         // Some of these end with EINTR.
         ThreadState::Sleeping(_) => Some(2),
         ThreadState::Uninterruptible => Some(3),
-    }
-}
-
-/// Unlike most blocking calls, `epoll_wait` fails with EINTR after a stop, which some programs do not
-/// handle. This makes the kernel restart it like the others, unless a signal handler is about to run.
-fn restart_epoll_wait(tid: i32) {
-    const ERESTARTNOHAND: i64 = 514;
-    let Ok(registers) = ptrace::registers(tid) else { return };
-    let longest_ms = match registers.orig_rax.cast_signed() {
-        libc::SYS_epoll_wait | libc::SYS_epoll_pwait => registers.r10 as i32,
-        libc::SYS_epoll_pwait2 if registers.r10 == 0 => -1,
-        _ => return,
-    };
-    if registers.rax.cast_signed() == -i64::from(libc::EINTR) && longest_ms <= MAX_RESTARTED_WAIT_MS {
-        let again = Registers { rax: (-ERESTARTNOHAND).cast_unsigned(), ..registers };
-        let _ = ptrace::set_registers(tid, &again);
     }
 }
 
@@ -497,3 +474,6 @@ fn not_allowed(pid: i32, source: Errno) -> ClockError {
     };
     ClockError::NotAllowed { pid, source, remedy }
 }
+
+#[cfg(test)]
+mod tests;

@@ -18,8 +18,9 @@ use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 
 use super::skew::Skew;
 
-/// The page size. The process gets two pages: the hook code, then the control page.
-pub const PAGE: usize = 4096;
+/// The architecture's largest page size. The process gets two such pages: the hook code, then the control
+/// page.
+pub const PAGE: usize = if cfg!(target_arch = "aarch64") { 64 << 10 } else { 4 << 10 };
 
 /// Each measurement reads the true time, the faulty time, and the true time again.
 pub const READS: usize = 3;
@@ -104,7 +105,8 @@ impl Control {
             skew.step_ns as u64,
         ];
         for (slot, word) in layout.skews[(sequence & 1) as usize].iter().zip(words) {
-            slot.store(word, Relaxed);
+            // A reader that sees this word must also see that the previous update retired the slot.
+            slot.store(word, Release);
         }
         layout.sequence.store(sequence, Release);
         layout.until_ns.store(until_ns, Release);

@@ -1,14 +1,29 @@
-//! Relocates a function's prologue into a trampoline.
-//!
-//! The jump to a hook overwrites the function's first instructions. The trampoline executes a copy of
-//! them and then continues in the original. Only position-independent instructions can be relocated, and
-//! compilers start functions with those.
+//! The instructions of x86-64. Only position-independent ones are relocated, and compilers start functions
+//! with those.
 
-/// The size of `jmp rel32`, which has a range of 2 GiB.
-pub const JUMP: usize = 5;
+/// The size of `jmp rel32`.
+const JUMP: usize = 5;
+/// The largest [`diversion_size`].
+pub const MAX_DIVERSION: usize = JUMP;
+/// Slightly less than the 2 GiB range of a jump.
+pub const REACH: u64 = (1 << 31) - (1 << 24);
+/// `syscall`
+pub const SYSTEM_CALL: &[u8] = &[0x0f, 0x05];
+/// An instruction can start at any address.
+pub const ALIGNMENT: usize = 1;
+
+/// Returns how many bytes of a function its [`diversion`] overwrites.
+pub fn diversion_size(_function: &[u8]) -> usize {
+    JUMP
+}
+
+/// Returns the code that diverts the function at `entry` to `hook`, or `None` if that is out of range.
+pub fn diversion(entry: u64, _function: &[u8], hook: u64) -> Option<Vec<u8>> {
+    jump(entry, hook).map(Vec::from)
+}
 
 /// Encodes a jump. Returns `None` if the target is out of range.
-pub fn jump(from: u64, to: u64) -> Option<[u8; JUMP]> {
+fn jump(from: u64, to: u64) -> Option<[u8; JUMP]> {
     let distance = to.wrapping_sub(from.wrapping_add(JUMP as u64)).cast_signed();
     let [a, b, c, d] = i32::try_from(distance).ok()?.to_le_bytes();
     Some([0xe9, a, b, c, d])
@@ -79,14 +94,14 @@ mod tests {
         for code in [&relative_load[..], &branch, &[0x55], &[]] {
             assert_eq!(movable(code), None, "{code:x?}");
             let through_the_kernel = clock_gettime_trampoline(0x1000, 0x2000, code);
-            assert_eq!(through_the_kernel[5..7], [0x0f, 0x05]);
+            assert_eq!(&through_the_kernel[5..7], SYSTEM_CALL);
         }
     }
 
     #[test]
     fn jump_encoding_round_trips() {
         for (from, to) in [(0x7fff_0000_1000, 0x7fff_0000_0ff0), (5, 0x7fff_0000)] {
-            let code = jump(from, to).expect("near enough");
+            let code = diversion(from, &[], to).expect("near enough");
             assert_eq!(destination(from, &code), Some(to));
         }
         assert_eq!(jump(0, 0x8000_0005), None);

@@ -75,12 +75,39 @@ pub fn detach(tid: i32, signal: i32) -> Result<(), Errno> {
 pub fn registers(tid: i32) -> Result<Registers, Errno> {
     // SAFETY: the struct contains only integers, so all zeros is valid.
     let mut registers: Registers = unsafe { std::mem::zeroed() };
-    ptrace(libc::PTRACE_GETREGS as i32, tid, 0, (&raw mut registers).addr())?;
-    Ok(registers)
+    let size = size_of_val(&registers);
+    // A 32-bit thread has a smaller set.
+    match transfer(libc::PTRACE_GETREGSET as i32, tid, libc::NT_PRSTATUS, (&raw mut registers).cast(), size)?
+    {
+        read if read == size => Ok(registers),
+        _ => Err(Errno::EINVAL),
+    }
 }
 
 pub fn set_registers(tid: i32, registers: &Registers) -> Result<(), Errno> {
-    ptrace(libc::PTRACE_SETREGS as i32, tid, 0, std::ptr::from_ref(registers).addr()).map(drop)
+    let start = std::ptr::from_ref(registers).cast_mut().cast();
+    transfer(libc::PTRACE_SETREGSET as i32, tid, libc::NT_PRSTATUS, start, size_of_val(registers)).map(drop)
+}
+
+/// Returns at most `limit` bytes of another set of registers.
+#[cfg(target_arch = "aarch64")]
+pub fn register_set(tid: i32, set: i32, limit: usize) -> Result<Vec<u8>, Errno> {
+    let mut bytes = vec![0_u8; limit];
+    let read = transfer(libc::PTRACE_GETREGSET as i32, tid, set, bytes.as_mut_ptr().cast(), limit)?;
+    bytes.truncate(read);
+    Ok(bytes)
+}
+
+#[cfg(target_arch = "aarch64")]
+pub fn set_register_set(tid: i32, set: i32, bytes: &[u8]) -> Result<(), Errno> {
+    transfer(libc::PTRACE_SETREGSET as i32, tid, set, bytes.as_ptr().cast_mut().cast(), bytes.len()).map(drop)
+}
+
+/// Reads or writes a set of registers, and returns the number of bytes.
+fn transfer(request: i32, tid: i32, set: i32, start: *mut c_void, size: usize) -> Result<usize, Errno> {
+    let mut buffer = libc::iovec { iov_base: start, iov_len: size };
+    ptrace(request, tid, set as usize, (&raw mut buffer).expose_provenance())?;
+    Ok(buffer.iov_len)
 }
 
 /// Returns the signal mask of a stopped thread.

@@ -96,6 +96,24 @@ pub fn stack_pointer(pid: i32, tid: i32) -> Option<u64> {
     u64::from_str_radix(stack, 16).ok()
 }
 
+/// Returns the first argument of a stopped thread's system call.
+#[cfg(target_arch = "aarch64")]
+pub fn first_argument(tid: i32) -> Option<u64> {
+    let call = std::fs::read_to_string(format!("/proc/{tid}/syscall")).ok()?;
+    let argument = call.split_whitespace().nth(1)?.strip_prefix("0x")?;
+    u64::from_str_radix(argument, 16).ok()
+}
+
+/// Returns whether a signal waits that the thread does not block.
+#[cfg(target_arch = "aarch64")]
+pub fn has_pending_signal(tid: i32) -> bool {
+    let signals = |name| {
+        let digits = status::<String>(tid, name).unwrap_or_default();
+        u64::from_str_radix(&digits, 16).unwrap_or(0)
+    };
+    (signals("SigPnd:") | signals("ShdPnd:")) & !signals("SigBlk:") != 0
+}
+
 /// Returns the number of seccomp filters on a thread. Before Linux 5.9, this is at most 1.
 pub fn filters(tid: i32) -> u32 {
     let number = |name| status::<u32>(tid, name).unwrap_or(0);

@@ -6,6 +6,8 @@ use nix::errno::Errno;
 use nix::sys::uio::{RemoteIoVec, process_vm_readv};
 use nix::unistd::Pid;
 
+use super::prologue::REACH;
+
 /// A mapped address range.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Region {
@@ -15,15 +17,15 @@ pub struct Region {
     pub name: String,
 }
 
+/// The smallest page size.
 const PAGE: u64 = 4096;
 /// The end of the user address space.
-const TOP: u64 = 0x7fff_ffff_f000;
+const TOP: u64 = if cfg!(target_arch = "aarch64") { 0xffff_ffff_0000 } else { 0x7fff_ffff_f000 };
 /// The default lowest mappable address.
 const BOTTOM: u64 = 0x1_0000;
-/// Slightly less than the 2 GiB range of a relative jump.
-const REACH: u64 = (1 << 31) - (1 << 24);
-/// The space left free for the stack to grow into.
-const STACK_RESERVE: u64 = 1 << 30;
+/// The space left free for the stack to grow into. On arm64, the gap between the libraries and the stack is
+/// often below 1 GiB, and it may be the only one within reach.
+const STACK_RESERVE: u64 = if cfg!(target_arch = "aarch64") { 1 << 24 } else { 1 << 30 };
 
 /// Returns the mapped regions in address order.
 pub fn map(pid: i32) -> Result<Vec<Region>, Errno> {
@@ -95,6 +97,19 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_arch = "aarch64")]
+    fn uses_the_gap_below_the_stack_if_no_other_is_in_reach() {
+        let crowded = regions(
+            "ffff80000000-ffffbf000000 rw-p 00000000 00:00 0\n\
+             ffffbf000000-ffffbf002000 r-xp 00000000 00:00 0    [vdso]\n\
+             ffffbf002000-ffffbf006000 rw-p 00000000 fe:00 8    /lib/ld.so\n\
+             ffffc5000000-ffffc5021000 rw-p 00000000 00:00 0    [stack]",
+        );
+        assert_eq!(gap_near(&crowded, crowded[1].start, 0x2_0000), Some(0xffff_bf00_6000));
+    }
+
+    #[test]
+    #[cfg(target_arch = "x86_64")]
     fn picks_closest_gap_and_avoids_the_stack() {
         // Older kernels map the vDSO above the stack.
         let above = regions(
@@ -144,21 +159,22 @@ mod tests {
     #[test]
     fn read_words_stops_at_unreadable_page() {
         use nix::sys::mman::{MapFlags, ProtFlags, mmap_anonymous, mprotect, munmap};
+
+        use super::super::control::PAGE;
         let pid = i32::try_from(std::process::id()).expect("a pid");
-        let size = |pages: usize| std::num::NonZeroUsize::new(pages * PAGE as usize).expect("a size");
+        let size = |pages: usize| std::num::NonZeroUsize::new(pages * PAGE).expect("a size");
         let protection = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
         // SAFETY: the mapping is private to this test, and nothing refers to its last page.
         let start = unsafe {
             let start = mmap_anonymous(None, size(3), protection, MapFlags::MAP_PRIVATE).expect("memory");
             // The page stays mapped, because another thread could map a hole.
-            mprotect(start.byte_add(2 * PAGE as usize), PAGE as usize, ProtFlags::PROT_NONE)
-                .expect("mprotect");
+            mprotect(start.byte_add(2 * PAGE), PAGE, ProtFlags::PROT_NONE).expect("mprotect");
             start.cast::<u64>().add(1).write(7);
             start
         };
-        let words = read_words(pid, start.addr().get() as u64 + 8, 4 * PAGE as usize);
-        assert_eq!((words.len(), words[0]), (2 * PAGE as usize / 8 - 1, 7));
+        let words = read_words(pid, start.addr().get() as u64 + 8, 4 * PAGE);
+        assert_eq!((words.len(), words[0]), (2 * PAGE / 8 - 1, 7));
         // SAFETY: as above.
-        unsafe { munmap(start, 3 * PAGE as usize) }.expect("munmap");
+        unsafe { munmap(start, 3 * PAGE) }.expect("munmap");
     }
 }
