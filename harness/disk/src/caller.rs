@@ -4,6 +4,8 @@ use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use nix::unistd::{SysconfVar, sysconf};
+
 /// How long a thread may take from sending its request to sleeping. A busy machine can preempt it in between.
 const SLEEP_LIMIT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_micros(20);
@@ -35,7 +37,9 @@ fn parse_call(line: &str) -> Option<SystemCall> {
         libc::SYS_fsync | libc::SYS_fdatasync => SystemCall::Fsync,
         libc::SYS_msync => {
             let start = hexadecimal(words.next()?)?;
-            let length = hexadecimal(words.next()?)?;
+            // The call covers whole pages of memory, which on arm64 can be larger than those of the disk.
+            let page = sysconf(SysconfVar::PAGE_SIZE).ok()??.unsigned_abs();
+            let length = hexadecimal(words.next()?)?.checked_next_multiple_of(page)?;
             SystemCall::Msync(start..start.saturating_add(length))
         }
         _ => SystemCall::Other,
