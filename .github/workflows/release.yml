@@ -22,6 +22,8 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - run: ci/package dist
+        env:
+          MAINTAINER: ${{ vars.MAINTAINER }}
       - name: Check that the tag matches the version
         if: github.event_name == 'push'
         run: ls dist/stormglass_"${GITHUB_REF_NAME#v}"_*.deb
