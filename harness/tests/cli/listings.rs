@@ -45,7 +45,7 @@ fn help_list_and_doctor_fit_in_80_columns() {
     let program = CommandLine::command();
     let mut commands = vec![vec!["list"], vec!["doctor"], vec!["--help"]];
     for name in program.get_subcommands().map(clap::Command::get_name) {
-        commands.extend([vec![name, "-h"], vec![name, "--help"]]);
+        commands.push(vec![name, "--help"]);
     }
     for args in commands {
         let mut command = stormglass(args.iter().copied());
@@ -77,19 +77,39 @@ fn help_has_each_command_once_under_its_task() {
     assert!(places.map(|text| help.find(text).expect(text)).is_sorted(), "{help}");
 }
 
-#[test]
-fn short_help_of_run_fits_a_screen_and_the_other_forms_have_every_flag() {
-    let short = shown("run -h");
+/// Checks `-h` of a command and of the commands below it. `words` name it, and end with a space.
+fn assert_short_help_fits(command: &clap::Command, words: &str) {
+    let short = shown(&format!("{words}-h"));
+    // The prompt takes the last line.
     assert!(short.lines().count() < 24, "{short}");
-    assert!(short.find("Examples:").unwrap() < short.find("Usage:").unwrap(), "{short}");
-    assert_eq!(short.lines().filter(|line| line.trim_start().starts_with('-')).count(), 10, "{short}");
-    assert_eq!(shown("run raft-kv -h"), short);
+    assert!(short.lines().all(|line| line.chars().count() <= 80), "{short}");
 
+    let whole = shown(&format!("{words}--help"));
+    let points_to_the_rest = short.contains(&format!("`stormglass {words}--help`"));
+    let flags = command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(clap::Arg::get_long);
+    for flag in flags.map(|name| format!("--{name}")) {
+        assert!(whole.contains(&flag), "{flag} in\n{whole}");
+        assert!(points_to_the_rest || short.contains(&flag), "{flag} in\n{short}");
+    }
+    for inner in command.get_subcommands().filter(|inner| !inner.is_hide_set()) {
+        assert!(short.contains(&format!("\n  {} ", inner.get_name())), "{short}");
+        assert_short_help_fits(inner, &format!("{words}{} ", inner.get_name()));
+    }
+}
+
+#[test]
+fn every_short_help_fits_a_screen_and_the_long_help_has_every_flag() {
+    assert_short_help_fits(&CommandLine::command(), "");
+    assert_eq!(shown("run raft-kv -h"), shown("run -h"));
+}
+
+#[test]
+fn the_help_command_man_pages_and_completions_have_every_flag_of_run() {
     let dir = TestDir::new();
     let _ = finish(stormglass(["manual", "pages", dir.path().to_str().unwrap()])).with_code(0);
     let page = std::fs::read_to_string(dir.path().join("stormglass-run.1")).unwrap().replace("\\-", "-");
     assert!(page.contains("Also ask the next node"), "{page}");
-    let forms = [shown("run --help"), shown("help run"), shown("manual completions bash"), page];
+    let forms = [shown("help run"), shown("manual completions bash"), page];
     let program = CommandLine::command();
     let flags = program.find_subcommand("run").unwrap().get_arguments().filter(|arg| !arg.is_hide_set());
     for flag in flags.filter_map(clap::Arg::get_long) {

@@ -13,7 +13,7 @@
 //! | `histories` | `check` and `convert` |
 //! | `lookup`, `maintenance` | `list` and `manual`; `doctor` and `clean` |
 //! | `hidden` | `node`, `agent` and `bench` |
-//! | `help` | the list of all commands by task, and `run -h` |
+//! | `help` | the list of all commands by task, and the short pages of `-h` |
 
 mod help;
 mod hidden;
@@ -118,7 +118,7 @@ pub(crate) fn parse(words: impl IntoIterator<Item = impl Into<OsString>>) -> Res
 pub(crate) fn matches(words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
     let mut program = definition();
     if words.iter().any(|word| word == "-h") {
-        program = program.mut_subcommand("run", help::with_short_run_help);
+        program = help::with_short_pages(program);
     }
     let matches = program.try_get_matches_from(words)?;
     matches.subcommand_matches("explore").map(search::require_simulation).transpose()?;

@@ -27,8 +27,6 @@ const DRAWN: [&str; 9] = [
     "op_timeout",
     "when",
 ];
-/// The flags of `run` that `hunt -h` shows.
-const FIRST: [&str; 8] = ["target", "opt", "bug", "backend", "seed", "out", "json", "junit"];
 
 /// Search a system for bugs within a time budget, and shrink each
 #[derive(Debug, Clone, Args)]
@@ -100,8 +98,7 @@ impl HuntArgs {
         if NOT_FOR_HUNT.contains(&id) {
             return arg.hide(true);
         }
-        let is_rare = arg.get_help_heading().is_some() && !FIRST.contains(&id);
-        let arg = match id {
+        match id {
             "seed" => arg.help("Seed of the first run [default: random]").long_help(None),
             "out" => arg.help("Directory in which to store the hunt"),
             "junit" => arg.help("Also write the JUnit report to FILE"),
@@ -113,7 +110,6 @@ impl HuntArgs {
                     .hide_default_value(true)
             }
             _ => arg,
-        };
-        arg.hide_short_help(is_rare)
+        }
     }
 }

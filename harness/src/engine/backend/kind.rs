@@ -35,7 +35,7 @@ pub(crate) enum BackendKind {
     Docker,
     /// Remote hosts, given with --node
     Ssh,
-    /// One thread and virtual time, for built-in servers
+    /// Virtual time, for Stormglass's own servers and for simulated programs
     Simulated,
     /// Existing servers, given with --endpoint
     #[value(skip)]
