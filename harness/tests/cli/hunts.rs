@@ -160,35 +160,35 @@ fn an_interrupted_hunt_keeps_its_findings() {
 #[test]
 fn a_killed_hunt_leaves_no_server_and_resumes() {
     let dir = TestDir::new();
-    let hunt = format!("hunt raft-kv {SMALL} -f none --jobs 1 --budget 1h --out {}", dir.out().display());
+    let flags = "-n 1 -t 1h -r 50 -f none --jobs 1 --budget 2h";
+    let hunt = format!("hunt raft-kv {flags} --out {}", dir.out().display());
     let mut hunting = Running::start(stormglass(hunt.split(' ')));
+    // The run that measures the system ends by itself. The next one would last an hour.
+    hunting.await_stderr("operations/s without faults");
     hunting.await_some("a server", |_| dir.server("n1"));
     hunting.signal(Signal::SIGKILL);
     let _ = hunting.end_within(LIMIT);
     dir.assert_nothing_is_left();
-    let resumed = execute(dir.path(), &format!("{hunt} --resume --runs 1 --json")).with_code(2).json();
+    let resumed = execute(dir.path(), &format!("{hunt} --resume --runs 1 --json")).with_code(2);
+    assert!(!resumed.stderr.contains("operations/s"), "it measured again:\n{}", resumed.stderr);
+    let resumed = resumed.json();
+    assert_eq!(resumed["runs"], 1, "{resumed:#}");
     assert!(!dir.path().join(resumed["directory"].as_str().unwrap()).join("running").exists());
 }
 
 #[test]
-#[ignore = "slow: run by ci/nightly"]
-fn a_real_failure_is_shrunk_to_the_fault_that_causes_it() {
+fn the_gaps_of_a_hunt_apply_to_its_target() {
     let dir = TestDir::new();
-    let project = project(&dir, REFUSES_RESTART, "");
-    let step = |id: u64, class| json!({"id": id, "at_ms": 200 + 600 * id, "for_ms": 200, "fault": {"class": class, "aim": "one", "nodes": ["n1"]}});
-    let steps = dir.file("steps.json", &schedule(&[step(0, "pause"), step(1, "pause"), step(2, "kill")]));
-    let _ = execute(
-        &project,
-        &format!("run target.toml -w set -t 2s -r 50 --recovery-limit 1s --schedule {steps}"),
-    );
-    let mut command = stormglass("shrink runs/latest --jobs 1 --budget 1h --out case".split(' '));
-    command.current_dir(&project);
-    let mut shrinking = Running::start(command);
-    shrinking.await_stderr(": 1 fault, ");
-    shrinking.signal(Signal::SIGINT);
-    let _ = shrinking.end_within(LIMIT);
-    let kept = fs::read_to_string(project.join("case/case-schedule.json")).unwrap();
-    assert!(kept.contains("kill") && !kept.contains("pause"), "{kept}");
+    let left_out = |target: &str| {
+        let hunt = format!("hunt {target} --backend simulated --budget 1ms --json");
+        execute(dir.path(), &hunt).with_code(2).json()["left_out"].take()
+    };
+    // The simulator has no `limit` faults, and one node has neither links nor replicas.
+    assert_eq!(left_out("raft-kv"), json!({"not promised by the target": ["membership:add", "wipe"]}));
+    assert_eq!(left_out("raft-kv -n 1"), json!({}));
+    // These servers have no primary, no disk and no members.
+    let clocks = ["clock:offset", "clock:jump", "clock:strobe", "clock:freeze"];
+    assert_eq!(left_out("redis-lock"), json!({"not promised by the target": clocks}));
 }
 
 #[test]

@@ -146,16 +146,27 @@ impl Menu {
                 }
             }
             let row = choice.row().filter(|row| !self.varieties.contains(row));
-            let reason = match (plans.iter().any(is_possible), choice.is_promised) {
+            let reason = match (plans.iter().find(|plan| is_possible(plan)), choice.is_promised) {
                 // No real node has these, so their absence says nothing about this machine.
-                (false, true) if choice.is_any_of(FaultClass::Network, &HOLDS_MESSAGES) => continue,
-                (false, true) => {
-                    self.unavailable.extend(plans.iter().flat_map(lacking_classes));
+                (None, true) if choice.is_any_of(FaultClass::Network, &HOLDS_MESSAGES) => continue,
+                (None, true) => {
+                    let lacking = BTreeMap::from_iter(plans.iter().flat_map(lacking_classes));
+                    // What the target, its size or the backend rules out is no gap. A command is the target's own
+                    // definition, so it always applies.
+                    if lacking.is_empty() && choice.class() != Some(FaultClass::Command) {
+                        continue;
+                    }
+                    self.unavailable.extend(lacking);
                     UNAVAILABLE
                 }
-                (false, false) => continue,
-                (true, false) if !args.unpromised => UNPROMISED,
-                (true, _) => {
+                (None, false) => continue,
+                (Some(plan), false) if !args.unpromised => {
+                    if !is_worth_promising(&choice, plan) {
+                        continue;
+                    }
+                    UNPROMISED
+                }
+                (Some(_), _) => {
                     self.varieties.extend(row);
                     self.faults.push(choice);
                     continue;
@@ -180,6 +191,13 @@ impl Menu {
             find(&unaimed)?.at(aimed.aim?)
         })
     }
+}
+
+/// Returns whether a cluster like that of the plan could promise to survive a fault.
+fn is_worth_promising(choice: &Choice, plan: &Plan) -> bool {
+    // A wipe deletes the files of a node, which only a replica can restore.
+    let has_replicated_files = plan.target.about().uses_disk && plan.nodes.len() > 1;
+    choice.class() != Some(FaultClass::Wipe) || has_replicated_files
 }
 
 /// Returns the classes of a plan that another machine could inject, each with what this one lacks.
@@ -234,3 +252,6 @@ fn workloads(args: &HuntArgs, calm: &Scenario) -> Result<Vec<(String, Plan)>, St
         Ok(possible)
     }
 }
+
+#[cfg(test)]
+pub(super) mod tests;
