@@ -492,3 +492,6 @@ impl Drawer<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

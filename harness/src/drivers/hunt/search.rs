@@ -350,3 +350,6 @@ fn count(hunt: &mut Hunt, drawn: &Drawn, sample: &Sample) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
