@@ -83,6 +83,29 @@ fn a_link_named_maelstrom_leaves_the_files_that_scripts_read() {
 }
 
 #[test]
+fn nodes_with_separate_state_are_invalid() {
+    let Some(dir) = test_dir() else { return };
+    // The run ends at its first proof.
+    let flags = "-w lin-kv --node-count 2 --concurrency 2n --rate 200 --time-limit 50";
+    assert!(test(&dir, flags, &[NODE, "memory"]).with_code(1).stdout.ends_with("Analysis invalid!\n"));
+    let results = fs::read_to_string(dir.path().join("store/latest/results.edn")).unwrap();
+    assert!(results.trim_end().ends_with(":valid? false}"), "{results}");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_broadcast_without_gossip_is_lost() {
+    let Some(dir) = test_dir() else { return };
+    let node = fs::read_to_string(NODE).unwrap();
+    dir.file("mute.py", &node.replace("time.sleep(GOSSIP_SECONDS)", "time.sleep(3600)"));
+    let flags = "-w broadcast --node-count 2 --rate 100 --time-limit 1 --opt settle=0";
+    assert!(test(&dir, flags, &["mute.py"]).with_code(1).stdout.ends_with("Analysis invalid!\n"));
+    let results = fs::read(dir.path().join("store/latest/results.json")).unwrap();
+    let results: serde_json::Value = serde_json::from_slice(&results).unwrap();
+    assert_eq!(results["checkers"]["set-full"]["verdict"], "invalid", "{results:#}");
+}
+
+#[test]
 fn a_mistake_ends_the_run_with_its_line_and_remedy() {
     assert_reported(&[
         ("log", "n0 wrote a line that is not a JSON object", "`got a request`"),

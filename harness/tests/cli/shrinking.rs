@@ -5,7 +5,7 @@ use std::fs;
 use nix::sys::signal::Signal;
 use serde_json::{Value as Json, json};
 
-use crate::program::{Ended, LIMIT, Running, TestDir, finish, schedule, stormglass};
+use crate::program::{Ended, LIMIT, Running, TestDir, finish, schedule, skip_missing, stormglass};
 use crate::simulation::find;
 
 /// One power failure after one write is enough for this bug.
@@ -15,6 +15,20 @@ const LOSES_WRITES: &str = "raft-kv -w set -n 3 -c 2 -r 10 -t 3s -f disk:lose-un
 const REPLIES_EARLY: &str = "raft-kv -n 3 -r 1000 --opt keys=1 -f none --bug raft.reply-before-commit";
 /// A budget that is spent before the first cut, so that the result is the same on every machine.
 const NO_CUTS: &str = "--jobs 1 --budget 1ms";
+/// A server that logs a panic at each restart.
+const PANICS_AT_RESTART: &str = r#"
+workloads = ["set"]
+[node]
+command = "sh"
+args = [
+    "-c",
+    "mkdir $0/lock || echo 'panic: the lock is held'; exec redis-server --protected-mode no --appendonly yes --dir $0",
+    "{{ node.data }}",
+]
+[client]
+protocol = "redis"
+address = "{{ node.client_ip }}:6379"
+"#;
 
 #[track_caller]
 fn execute(dir: &TestDir, args: &str) -> Ended {
@@ -39,6 +53,28 @@ fn shrinking_reaches_one_fault_and_keeps_the_case_when_interrupted() {
     assert_eq!(serde_json::from_str::<Json>(&schedule).unwrap()["steps"].as_array().unwrap().len(), 1);
     let suite = execute(&dir, "suite case/case.toml --json").with_code(0).json();
     assert_eq!(suite["cases"][0]["runs"][0]["exit_code"], 1, "{suite:#}");
+}
+
+#[test]
+fn a_real_failure_is_shrunk_to_the_fault_that_causes_it() {
+    if !targets::target::is_installed("redis-server") {
+        return skip_missing("redis-server");
+    }
+    let dir = TestDir::new();
+    dir.file("store.toml", PANICS_AT_RESTART);
+    let step = |id: u64, class| json!({"id": id, "at_ms": 200 * id, "for_ms": 20, "fault": {"class": class, "aim": "one", "nodes": ["n1"]}});
+    dir.file("steps.json", &schedule(&[step(0, "kill"), step(1, "pause")]));
+    // Each cut costs runs, so only the faults are left to cut.
+    let run = "run store.toml -n 1 -c 1 -r 1 -t 400ms --fail-on-log-errors --schedule steps.json";
+    let _ = execute(&dir, run).with_code(1);
+
+    let case = execute(&dir, "shrink --jobs 4 --budget 1h --out case --json").with_code(0).json();
+    assert_eq!(case["anomaly"], "log-error: panic: the lock is held");
+    assert!(case["faults"] == 1 && case["advice"].is_null(), "{case:#}");
+    assert!(case["runs"] == 10 && case["failures"].as_u64() > Some(5), "{case:#}");
+    let kept = fs::read_to_string(dir.path().join("case/case-schedule.json")).unwrap();
+    assert!(kept.contains("kill") && !kept.contains("pause"), "{kept}");
+    assert!(dir.path().join("case/run/report.html").is_file());
 }
 
 #[test]

@@ -67,14 +67,16 @@ fn merge_judges_the_share_of_finished_runs() {
 }
 
 #[test]
-#[ignore = "slow: run by ci/nightly"]
 fn at_least_is_judged_over_all_shards() {
     let project = Project::new(&[]);
     project.write(&case("b", "runs = 2").replace("'valid'\nat_least = 0", "'invalid'\nat_least = 1"));
     project.suite("--campaign night --shard 1/2").with_code(0);
     project.set("b.broken");
     project.suite("--campaign night --shard 2/2").with_code(0);
-    project.merge("runs").with_code(0);
+    let merged = project.merge("runs").with_code(0).json();
+    let runs = merged["cases"][0]["runs"].as_array().unwrap();
+    let violations = runs.iter().filter(|run| run["exit_code"] == 1);
+    assert_eq!((runs.len(), violations.count()), (2, 1), "{merged:#}");
 }
 
 #[test]

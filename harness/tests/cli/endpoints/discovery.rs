@@ -116,7 +116,8 @@ fn ask_for_one_key_does_not_redirect_the_reads_of_others() {
     await_successes(&mut run, &dir, 60);
     run.signal(Signal::SIGINT);
     run.end_within(LIMIT).with_code(130);
-    assert_ne!(dir.json("results.json")["verdict"], "invalid");
+    let checkers = dir.json("results.json")["checkers"].take();
+    assert_eq!(checkers["list-append"]["verdict"], "valid", "{checkers}");
 }
 
 #[test]

@@ -53,7 +53,8 @@ fn a_stall_within_a_release_finds_a_separate_owner_check() {
     let control = run_until(&TestDir::new(), "redis_py_lock.py checked", args, |history| {
         history.iter().filter(is_in_release).count() >= 2
     });
-    assert_ne!(control["verdict"], "invalid", "{control}");
+    assert_eq!(control["verdict"], "valid", "{control}");
+    assert!(control["details"]["acquired_count"].as_u64() > Some(0), "{control}");
 }
 
 #[test]
@@ -65,7 +66,8 @@ fn a_stall_stops_background_renewal() {
     let is_late = |event: &Json| event["type"] == "fail" && event["f"] == "release";
     let result =
         run_until(&TestDir::new(), "redis_py_lock.py watchdog", args, |history| history.iter().any(is_late));
-    assert_ne!(result["verdict"], "invalid", "{result}");
+    assert_eq!(result["verdict"], "valid", "{result}");
+    assert!(result["details"]["acquired_count"].as_u64() > Some(0), "{result}");
 }
 
 #[test]
