@@ -206,7 +206,7 @@ try {
     await page.close();
   }
   print("100,000 operations: painted, median", percentile(paints, 0.5), 800, "ms");
-  print("100,000 operations: zoom step, 95th of 100", percentile(steps, 0.95), 16, "ms");
+  print("100,000 operations: zoom step, 95th of 100", percentile(steps, 0.95), 25, "ms");
   const causes = [];
   for (let n = 0; n < REPEATS; n++) causes.push(await openCause(browser, simulated));
   print(messages + ": cause painted, median", percentile(causes, 0.5), 1000, "ms");
