@@ -1,0 +1,163 @@
+#!/usr/bin/env python3
+"""Measures a figure again, and exits with 1 if it is below its floor in ci/figures.toml.
+
+Run it at the repository's root. The exit code is 2 for a wrong argument.
+"""
+
+import argparse
+import json
+import resource
+import shlex
+import subprocess
+import sys
+import tempfile
+import tomllib
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import hunts
+
+Json = dict[str, Any]
+FIGURES = Path(__file__).resolve().parent / "figures.toml"
+TIMEOUT_SECONDS = 7200
+VALID = 0
+INVALID = 1
+
+
+def check_total(guard: Json, count: int) -> Iterator[str]:
+    """A floor says nothing about another selection, least of all about an empty one."""
+    if count != guard["total"]:
+        yield f"the guard expects a total of {guard['total']}, but got {count}"
+
+
+def describe(case: Json, run: Json) -> str:
+    return f"{case['name']}: exit code {run['exit_code']}: {run['reason']}\n  run again: {run['rerun']}"
+
+
+def is_known_defect(guard: Json, case: Json, run: Json) -> bool:
+    defect = guard.get("defect")
+    if not defect or case["name"] != defect["case"] or run["exit_code"] != INVALID:
+        return False
+    return defect["anomaly"] in run["anomalies"] and set(run["anomalies"]) <= {defect["anomaly"], *defect["beside"]}
+
+
+def judge_correct(guard: Json, cases: list[Json]) -> Iterator[str]:
+    runs = [(case, run) for case in cases for run in case["runs"]]
+    yield from check_total(guard, len(runs))
+    undecided = 0
+    for case, run in runs:
+        if is_known_defect(guard, case, run):
+            print(f"known defect ({guard['defect']['about']}): {describe(case, run)}")
+        elif run["exit_code"] in guard["undecided_codes"]:
+            print(f"undecided: {describe(case, run)}")
+            undecided += 1
+        elif run["exit_code"] != VALID:
+            yield describe(case, run)
+    print(f"{undecided} of {len(runs)} runs are undecided; at most {guard['most_undecided']} may be")
+    if undecided > guard["most_undecided"]:
+        yield f"{undecided} runs are undecided"
+
+
+def judge_reproduced(guard: Json, cases: list[Json]) -> Iterator[str]:
+    yield from check_total(guard, len(cases))
+    for case in cases:
+        expected = set(case["expected"].removeprefix("invalid:").split("|"))
+        found = [run for run in case["runs"] if run["exit_code"] == INVALID and expected & set(run["anomalies"])]
+        print(f"{case['name']:48} {len(found)}/{len(case['runs'])}")
+        if not found:
+            yield f"{case['name']} was not reproduced in {len(case['runs'])} runs"
+        if not case["controls"]:
+            yield f"{case['name']} had no control run"
+        for control in case["controls"]:
+            if control["exit_code"] == INVALID:
+                yield f"the control of {describe(case, control)}"
+
+
+def cases_of(command: list[str]) -> list[Json]:
+    """Runs a suite, and keeps its files. Its exit code does not count, because a guard has a floor of its own."""
+    Path("runs").mkdir(exist_ok=True)
+    # A new directory cannot hold the results of an earlier night.
+    out = Path(tempfile.mkdtemp(prefix="figures-", dir="runs"))
+    subprocess.run([*command, "--out", str(out)], timeout=TIMEOUT_SECONDS, check=False)
+    return [case for file in sorted(out.glob("*/results.json")) for case in json.loads(file.read_text())["cases"]]
+
+
+def suite_cases(program: str, guard: Json) -> list[Json]:
+    flags = shlex.split(guard["flags"])
+    if "suite" in guard:
+        return cases_of([program, "suite", guard["suite"], *flags])
+    return [case for prefix in guard["real"] for case in cases_of(["ci/real", prefix, *flags])]
+
+
+def correct(program: str, guard: Json) -> Iterator[str]:
+    return judge_correct(guard, suite_cases(program, guard))
+
+
+def reproduced(program: str, guard: Json) -> Iterator[str]:
+    return judge_reproduced(guard, suite_cases(program, guard))
+
+
+def hunted(program: str, guard: Json) -> Iterator[str]:
+    failures = hunts.select(program, guard["mode"], guard["names"])
+    yield from check_total(guard, len(failures))
+    missed = []
+    for failure in failures:
+        if hunts.hunt(program, failure, guard["budget"], str(guard["seed"])) is None:
+            missed.append(failure.name)
+        # Each miss takes a whole budget, so a broken search would otherwise take hours to fail.
+        if len(failures) - len(missed) < guard["floor"]:
+            yield f"fewer than {guard['floor']} of {len(failures)} are found; missed: {', '.join(missed)}"
+            return
+    print(f"found {len(failures) - len(missed)} of {len(failures)}; the floor is {guard['floor']}")
+
+
+def cpu_seconds_of_children() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def speed(program: str, guard: Json) -> Iterator[str]:
+    before = cpu_seconds_of_children()
+    with tempfile.TemporaryDirectory() as out:
+        words = ["explore", guard["target"], "--seeds", str(guard["seeds"]), "--jobs", "1", "--out", out]
+        code = subprocess.run([program, *words], timeout=TIMEOUT_SECONDS, check=False).returncode
+    if code != VALID:
+        yield f"{shlex.join(words)} ended with {code}"
+        return
+    rate = guard["seeds"] * 60 / (cpu_seconds_of_children() - before)
+    print(f"{rate:.0f} seeds per CPU minute; the floor is {guard['floor']}")
+    if rate < guard["floor"]:
+        yield f"the simulation runs only {rate:.0f} seeds per CPU minute"
+
+
+# Each measures a figure and yields what is wrong with it.
+KINDS: dict[str, Callable[[str, Json], Iterator[str]]] = {
+    "correct": correct,
+    "reproduced": reproduced,
+    "hunted": hunted,
+    "speed": speed,
+}
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="ci/figures.py", description=__doc__)
+    parser.add_argument("program", metavar="STORMGLASS")
+    parser.add_argument("guard", metavar="GUARD")
+    parser.add_argument("--file", type=Path, default=FIGURES, help="read the guards from this file")
+    options = parser.parse_args()
+    try:
+        guards = tomllib.loads(options.file.read_text())
+    except (OSError, tomllib.TOMLDecodeError) as error:
+        parser.error(f"cannot read the guards in {options.file}: {error}")
+    if options.guard not in guards:
+        parser.error(f"unknown guard {options.guard}; expected one of: {', '.join(guards)}")
+    guard = guards[options.guard]
+    problems = list(KINDS[guard["kind"]](options.program, guard))
+    for problem in problems:
+        print(f"{options.guard}: {problem}")
+    return 1 if problems else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,188 @@
+"""Tests how the guards of the figures judge, and that the README has the figures that they guard."""
+
+import contextlib
+import fnmatch
+import io
+import json
+import re
+import sys
+import tempfile
+import tomllib
+import unittest
+from pathlib import Path
+from unittest import mock
+
+CI = Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(CI))
+
+import figures
+import hunts
+
+GUARDS = tomllib.loads((CI / "figures.toml").read_text())
+NUMBERS = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"]
+
+
+def run(exit_code, *anomalies):
+    return {"exit_code": exit_code, "anomalies": list(anomalies), "reason": "the reason", "rerun": "the command"}
+
+
+def case(name, *runs, controls=(0,)):
+    return {"name": name, "expected": "invalid:lost|diverged", "runs": runs, "controls": [run(it) for it in controls]}
+
+
+def case_names(*suites):
+    return [it["name"] for name in suites for it in tomllib.loads((CI / f"suites/{name}.toml").read_text())["case"]]
+
+
+class Judging(unittest.TestCase):
+    def setUp(self):
+        self.printed = self.enterContext(contextlib.redirect_stdout(io.StringIO()))
+
+
+class CorrectSystems(Judging):
+    zookeeper = GUARDS["correct-systems"]["defect"]["case"]
+
+    def problems(self, *cases):
+        guard = GUARDS["correct-systems"]
+        valid = [run(0)] * (guard["total"] - sum(len(it["runs"]) for it in cases))
+        return list(figures.judge_correct(guard, [case("valid", *valid), *cases]))
+
+    def test_the_known_defect_passes_and_is_printed(self):
+        self.assertEqual(self.problems(case(self.zookeeper, run(1, "lost", "incomparable"))), [])
+        self.assertRegex(self.printed.getvalue(), r"known defect .*ZooKeeper.*the reason\n.*the command")
+
+    def test_any_other_failure_fails(self):
+        for other in (
+            case("short/etcd/set/--profile brutal", run(1, "lost")),
+            case(self.zookeeper, run(1, "lost", "duplicated")),
+            case(self.zookeeper, run(1, "incomparable")),
+            case(self.zookeeper, run(1)),
+            case(self.zookeeper, run(3)),
+            case(self.zookeeper, run(255)),
+        ):
+            self.assertEqual(len(self.problems(other)), 1, other)
+
+    def test_only_a_few_runs_may_be_unknown(self):
+        most = [run(2)] * GUARDS["correct-systems"]["most_undecided"]
+        self.assertEqual(self.problems(case("a", *most)), [])
+        self.assertTrue(self.problems(case("a", *most, run(2))))
+
+    def test_missing_runs_fail(self):
+        self.assertTrue(list(figures.judge_correct(GUARDS["correct-systems"], [case("a", run(0))])))
+
+
+class KnownFailures(Judging):
+    def problems(self, *cases):
+        return list(figures.judge_reproduced({"total": 1}, cases))
+
+    def test_one_run_with_the_anomaly_is_enough(self):
+        self.assertEqual(self.problems(case("a", run(0), run(1, "diverged"), controls=[2])), [])
+
+    def test_another_anomaly_a_skipped_case_or_a_bad_control_fails(self):
+        for wrong in (
+            case("a", run(1, "stale-read"), run(2)),
+            case("a"),
+            case("a", run(1, "lost"), controls=[1]),
+            case("a", run(1, "lost"), controls=[]),
+        ):
+            self.assertEqual(len(self.problems(wrong)), 1, wrong)
+        self.assertTrue(self.problems())
+
+    def test_the_results_of_an_earlier_suite_do_not_count(self):
+        self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
+        write = """mkdir "$2/suite" && echo '{"cases": [7]}' >"$2/suite/results.json" && exit 1"""
+        self.assertEqual(figures.cases_of(["sh", "-c", write, "sh"]), [7])
+        self.assertEqual(figures.cases_of(["true"]), [])
+
+
+class Hunts(Judging):
+    def find(self, *anomalies):
+        """Replaces the program by one whose hunts find these anomalies in turn."""
+        findings = [{"anomalies": [it], "seconds": 0.0, "fingerprint": it} for it in anomalies]
+        answers = [mock.Mock(stdout=json.dumps({"runs": 1, "findings": [it]}), stderr="") for it in findings]
+        return self.enterContext(mock.patch.object(hunts, "call", side_effect=answers))
+
+    def problems(self, **fields):
+        guard = {"mode": "known", "names": ["rabbitmq-*"], "budget": "1s", "seed": 1, "total": 2, "floor": 1}
+        return list(figures.hunted("stormglass", guard | fields))
+
+    def test_the_floor_counts_only_the_anomalies_of_the_failure(self):
+        self.find("stale-read", "lost")
+        self.assertEqual(self.problems(), [])
+        self.find("stale-read", "duplicated")
+        self.assertTrue(self.problems())
+
+    def test_a_guard_ends_once_it_cannot_pass(self):
+        program = self.find("stale-read", "lost")
+        self.assertTrue(self.problems(floor=2))
+        self.assertEqual(program.call_count, 1)
+
+    def test_an_empty_selection_fails(self):
+        self.assertTrue(self.problems(names=["absent"], floor=0))
+
+    def test_a_hunt_gets_no_workload_and_no_faults(self):
+        for failure in hunts.known_failures():
+            self.assertTrue(all(word.startswith("--opt=") for word in failure.words[1:]), failure)
+
+    def test_the_script_fails_if_it_finds_nothing(self):
+        self.enterContext(mock.patch.object(sys, "argv", ["", "stormglass", "known", "1s", "1", "mongodb-*"]))
+        self.find("lost", "stale-read")
+        self.assertEqual([hunts.main(), hunts.main()], [0, 1])
+
+
+class Speed(Judging):
+    def problems(self, program, cpu_seconds):
+        with mock.patch.object(figures, "cpu_seconds_of_children", side_effect=[5, 5 + cpu_seconds]):
+            return list(figures.speed(program, {"target": "t", "seeds": 100, "floor": 1000}))
+
+    def test_a_slow_or_failed_simulation_fails(self):
+        self.assertEqual(self.problems("true", 6), [])
+        self.assertTrue(self.problems("true", 7))
+        self.assertTrue(self.problems("false", 1))
+
+
+class RealGuards(unittest.TestCase):
+    def test_the_readme_has_the_figures_of_the_guards(self):
+        def share(mode):
+            parts = [it for it in GUARDS.values() if it.get("mode") == mode]
+            return f"{sum(it['measured'] for it in parts)} of {sum(it['total'] for it in parts)}"
+
+        correct = GUARDS["correct-systems"]
+        simulated = GUARDS["hunt-simulated"]
+        readme = " ".join((CI.parent / "README.md").read_text().split())
+        for figure in (
+            f"{correct['total']} runs",
+            *(f"{NUMBERS[count]} `{verdict}`" for verdict, count in correct["measured"].items()),
+            " to ".join(map(str, simulated["measured"])) + f" of {simulated['total']} seeded bugs",
+            share("local"),
+            f"{share('known')} known failures",
+            f"{sum(it['total'] for it in GUARDS.values() if 'real' in it)} known failures of real systems",
+            f"{GUARDS['simulation-speed']['measured']:,} seeds a minute",
+        ):
+            found = re.search(rf"(?<![\w,])(?<!\d to ){re.escape(figure)}(?!\d)", readme)
+            self.assertTrue(found, f"README.md lacks `{figure}`; change it and ci/figures.toml together")
+
+    def test_the_floors_of_hunts_stay_close_to_their_figures(self):
+        for name, guard in GUARDS.items():
+            if guard["kind"] == "hunted":
+                worst = min(guard["measured"]) if guard["mode"] == "simulated" else guard["measured"]
+                self.assertIn(worst - guard["floor"], (1, 2), name)
+
+    def test_each_known_failure_has_one_guard(self):
+        names = case_names("real", "endpoints")
+        guarded = []
+        for guard in (it for it in GUARDS.values() if "real" in it):
+            selected = [name for prefix in guard["real"] for name in fnmatch.filter(names, f"{prefix}*")]
+            self.assertEqual(len(selected), guard["total"], selected)
+            guarded += selected
+        self.assertCountEqual(guarded, names)
+
+    def test_the_hunts_in_databases_select_their_totals(self):
+        for guard in (it for it in GUARDS.values() if it.get("mode") == "known"):
+            self.assertEqual(len(hunts.select("", "known", guard["names"])), guard["total"])
+
+    def test_each_guard_has_a_stage(self):
+        stages = tomllib.loads((CI / "stages.toml").read_text())["stages"]
+        for name, guard in GUARDS.items():
+            self.assertIn(guard["kind"], figures.KINDS)
+            self.assertEqual(stages[name]["run"], [f'ci/figures.py "$PROGRAM" {name}'])
