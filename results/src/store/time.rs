@@ -2,19 +2,20 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use chrono::{DateTime, Datelike, Utc};
+
 /// Formats a time as `20261121T005608Z`. Times before 1970 are clamped to the epoch.
 pub(crate) fn stamp(time: SystemTime) -> String {
     let seconds = time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    let (days, of_day) = (seconds / 86_400, seconds % 86_400);
-    let (year, month, day) = civil(days);
-    let (hour, minute, second) = (of_day / 3600, of_day / 60 % 60, of_day % 60);
+    let (year, month, day) = civil(seconds);
+    let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
     format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z")
 }
 
 /// Formats a Unix time in ms as `2026-11-21T00:56:08.250Z`.
 pub(crate) fn timestamp(unix_ms: u64) -> String {
     let (seconds, ms) = (unix_ms / 1000, unix_ms % 1000);
-    let (year, month, day) = civil(seconds / 86_400);
+    let (year, month, day) = civil(seconds);
     let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z")
 }
@@ -22,25 +23,15 @@ pub(crate) fn timestamp(unix_ms: u64) -> String {
 /// Formats a date as `2026-11-21`, which sorts chronologically.
 pub(crate) fn day(time: SystemTime) -> String {
     let seconds = time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    let (year, month, day) = civil(seconds / 86_400);
+    let (year, month, day) = civil(seconds);
     format!("{year:04}-{month:02}-{day:02}")
 }
 
-/// Converts days since 1970-01-01 to year, month and day.
-///
-/// Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms", `civil_from_days`: years begin
-/// in March there, so that the leap day comes last.
-fn civil(days: u64) -> (u64, u64, u64) {
-    let days = days + 719_468;
-    let era = days / 146_097;
-    let of_era = days % 146_097;
-    let year_of_era = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let from_march = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * from_march + 2) / 5 + 1;
-    let month = if from_march < 10 { from_march + 3 } else { from_march - 9 };
-    let year = year_of_era + era * 400 + u64::from(month <= 2);
-    (year, month, day)
+/// Returns the year, month and day of a Unix time. A time from a damaged file may be beyond the calendar.
+fn civil(seconds: u64) -> (i32, u32, u32) {
+    let time = i64::try_from(seconds).ok().and_then(DateTime::from_timestamp_secs);
+    let time = time.unwrap_or(DateTime::<Utc>::MAX_UTC);
+    (time.year(), time.month(), time.day())
 }
 
 #[cfg(test)]
