@@ -12,7 +12,7 @@ use workloads::{Capability, Op};
 use super::definite::ClientError;
 use super::driver::{Driver, one_of};
 use super::interactive::{self, Interactive, Session};
-use super::socket::Socket;
+use super::socket::{self, Socket};
 use super::store::{Connection, Protocol};
 use crate::types::{NodeStatus, ServerInfo};
 use session::MongoSession;
@@ -139,14 +139,14 @@ async fn role(socket: &mut Socket) -> Result<&'static str, ClientError> {
 #[async_trait]
 impl Protocol for MongoDb {
     async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
-        let mut socket = Socket::connect(address, None).await?;
+        let mut socket = socket::connect(address, None).await?;
         // The kernel accepts connections for a paused server. A write sent there would be indeterminate.
         role(&mut socket).await.map_err(ClientError::unsent)?;
         Ok(Interactive::boxed(MongoSession::new(socket, self.concerns.clone())))
     }
 
     async fn prepare(&self, address: &str) -> Result<(), ClientError> {
-        let mut socket = Socket::connect(address, None).await?;
+        let mut socket = socket::connect(address, None).await?;
         if let Some(members) = &self.members {
             self.initiate(&mut socket, members).await?;
         }
@@ -154,12 +154,12 @@ impl Protocol for MongoDb {
     }
 
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
-        let primary = role(&mut Socket::connect(address, None).await?).await? == "primary";
+        let primary = role(&mut socket::connect(address, None).await?).await? == "primary";
         Ok(NodeStatus { primary, term: None, leader: None, applied: None })
     }
 
     async fn describe(&self, address: &str) -> Option<ServerInfo> {
-        let mut socket = Socket::connect(address, None).await.ok()?;
+        let mut socket = socket::connect(address, None).await.ok()?;
         let build = admin(&mut socket, "buildInfo").await.ok()?;
         let server = ServerInfo::new("MongoDB").with_version(build.get_str("version").ok()?);
         Some(ServerInfo { role: role(&mut socket).await.ok().map(str::to_owned), ..server })

@@ -1,12 +1,9 @@
 //! The connections of built-in clients: TCP or Unix sockets, with optional TLS. Those of workload
 //! clients pass through the [proxy].
 
-use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::Error as TlsError;
@@ -24,27 +21,24 @@ const PLAIN_PROBE: &[u8] = b"PING /stormglass-checks-for-tls HTTP/1.0\r\n\r\n";
 const TLS_ALERT: u8 = 0x15;
 
 /// A connection to a server.
-pub(crate) enum Socket {
-    Plain(Box<dyn Transport>),
-    Secure(Box<TlsStream<Box<dyn Transport>>>),
+pub(crate) type Socket = Box<dyn Transport>;
+
+/// Connects to `host:port`, `unix:PATH` or an absolute path. The caller limits the time.
+pub(crate) async fn connect(address: &str, tls: Option<&TlsConfig>) -> Result<Socket, ClientError> {
+    let stream = proxy::connect(address).await.map_err(ClientError::unsent)?;
+    let Some(tls) = tls else { return Ok(stream) };
+    let secured = tls.handshake(address, stream).await;
+    Ok(Box::new(secured.map_err(|error| handshake_error(address, &error))?))
 }
 
-impl Socket {
-    /// Connects to `host:port`, `unix:PATH` or an absolute path. The caller limits the time.
-    pub(crate) async fn connect(address: &str, tls: Option<&TlsConfig>) -> Result<Self, ClientError> {
-        let stream = proxy::connect(address).await.map_err(ClientError::unsent)?;
-        let Some(tls) = tls else { return Ok(Socket::Plain(stream)) };
-        let secured = tls.handshake(address, stream).await;
-        Ok(Socket::Secure(Box::new(secured.map_err(|error| handshake_error(address, &error))?)))
+impl Transport for TlsStream<Socket> {
+    fn unread(&self) -> Unread {
+        self.get_ref().0.unread()
     }
 
-    /// Returns whether the connection appears open and has no unsolicited data. Sends nothing.
-    pub(crate) fn is_idle(&self) -> bool {
-        match self {
-            Socket::Plain(stream) => stream.unread() == Unread::Nothing,
-            // Pending bytes may be TLS control messages.
-            Socket::Secure(stream) => stream.get_ref().0.unread() != Unread::Closed,
-        }
+    fn is_idle(&self) -> bool {
+        // Pending bytes may be TLS control messages.
+        self.unread() != Unread::Closed
     }
 }
 
@@ -68,36 +62,4 @@ pub(crate) async fn tls_mismatch(address: &str, uses_tls: bool) -> Option<String
         )
     };
     timeout(PROBE_TIMEOUT, probe).await.ok()?
-}
-
-impl AsyncRead for Socket {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Socket::Plain(stream) => Pin::new(stream).poll_read(cx, buf),
-            Socket::Secure(stream) => Pin::new(stream).poll_read(cx, buf),
-        }
-    }
-}
-
-impl AsyncWrite for Socket {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        match self.get_mut() {
-            Socket::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
-            Socket::Secure(stream) => Pin::new(stream).poll_write(cx, bytes),
-        }
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Socket::Plain(stream) => Pin::new(stream).poll_flush(cx),
-            Socket::Secure(stream) => Pin::new(stream).poll_flush(cx),
-        }
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Socket::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
-            Socket::Secure(stream) => Pin::new(stream).poll_shutdown(cx),
-        }
-    }
 }

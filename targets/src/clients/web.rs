@@ -11,7 +11,7 @@ use hyper_util::rt::TokioIo;
 use tokio::task::JoinHandle;
 
 use super::definite::ClientError;
-use super::socket::Socket;
+use super::socket;
 use super::stream::TlsConfig;
 
 #[doc(hidden)]
@@ -101,7 +101,7 @@ impl WebConnection {
     /// Fails if the connection or the TLS handshake fails.
     pub async fn open_with_tls(address: &str, security: Option<&TlsConfig>) -> Result<Self, ClientError> {
         let host = HeaderValue::from_str(authority(address)).map_err(ClientError::unsent)?;
-        let stream = Socket::connect(address, security).await?;
+        let stream = socket::connect(address, security).await?;
         let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(ClientError::unsent)?;
         let driver = tokio::spawn(async move {
             // A connection error surfaces in the next request.

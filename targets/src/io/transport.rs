@@ -21,6 +21,11 @@ pub(crate) trait Transport: AsyncRead + AsyncWrite + Unpin + Send + Sync {
     /// Returns what a read would find, without reading.
     fn unread(&self) -> Unread;
 
+    /// Returns whether the connection appears open and has no unsolicited data. Sends nothing.
+    fn is_idle(&self) -> bool {
+        self.unread() == Unread::Nothing
+    }
+
     /// Makes closing the stream reset the connection, if the transport has resets.
     fn reset_on_close(&self) {}
 }

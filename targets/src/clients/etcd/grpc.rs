@@ -26,7 +26,7 @@ use tonic::{Code, Status, Streaming};
 use super::api::Rpc;
 use super::errors::{self, NO_GRPC};
 use crate::clients::definite::ClientError;
-use crate::clients::socket::Socket;
+use crate::clients::socket::{self, Socket};
 use crate::clients::stream::TlsConfig;
 use crate::clients::web::{MAX_BODY, authority};
 
@@ -43,7 +43,7 @@ impl Channel {
     pub(super) async fn open(address: &str, tls: Option<&TlsConfig>) -> Result<Self, ClientError> {
         let scheme = if tls.is_some() { "https" } else { "http" };
         let origin = format!("{scheme}://{}", authority(address)).parse().map_err(ClientError::unsent)?;
-        let socket = Socket::connect(address, tls.map(|tls| tls.with_alpn(&["h2"])).as_ref()).await?;
+        let socket = socket::connect(address, tls.map(|tls| tls.with_alpn(&["h2"])).as_ref()).await?;
         let (report, first_read) = oneshot::channel();
         let socket = TokioIo::new(FirstRead { socket, report: Some(report) });
         let (sender, connection) = handshake(TokioExecutor::new(), socket)

@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use crate::clients::definite::ClientError;
-use crate::clients::socket::Socket;
+use crate::clients::socket::{self, Socket};
 use crate::clients::web::MAX_BODY;
 
 const MAX_LINE_BYTES: u64 = 1 << 20;
@@ -76,7 +76,7 @@ pub(super) struct Wire {
 
 impl Wire {
     pub(super) async fn open(address: &str, login: Option<&(String, String)>) -> Result<Self, ClientError> {
-        let mut socket = BufReader::new(Socket::connect(address, None).await?);
+        let mut socket = BufReader::new(socket::connect(address, None).await?);
         let Frame::Info(info) = read_frame(&mut socket).await.map_err(ClientError::unsent)? else {
             return Err(ClientError::unsent(format!("{address} is not a NATS server")));
         };

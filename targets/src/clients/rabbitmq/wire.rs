@@ -4,7 +4,7 @@ use bytes::{Buf, BufMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use crate::clients::definite::{AMQP, ClientError};
-use crate::clients::socket::Socket;
+use crate::clients::socket::{self, Socket};
 use crate::clients::web::MAX_BODY;
 
 /// A class and one of its methods.
@@ -120,7 +120,7 @@ pub(super) struct Channel {
 
 impl Channel {
     pub(super) async fn open(address: &str, user: &str, password: &str) -> Result<Self, ClientError> {
-        let socket = BufReader::new(Socket::connect(address, None).await?);
+        let socket = BufReader::new(socket::connect(address, None).await?);
         let mut channel =
             Channel { socket, server: Vec::new(), frame_limit: MIN_FRAME_BYTES, is_closed: false };
         channel.write(b"AMQP\0\0\x09\x01").await?;

@@ -5,7 +5,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::clients::backoff;
 use crate::clients::definite::ClientError;
 use crate::clients::resp::{self, Reply};
-use crate::clients::socket::Socket;
+use crate::clients::socket::{self, Socket};
 use crate::clients::stream::TlsConfig;
 use crate::types::NodeStatus;
 
@@ -29,7 +29,7 @@ impl Dialer {
     /// Connects, logs in and selects the database. Every error is definite, because no operation has been
     /// sent yet.
     pub(crate) async fn dial(&self, address: &str) -> Result<RespConnection, ClientError> {
-        let stream = Socket::connect(address, self.security.as_ref()).await?;
+        let stream = socket::connect(address, self.security.as_ref()).await?;
         let mut connection =
             RespConnection { stream, address: address.to_owned(), received: Vec::new(), asking: false };
         if let Some(password) = &self.password {

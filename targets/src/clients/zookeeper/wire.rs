@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use crate::clients::definite::{ClientError, ErrorClass};
-use crate::clients::stream::Stream;
+use crate::io::transport::{Transport, connect_tcp};
 
 /// The version that matches every znode.
 pub(super) const ANY_VERSION: i32 = -1;
@@ -83,7 +83,7 @@ pub(super) struct Node {
 
 /// A session and its connection. The server expires the session after `lease` without contact.
 pub(super) struct Session {
-    stream: Stream,
+    stream: TcpStream,
     last_request: i32,
     /// The negotiated session timeout.
     pub(super) lease: Duration,
@@ -94,14 +94,9 @@ pub(super) struct Session {
 impl Session {
     /// Opens a session. The server may grant a different timeout than requested.
     pub(super) async fn open(address: &str, timeout_ms: i32) -> Result<Self, ClientError> {
-        let stream = TcpStream::connect(address).await.map_err(ClientError::unsent)?;
-        stream.set_nodelay(true).map_err(ClientError::unsent)?;
-        let mut session = Session {
-            stream: Stream::Plain(stream),
-            last_request: 0,
-            lease: Duration::default(),
-            last_contact: Instant::now(),
-        };
+        let stream = connect_tcp(address).await.map_err(ClientError::unsent)?;
+        let mut session =
+            Session { stream, last_request: 0, lease: Duration::default(), last_contact: Instant::now() };
         let hello = Writer::default().int(0).long(0).int(timeout_ms).long(0).bytes(&[0; 16]).flag(false);
         let begun = async {
             session.send(&hello.0).await?;
