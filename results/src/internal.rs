@@ -22,8 +22,11 @@ pub use crate::promise::{DEFAULT_LEVEL, line as promise};
 pub use crate::service::locks::lease;
 pub use crate::stack_trace::last_with_traces;
 pub use crate::start_failure::NotStarted;
+pub use crate::store::time::stamp;
 pub use crate::stored_plan::{ChangedSetting, LogRules, Shrunk, SimulationSummary, StoredPlan, TimeoutScope};
 pub use crate::suite_run::reported_anomalies;
+pub use crate::summary::markdown::fenced;
+pub use crate::words::{moment, plain_count, rough_time};
 
 /// A run's figures and history in Maelstrom's formats.
 pub mod maelstrom {
@@ -35,24 +38,9 @@ pub const IMPLIED: &str = crate::headline::IMPLIED;
 /// The key in an install event's evidence for the time that the injection took.
 pub const CONFIRMED_AFTER: &str = crate::nemesis::CONFIRMED_AFTER;
 
-/// Returns a time as in the names of run directories.
-pub fn stamp(time: std::time::SystemTime) -> String {
-    crate::store::stamp(time)
-}
-
-/// Formats a time of the run as every explanation does.
-pub fn moment(ns: u64) -> String {
-    crate::words::moment(ns)
-}
-
 /// Escapes text to one line of Markdown.
 pub fn escaped(text: &str) -> String {
     crate::summary::markdown::markdown(text, 2000)
-}
-
-/// Returns a block of code in Markdown.
-pub fn fenced(language: &str, code: &str) -> String {
-    crate::summary::markdown::fenced(language, code)
 }
 
 /// Replaces each `process 13` in a checker's sentence by `client 3`, as the report says it.

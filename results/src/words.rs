@@ -12,7 +12,7 @@ const MAX_VALUE: usize = 60;
 const MAX_SENTENCE: usize = 600;
 
 /// Formats a time of the run as `3.209 s`.
-pub(crate) fn moment(ns: u64) -> String {
+pub fn moment(ns: u64) -> String {
     // The times of a handwritten history would all be 0.000 s.
     if ns < 1_000_000 { duration(ns) } else { format!("{:.3} s", ns as f64 / 1e9) }
 }
@@ -26,6 +26,15 @@ pub(crate) fn duration(ns: u64) -> String {
         999_500..9_950_000 => format!("{ms:.1} ms"),
         9_950_000..999_500_000 => format!("{ms:.0} ms"),
         _ => format!("{:.1} s", ms / 1e3),
+    }
+}
+
+/// Formats a long time, such as `4 min 10 s`.
+pub fn rough_time(seconds: u64) -> String {
+    match seconds {
+        0..60 => format!("{seconds} s"),
+        60..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
+        _ => format!("{} h {} min", seconds / 3600, seconds / 60 % 60),
     }
 }
 
@@ -50,6 +59,11 @@ pub(crate) fn clean(text: &str, bytes: usize) -> String {
 /// Formats a count with its noun, such as `1 key` or `1,370 keys`.
 pub(crate) fn counted(count: u64, noun: &str) -> String {
     format!("{} {noun}{}", number(count), if count == 1 { "" } else { "s" })
+}
+
+/// Formats a count with its noun and without separators, such as `1370 runs`.
+pub fn plain_count(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Formats a value as short JSON.

@@ -7,6 +7,7 @@ use std::fmt::Display;
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::os::fd::AsRawFd;
 
+pub use results::internal::rough_time;
 use results::text::visible_lines;
 
 use crate::exit::Exit;
@@ -59,15 +60,6 @@ pub fn has_escapes(stream: &impl IsTerminal) -> bool {
 /// Returns whether to use colors on `stream`.
 pub fn has_color(stream: &impl IsTerminal) -> bool {
     has_escapes(stream) && std::env::var_os("NO_COLOR").is_none()
-}
-
-/// Formats a remaining time, such as `4 min 10 s`.
-pub fn rough_time(seconds: u64) -> String {
-    match seconds {
-        0..60 => format!("{seconds} s"),
-        60..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
-        _ => format!("{} h {} min", seconds / 3600, seconds / 60 % 60),
-    }
 }
 
 /// Returns the width for a summary on `stream`: `COLUMNS`, else the terminal's width, else a default.

@@ -13,7 +13,7 @@ mod atomic;
 mod error;
 pub mod file;
 mod load;
-mod time;
+pub(crate) mod time;
 
 use std::fs::{self, File};
 use std::io;

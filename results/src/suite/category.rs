@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::{RunOutcome, SuiteRun};
+use crate::words::plain_count;
 
 /// The one count that a run adds to, most important first. It refines [`RunOutcome`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -40,7 +41,7 @@ impl Category {
             Category::Absent => "missed the expected failure",
             Category::NotRecovered => "did not recover",
             Category::NotStarted => "did not start",
-            Category::Harness => return counted(count, "harness failure"),
+            Category::Harness => return plain_count(count, "harness failure"),
             Category::Unknown => "unknown",
             Category::Known => "found a known issue",
             Category::FurtherFailure => "passed with a server error",
@@ -49,8 +50,4 @@ impl Category {
         };
         format!("{count} {words}")
     }
-}
-
-pub(super) fn counted(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

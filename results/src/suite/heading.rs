@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use checkers::internal::cold;
 
 use super::campaign::CampaignResults;
-use super::category::{Category, counted};
+use super::category::Category;
 use super::view::{CaseView, listed};
 use super::{SuiteResults, describe};
 use crate::compose::exit_code;
 use crate::context::Pipeline;
 use crate::store::timestamp;
+use crate::words::{plain_count, rough_time};
 
 const COMMIT_CHARS: usize = 12;
 
@@ -53,9 +54,9 @@ impl CampaignResults {
             *counts.entry(run.category).or_insert(0_usize) += 1;
         }
         let sum = |count: fn(&CaseView<'_>) -> usize| views.iter().map(count).sum::<usize>();
-        let mut total = counted(counts.values().sum(), "run");
+        let mut total = plain_count(counts.values().sum(), "run");
         if let controls @ 1.. = sum(|view| view.case.controls.len()) {
-            total += &format!(", including {}", counted(controls, "control"));
+            total += &format!(", including {}", plain_count(controls, "control"));
         }
         let others = self.cases.iter().flat_map(|case| &case.superseded);
         let retried = others.filter(|other| other.run.exit_code == exit_code::HARNESS_FAILURE).count();
@@ -67,7 +68,7 @@ impl CampaignResults {
             (sum(|view| view.verdict.missing.len()), "planned run", " without a result"),
             (suite.retried() + retried, "failed attempt", " retried"),
         ] {
-            remarks.extend((count > 0).then(|| counted(count, noun) + state));
+            remarks.extend((count > 0).then(|| plain_count(count, noun) + state));
         }
         let is_complete = |shard: &usize| self.attempts.iter().any(|it| it.shard == *shard && it.complete);
         let owners = self.cases.iter().flat_map(|case| &case.missing).map(|run| run.shard);
@@ -104,7 +105,7 @@ impl CampaignResults {
         let mut facts = Vec::new();
         if let Some(first) = attempts.first() {
             let date = timestamp(first.began.saturating_mul(1000)).replace('T', " ").replace(".000Z", " UTC");
-            facts.extend([("started", date), ("took", duration(seconds.ceil() as u64))]);
+            facts.extend([("started", date), ("took", rough_time(seconds.ceil() as u64))]);
         }
         let commits = cold::set(attempts.iter().filter_map(|attempt| attempt.commit.as_ref()));
         let commits = listed(&Vec::from_iter(commits), |commit| commit.chars().take(COMMIT_CHARS).collect());
@@ -119,13 +120,5 @@ impl CampaignResults {
         // The constructor checks the address, which comes from a file.
         (self.attempts.iter().all(|attempt| attempt.pipeline.as_ref() == Some(first)))
             .then(|| Pipeline::new(first.system.clone(), first.name.clone(), first.url.as_deref()))
-    }
-}
-
-fn duration(seconds: u64) -> String {
-    match seconds {
-        0..60 => format!("{seconds} s"),
-        60..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
-        _ => format!("{} h {} min", seconds / 3600, seconds / 60 % 60),
     }
 }

@@ -16,12 +16,13 @@ use quick_junit::{
 };
 
 use super::campaign::CampaignResults;
-use super::category::{Category, counted};
+use super::category::Category;
 use super::view::{CaseView, RunView};
 use super::{RunOutcome, Skipped, SuiteResults, SuiteRun, control_outcome};
 use crate::compose::exit_code;
 use crate::failures::Failure;
 use crate::text::{shorten, visible, visible_command};
+use crate::words::plain_count;
 
 const MAX_MESSAGE_CHARS: usize = 2000;
 const MAX_COMMAND_CHARS: usize = 20_000;
@@ -161,7 +162,7 @@ impl<'a> Writer<'a> {
             add(&mut suite, TestCase::new(format!("all cases{}", self.suffix), status), 0.0);
         }
         if omitted > 0 {
-            let message = format!("this report omits {}; see results.json", counted(omitted, "run"));
+            let message = format!("this report omits {}; see results.json", plain_count(omitted, "run"));
             let status = self.status(TestCaseStatus::skipped(), "omitted", &message, Vec::new());
             add(&mut suite, TestCase::new(format!("omitted runs{}", self.suffix), status), 0.0);
         }
@@ -221,12 +222,12 @@ impl<'a> Writer<'a> {
             }
         };
         lines.extend(verdict.problems.iter().filter(|text| **text != reason).map(|text| sanitize(text)));
-        lines.push(format!("{} of {} as expected", case.met(), counted(case.runs.len(), "run")));
+        lines.push(format!("{} of {} as expected", case.met(), plain_count(case.runs.len(), "run")));
         if case.planned_controls > 0 {
             lines.push(format!(
                 "{} of {} valid",
                 case.valid_controls(),
-                counted(case.planned_controls, "control")
+                plain_count(case.planned_controls, "control")
             ));
         }
         let untested = verdict.exit_code == exit_code::VALID && view.runs.is_empty();

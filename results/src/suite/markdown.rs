@@ -3,11 +3,11 @@
 use std::fmt::Write as _;
 
 use super::campaign::CampaignResults;
-use super::category::counted;
 use super::view::{CaseView, RunView, address, listed, notable_runs, ranked_cases, sign};
 use super::{Skipped, SuiteResults};
 use crate::compose::exit_code;
 use crate::text::{shorten, visible, visible_command};
+use crate::words::plain_count;
 
 const MAX_CELL_CHARS: usize = 200;
 const MAX_REASON_CHARS: usize = 1000;
@@ -86,7 +86,7 @@ impl CampaignResults {
         }
         if let omitted @ [_, ..] = &ranked[rows.len()..] {
             let passed = omitted.iter().filter(|view| view.verdict.exit_code == exit_code::VALID).count();
-            let omitted = counted(omitted.len(), "case");
+            let omitted = plain_count(omitted.len(), "case");
             let _ = writeln!(out, "\nThe table omits {omitted}, of which {passed} passed; see index.html.");
         }
     }

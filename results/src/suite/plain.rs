@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use super::campaign::CampaignResults;
-use super::category::counted;
 use super::view::{CaseView, RunView, listed, notable_runs, ranked_cases};
 use crate::text::{columns, visible, visible_command, wrap, wrap_command};
+use crate::words::plain_count;
 
 const MAX_CASES: usize = 200;
 const MAX_RUNS: usize = 10;
@@ -66,7 +66,7 @@ impl Text {
 
     fn omitted(&mut self, count: usize, limit: usize, noun: &str) {
         if count > limit {
-            self.add("", &format!("and {}, in index.html", counted(count - limit, noun)));
+            self.add("", &format!("and {}, in index.html", plain_count(count - limit, noun)));
         }
     }
 

@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use checkers::internal::cold;
 
 use super::campaign::{CampaignResults, CaseVerdict, MissingRun, RunDetails, RunRecord};
-use super::category::{Category, counted};
+use super::category::Category;
 use super::finding::Finding;
 use super::{CaseResult, Expectation, KnownIssue, RunOutcome, Skipped, SuiteRun, control_outcome};
 use crate::compose::exit_code;
 use crate::store::file::REPORT;
+use crate::words::plain_count;
 
 /// The number of items that a sentence names before it counts the rest.
 const MAX_NAMED: usize = 20;
@@ -232,7 +233,7 @@ impl<'a> CaseView<'a> {
         }
         let sentence = |(cause, runs): (&str, Vec<&MissingRun>)| {
             let names = listed(&runs, |run| run.name().replace(',', ""));
-            format!("{} without a result ({cause}): {names}", counted(runs.len(), "planned run"))
+            format!("{} without a result ({cause}): {names}", plain_count(runs.len(), "planned run"))
         };
         causes.into_iter().map(sentence).collect()
     }
@@ -352,7 +353,7 @@ impl RunView<'_> {
             format!("another attempt: exit code {}, {}", other.run.exit_code, escape(&other.line()))
         };
         let rest = self.others.len().saturating_sub(MAX_NAMED);
-        let rest = (rest > 0).then(|| format!("and {}, in results.json", counted(rest, "more attempt")));
+        let rest = (rest > 0).then(|| format!("and {}, in results.json", plain_count(rest, "more attempt")));
         let retried = self.run.harness_failures.iter().take(MAX_NAMED);
         let retried = retried.map(|reason| format!("retried after: {}", escape(reason)));
         self.others.iter().take(MAX_NAMED).map(line).chain(rest).chain(retried).collect()

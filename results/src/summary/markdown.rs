@@ -163,7 +163,7 @@ pub(crate) fn markdown(text: &str, length: usize) -> String {
 }
 
 /// Returns a code block whose fence is longer than any run of backticks in `code`.
-pub(crate) fn fenced(language: &str, code: &str) -> String {
+pub fn fenced(language: &str, code: &str) -> String {
     let longest = code.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     let fence = "`".repeat(longest.max(2) + 1);
     format!("{fence}{language}\n{code}\n{fence}\n")

@@ -116,7 +116,7 @@ impl LockClient {
     }
 }
 
-fn whole_ms(time: Duration) -> i64 {
+pub(super) fn whole_ms(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 

@@ -31,7 +31,7 @@ pub(crate) fn write(out: &Path, results: &CampaignResults) -> Result<(), StoredE
         json.and(reports)?;
         append_time(out, results)
     };
-    all().map_err(|error| StoredError::of(out, error))
+    all().map_err(|error| StoredError::new(out, error))
 }
 
 /// Appends a summary of this execution to `times.jsonl`.

@@ -33,10 +33,6 @@ pub struct StoredError {
 }
 
 impl StoredError {
-    pub(super) fn of(path: &Path, error: std::io::Error) -> Self {
-        Self::new(path, error)
-    }
-
     pub(super) fn new(path: &Path, reason: impl ToString) -> Self {
         StoredError { path: path.to_owned(), reason: reason.to_string() }
     }

@@ -14,6 +14,7 @@ use super::{Postgres, PostgresConnection, client_error, is_concurrent_creation};
 use crate::clients::connect_limit;
 use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
+use crate::clients::locks::whole_ms;
 use crate::clients::sql::Sql;
 
 const TABLES: &str = "CREATE TABLE IF NOT EXISTS stormglass_lock \
@@ -83,21 +84,17 @@ impl RowLock {
     }
 }
 
-fn ms(time: Duration) -> i64 {
-    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
-}
-
 #[async_trait]
 impl LockService for RowLock {
     async fn acquire(&mut self) -> Result<Option<Grant>, ClientError> {
         self.token = None;
-        self.token = self.change(ACQUIRE, &[ms(LEASE)]).await?;
+        self.token = self.change(ACQUIRE, &[whole_ms(LEASE)]).await?;
         Ok(self.token.map(|token| Grant { token, lease: LEASE - DRIFT, kept: None }))
     }
 
     async fn renew(&mut self) -> Result<Duration, ClientError> {
         let token = self.token.ok_or_else(lock_lost)?;
-        self.change(RENEW, &[ms(LEASE), token]).await?.ok_or_else(lock_lost)?;
+        self.change(RENEW, &[whole_ms(LEASE), token]).await?.ok_or_else(lock_lost)?;
         Ok(LEASE - DRIFT)
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use disk::internal::Operation;
+use results::internal::plain_count;
 use serde_json::{Value as Json, json};
 
 use crate::drivers::failure_search::moment::Moment;
@@ -342,7 +343,7 @@ fn fewer_clients(scenario: &Scenario, _: &Moment) -> Vec<Cut> {
     let fewer = |count: u32| {
         let mut fewer = scenario.clone();
         fewer.args.concurrency = Concurrency::Clients(count);
-        cut(super::story::count(count as usize, "client"), fewer, false)
+        cut(plain_count(count as usize, "client"), fewer, false)
     };
     [clients / 2, clients - 1].into_iter().filter(|count| *count > 0).map(fewer).collect()
 }

@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use machines::interrupt::Interrupt;
-use results::internal::FailureKind;
+use results::internal::{FailureKind, plain_count};
 
 use super::moment::Moment;
 use super::pool;
@@ -199,8 +199,8 @@ impl Best {
     pub(crate) fn size(&self) -> String {
         format!(
             "{}, {}",
-            story::count(self.faults(), "fault"),
-            story::count(self.moment.operations, "operation")
+            plain_count(self.faults(), "fault"),
+            plain_count(self.moment.operations, "operation")
         )
     }
 

@@ -13,6 +13,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use machines::output::rough_time;
+use results::internal::plain_count;
 
 use super::cuts::{self, CUTS, Cut};
 use super::{Best, Shrinker, Tried, case, story};
@@ -100,7 +101,7 @@ pub(super) fn shrink(shrinker: &Shrinker<'_>) -> Result<Best, String> {
 fn outline(scenario: &Scenario) -> String {
     format!(
         "{} in {:.1} s",
-        story::count(scenario.steps().len(), "fault"),
+        plain_count(scenario.steps().len(), "fault"),
         scenario.args.time_limit.as_secs_f64()
     )
 }
@@ -328,7 +329,7 @@ impl Real<'_> {
             .and_then(|files| case::keep_clean_run(out, &files))
             .map(|path| format!("; {path} is a run that did not fail"));
         let name = start.wanted.split(':').next().unwrap_or_default();
-        let runs = story::count(runs as usize, if whole_runs == 0 { "smaller run" } else { "run" });
+        let runs = plain_count(runs as usize, if whole_runs == 0 { "smaller run" } else { "run" });
         let seen = match failures {
             0 => format!("{name} did not recur in {runs}"),
             _ => format!("{name} recurred in only {failures} of {runs}"),

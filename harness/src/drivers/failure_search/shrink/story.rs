@@ -9,10 +9,6 @@ use crate::drivers::failure_search::scenario::Scenario;
 use crate::faults::Trigger;
 use crate::faults::runner::CALL;
 
-pub(super) fn count(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}
-
 /// Returns the steps up to the failure, which is the last.
 pub(super) fn tell(
     scenario: &Scenario,
