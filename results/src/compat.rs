@@ -22,6 +22,8 @@ pub(crate) mod coverage {
 
 pub(crate) mod evidence;
 pub(crate) mod messages;
+pub(crate) mod report;
+mod suite_reports;
 
 pub(crate) mod nemesis {
     #[deprecated(note = "use `HarnessCpu`")]

@@ -63,7 +63,7 @@
 //! | `conditions`, `pending` | disk conditions and their effects; delayed requests |
 //! | `point`, `calls` | moments among file operations; their record |
 //! | `watch`, `trap`, `trap_control` | stopping a server at such a moment: the state, the held calls, the harness's side |
-//! | `evidence`, `scratch`, `probe` | verification that faults take effect |
+//! | `evidence`, `scratch` | verification that faults take effect |
 //! | `damage`, `snapshot`, `walk` | damage to files at rest |
 
 mod attributes;
@@ -88,7 +88,6 @@ mod names;
 mod pending;
 mod point;
 mod power;
-mod probe;
 mod ranges;
 mod remount;
 mod scratch;
@@ -111,7 +110,6 @@ pub use error::DiskError;
 pub use evidence::{Attempts, DiskEvidence, FsyncSeen};
 pub use fault::{Damage, NameRule, PowerFailure};
 pub use power::Lost;
-pub use probe::probe;
 
 #[doc(hidden)]
 pub use compat::*;

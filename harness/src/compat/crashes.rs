@@ -35,7 +35,7 @@ pub async fn create_docker<'a>(
     nodes: impl Iterator<Item = (&'a str, &'a Path)>,
     on_crash: &OnCrash,
 ) -> Result<Environment, DockerError> {
-    docker::create(options, cleanup, nodes, &current(on_crash)).await
+    docker::create(None, options, cleanup, nodes, &current(on_crash)).await
 }
 
 /// Logs in to each host and starts an agent there.

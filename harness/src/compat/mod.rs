@@ -14,4 +14,5 @@ pub mod nemesis;
 pub(crate) mod nodes_and_backends;
 pub(crate) mod paths;
 mod plan;
+mod suite;
 mod target;

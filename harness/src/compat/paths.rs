@@ -237,7 +237,8 @@ pub mod suite {
     pub mod order {
         #[doc(hidden)]
         pub use crate::compat::commands::order::*;
-        pub use crate::drivers::suite::order::{Job, by_case, by_priority, keep_shard};
+        pub use crate::compat::suite::keep_shard;
+        pub use crate::drivers::suite::order::{Job, by_case, by_priority};
     }
 
     /// Executes each run in a child process.
@@ -251,9 +252,10 @@ pub mod suite {
     pub mod stored {
         #[doc(hidden)]
         pub use crate::compat::commands::stored::*;
+        pub use crate::compat::suite::{finished, resumable_runs};
         pub use crate::drivers::suite::reports::write_results as write;
         pub use crate::drivers::suite::stored::{
-            Finished, FinishedRuns, StoredError, begin, finished, read, result_dir, resumable_runs, times,
+            Finished, FinishedRuns, StoredError, begin, read, result_dir, times,
         };
     }
 }

@@ -26,6 +26,9 @@ use crate::text::natural_key;
 
 pub use logs::Log;
 
+#[doc(hidden)]
+pub use crate::compat::report::*;
+
 const MAX_LINKED_FILES: usize = 200;
 
 /// The input of a report. Sections without data are omitted.
@@ -77,16 +80,7 @@ fn page<'o>(
 }
 
 /// Writes `report.html` to the run directory, including the schedule, logs and links to the run's files.
-///
-/// # Errors
-/// Returns [`StoreError::Io`] if the file cannot be written.
-pub fn write(run: &RunDir, results: &RunResults, history: &History) -> Result<(), StoreError> {
-    let overview = Overview::of_stored(run.path(), results, history);
-    write_with(run, results, || &overview, history)
-}
-
-/// Like [`write()`], for a caller that needs the overview too. `overview` is called while another thread
-/// encodes the operations.
+/// `overview` is called while another thread encodes the operations.
 ///
 /// # Errors
 /// Returns [`StoreError::Io`] if the file cannot be written.
@@ -115,13 +109,6 @@ pub fn write_with<'o>(
     let budget = MAX_LINKED_FILES.saturating_sub(files.len());
     files.extend(node_files(run).into_iter().take(budget));
     run.write_file(file::REPORT, render_run(run, results, overview, history, files).as_bytes())
-}
-
-/// Renders a report for use outside the run directory. It includes the schedule and logs but no file
-/// links.
-pub fn render_detached(run: &RunDir, results: &RunResults, history: &History) -> String {
-    let overview = Overview::of_stored(run.path(), results, history);
-    render_run(run, results, || &overview, history, Vec::new())
 }
 
 /// Renders the report of a run with links to `files`, whose paths are relative to the report.

@@ -6,8 +6,8 @@ use checkers::internal::cold;
 
 use super::campaign::CampaignResults;
 use super::category::Category;
+use super::describe;
 use super::view::{CaseView, listed};
-use super::{SuiteResults, describe};
 use crate::compose::exit_code;
 use crate::context::Pipeline;
 use crate::store::timestamp;
@@ -32,13 +32,6 @@ impl Heading {
         parts.retain(|part| !part.is_empty());
         let colon = if parts.is_empty() { "" } else { ": " };
         format!("{} ({}){colon}{}", self.verdict, self.total, parts.join("; "))
-    }
-}
-
-impl SuiteResults {
-    /// Returns the line of [`CampaignResults::summary_line`].
-    pub fn summary_line(&self) -> String {
-        CampaignResults::from(self.clone()).summary_line()
     }
 }
 

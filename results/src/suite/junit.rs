@@ -18,7 +18,7 @@ use quick_junit::{
 use super::campaign::CampaignResults;
 use super::category::Category;
 use super::view::{CaseView, RunView};
-use super::{RunOutcome, Skipped, SuiteResults, SuiteRun, control_outcome};
+use super::{RunOutcome, Skipped, SuiteRun, control_outcome};
 use crate::compose::exit_code;
 use crate::failures::Failure;
 use crate::text::{shorten, visible, visible_command};
@@ -33,26 +33,9 @@ const MAX_DETAILS: usize = 100;
 /// GitLab reads files of less than 30 MB.
 const MAX_BYTES: usize = 25_000_000;
 
-impl SuiteResults {
-    /// Renders the results as JUnit XML.
-    ///
-    /// # Errors
-    /// Returns errors of the XML writer. The contents of a suite cannot cause any.
-    pub fn junit(&self) -> Result<String, SerializeError> {
-        CampaignResults::from(self.clone()).junit()
-    }
-}
-
 impl SuiteRun {
-    /// Renders a JUnit report with one test, which passes if the exit code is 0.
-    ///
-    /// # Errors
-    /// Returns errors of the XML writer. The contents of a run cannot cause any.
-    pub fn junit(&self, class: &str, name: &str) -> Result<String, SerializeError> {
-        self.junit_with(class, name, None, &[])
-    }
-
-    /// Like [`SuiteRun::junit`], and also says what was checked, and lists the failures even if the run passes.
+    /// Renders a JUnit report with one test, which passes if the exit code is 0. It says what was checked, and
+    /// lists the failures even if the run passes.
     #[doc(hidden)]
     pub fn junit_with(
         &self,

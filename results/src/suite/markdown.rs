@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
+use super::Skipped;
 use super::campaign::CampaignResults;
 use super::view::{CaseView, RunView, address, listed, notable_runs, ranked_cases, sign};
-use super::{Skipped, SuiteResults};
 use crate::compose::exit_code;
 use crate::text::{shorten, visible, visible_command};
 use crate::words::plain_count;
@@ -20,13 +20,6 @@ const MAX_LEADING: usize = 10;
 const MAX_SECTION_BYTES: usize = 160_000;
 /// The number of earlier campaigns in the table of the trend.
 const MAX_EARLIER: usize = 7;
-
-impl SuiteResults {
-    /// Renders the summary of [`CampaignResults::markdown`].
-    pub fn markdown(&self) -> String {
-        CampaignResults::from(self.clone()).markdown()
-    }
-}
 
 impl CampaignResults {
     /// Renders `summary.md`: the failures, the missing results, the cases and the trend, in less than 1 MiB.

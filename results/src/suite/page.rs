@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
+use super::SuiteRun;
 use super::campaign::CampaignResults;
 use super::category::Category;
 use super::view::{CaseView, RunView, address, listed, ranked_cases, report_path};
-use super::{SuiteResults, SuiteRun};
 use crate::compose::exit_code;
 use crate::page::{Page, script_json};
 use crate::text::{shorten, visible, visible_command};
@@ -16,13 +16,6 @@ const MAX_RUNS: usize = 20_000;
 /// The maximum number of runs that are described in full. The worst run of each case is, too.
 const MAX_DESCRIBED: usize = 2000;
 const MAX_NOTES: usize = 100;
-
-impl SuiteResults {
-    /// Renders `index.html`.
-    pub fn page(&self) -> String {
-        CampaignResults::from(self.clone()).page()
-    }
-}
 
 impl CampaignResults {
     /// Renders `index.html`.

@@ -210,36 +210,3 @@ impl Protocol for EtcdClient {
         drills::perform(self, request, servers).await
     }
 }
-
-impl Etcd {
-    pub(crate) fn gateway_client(&self) -> EtcdClient {
-        EtcdClient::new(self.clone(), Modes::GATEWAY)
-    }
-}
-
-#[async_trait]
-impl Protocol for Etcd {
-    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
-        self.gateway_client().connect(address).await
-    }
-
-    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
-        self.gateway_client().status(address).await
-    }
-
-    async fn digests(&self, addresses: &[String]) -> Option<Vec<Result<String, String>>> {
-        self.gateway_client().digests(addresses).await
-    }
-
-    async fn is_untouched(&self, address: &str) -> Result<bool, ClientError> {
-        self.gateway_client().is_untouched(address).await
-    }
-
-    async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
-        self.gateway_client().remove_all(address).await
-    }
-
-    fn lock(&self, address: &str, name: &str) -> Option<Box<dyn LockService>> {
-        self.gateway_client().lock(address, name)
-    }
-}

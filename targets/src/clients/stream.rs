@@ -1,13 +1,10 @@
-//! TLS settings, and direct TCP connections with optional TLS.
+//! The TLS settings and handshakes of clients.
 
 use std::io;
 use std::path::Path;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::WantsClientCert;
@@ -16,7 +13,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName}
 use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, Error as TlsError, InvalidMessage, RootCertStore};
 
 use super::definite::ClientError;
-use crate::io::transport::{Transport, Unread, connect_tcp, unix_path};
+use crate::io::transport::unix_path;
 use crate::io::user_file::{self, CONFIG_MIB};
 
 #[doc(hidden)]
@@ -86,7 +83,7 @@ impl TlsConfig {
         TlsConfig(Arc::new(config))
     }
 
-    pub(super) async fn handshake<S>(&self, address: &str, stream: S) -> io::Result<TlsStream<S>>
+    pub(crate) async fn handshake<S>(&self, address: &str, stream: S) -> io::Result<TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -120,7 +117,7 @@ pub(super) fn tls_error(error: &io::Error) -> Option<&TlsError> {
     error.get_ref()?.downcast_ref()
 }
 
-pub(super) fn handshake_error(address: &str, error: &io::Error) -> ClientError {
+pub(crate) fn handshake_error(address: &str, error: &io::Error) -> ClientError {
     ClientError::unsent(match tls_error(error) {
         Some(TlsError::InvalidMessage(InvalidMessage::InvalidContentType)) => lacks_tls(address),
         _ => format!("TLS handshake with {address} failed: {error}"),
@@ -129,66 +126,4 @@ pub(super) fn handshake_error(address: &str, error: &io::Error) -> ClientError {
 
 pub(super) fn lacks_tls(address: &str) -> String {
     format!("{address} does not use TLS: it answers in plain text; connect without TLS, or to its TLS port")
-}
-
-/// A direct TCP connection to a server, which the proxy does not affect.
-pub enum Stream {
-    /// An unencrypted connection.
-    Plain(TcpStream),
-    /// A TLS connection.
-    Secure(Box<TlsStream<TcpStream>>),
-}
-
-impl Stream {
-    /// Connects to `address` (`host:port`).
-    ///
-    /// # Errors
-    /// Fails if the connection or the TLS handshake fails.
-    pub async fn connect(address: &str, security: Option<&TlsConfig>) -> Result<Self, ClientError> {
-        let stream = connect_tcp(address).await.map_err(ClientError::unsent)?;
-        let Some(tls) = security else { return Ok(Stream::Plain(stream)) };
-        let secured = tls.handshake(address, stream).await;
-        Ok(Stream::Secure(Box::new(secured.map_err(|error| handshake_error(address, &error))?)))
-    }
-
-    /// Returns whether the connection appears open and has no unsolicited data. Sends nothing.
-    pub fn is_idle(&self) -> bool {
-        match self {
-            Stream::Plain(stream) => stream.unread() == Unread::Nothing,
-            // Pending bytes may be TLS control messages.
-            Stream::Secure(stream) => stream.get_ref().0.unread() != Unread::Closed,
-        }
-    }
-}
-
-impl AsyncRead for Stream {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Stream::Plain(stream) => Pin::new(stream).poll_read(cx, buf),
-            Stream::Secure(stream) => Pin::new(stream).poll_read(cx, buf),
-        }
-    }
-}
-
-impl AsyncWrite for Stream {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        match self.get_mut() {
-            Stream::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
-            Stream::Secure(stream) => Pin::new(stream).poll_write(cx, bytes),
-        }
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Stream::Plain(stream) => Pin::new(stream).poll_flush(cx),
-            Stream::Secure(stream) => Pin::new(stream).poll_flush(cx),
-        }
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Stream::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
-            Stream::Secure(stream) => Pin::new(stream).poll_shutdown(cx),
-        }
-    }
 }

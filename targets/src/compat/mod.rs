@@ -5,11 +5,13 @@
 
 mod as_adapter;
 mod as_target;
+mod etcd;
 pub(crate) mod functions;
 pub(crate) mod paths;
 pub(crate) mod released_trait;
+pub(crate) mod stream;
 
-use crate::clients::stream::{Stream, TlsConfig};
+use crate::clients::stream::TlsConfig;
 use crate::clients::web::WebConnection;
 use crate::clients::{ClientError, Request};
 
@@ -93,11 +95,6 @@ pub(crate) mod store {
     pub use crate::clients::store::with_read_results as answered;
 }
 
-pub(crate) mod stream {
-    #[deprecated(note = "use `TlsConfig`")]
-    pub use crate::clients::stream::TlsConfig as Security;
-}
-
 pub(crate) mod target {
     #[deprecated(note = "use `resolve_program`")]
     pub use crate::types::resolve_program as as_at_a_shell;
@@ -129,14 +126,6 @@ impl Request<'_> {
     #[deprecated(note = "use `unsupported`")]
     pub fn unknown(&self) -> ClientError {
         self.unsupported()
-    }
-}
-
-impl Stream {
-    #[doc(hidden)]
-    #[deprecated(note = "use `is_idle`")]
-    pub fn is_quiet(&self) -> bool {
-        self.is_idle()
     }
 }
 

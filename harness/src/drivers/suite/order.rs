@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, VecDeque};
 
-use results::suite::Shard;
 use results::suite::campaign::RunKey;
 
 use super::{Case, Suite};
@@ -68,7 +67,7 @@ fn of_case(number: usize, case: &Case) -> impl Iterator<Item = Job> + '_ {
 ///
 /// The longest remaining run goes to the shard with the least work (Graham's LPT rule), so two shards
 /// differ by at most the duration of one run.
-pub(super) fn assign_shards(groups: &[(usize, f64)], count: usize) -> Vec<Vec<usize>> {
+pub(crate) fn assign_shards(groups: &[(usize, f64)], count: usize) -> Vec<Vec<usize>> {
     // The minimum spreads runs without a duration too.
     let millis = |group: usize| ((groups[group].1 * 1000.0) as u64).max(1);
     let mut order: Vec<usize> = (0..groups.len()).collect();
@@ -83,20 +82,11 @@ pub(super) fn assign_shards(groups: &[(usize, f64)], count: usize) -> Vec<Vec<us
     shards
 }
 
-/// Keeps only the cases of one shard, for [`Runner::run`](super::Runner::run). Shards are balanced by
-/// estimated duration. Unlike with `stormglass suite --shard`, a case is never split.
-pub fn keep_shard(suite: &mut Suite, shard: Shard) {
-    let whole = |case: &Case| (1, case.seconds * (case.runs() + case.controls) as f64);
-    let groups: Vec<_> = suite.cases.iter().map(whole).collect();
-    let mut owners = assign_shards(&groups, shard.count).into_iter().flatten();
-    suite.cases.retain(|_| owners.next() == Some(shard.index));
-}
-
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    fn suite(seconds: &[f64]) -> Suite {
+    pub(crate) fn suite(seconds: &[f64]) -> Suite {
         let case = |(number, seconds): (usize, &f64)| Case {
             name: number.to_string(),
             precedent: String::new(),
@@ -113,21 +103,6 @@ mod tests {
             longest: std::time::Duration::from_secs(60),
         };
         Suite { title: String::new(), cases: seconds.iter().enumerate().map(case).collect() }
-    }
-
-    #[test]
-    fn shards_are_disjoint_complete_and_balanced() {
-        let seconds: Vec<f64> = (1..=20).map(f64::from).collect();
-        let mut seen = Vec::new();
-        for index in 1..=4 {
-            let mut part = suite(&seconds);
-            keep_shard(&mut part, Shard { index, count: 4 });
-            let load: f64 = part.cases.iter().map(|case| case.seconds).sum();
-            assert!((50.0..=55.0).contains(&load), "{load}");
-            seen.extend(part.cases.into_iter().map(|case| case.name.parse::<usize>().unwrap()));
-        }
-        seen.sort_unstable();
-        assert_eq!(seen, (0..20).collect::<Vec<_>>());
     }
 
     #[test]

@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use thiserror::Error;
 
-const PLANNED: &str = "suite.json";
-const FINISHED: &str = "finished.jsonl";
-pub(super) const RESULTS: &str = "results.json";
+pub(crate) const PLANNED: &str = "suite.json";
+pub(crate) const FINISHED: &str = "finished.jsonl";
+pub(crate) const RESULTS: &str = "results.json";
 pub(crate) const JUNIT: &str = "junit.xml";
 pub(crate) const SUMMARY: &str = "summary.md";
 pub(crate) const PAGE: &str = "index.html";
@@ -127,26 +127,11 @@ pub fn begin(out: &Path, planned: &SuiteResults, resume: bool) -> Result<Finishe
     Ok(FinishedRuns { file, error: None, unwritten: Vec::new(), violations: Vec::new() })
 }
 
-/// Returns the finished runs in order of completion.
-pub fn finished(out: &Path) -> Vec<Finished> {
-    let text = read_file(&out.join(FINISHED)).unwrap_or_default();
-    let lines = text.split(|byte| *byte == b'\n');
-    lines.filter_map(|line| serde_json::from_slice(line).ok()).collect()
-}
-
 /// Returns the summaries of the most recent executions, oldest first.
 pub fn times(out: &Path) -> Vec<Json> {
     let text = String::from_utf8(read_file(&out.join(TIMES)).unwrap_or_default()).unwrap_or_default();
     let times: Vec<Json> = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
     times[times.len().saturating_sub(MAX_TIMES)..].to_vec()
-}
-
-/// Returns the finished runs of an interrupted execution, or `None` if it completed or a different build
-/// ran it.
-pub fn resumable_runs(out: &Path, planned: &SuiteResults) -> Option<Vec<Finished>> {
-    let before = read(&out.join(PLANNED)).ok()?;
-    let same = before.program == planned.program && !out.join(RESULTS).exists();
-    same.then(|| finished(out))
 }
 
 /// Reads results from a file or from a suite directory, which may be incomplete.

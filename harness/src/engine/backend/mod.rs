@@ -187,7 +187,7 @@ impl PreparedBackend {
         let environment = match self {
             PreparedBackend::Sandbox(_, options) => local::create(names, &options, on_crash)?,
             PreparedBackend::Docker(cleanup, options) => {
-                let environment = runtime.block_on(interrupt.or(docker::create_with(
+                let environment = runtime.block_on(interrupt.or(docker::create(
                     keeping.known_ranges(),
                     &options,
                     cleanup,

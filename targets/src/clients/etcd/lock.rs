@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use super::api::{Compare, KeyValue, PUT, Put, Txn, UNLOCK, Unlock, WRITE_TXN};
 use super::errors::{self, LEADER_CHANGED, LEASE_NOT_FOUND};
 use super::session::Session;
-use super::{Etcd, EtcdClient, Locks, services};
+use super::{EtcdClient, Locks, services};
 use crate::clients::connect_limit;
 use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
@@ -39,12 +39,7 @@ pub struct EtcdLock {
 }
 
 impl EtcdLock {
-    /// Creates a handle to the lock `name`, accessed through the JSON gateway at `address`.
-    pub fn new(address: &str, name: &str, config: Etcd) -> Self {
-        Self::with_client(address, name, config.gateway_client())
-    }
-
-    pub(super) fn with_client(address: &str, name: &str, client: EtcdClient) -> Self {
+    pub(crate) fn with_client(address: &str, name: &str, client: EtcdClient) -> Self {
         let name = client.key(&format!("{name}lock"));
         EtcdLock { address: address.to_owned(), client, session: None, name, held: None, attempts: 0 }
     }

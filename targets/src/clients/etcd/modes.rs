@@ -32,7 +32,7 @@ pub(super) enum Locks {
 
 impl Modes {
     /// The defaults of target files and of the exported types, which may point at an HTTP/1 proxy.
-    pub(super) const GATEWAY: Modes = Modes { interface: Interface::Json, locks: Locks::Keys };
+    pub(crate) const GATEWAY: Modes = Modes { interface: Interface::Json, locks: Locks::Keys };
 
     pub(crate) fn parse(interface: Option<&str>, locks: Option<&str>) -> Result<Self, String> {
         let mut modes = Modes::default();

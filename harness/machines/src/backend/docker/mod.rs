@@ -65,21 +65,12 @@ pub struct Options {
 }
 
 /// Creates a network and one container per node. `nodes` yields each node's name and the local directory
-/// that receives its log and data at the end.
+/// that receives its log and data at the end. With the file `known_ranges`, the nodes get the addresses of an
+/// earlier run if possible.
 ///
 /// # Errors
 /// Fails if the engine, the image or an agent is unusable. Everything created so far is removed.
 pub async fn create<'a>(
-    options: &Options,
-    cleanup: CleanupProcess,
-    nodes: impl Iterator<Item = (&'a str, &'a Path)>,
-    on_crash: &OnCrash,
-) -> Result<Environment, DockerError> {
-    create_with(None, options, cleanup, nodes, on_crash).await
-}
-
-/// Like [`create`]. With the file `known_ranges`, the nodes get the addresses of an earlier run if possible.
-pub async fn create_with<'a>(
     known_ranges: Option<&Path>,
     options: &Options,
     mut cleanup: CleanupProcess,

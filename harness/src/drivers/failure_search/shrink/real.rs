@@ -16,7 +16,7 @@ use machines::output::rough_time;
 use results::internal::plain_count;
 
 use super::cuts::{self, CUTS, Cut};
-use super::{Best, Shrinker, Tried, case, story};
+use super::{Best, Shrinker, Tried, case};
 use crate::drivers::failure_search::sample::Sample;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::suite::rate::Rate;

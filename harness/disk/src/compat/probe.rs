@@ -4,9 +4,9 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
-use super::disk::Disk;
-use super::error::DiskError;
-use super::fault::PowerFailure;
+use crate::disk::Disk;
+use crate::error::DiskError;
+use crate::fault::PowerFailure;
 
 /// Mounts a disk on a temporary directory and checks that a power failure loses unsynced data. Call this
 /// inside the sandbox.
