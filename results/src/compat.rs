@@ -24,6 +24,7 @@ pub(crate) mod evidence;
 pub(crate) mod messages;
 pub(crate) mod report;
 mod suite_reports;
+pub(crate) mod unplanned;
 
 pub(crate) mod nemesis {
     #[deprecated(note = "use `HarnessCpu`")]

@@ -138,7 +138,7 @@ impl CaseResult {
     }
 
     /// Adds runs or controls, and keeps the most severe result of each.
-    pub(super) fn add_runs(&mut self, control: bool, others: Vec<SuiteRun>) {
+    pub(crate) fn add_runs(&mut self, control: bool, others: Vec<SuiteRun>) {
         let mut all = std::mem::take(if control { &mut self.controls } else { &mut self.runs });
         all.extend(others);
         all.iter_mut().for_each(SuiteRun::keep_violation);
@@ -152,6 +152,13 @@ impl CaseResult {
             same
         });
         if control { self.controls = all } else { self.runs = all }
+    }
+
+    /// Records that the runs which this case lacks were cut off.
+    pub(crate) fn cut_off(&mut self) {
+        if !self.is_whole() {
+            self.skip(Skipped::CutOff);
+        }
     }
 
     /// Records why runs are missing. The budget, which alone is no failure, never replaces another reason.

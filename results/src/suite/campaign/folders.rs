@@ -23,7 +23,7 @@ pub(super) fn subdirectories(dir: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Returns the results of the runs whose `--out` was `root`, with their paths relative to the suite.
-pub(super) fn run_results(
+pub(crate) fn run_results(
     suite: &Path,
     root: &str,
 ) -> impl Iterator<Item = (String, Result<RunResults, String>)> {

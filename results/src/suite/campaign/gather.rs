@@ -10,7 +10,8 @@ use serde::de::IgnoredAny;
 use super::folders::subdirectories;
 use super::json::{Header, bytes, parse};
 use super::search::{is_shard, resolve, search};
-use super::{Campaign, CampaignError, CampaignResults, file, journal, unplanned};
+use super::{Campaign, CampaignError, CampaignResults, file, journal};
+use crate::compat::unplanned;
 use crate::run_results::FORMAT;
 use crate::suite::SuiteResults;
 

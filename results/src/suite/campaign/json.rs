@@ -7,9 +7,8 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::plan::MAX_SHARDS;
-use super::{
-    Attempt, Campaign, CampaignError, CampaignResults, CaseVerdict, Plan, RunDetails, file, unplanned,
-};
+use super::{Attempt, Campaign, CampaignError, CampaignResults, CaseVerdict, Plan, RunDetails, file};
+use crate::compat::unplanned;
 use crate::run_results::FORMAT;
 use crate::store::read_file;
 use crate::suite::{CaseResult, Expectation, KnownIssue, Skipped, SuiteResults, SuiteRun, Trend};

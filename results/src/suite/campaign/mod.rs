@@ -10,9 +10,8 @@
 //! | `judge`, `verdict` | the rules and their result |
 //! | `journal`, `json` | the files of an attempt, and `results.json` |
 //! | `folders`, `search`, `gather` | list, find and merge directories |
-//! | `unplanned` | reads the suites of 0.1.0, which have no plan |
 
-mod folders;
+pub(crate) mod folders;
 mod gather;
 mod journal;
 mod json;
@@ -20,7 +19,6 @@ mod judge;
 mod plan;
 mod record;
 mod search;
-mod unplanned;
 mod verdict;
 
 use std::collections::btree_map::Entry;
@@ -41,14 +39,14 @@ use super::MergeError;
 use crate::run_results::FORMAT;
 
 /// The names in a suite directory.
-mod file {
+pub(crate) mod file {
     pub(super) const ATTEMPTS: &str = "attempts";
     pub(super) const EARLIER: &str = "earlier";
-    pub(super) const FINISHED: &str = "finished.jsonl";
-    pub(super) const RESULTS: &str = "results.json";
-    pub(super) const RUNS: &str = "runs";
-    pub(super) const SUITE: &str = "suite.json";
-    pub(super) const TIMES: &str = "times.jsonl";
+    pub(crate) const FINISHED: &str = "finished.jsonl";
+    pub(crate) const RESULTS: &str = "results.json";
+    pub(crate) const RUNS: &str = "runs";
+    pub(crate) const SUITE: &str = "suite.json";
+    pub(crate) const TIMES: &str = "times.jsonl";
 }
 
 /// An error while reading or merging stored results.

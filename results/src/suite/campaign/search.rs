@@ -5,8 +5,8 @@ use std::path::{Component, Path, PathBuf};
 
 use super::folders::subdirectories;
 use super::journal::{has_begun, read_attempt};
-use super::unplanned::was_resumed;
 use super::{CampaignError, file};
+use crate::compat::unplanned::was_resumed;
 use crate::store;
 
 /// The number of levels below a given directory at which a suite directory is still found.

@@ -7,11 +7,11 @@ use std::time::{Duration, UNIX_EPOCH};
 use checkers::Verdict;
 use serde::Deserialize;
 
-use super::folders::run_results;
-use super::{CampaignError, CampaignResults, file};
 use crate::compose::exit_code;
 use crate::store::{read_file, stamp};
-use crate::suite::{Skipped, SuiteResults, SuiteRun};
+use crate::suite::campaign::folders::run_results;
+use crate::suite::campaign::{CampaignError, CampaignResults, file};
+use crate::suite::{SuiteResults, SuiteRun};
 
 /// A line of `finished.jsonl`.
 #[derive(Deserialize)]
@@ -23,17 +23,17 @@ struct Finished {
 }
 
 /// Reads a suite that has no `results.json`.
-pub(super) fn unfinished(dir: &Path) -> Result<SuiteResults, CampaignError> {
+pub(crate) fn unfinished(dir: &Path) -> Result<SuiteResults, CampaignError> {
     let mut suite = CampaignResults::read(&dir.join(file::SUITE))?.suite;
     restore(dir, &mut suite);
-    for case in suite.cases.iter_mut().filter(|case| !case.is_whole()) {
-        case.skip(Skipped::CutOff);
+    for case in &mut suite.cases {
+        case.cut_off();
     }
     Ok(suite)
 }
 
 /// Adds the results that a retry or a second process left only in `finished.jsonl` or in `runs/`.
-pub(super) fn restore(dir: &Path, suite: &mut SuiteResults) {
+pub(crate) fn restore(dir: &Path, suite: &mut SuiteResults) {
     let text = read_file(&dir.join(file::FINISHED)).unwrap_or_default();
     let mut lines: HashMap<(String, String, bool), Vec<SuiteRun>> = HashMap::new();
     for line in text.split(|byte| *byte == b'\n') {
@@ -62,7 +62,7 @@ pub(super) fn restore(dir: &Path, suite: &mut SuiteResults) {
 }
 
 /// Only `--resume` writes an empty line. Any other execution started over, possibly after a fix.
-pub(super) fn was_resumed(dir: &Path) -> bool {
+pub(crate) fn was_resumed(dir: &Path) -> bool {
     let text = read_file(&dir.join(file::FINISHED)).unwrap_or_default();
     text.split_inclusive(|byte| *byte == b'\n').any(|line| line == b"\n")
 }
@@ -85,7 +85,7 @@ fn unrecorded_violations(dir: &Path, recorded: &HashSet<&str>) -> HashMap<String
 }
 
 /// Merges shards, and refuses those that visibly come from different suite files or flags.
-pub(super) fn merge(parts: Vec<(PathBuf, SuiteResults)>) -> Result<CampaignResults, CampaignError> {
+pub(crate) fn merge(parts: Vec<(PathBuf, SuiteResults)>) -> Result<CampaignResults, CampaignError> {
     let conflict = conflict(&parts);
     // The mark consists of size and modification time, and a copy changes only the time.
     let size = |suite: &SuiteResults| suite.program.split('-').next().map(str::to_owned);
