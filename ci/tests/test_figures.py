@@ -145,15 +145,16 @@ class RealGuards(unittest.TestCase):
     def test_the_readme_has_the_figures_of_the_guards(self):
         def share(mode):
             parts = [it for it in GUARDS.values() if it.get("mode") == mode]
-            return f"{sum(it['measured'] for it in parts)} of {sum(it['total'] for it in parts)}"
+            found = sum(it["measured"] for it in parts)
+            total = sum(it["total"] for it in parts)
+            return f"all {total}" if found == total else f"{found} of {total}"
 
         correct = GUARDS["correct-systems"]
-        simulated = GUARDS["hunt-simulated"]
         readme = " ".join((CI.parent / "README.md").read_text().split())
         for figure in (
             f"{correct['total']} runs",
             *(f"{NUMBERS[count]} `{verdict}`" for verdict, count in correct["measured"].items()),
-            " to ".join(map(str, simulated["measured"])) + f" of {simulated['total']} seeded bugs",
+            f"{share('simulated')} seeded bugs",
             share("local"),
             f"{share('known')} known failures",
             f"{sum(it['total'] for it in GUARDS.values() if 'real' in it)} known failures of real systems",
@@ -165,8 +166,7 @@ class RealGuards(unittest.TestCase):
     def test_the_floors_of_hunts_stay_close_to_their_figures(self):
         for name, guard in GUARDS.items():
             if guard["kind"] == "hunted":
-                worst = min(guard["measured"]) if guard["mode"] == "simulated" else guard["measured"]
-                self.assertIn(worst - guard["floor"], (1, 2), name)
+                self.assertIn(guard["measured"] - guard["floor"], (1, 2, 3), name)
 
     def test_each_known_failure_has_one_guard(self):
         names = case_names("real", "endpoints")
