@@ -11,6 +11,7 @@ use checkers::Verdict;
 use crate::check_results::{CheckerResults, PROGRESS, Recovery, SERVICE};
 use crate::coverage::{Coverage, CoverageVerdict};
 use crate::early_end::EarlyEnd;
+use crate::words::later_failure;
 
 #[doc(hidden)]
 pub use crate::compat::compose::*;
@@ -73,7 +74,7 @@ pub fn compose(
     let down = if has_worked(checkers) { exit_code::NOT_RECOVERED } else { exit_code::UNKNOWN };
     let (verdict, exit_code, reason) = match (error, worst, coverage.verdict, recovery.recovered) {
         (RunError::Failed(cause), Invalid, _, _) => {
-            (Invalid, exit_code::INVALID, format!("{finding} The harness failed later: {}", sentence(cause)))
+            (Invalid, exit_code::INVALID, format!("{finding} {}", later_failure(&sentence(cause))))
         }
         (RunError::Failed(cause), Unknown | Valid, _, _) => {
             let reason = match EarlyEnd::of(checkers, cause) {
@@ -159,7 +160,7 @@ fn recovery_failure(recovery: &Recovery) -> String {
 }
 
 /// Appends a period unless the text already ends a sentence.
-fn sentence(text: &str) -> String {
+pub(crate) fn sentence(text: &str) -> String {
     let text = text.trim();
     if text.ends_with(['.', '!', '?']) { text.to_owned() } else { format!("{text}.") }
 }

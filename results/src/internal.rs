@@ -20,6 +20,7 @@ pub use crate::overview::timeouts::Timeouts;
 pub use crate::power_failures::power_failures;
 pub use crate::promise::{DEFAULT_LEVEL, line as promise};
 pub use crate::service::locks::lease;
+pub use crate::service_level::ServiceLevel;
 pub use crate::stack_trace::last_with_traces;
 pub use crate::start_failure::NotStarted;
 pub use crate::store::time::stamp;

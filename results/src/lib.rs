@@ -111,6 +111,7 @@ mod promise;
 pub mod report;
 pub mod run_results;
 pub mod service;
+mod service_level;
 pub mod site;
 mod stack_trace;
 pub mod start_failure;

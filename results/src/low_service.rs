@@ -8,7 +8,6 @@ use crate::compat::failures as old;
 use crate::compose::exit_code;
 use crate::run_results::RunResults;
 use crate::service::{CONFLICTS, LOCK_SECONDS, SERVICE};
-use crate::suite_run::SuiteRun;
 
 const TITLE: &str = "No violation found, but the system served almost nothing";
 /// The share of operations, and of the time, below which a run is flagged.
@@ -35,18 +34,6 @@ impl LowService {
         }
         let sentence = few_operations(results).or_else(|| little_time(results))?;
         Some(LowService { title: TITLE.to_owned(), sentence })
-    }
-
-    /// Returns whether the `reason` of a run has this warning.
-    pub fn is_reason(reason: &str) -> bool {
-        reason.starts_with(TITLE)
-    }
-}
-
-impl SuiteRun {
-    /// Returns whether the run is valid, but the system served almost nothing.
-    pub fn served_little(&self) -> bool {
-        LowService::is_reason(&self.reason)
     }
 }
 

@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::compat::failures as old;
 use crate::coverage::capitalized;
 use crate::stack_trace::abridged;
 use crate::text::shorten;
@@ -86,12 +85,6 @@ fn last_lines(log: &str) -> Vec<String> {
 }
 
 impl StartFailure {
-    /// Returns whether the `reason` of a run reports such a failure.
-    pub fn is_reason(reason: &str) -> bool {
-        [NOT_STARTED, NOT_READY].iter().any(|start| reason.starts_with(start))
-            || old::in_deployment(old::harness_failure(reason)).is_some()
-    }
-
     /// Returns the sentence and the end of the log on one line.
     pub fn line(&self) -> String {
         let last = &self.log_tail[self.log_tail.len().saturating_sub(3)..];

@@ -11,7 +11,6 @@ use crate::compose::exit_code;
 use crate::expectation::Expectation;
 use crate::headline::{IMPLIED, NOT_LINEARIZABLE, SYMPTOMS, anomaly, quoted};
 use crate::run_results::RunResults;
-use crate::start_failure::StartFailure;
 
 /// The result of one run in a suite.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -82,11 +81,6 @@ impl From<&RunResults> for SuiteRun {
 }
 
 impl SuiteRun {
-    /// Returns whether the run has no verdict because the system did not start.
-    pub fn did_not_start(&self) -> bool {
-        StartFailure::is_reason(&self.reason)
-    }
-
     /// Creates the record of a run that produced no results.
     pub fn failed(seed: u64, reason: String) -> Self {
         SuiteRun {
@@ -125,9 +119,13 @@ impl SuiteRun {
 
     /// Returns a name such as `seed 7`, or `seed 7 again (2)` for a repetition.
     pub fn name(&self) -> String {
+        self.repetition_of(&format!("seed {}", self.seed))
+    }
+
+    pub(crate) fn repetition_of(&self, label: &str) -> String {
         match self.attempt {
-            0 | 1 => format!("seed {}", self.seed),
-            n => format!("seed {} again ({n})", self.seed),
+            0 | 1 => label.to_owned(),
+            n => format!("{label} again ({n})"),
         }
     }
 }

@@ -110,3 +110,8 @@ pub(crate) fn distinct<T: Clone + Eq + Hash>(items: impl IntoIterator<Item = T>)
     let mut seen = HashSet::new();
     items.into_iter().filter(|item| seen.insert(item.clone())).collect()
 }
+
+/// Says that the harness failed after a run had found its violation.
+pub(crate) fn later_failure(cause: &str) -> String {
+    format!("The harness failed later: {cause}")
+}

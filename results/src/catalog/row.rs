@@ -12,9 +12,8 @@ use super::{Entry, State, clean};
 use crate::compose::exit_code;
 use crate::context::Context;
 use crate::explanation::{Explanation, anomaly_title};
-use crate::low_service::LowService;
 use crate::run_results::{FORMAT, RunResults};
-use crate::start_failure::StartFailure;
+use crate::service_level::ServiceLevel;
 use crate::store::{RunDir, file, read_file};
 use crate::stored_plan::StoredPlan;
 use crate::suite::{Expectation, RunOutcome, SuiteRun};
@@ -41,16 +40,16 @@ pub(super) enum Status {
 }
 
 impl Status {
-    fn of(run: &SuiteRun) -> Self {
+    fn of(run: &SuiteRun, service: ServiceLevel) -> Self {
         match run.exit_code {
             _ if !run.anomalies.is_empty() => Status::Violation,
             exit_code::INVALID => Status::Violation,
-            exit_code::VALID if LowService::is_reason(&run.reason) => Status::LowService,
+            exit_code::VALID if service == ServiceLevel::Low => Status::LowService,
             exit_code::VALID => Status::Valid,
             exit_code::NOT_RECOVERED => Status::NotRecovered,
             exit_code::UNKNOWN => Status::Unknown,
             exit_code::INTERRUPTED => Status::Interrupted,
-            _ if StartFailure::is_reason(&run.reason) => Status::NotStarted,
+            _ if service == ServiceLevel::NotStarted => Status::NotStarted,
             _ => Status::HarnessFailure,
         }
     }
@@ -146,7 +145,7 @@ impl Row {
         let run = &record.run;
         let mut row = Row::new(Entry::named(root, dir));
         row.entry.exit_code = Some(run.exit_code);
-        row.status = match Status::of(run) {
+        row.status = match Status::of(run, record.service) {
             Status::HarnessFailure if record.interrupted => Status::Interrupted,
             status => status,
         };
@@ -198,9 +197,8 @@ impl Row {
         self.fill_from_plan(&results.plan);
         self.entry.fill_from_results(results);
         let run = SuiteRun::from(results);
-        let status = match Status::of(&run) {
+        let status = match Status::of(&run, ServiceLevel::of(results)) {
             _ if results.verdict == Verdict::Invalid => Status::Violation,
-            Status::Valid if LowService::of(results).is_some() => Status::LowService,
             Status::Unknown if results.stayed_down() => Status::NotRecovered,
             status => status,
         };
@@ -243,6 +241,7 @@ mod tests {
                 outcome,
                 interrupted: true,
                 stopped: true,
+                service: ServiceLevel::Ordinary,
                 run: SuiteRun { exit_code: exit_code::INVALID, ..SuiteRun::default() },
                 root: None,
             };

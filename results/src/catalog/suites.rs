@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::{EARLIER, SUITE, modified};
+use crate::service_level::ServiceLevel;
 use crate::store::file;
 use crate::suite::campaign::{CampaignResults, RunKey, run_root};
 use crate::suite::{Expectation, RunOutcome, Shard, SuiteResults, SuiteRun};
@@ -20,6 +21,7 @@ pub(super) struct Record {
     pub(super) outcome: RunOutcome,
     pub(super) interrupted: bool,
     pub(super) stopped: bool,
+    pub(super) service: ServiceLevel,
     pub(super) run: SuiteRun,
     /// The directory under which the run was started, relative to the suite.
     pub(super) root: Option<String>,
@@ -42,6 +44,7 @@ pub(super) fn read(dir: &Path) -> (SuiteResults, Vec<Record>) {
             outcome: case.outcome(run),
             interrupted: details.is_some_and(|details| details.interrupted),
             stopped: details.is_some_and(|details| details.stopped),
+            service: ServiceLevel::recorded(run, details),
             run: run.clone(),
             root: number.zip(details).map(|(number, details)| {
                 run_root(&details.attempt_id, RunKey::new(number, control, run.seed, run.attempt))

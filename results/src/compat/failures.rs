@@ -6,7 +6,10 @@ use checkers::stats::Stats;
 
 use crate::crash_cause::{CrashCause, ProtocolMistake};
 use crate::early_end::EarlyEnd;
+use crate::low_service::LowService;
+use crate::service_level::ServiceLevel;
 use crate::start_failure::{NotStarted, StartFailure};
+use crate::suite_run::SuiteRun;
 
 /// Extracts the cause of a harness failure from the `reason` of version 0.1, which did not always store
 /// it separately.
@@ -56,6 +59,43 @@ impl StartFailure {
     /// Reads the error of one attempt to start a server.
     pub fn of_server(error: &str) -> Option<Self> {
         not_started(error).map(|failure| failure.describe())
+    }
+
+    /// Returns whether the `reason` of a run reports such a failure.
+    pub fn is_reason(reason: &str) -> bool {
+        ["A server did not start", "The cluster did not become ready"]
+            .iter()
+            .any(|start| reason.starts_with(start))
+            || in_deployment(harness_failure(reason)).is_some()
+    }
+}
+
+impl LowService {
+    /// Returns whether the `reason` of a run has this warning.
+    pub fn is_reason(reason: &str) -> bool {
+        reason.starts_with("No violation found, but the system served almost nothing")
+    }
+}
+
+impl SuiteRun {
+    /// Returns whether the run has no verdict because the system did not start.
+    pub fn did_not_start(&self) -> bool {
+        StartFailure::is_reason(&self.reason)
+    }
+
+    /// Returns whether the run is valid, but the system served almost nothing.
+    pub fn served_little(&self) -> bool {
+        LowService::is_reason(&self.reason)
+    }
+}
+
+pub(crate) fn service_level(run: &SuiteRun) -> ServiceLevel {
+    if run.did_not_start() {
+        ServiceLevel::NotStarted
+    } else if run.served_little() {
+        ServiceLevel::Low
+    } else {
+        ServiceLevel::Ordinary
     }
 }
 

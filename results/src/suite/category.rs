@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 
-use super::{RunOutcome, SuiteRun};
+use super::RunOutcome;
+use crate::service_level::ServiceLevel;
 use crate::words::plain_count;
 
 /// The one count that a run adds to, most important first. It refines [`RunOutcome`].
@@ -21,16 +22,16 @@ pub(super) enum Category {
 }
 
 impl Category {
-    pub(super) fn of(run: &SuiteRun, outcome: RunOutcome) -> Self {
+    pub(super) fn of(outcome: RunOutcome, service: ServiceLevel) -> Self {
         match outcome {
             RunOutcome::Violation => Category::Violation,
             RunOutcome::Absent => Category::Absent,
             RunOutcome::NotRecovered => Category::NotRecovered,
-            RunOutcome::Harness if run.did_not_start() => Category::NotStarted,
+            RunOutcome::Harness if service == ServiceLevel::NotStarted => Category::NotStarted,
             RunOutcome::Harness => Category::Harness,
             RunOutcome::Unknown => Category::Unknown,
             RunOutcome::Known => Category::Known,
-            RunOutcome::Expected if run.served_little() => Category::ServedLittle,
+            RunOutcome::Expected if service == ServiceLevel::Low => Category::ServedLittle,
             RunOutcome::Expected => Category::Expected,
         }
     }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::SuiteRun;
 use crate::compose::exit_code;
 use crate::explanation::{Explanation, anomaly_title};
+use crate::service_level::ServiceLevel;
 use crate::words;
 
 /// The fields have the names and meanings of those of [`Explanation`].
@@ -36,7 +37,7 @@ impl From<Explanation> for Finding {
 
 impl Finding {
     /// Describes a run without an explanation: it was valid, crashed, or is from an earlier version.
-    pub(super) fn of_reason(run: &SuiteRun) -> Self {
+    pub(super) fn of_reason(run: &SuiteRun, service: ServiceLevel) -> Self {
         let title = match (run.exit_code, run.anomalies.as_slice()) {
             // With several anomalies, it is not known which one the reason describes.
             (exit_code::INVALID, [only]) => &anomaly_title(only),
@@ -45,7 +46,7 @@ impl Finding {
             (exit_code::NOT_RECOVERED, _) => "The system did not recover",
             (exit_code::UNKNOWN, _) => "No verdict",
             (exit_code::INTERRUPTED, _) => "The run was interrupted",
-            _ if run.did_not_start() => "A server did not start",
+            _ if service == ServiceLevel::NotStarted => "A server did not start",
             _ => "The harness failed",
         };
         let detected = run.seconds.filter(|_| run.exit_code == exit_code::INVALID);

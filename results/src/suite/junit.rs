@@ -237,7 +237,7 @@ impl<'a> Writer<'a> {
             rerun
         }));
         let name = match number {
-            Some(number) => view.name().replace(&format!("seed {}", run.seed), &format!("run {number}")),
+            Some(number) => view.name_for(&format!("run {number}")),
             None => view.name(),
         };
         let mut test = TestCase::new(name, status);

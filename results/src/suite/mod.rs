@@ -32,6 +32,7 @@ pub use merge::MergeError;
 pub use trend::Trend;
 
 use crate::compose::exit_code;
+use crate::service_level::ServiceLevel;
 
 #[doc(hidden)]
 pub use crate::compat::suite::*;
@@ -223,16 +224,19 @@ impl CaseResult {
 
     /// Returns the most frequent anomaly, or else the worst verdict of the runs.
     pub fn found(&self) -> String {
-        let verdict = || match worst(self.runs.iter().map(|run| run.exit_code)) {
+        self.found_with(self.runs.iter().map(|run| ServiceLevel::recorded(run, None)))
+    }
+
+    fn found_with(&self, mut services: impl Iterator<Item = ServiceLevel>) -> String {
+        let verdict = match worst(self.runs.iter().map(|run| run.exit_code)) {
             exit_code::VALID => "valid",
             exit_code::INVALID => "invalid",
             exit_code::UNKNOWN => "unknown",
             exit_code::NOT_RECOVERED => "not recovered",
-            _ if self.runs.iter().any(SuiteRun::did_not_start) => "did not start",
+            _ if services.any(|service| service == ServiceLevel::NotStarted) => "did not start",
             _ => "harness failure",
         };
-        self.most_frequent_anomaly()
-            .map_or_else(|| verdict().to_owned(), |name| anomaly_name(&name).to_owned())
+        self.most_frequent_anomaly().map_or_else(|| verdict.to_owned(), |name| anomaly_name(&name).to_owned())
     }
 }
 

@@ -8,6 +8,7 @@ use super::category::Category;
 use super::view::{CaseView, RunView, address, listed, ranked_cases, report_path};
 use crate::compose::exit_code;
 use crate::page::{Page, script_json};
+use crate::service_level::ServiceLevel;
 use crate::text::{shorten, visible, visible_command};
 
 const MAX_REASON_CHARS: usize = 1000;
@@ -84,7 +85,8 @@ fn of_run(view: &RunView<'_>, worst: Option<usize>) -> Value {
     {
         let finding = view.finding();
         let others = view.others.iter().take(MAX_NOTES).map(|other| {
-            let category = Category::of(&other.run, view.outcome_of(other));
+            let service = ServiceLevel::recorded(&other.run, Some(&other.details));
+            let category = Category::of(view.outcome_of(other), service);
             (of_result("another attempt", &other.run, category), sentence(&other.line()))
         });
         let retried = view

@@ -11,6 +11,7 @@ use super::category::Category;
 use super::finding::Finding;
 use super::{CaseResult, Expectation, KnownIssue, RunOutcome, Skipped, SuiteRun, control_outcome};
 use crate::compose::exit_code;
+use crate::service_level::ServiceLevel;
 use crate::store::file::REPORT;
 use crate::words::plain_count;
 
@@ -138,7 +139,7 @@ impl<'a> CaseView<'a> {
             let fails = outcome.exit_code() != exit_code::VALID && !tolerated;
             let mut others = others.remove(&(control, run.seed, run.attempt)).unwrap_or_default();
             cold::sort_by_key(&mut others, |other| other.run.exit_code != exit_code::INVALID);
-            let mut category = Category::of(run, outcome);
+            let mut category = Category::of(outcome, ServiceLevel::recorded(run, details));
             if details.is_some_and(|details| details.has_further_failure(run)) {
                 category = category.min(Category::FurtherFailure);
             }
@@ -185,7 +186,11 @@ impl<'a> CaseView<'a> {
     }
 
     pub(super) fn found(&self) -> String {
-        if self.case.runs.is_empty() { "–".to_owned() } else { self.case.found() }
+        if self.case.runs.is_empty() {
+            return "–".to_owned();
+        }
+        let runs = self.runs.iter().filter(|view| !view.control);
+        self.case.found_with(runs.map(RunView::service))
     }
 
     pub(super) fn controls(&self) -> String {
@@ -281,11 +286,20 @@ pub(crate) fn address(path: &str) -> String {
 impl RunView<'_> {
     /// Returns a name such as `control, seed 7`.
     pub(super) fn name(&self) -> String {
-        format!("{}{}", if self.control { "control, " } else { "" }, self.run.name())
+        self.name_for(&format!("seed {}", self.run.seed))
+    }
+
+    /// Returns the name with another label in place of the seed.
+    pub(super) fn name_for(&self, label: &str) -> String {
+        format!("{}{}", if self.control { "control, " } else { "" }, self.run.repetition_of(label))
     }
 
     pub(super) fn promise(&self) -> Option<&str> {
         self.details?.promise.as_deref()
+    }
+
+    fn service(&self) -> ServiceLevel {
+        ServiceLevel::recorded(self.run, self.details)
     }
 
     pub(super) fn finding(&self) -> Finding {
@@ -300,7 +314,7 @@ impl RunView<'_> {
             };
         }
         let stored = self.details.and_then(|details| details.explanation.as_deref());
-        stored.cloned().unwrap_or_else(|| Finding::of_reason(self.run))
+        stored.cloned().unwrap_or_else(|| Finding::of_reason(self.run, self.service()))
     }
 
     /// Returns a line such as `seed 7 · at 3.209 s · exit code 1`.

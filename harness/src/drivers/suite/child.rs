@@ -15,10 +15,16 @@ use super::recover;
 use crate::engine::run::context::{FromSuite, SUITE_VARIABLE};
 use crate::engine::run::shared::journal::JOURNAL;
 
-/// Joins the reason of a violation to that of a failure after it.
-pub(super) const FAILED_LATER: &str = " The harness failed later: ";
+/// What a run's process left.
+pub(super) struct Ended {
+    /// What it printed, or else the violation that is in its directory.
+    pub(super) results: Option<RunResults>,
+    /// Why it printed no results.
+    pub(super) failure: Option<String>,
+    pub(super) dir: Option<PathBuf>,
+}
 
-/// Executes a run under `root`. Returns its results or the reason why it has none, and its directory.
+/// Executes a run under `root`.
 pub(super) fn run(
     program: &Path,
     words: &[String],
@@ -26,7 +32,7 @@ pub(super) fn run(
     root: &Path,
     limit: Duration,
     from_suite: &FromSuite,
-) -> (Result<RunResults, String>, Option<PathBuf>) {
+) -> Ended {
     let mut command = Command::new(THIS_PROGRAM);
     command.arg0(program).arg("run").args(words);
     command.args(["--seed", &seed.to_string(), "--json", "--quiet", "--out"]).arg(root);
@@ -43,14 +49,13 @@ pub(super) fn run(
     }
     let results =
         printed.and_then(|printed| serde_json::from_value(printed).map_err(|error| error.to_string()));
-    let Err(failure) = &results else { return (results, dir) };
+    let failure = match results {
+        Ok(results) => return Ended { results: Some(results), failure: None, dir },
+        Err(failure) => Some(failure),
+    };
     match dir.as_deref().map_or(Ok(None), |dir| recover::violation(dir, &[words])) {
-        Ok(Some(found)) => {
-            let reason = format!("{}{FAILED_LATER}{failure}", found.reason);
-            (Ok(RunResults { reason, ..found }), dir)
-        }
-        Ok(None) => (results, dir),
+        Ok(results) => Ended { results, failure, dir },
         // The caller must not remove or move a history that has yet to be checked.
-        Err(_) => (results, None),
+        Err(_) => Ended { results: None, failure, dir: None },
     }
 }

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use machines::exit::{self, Exit};
 use machines::output::print_error;
-use results::internal::{Failure, promise};
+use results::internal::{Failure, ServiceLevel, promise};
 use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::write_atomic;
@@ -57,8 +57,8 @@ impl JunitFile {
         folder: Option<String>,
     ) -> Exit {
         let mut run = SuiteRun::from(results);
-        // The reason of a start failure also determines the type of the error.
-        if !run.did_not_start() {
+        // The reason of a start failure has the end of the server's log, which the summary's line lacks.
+        if ServiceLevel::of(results) != ServiceLevel::NotStarted {
             run.reason = Summary { results, report: None }.with(overview).line();
         }
         let run = SuiteRun { rerun: rerun.unwrap_or_default().to_owned(), folder, ..run };

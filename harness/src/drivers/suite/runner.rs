@@ -225,9 +225,7 @@ impl Runner<'_> {
                 record.run.exit_code = INTERRUPTED;
             }
             if !record.run.anomalies.is_empty() {
-                let reason = &record.run.reason;
-                let later = reason.find(child::FAILED_LATER).map_or("", |at| &reason[at..]);
-                record.run.reason = record.line() + later;
+                record.run.reason = record.line_with_later_failures();
             }
             (self.watcher)(SuiteEvent::Ended(worker, case, job, &record.run));
         }
@@ -280,13 +278,17 @@ impl Runner<'_> {
         let words =
             &[if job.control { &case.control[..] } else { &case.run }, &early_end(case, job)].concat();
         let began = Instant::now();
-        let (results, dir) = child::run(&self.program, words, job.seed, root, case.longest, from_suite);
+        let child::Ended { results, mut failure, dir } =
+            child::run(&self.program, words, job.seed, root, case.longest, from_suite);
         let mut record = match results {
-            Ok(results) => RunRecord::of(job.key(), &results),
-            Err(reason) => RunRecord::new(job.key(), SuiteRun::failed(job.seed, reason)),
+            Some(results) => RunRecord::of(job.key(), &results),
+            None => RunRecord::new(job.key(), SuiteRun::failed(job.seed, failure.take().unwrap_or_default())),
         };
         if let Some(dir) = &dir {
             record.read_explanation(dir);
+        }
+        if let Some(cause) = failure {
+            record.add_later_failure(cause);
         }
         record.run.took = began.elapsed().as_secs_f64();
         // A request that arrives during the check interrupts nothing, so the verdict stands.

@@ -7,15 +7,18 @@ use checkers::{History, Verdict};
 use serde::{Deserialize, Serialize};
 
 use super::RunKey;
-use crate::compose::exit_code;
+use crate::compat::failures as old;
+use crate::compose::{exit_code, sentence};
 use crate::context::Pipeline;
 use crate::explanation::Explanation;
 use crate::failures::{FailureKind, Judgement};
 use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
+use crate::service_level::ServiceLevel;
 use crate::store::{file, read_file};
 use crate::suite::SuiteRun;
 use crate::suite::finding::Finding;
+use crate::words::later_failure;
 
 /// One execution of a shard.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -72,12 +75,25 @@ pub struct RunDetails {
     /// What was checked, and under which conditions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::suite) promise: Option<String>,
+    /// Absent in the records of version 0.3 and earlier, and if the run has no results.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::suite) service: Option<ServiceLevel>,
+    /// Why the harness failed after the run had found its violation.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(in crate::suite) later_failures: Vec<String>,
     /// The kinds of the run's failures.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(in crate::suite) failures: Vec<FailureKind>,
     /// What went wrong. It is boxed because most runs have none, and a merge holds all runs in memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::suite) explanation: Option<Box<Finding>>,
+}
+
+impl ServiceLevel {
+    /// Returns what a suite has recorded about a run.
+    pub(crate) fn recorded(run: &SuiteRun, details: Option<&RunDetails>) -> Self {
+        details.and_then(|details| details.service).unwrap_or_else(|| old::service_level(run))
+    }
 }
 
 impl RunDetails {
@@ -124,12 +140,15 @@ impl RunRecord {
         // A checker can report a violation without naming an anomaly.
         if results.verdict == Verdict::Invalid {
             record.run.exit_code = exit_code::INVALID;
+            record.details.later_failures.extend(results.harness_failure().map(sentence));
         }
+        let service = ServiceLevel::of(results);
+        record.details.service = Some(service);
         let judgement = Judgement::of(results, &History::default(), &NemesisLog::default());
         record.details.failures = judgement.failures.iter().map(|failure| failure.kind).collect();
         record.details.failures.dedup();
         if record.run.exit_code != exit_code::VALID
-            || record.run.served_little()
+            || service == ServiceLevel::Low
             || record.has_further_failure()
         {
             record.details.explanation = Some(Box::new(Explanation::of_results(results).into()));
@@ -141,19 +160,34 @@ impl RunRecord {
     pub fn read_explanation(&mut self, dir: &Path) {
         #[derive(Deserialize)]
         struct Stored {
-            reason: String,
             explanation: Explanation,
         }
         let Some(finding) = self.details.explanation.as_deref_mut() else { return };
         let text = read_file(&dir.join(file::RESULTS)).unwrap_or_default();
-        if let Ok(Stored { reason, explanation }) = serde_json::from_slice(&text)
+        if let Ok(Stored { explanation }) = serde_json::from_slice(&text)
             && !explanation.title.is_empty()
         {
             *finding = explanation.into();
-            // The suite extends the reason if the run's process failed afterwards.
-            let added = self.run.reason.strip_prefix(&reason).map(str::trim);
-            finding.notes.extend(added.filter(|text| !text.is_empty()).map(str::to_owned));
         }
+    }
+
+    /// Records that the run's process failed after it had found its violation.
+    #[doc(hidden)]
+    pub fn add_later_failure(&mut self, cause: String) {
+        let note = later_failure(&cause);
+        self.run.reason += &format!(" {note}");
+        if let Some(finding) = &mut self.details.explanation {
+            finding.notes.push(note);
+        }
+        self.details.later_failures.push(cause);
+    }
+
+    /// Returns the [`line`](Self::line), and the failures of the harness that followed the violation.
+    #[doc(hidden)]
+    pub fn line_with_later_failures(&self) -> String {
+        let mut sentences = vec![self.line()];
+        sentences.extend(self.details.later_failures.iter().map(|cause| later_failure(cause)));
+        sentences.join(" ")
     }
 
     /// Returns the title and sentence of the explanation, or else the reason.
