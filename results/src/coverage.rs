@@ -265,7 +265,11 @@ fn never_installed(fault: &FaultCoverage) -> String {
 }
 
 fn describe(operations: OperationCounts, faults: &[FaultCoverage]) -> String {
-    format!("{} of {} operations succeeded under {}.", operations.ok, operations.total(), installed(faults))
+    format!("{} under {}.", succeeded(operations), installed(faults))
+}
+
+pub(crate) fn succeeded(operations: OperationCounts) -> String {
+    format!("{} of {} operations succeeded", operations.ok, operations.total())
 }
 
 /// Formats the installed faults, such as `partition 2×, kill 1×`.

@@ -118,6 +118,13 @@ pub struct Unhealed {
     pub lost: Vec<String>,
 }
 
+/// A fault that is starting or healing.
+#[derive(Clone)]
+struct Change {
+    fault: String,
+    doing: &'static str,
+}
+
 /// Injects faults into a cluster and heals them.
 pub struct FaultRunner {
     cluster: Arc<Cluster>,
@@ -138,7 +145,7 @@ pub struct FaultRunner {
     /// The labels of the active faults by step id, for the status line.
     active_faults: Mutex<BTreeMap<u64, String>>,
     /// The same for faults that are being injected or healed.
-    changing_faults: Mutex<BTreeMap<u64, String>>,
+    changing_faults: Mutex<BTreeMap<u64, Change>>,
     waiting: Mutex<Option<pacer::Wait>>,
     /// The steps that have begun, with their actual times.
     begun: Mutex<Vec<Step>>,
@@ -224,17 +231,16 @@ impl FaultRunner {
     pub(crate) fn fault_states(&self) -> Vec<String> {
         let changing = self.changing_faults.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let mut states = self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        states.extend(changing);
+        states.extend(
+            changing.into_iter().map(|(id, Change { fault, doing })| (id, format!("{fault} ({doing})"))),
+        );
         states.into_values().collect()
     }
 
     /// Names the faults whose injection or healing is in progress. An interrupted run must wait for them.
     pub(crate) fn unfinished_faults(&self) -> Vec<String> {
         let changing = self.changing_faults.lock().unwrap_or_else(PoisonError::into_inner);
-        changing
-            .values()
-            .map(|label| label.rsplit_once(" (").map_or(&**label, |(name, _)| name).to_owned())
-            .collect()
+        changing.values().map(|change| change.fault.clone()).collect()
     }
 
     /// Prepares the cluster for the schedule by removing the node that it will add, if any.

@@ -64,6 +64,16 @@ impl<'a> Faults<'a> {
 
     /// Returns the end of a title, such as `during a partition that cut off n4`.
     pub(super) fn phrase(&self, record: &Record<'_>) -> Option<String> {
+        self.named(record).map(|(when, names)| format!("{when} {names}"))
+    }
+
+    /// Like [`Faults::phrase`], for a state that outlasted the faults.
+    pub(super) fn phrase_after(&self, record: &Record<'_>) -> Option<String> {
+        self.named(record).map(|(_, names)| format!("after {names}"))
+    }
+
+    /// Returns the preposition and the names.
+    fn named(&self, record: &Record<'_>) -> Option<(&'static str, String)> {
         let confirmed = || self.0.iter().filter(|(attempt, _)| attempt.outcome == Outcome::Installed);
         let (first, relation) = confirmed().next()?;
         let is_instant = first.is_power_failure() || Effect::of(&first.class) == Effect::Stops;
@@ -73,10 +83,10 @@ impl<'a> Faults<'a> {
         let differs =
             confirmed().any(|(other, it)| (when == "after" || it == relation) && noun(record, other) != name);
         if !differs {
-            return Some(format!("{when} {name}"));
+            return Some((when, name.to_string()));
         }
         // The count agrees with that of `sentence`.
-        Some(format!("{when} {name}, and {}", counted(self.0.len() as u64 - 1, "other fault")))
+        Some((when, format!("{name}, and {}", counted(self.0.len() as u64 - 1, "other fault"))))
     }
 
     /// Names the faults with their times, or says that there was none at `time`.

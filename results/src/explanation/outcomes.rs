@@ -9,7 +9,7 @@ use super::{Explanation, Outcome};
 use crate::check_results::{MAIN_ERROR, OUT_OF_TIME, SERVICE};
 use crate::compat::failures as old;
 use crate::compose::exit_code;
-use crate::coverage::CoverageVerdict;
+use crate::coverage::{CoverageVerdict, succeeded};
 use crate::crash_cause::{CrashCause, ProtocolMistake};
 use crate::early_end::EarlyEnd;
 use crate::headline::PROGRAM;
@@ -20,7 +20,7 @@ use crate::nemesis::events::{ProofEvent, phase};
 use crate::run_results::RunResults;
 use crate::stack_trace::abridged;
 use crate::start_failure::StartFailure;
-use crate::words::{clean, duration, moment, sentence};
+use crate::words::{clean, duration, later_failure, moment, sentence};
 
 const LOG_LINES: usize = 10;
 /// The fault that ended the service can be dated this long after the last success, in ns.
@@ -59,9 +59,10 @@ pub(super) fn explain(record: &Record<'_>) -> Explanation {
         plain(Outcome::Valid, &low.title, &low.sentence, record.is_run().then_some(next))
     } else if results.exit_code == exit_code::VALID {
         // The history of another tool may have faults that Stormglass does not recognize.
-        let reason = results.coverage.reason.as_str();
-        let reason = reason.strip_suffix(" under no faults.").filter(|_| !record.is_run()).unwrap_or(reason);
-        plain(Outcome::Valid, "No violation found", reason, None)
+        let coverage = &results.coverage;
+        let may_hide_faults = !record.is_run() && coverage.faults.iter().all(|fault| fault.installed == 0);
+        let reason = if may_hide_faults { succeeded(coverage.operations) } else { coverage.reason.clone() };
+        plain(Outcome::Valid, "No violation found", &reason, None)
     } else {
         unknown(record)
     }
@@ -94,17 +95,14 @@ pub(super) fn notes(record: &Record<'_>, outcome: Outcome) -> Vec<String> {
     if outcome == Outcome::Valid && record.is_run() {
         let allowing =
             results.checkers.0.iter().filter(|(_, it)| it.details.contains_key("allowed-anomaly-types"));
-        notes
-            .extend(allowing.filter_map(|(_, it)| {
-                Some(format!("The check found {}", it.reason.strip_prefix("found ")?))
-            }));
+        notes.extend(allowing.map(|(_, it)| format!("The check {}", it.reason)));
     }
     if outcome == Outcome::Violation {
         notes.extend(results.stopped_at_proof().then(|| early_end(record)));
         if results.exit_code == exit_code::INTERRUPTED {
             notes.push("The run was interrupted, and the violation is in the recorded part".to_owned());
         }
-        notes.extend(results.harness_failure().map(|cause| format!("The harness failed later: {cause}")));
+        notes.extend(results.harness_failure().map(later_failure));
     }
     if outcome != Outcome::NotRecovered && results.recovery.recovered == Some(false) {
         notes.push(format!("The system also did not recover. {}", sentence(&results.recovery.reason)));
@@ -201,7 +199,7 @@ pub(super) fn not_recovered(record: &Record<'_>) -> Explanation {
     let mut faults = faults.unwrap_or_default();
     // The system kept serving under the faults that began long before.
     cold::sort_by_key(&mut faults.0, |(attempt, _)| down_since.map(|time| attempt.time.abs_diff(time)));
-    let after = faults.phrase(record).map(|phrase| format!(" {}", phrase.replacen("during ", "after ", 1)));
+    let after = faults.phrase_after(record).map(|phrase| format!(" {phrase}"));
     let waited = results.recovery.seconds.map(|it| format!(" after a wait of {it:.1} s")).unwrap_or_default();
     let text = format!(
         "It was still unavailable{waited} at the end of the run. {}",

@@ -122,10 +122,11 @@ impl FaultRunner {
         took_effect
     }
 
-    fn show_change(&self, Step { id, fault, .. }: &Step, change: Option<&str>) {
+    fn show_change(&self, Step { id, fault, .. }: &Step, change: Option<&'static str>) {
         let mut changing = self.changing_faults.lock().unwrap_or_else(PoisonError::into_inner);
         match change {
-            Some(change) => changing.insert(*id, format!("{} {} ({change})", fault.class(), fault.kind())),
+            Some(doing) => changing
+                .insert(*id, super::Change { fault: format!("{} {}", fault.class(), fault.kind()), doing }),
             None => changing.remove(id),
         };
     }
