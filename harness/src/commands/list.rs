@@ -101,20 +101,15 @@ fn target(target: &dyn Adapter) -> Entry {
     let mut entry = Entry::new(&visible(target.name()), &visible(target.about().summary))
         .with("workloads", visible(&target.about().workloads.join(", ")))
         .with("processes", visible(&target.process_names("n1").join(", ")));
-    entry.missing =
-        target.missing(&TargetOptions { nodes: default_nodes(target), ..TargetOptions::default() });
-    if let Some(message) = &entry.missing {
-        entry.brief = format!("[needs {}] {}", package(message), entry.brief);
+    let options = TargetOptions { nodes: default_nodes(target), ..TargetOptions::default() };
+    entry.missing = target.missing(&options);
+    if entry.missing.is_some() {
+        let package = target.capabilities().installation.and_then(|it| it.missing_package(&options));
+        entry.brief = format!("[needs {}] {}", package.as_deref().unwrap_or("a program"), entry.brief);
     }
     target.options().iter().fold(entry, |entry, option| {
         entry.with("option", visible(&format!("{}: {}", option.name, option.summary)))
     })
-}
-
-/// Returns the package that a message of `Installation::missing` names, with its channel.
-fn package(message: &str) -> String {
-    let named = message.split_once("install the package ").and_then(|(_, rest)| rest.split(',').next());
-    named.unwrap_or("a program").replace('`', "")
 }
 
 fn workload(name: &str, workload: &dyn Workload) -> Entry {

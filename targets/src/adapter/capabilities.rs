@@ -59,6 +59,12 @@ pub trait Installation: Send + Sync {
     /// Returns a message if a required program is not installed, naming the package that provides it.
     fn missing(&self, options: &TargetOptions) -> Option<String>;
 
+    /// Returns the package that would provide the missing program, with its channel.
+    #[doc(hidden)]
+    fn missing_package(&self, _options: &TargetOptions) -> Option<String> {
+        None
+    }
+
     /// Returns the settings that differ from the server's own defaults and can affect a result.
     #[doc(hidden)]
     fn changed_settings(&self, _options: &TargetOptions) -> Vec<ChangedSetting> {

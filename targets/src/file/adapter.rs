@@ -226,30 +226,52 @@ impl Hunting for FileTarget {
     }
 }
 
-impl Installation for FileTarget {
-    fn missing(&self, options: &TargetOptions) -> Option<String> {
+/// A program that a target file needs and this machine lacks.
+struct MissingProgram<'a> {
+    program: String,
+    /// The key in `[packages]`, unless the user has chosen the program's path.
+    package: Option<&'a str>,
+}
+
+/// Writes `channel::package` in words, with `quote` around the package.
+fn package_name(key: &str, quote: &str) -> String {
+    match key.split_once("::") {
+        Some((channel, package)) => format!("{quote}{package}{quote} from {channel}"),
+        None => format!("{quote}{key}{quote}"),
+    }
+}
+
+impl FileTarget {
+    fn missing_program(&self, options: &TargetOptions) -> Option<MissingProgram<'_>> {
         let scope = self.placeholder_scope(options).ok()?;
-        let missing = self.definition.packages.iter().find_map(|(package, text)| {
+        self.definition.packages.iter().find_map(|(package, text)| {
             let alternatives = self.templates.render(text, &scope).ok()?;
             if alternatives.split(" | ").any(is_installed) {
                 return None;
             }
-            let program = alternatives.split(" | ").next()?;
-            let advice = match package.split_once("::") {
-                Some((channel, package)) => format!("; install the package `{package}` from {channel}"),
-                None => format!("; install the package `{package}`"),
-            };
+            let program = alternatives.split(" | ").next()?.to_owned();
             // A path from an option suggests that the user does not want the packaged program.
             let defaults = TargetOptions { options: Vec::new(), ..options.clone() };
             let default = self.placeholder_scope(&defaults).ok();
             let default = default.and_then(|scope| self.templates.render(text, &scope).ok());
             let is_chosen = program.contains('/') && default.as_ref() != Some(&alternatives);
-            let advice = if is_chosen { "" } else { advice.as_str() };
-            Some(format!("cannot find `{program}`{advice}"))
-        });
-        missing.or_else(|| {
-            self.render_stages(&self.node("n1"), &scope, &scope).ok()?.iter().find_map(Stage::missing)
+            Some(MissingProgram { program, package: (!is_chosen).then_some(package.as_str()) })
         })
+    }
+}
+
+impl Installation for FileTarget {
+    fn missing(&self, options: &TargetOptions) -> Option<String> {
+        if let Some(MissingProgram { program, package }) = self.missing_program(options) {
+            let advice = package.map(|key| format!("; install the package {}", package_name(key, "`")));
+            return Some(format!("cannot find `{program}`{}", advice.unwrap_or_default()));
+        }
+        let scope = self.placeholder_scope(options).ok()?;
+        self.render_stages(&self.node("n1"), &scope, &scope).ok()?.iter().find_map(Stage::missing)
+    }
+
+    fn missing_package(&self, options: &TargetOptions) -> Option<String> {
+        self.missing_program(options)?.package.map(|key| package_name(key, ""))
     }
 
     fn client_isolation(&self, options: &TargetOptions) -> Option<String> {

@@ -262,6 +262,10 @@ impl Installation for Redis {
             .or_else(|| usage.acknowledgements.needs_fsync().then(|| binary::lacks_waitaof(&binary))?)
     }
 
+    fn missing_package(&self, _options: &TargetOptions) -> Option<String> {
+        Some(self.package().to_owned())
+    }
+
     fn changed_settings(&self, options: &TargetOptions) -> Vec<ChangedSetting> {
         Settings::read(options).map(|settings| config::changed(&settings, options.nodes)).unwrap_or_default()
     }

@@ -231,6 +231,10 @@ impl Installation for RedisLock {
         binary::missing(&binary::chosen(options, binary::REDIS), binary::REDIS)
     }
 
+    fn missing_package(&self, _options: &TargetOptions) -> Option<String> {
+        Some(binary::REDIS.to_owned())
+    }
+
     fn changed_settings(&self, _options: &TargetOptions) -> Vec<ChangedSetting> {
         ChangedSetting::new("save", "\"\"", crate::systems::redis::DEFAULT_SAVE).into_iter().collect()
     }

@@ -17,8 +17,8 @@ use tokio::task::JoinHandle;
 
 /// The UDP port on which agents answer probes. It must be reachable between nodes.
 pub const PORT: u16 = 27_077;
-/// The reason that an agent gives if another process has [`PORT`].
-pub(crate) const PORT_TAKEN: &str = "another run or program has it";
+/// The key among an agent's facts that is true if its probe port was in use.
+pub(crate) const PORT_TAKEN: &str = "probe_port_taken";
 const REPLY_TIMEOUT: Duration = Duration::from_millis(250);
 /// Probes are resent because a busy machine may lose one to a full queue.
 const RESEND_INTERVAL: Duration = Duration::from_millis(60);

@@ -62,7 +62,7 @@ struct Agent {
     node: LocalNode,
     firewall: Mutex<Firewall>,
     host_clock: Mutex<HostClock>,
-    prober: Result<Prober, String>,
+    prober: std::io::Result<Prober>,
     outbox: Outbox,
 }
 
@@ -202,16 +202,14 @@ impl Agent {
                 home.clone(),
                 options.host_clock.clone(),
             )),
-            prober: Prober::open(prober::PORT)
-                .await
-                .map_err(|error| match error.kind() {
-                    std::io::ErrorKind::AddrInUse => prober::PORT_TAKEN.to_owned(),
-                    _ => error.to_string(),
-                })
-                .map_err(|error| format!("UDP port {} cannot be used for probes: {error}", prober::PORT)),
+            prober: Prober::open(prober::PORT).await,
             home: home.clone(),
             outbox,
         }
+    }
+
+    fn is_port_taken(&self) -> bool {
+        self.prober.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::AddrInUse)
     }
 
     async fn hello(&self, options: &AgentOptions) -> Hello {
@@ -224,6 +222,7 @@ impl Agent {
                 "kernel": host_info::kernel(),
                 "user": nix::unistd::geteuid().as_raw(),
                 "packet_filter": self.firewall.lock().await.name(),
+                (prober::PORT_TAKEN): self.is_port_taken(),
             }),
         }
     }
@@ -303,7 +302,17 @@ impl Agent {
     async fn probe(&self, peers: &[IpAddr]) -> Result<Answer, String> {
         let prober = match &self.prober {
             Ok(prober) => prober,
-            Err(reason) => return Ok(Answer::Cannot(reason.clone())),
+            Err(error) => {
+                let cause = if self.is_port_taken() {
+                    "another run or program has it".to_owned()
+                } else {
+                    error.to_string()
+                };
+                return Ok(Answer::Cannot(format!(
+                    "UDP port {} cannot be used for probes: {cause}",
+                    prober::PORT
+                )));
+            }
         };
         let mut result = prober.probe(peers).await;
         let mut firewall = self.firewall.lock().await;

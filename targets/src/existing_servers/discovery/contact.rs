@@ -23,8 +23,22 @@ pub(super) struct Found<'a> {
     pub(super) warnings: Vec<String>,
 }
 
-/// Contacts the endpoints and discovers the other servers. The error has the cause and the remedy.
-pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result<Found<'a>, String> {
+/// Why the first contact failed.
+pub(super) struct ContactError {
+    /// The cause and the remedy.
+    pub(super) message: String,
+    /// Whether the servers answered, and belong to different systems.
+    pub(super) is_mismatch: bool,
+}
+
+impl From<String> for ContactError {
+    fn from(message: String) -> Self {
+        ContactError { message, is_mismatch: false }
+    }
+}
+
+/// Contacts the endpoints and discovers the other servers.
+pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result<Found<'a>, ContactError> {
     let mut survey = Survey::new(&access.store, settings.limit);
     let (mut sentinels, mut warnings) = (access.sentinels.clone(), Vec::new());
     let given = match &mut sentinels {
@@ -40,7 +54,9 @@ pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result
         check_independent(&given)?;
         survey.members = given;
     } else {
-        admit_given(&mut survey, given).await?;
+        admit_given(&mut survey, given)
+            .await
+            .map_err(|message| ContactError { message, is_mismatch: true })?;
         warnings.extend(
             survey.aliases.iter().map(|(alias, address)| {
                 format!("{alias} and {address} are the same server; using {address}")
@@ -58,7 +74,7 @@ pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result
                 let address = &survey.members[0].address;
                 let read = within(settings.limit, etcd.count_keys(address)).await;
                 if let Err(Problem::Refused(text)) = read.map_err(probe_etcd::problem) {
-                    return Err(format!("{address}: {text}"));
+                    return Err(format!("{address}: {text}").into());
                 }
             }
         }

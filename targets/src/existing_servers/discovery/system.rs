@@ -152,7 +152,7 @@ impl System {
             found = contact::first(settings, access).await;
         }
         let Found { survey, sentinels, warnings } =
-            found.map_err(|error| mention(&access.variables, error))?;
+            found.map_err(|error| mention(&access.variables, error.message))?;
         let addresses: Vec<_> = survey.members.iter().map(|member| member.address.clone()).collect();
         for (index, address) in addresses.iter().enumerate() {
             known.add(&format!("n{}", index + 1), address);
@@ -349,11 +349,11 @@ fn primaries(servers: &[Server]) -> Vec<String> {
 }
 
 /// Returns whether credentials or certificates could remove the error of a first contact.
-fn asks_for_login(kind: Kind, error: &str) -> bool {
+fn asks_for_login(kind: Kind, error: &contact::ContactError) -> bool {
     match kind {
-        Kind::Redis => error.contains("NOAUTH"),
+        Kind::Redis => error.message.contains("NOAUTH"),
         // A missing client certificate can show as any error of the connection.
-        Kind::Etcd => !error.contains("one system"),
+        Kind::Etcd => !error.is_mismatch,
     }
 }
 

@@ -42,7 +42,7 @@ use crate::agent::prober::PORT_TAKEN;
 use crate::agent::{AgentNode, HostClockUse};
 use crate::nodes::cluster::{NodeHandle, futures_all};
 use crate::nodes::node::{DATA, LOG};
-use crate::nodes::{Answer, Node, OnCrash, Task};
+use crate::nodes::OnCrash;
 pub use clean::{CleanScope, clean};
 use credentials::Credentials;
 pub use error::SshError;
@@ -132,7 +132,7 @@ pub async fn create(
         }
     }
     for host in &hosts {
-        if host.is_busy().await {
+        if host.is_busy() {
             errors.push(SshError::Busy { host: host.session.host.to_string() });
         }
     }
@@ -243,8 +243,8 @@ struct Host {
 
 impl Host {
     /// Returns whether the agent found its probe port in use.
-    async fn is_busy(&self) -> bool {
-        matches!(self.agent.node.perform(Task::Probe(Vec::new())).await, Ok(Answer::Cannot(reason)) if reason.contains(PORT_TAKEN))
+    fn is_busy(&self) -> bool {
+        self.agent.node.hello().facts[PORT_TAKEN] == true
     }
 
     fn agent_host(&self) -> AgentHost {
