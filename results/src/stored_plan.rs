@@ -62,6 +62,9 @@ pub struct StoredPlan {
     /// The isolation level that the clients asked the database for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_isolation: Option<String>,
+    /// Whether the servers keep no data on disk.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub diskless: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kept_cluster: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]

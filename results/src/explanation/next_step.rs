@@ -19,7 +19,7 @@ fn advice(record: &Record<'_>, evidence: &Evidence, shape: Shape<'_>, has_releas
         // One address can lead to several replicas.
         has_replicas: record.plan.nodes.len() != 1 || !record.plan.endpoints.is_empty(),
         // Maelstrom's protocol gives a program no disk.
-        has_disk: !record.plan.is_maelstrom(),
+        has_disk: !record.plan.diskless && !record.plan.is_maelstrom(),
     };
     let has = |f: &str| quoted(evidence).iter().any(|it| it.f == f);
     let is_duplicate_id = has("generate") && anomaly_name(anomaly(evidence)) == "duplicated";

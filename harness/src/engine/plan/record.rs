@@ -55,6 +55,7 @@ impl Plan {
             rerun: self.rerun.clone(),
             versions: [("stormglass".to_owned(), env!("CARGO_PKG_VERSION").to_owned())].into(),
             initial: initial::record(&self.initial),
+            diskless: !self.target.about().uses_disk,
             fail_on_timeout: self.fail_on_timeout,
             log_rules: Some(self.log_rules.clone()).filter(|rules| *rules != LogRules::default()),
             ..StoredPlan::default()
