@@ -121,7 +121,7 @@ class RealStages(unittest.TestCase):
         selections = {}
         for command in (command for stage in self.stages.values() for command in stage["run"]):
             binary, _, arguments = command.partition(" -- ")
-            if words := set(shlex.split(arguments)) - {"--ignored"}:
+            if "cargo test" in binary and (words := set(shlex.split(arguments)) - {"--ignored"}):
                 skipped = {word.removeprefix("--skip=") for word in words if word.startswith("--skip=")}
                 selected = {word for word in words if not word.startswith("--skip=")}
                 selections.setdefault((binary, "--ignored" in arguments), []).append((selected, skipped))
