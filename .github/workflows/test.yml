@@ -21,10 +21,6 @@ jobs:
       image: rust:1.95-bookworm
       options: --privileged --init
     timeout-minutes: 90
-    env:
-      # The job builds once, and the runner's disk is small.
-      CARGO_INCREMENTAL: 0
-      CARGO_PROFILE_DEV_DEBUG: 0
     steps:
       - uses: actions/checkout@v7
       # The checkout belongs to another user than the container's.

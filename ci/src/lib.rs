@@ -3,10 +3,10 @@
 //! | file | purpose |
 //! |---|---|
 //! | `ci/setup.sh` | installs the Debian packages that the tests need |
-//! | `ci/test` | runs format checks, lints, tests and canaries |
+//! | `ci/quick-test` | runs the tests that need no root and no packages |
+//! | `ci/test` | runs those, all other tests, format checks and lints |
 //! | `ci/nightly`, `ci/stages.toml` | the long tests, in stages |
 //! | `ci/api/` | keeps the released exports, and reports new ones |
-//! | `ci/canary` | one seeded bug that must be caught, one correct run that must be valid |
 //! | `src/stormglass.rs` | runs the binary for measurements |
 //! | `src/bin/presets.rs` | measures the presets of quorum-kv for `docs/about/measurements.md` |
 //! | `src/bin/soak/` | repeats every fault many times and looks for leaks |

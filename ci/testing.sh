@@ -1,0 +1,17 @@
+# shellcheck shell=bash
+# What ci/quick-test and ci/test share. Both read this file at the repository's root.
+
+# The runs of tests fail on purpose, and do not belong in a job summary.
+unset GITHUB_STEP_SUMMARY
+# Most tests wait for servers.
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) + 1))}
+
+# The integration tests that ci/quick-test runs. The unit tests cover the other crates.
+export QUICK_TARGETS="--test=canary --test=failures --test=tidy"
+# The unit tests that it leaves to ci/test: one takes minutes, and the others need a Python package.
+export REFERENCE_TABLE=every_workload_judges_every_reference_store
+export JUNIT_TESTS=suite::output_tests::
+
+# Every call selects the whole workspace. With other packages, the features could differ, and libraries would be
+# built twice.
+run_tests() { cargo test --workspace --locked --no-fail-fast "$@"; }
