@@ -151,6 +151,7 @@ stormglass_clock_code:
 // system call, at which the tracer stops it. Never returns.
     .balign 16
 .Lclock_observe:
+    sub sp, sp, 16                  // the vDSO reads the word at sp, to order its read of the counter
     adr x19, .Lclock_code
     add x19, x19, {page}
     add x20, x19, {seen}
