@@ -306,6 +306,9 @@ pub fn run_behind_a_filter() -> ExitCode {
 /// Attaching waits for a thread whose signal handler would return into the patched bytes.
 pub fn of_an_interrupted_reader() -> Result<(), Skip> {
     require_clock_faults()?;
+    if !cfg!(target_arch = "x86_64") {
+        return Err(Skip("only on x86-64 can a process single-step itself".to_owned()));
+    }
     let mut program = Program::with_pipes(scenario("clock-handler"));
     assert_ahead(&mut program, 0);
     let pid = program.pid();
