@@ -5,6 +5,7 @@ pub mod cold {
     pub use crate::cold::{map, set, sort, sort_by, sort_by_key};
 }
 
+pub use crate::compat::sentences::whereabouts;
 pub use crate::exercise::{Accesses, Exercise, is_untested};
 #[cfg(feature = "invariants")]
 pub use crate::invariants::bank::{GrowingBank, with_final_balances};

@@ -7,6 +7,7 @@
 pub(crate) mod consistency;
 pub(crate) mod formats_and_invariants;
 pub(crate) mod models;
+pub(crate) mod sentences;
 
 pub(crate) mod root {
     #[cfg(feature = "invariants")]

@@ -3,6 +3,7 @@
 //! The phrases here are part of that format, and must not follow changes to the checkers' wording.
 
 use checkers::internal::Particulars;
+pub(crate) use checkers::internal::whereabouts;
 use checkers::{Evidence, Value};
 
 pub(crate) fn particulars(evidence: &Evidence) -> Particulars {
@@ -35,13 +36,6 @@ pub(crate) fn particulars(evidence: &Evidence) -> Particulars {
         }
         _ => Particulars::default(),
     }
-}
-
-/// Returns the part of a sentence about lost data that says which replicas have the data.
-pub(crate) fn whereabouts(sentence: &str) -> Option<&str> {
-    let start =
-        sentence.rfind("; the replicas diverge: ").or_else(|| sentence.rfind("; it is lost everywhere: "))?;
-    sentence.get(start + "; ".len()..)
 }
 
 fn leading_value(text: &str) -> Option<Value> {
