@@ -127,6 +127,9 @@ def items(tokens: Tokens, module: Item, folder: Path) -> Iterator[Item]:
         if kind == "mod":
             if body is None:
                 file = folder / f"{item.name}.rs"
+                # The files for different architectures export the same names. Their paths start beside this file.
+                if named := re.search(r'path="(.*?)"', attributes):
+                    file = folder.parent / named[1]
                 body = tokenize(file if file.exists() else folder / item.name / "mod.rs")
             item.inside = list(items(body, item, folder / item.name))
         elif kind == "impl":
