@@ -26,6 +26,8 @@ use crate::engine::lookup::is_file_name;
 const MAX_INCONCLUSIVE: u32 = 10;
 /// The report of the run has the rest.
 const MAX_OTHER_FAILURES: usize = 3;
+/// A very small case tests nothing with hundreds of seeds.
+const MAX_UNCOUNTED_LINES: u32 = 3;
 
 type AnyError = Box<dyn std::error::Error>;
 /// The first word of the answer for a case, and its text.
@@ -112,6 +114,7 @@ fn confirm_case(
     let (mut clean, mut inconclusive, mut last, decided) = (0, 0, None, Interrupt::default());
     let sampler =
         Sampler { stop_at: &wanted, scratch: &args.out, interrupt, is_cancelled: &|| decided.is_raised() };
+    let mut uncounted = 0;
     let work = |scenario: &Scenario| sampler.take(scenario);
     // The order of arrival would favor the runs that end early.
     pool::each(seeds.map(|seed| base.with_seed(seed)), jobs, Order::Fixed(jobs), work, |scenario, sample| {
@@ -122,7 +125,10 @@ fn confirm_case(
         let has_failed = !sample.failures.is_empty();
         let is_clean = is_tested && sample.is_clean();
         if !is_clean && !has_failed {
-            say("not counted", &format!("{name}, seed {}: {}", scenario.seed(), sample.reason));
+            uncounted += 1;
+            if uncounted <= MAX_UNCOUNTED_LINES {
+                say("not counted", &format!("{name}, seed {}: {}", scenario.seed(), sample.reason));
+            }
         }
         *(if is_clean { &mut clean } else { &mut inconclusive }) += 1;
         if !is_clean {
@@ -135,6 +141,9 @@ fn confirm_case(
         }
         ControlFlow::Continue(())
     });
+    if uncounted > MAX_UNCOUNTED_LINES {
+        say("not counted", &format!("{name}, {uncounted} runs in all"));
+    }
     match last {
         _ if clean >= needed_with_listed && rate.failures == 0 && has_rate => {
             let text = format!("{name} did not fail, but it is too rare to prove a fix.");
