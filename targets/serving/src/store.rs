@@ -111,6 +111,16 @@ pub enum Syncing {
 const FILE: &str = "store";
 const NEW_FILE: &str = "store.new";
 const LOCK: &str = "lock";
+
+#[derive(Debug)]
+struct DirectoryLock(fs::File);
+
+impl Drop for DirectoryLock {
+    /// Closing is not enough: a child that another thread is starting has a copy of the descriptor until its `exec`.
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
+    }
+}
 /// Holds the server's identity, separate from the core's keys.
 const OWNER: TableDefinition<'_, (), &[u8]> = TableDefinition::new("owner");
 const DATA: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("data");
@@ -121,7 +131,7 @@ pub struct Store {
     database: Database,
     path: PathBuf,
     /// Prevents a second server from opening the directory and losing acknowledged writes.
-    _lock: fs::File,
+    _lock: DirectoryLock,
 }
 
 impl Store {
@@ -163,7 +173,7 @@ impl Store {
         fs::rename(&new, &path).map_err(at("rename to", &path))?;
         let names = fs::File::open(directory).and_then(|directory| directory.sync_all());
         names.map_err(at("fsync", directory))?;
-        Ok((Store { database, path, _lock: lock }, identity, stored))
+        Ok((Store { database, path, _lock: DirectoryLock(lock) }, identity, stored))
     }
 }
 
