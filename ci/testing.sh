@@ -8,9 +8,10 @@ export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) + 1))}
 
 # The integration tests that ci/quick-test runs. The unit tests cover the other crates.
 export QUICK_TARGETS="--test=canary --test=failures --test=tidy"
-# The unit tests that it leaves to ci/test: one takes minutes, and the others need a Python package.
+# The unit tests that it leaves to ci/test: one takes minutes, and the others need junitparser or OpenSSH.
 export REFERENCE_TABLE=every_workload_judges_every_reference_store
 export JUNIT_TESTS=suite::output_tests::
+export SSH_TESTS=ssh::user_config::
 
 # Every call selects the whole workspace. With other packages, the features could differ, and libraries would be
 # built twice.
