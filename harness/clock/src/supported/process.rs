@@ -96,12 +96,14 @@ pub fn stack_pointer(pid: i32, tid: i32) -> Option<u64> {
     u64::from_str_radix(stack, 16).ok()
 }
 
-/// Returns the first argument of a stopped thread's system call.
+/// Returns the descriptors of a thread's epoll instances.
 #[cfg(target_arch = "aarch64")]
-pub fn first_argument(tid: i32) -> Option<u64> {
-    let call = std::fs::read_to_string(format!("/proc/{tid}/syscall")).ok()?;
-    let argument = call.split_whitespace().nth(1)?.strip_prefix("0x")?;
-    u64::from_str_radix(argument, 16).ok()
+pub fn epoll_descriptors(tid: i32) -> Vec<u64> {
+    let descriptors = std::fs::read_dir(format!("/proc/{tid}/fd")).into_iter().flatten().flatten();
+    let epolls = descriptors.filter(|descriptor| {
+        std::fs::read_link(descriptor.path()).is_ok_and(|file| file.as_os_str() == "anon_inode:[eventpoll]")
+    });
+    epolls.filter_map(|descriptor| descriptor.file_name().to_str()?.parse().ok()).collect()
 }
 
 /// Returns whether a signal waits that the thread does not block.

@@ -4,8 +4,6 @@
 //! `svc` and forgets the call. See `do_signal` in `arch/arm64/kernel/signal.c`. A signal that arrives while
 //! the thread is borrowed is therefore handled as if it had arrived just before the call.
 
-use std::path::Path;
-
 use nix::errno::Errno;
 
 use super::super::prologue::SYSTEM_CALL;
@@ -16,7 +14,6 @@ use super::super::{memory, process};
 pub const OTHER_RESUMED_CALLS: &[i64] = &[];
 
 // From linux/elf.h and asm/ptrace.h.
-const NT_ARM_SYSTEM_CALL: i32 = 0x404;
 const NT_ARM_SVE: i32 = 0x405;
 const NT_ARM_SSVE: i32 = 0x40b;
 /// The offset of `flags` in `struct user_sve_header`.
@@ -86,27 +83,20 @@ pub fn for_code(saved: &Registers, start: u64, stack: u64) -> Registers {
 }
 
 /// Returns the registers that repeat an interrupted `epoll_wait`, or `None` if it must fail.
+///
+/// The result has overwritten the descriptor, and ptrace does not show the kernel's copy. It is known only if
+/// the process has no other.
 pub fn for_epoll_restart(tid: i32, registers: &Registers) -> Option<Registers> {
     let call = registers.pc.wrapping_sub(SYSTEM_CALL.len() as u64);
-    if !is_system_call(tid, call) || process::has_pending_signal(tid) {
+    // A signal handler may have just returned here. With a signal mask, the program relies on its EINTR.
+    let has_mask = registers.regs[4] != 0;
+    if has_mask || !is_system_call(tid, call) || process::has_pending_signal(tid) {
         return None;
     }
-    let descriptor = overwritten_argument(tid)?;
-    // If a signal handler has just returned to this place, the argument is that of `rt_sigreturn`.
-    let file = std::fs::read_link(format!("/proc/{tid}/fd/{}", descriptor as i32)).ok()?;
+    let [descriptor] = process::epoll_descriptors(tid)[..] else { return None };
     let mut again = Registers { pc: call, ..*registers };
     again.regs[0] = descriptor;
-    (file == Path::new("anon_inode:[eventpoll]")).then_some(again)
-}
-
-/// Returns the first argument of the last system call, whose register now holds the result. Only `/proc`
-/// shows the kernel's copy, and only for a thread that is in a call.
-fn overwritten_argument(tid: i32) -> Option<u64> {
-    let set_call = |number: i32| ptrace::set_register_set(tid, NT_ARM_SYSTEM_CALL, &number.to_ne_bytes());
-    set_call(libc::SYS_epoll_pwait as i32).ok()?;
-    let argument = process::first_argument(tid);
-    set_call(-1).ok()?;
-    argument
+    Some(again)
 }
 
 /// Returns whether restoring these registers would start an interrupted sleep from the beginning. The kernel
