@@ -68,6 +68,14 @@ if [ "${1:-}" = --engines ]; then
     want openssl openssl
     want curl curl
 fi
+# Only ci/arm64/run needs these.
+if [ "${1:-}" = --arm64 ]; then
+    want aarch64-linux-gnu-gcc gcc-aarch64-linux-gnu
+    [ -e /usr/aarch64-linux-gnu/lib/libc.so ] || missing+=(libc6-dev-arm64-cross)
+    want qemu-system-aarch64 qemu-system-arm
+    want cpio cpio
+    want jq jq
+fi
 
 if ! command -v cargo >/dev/null; then
     echo "setup: cargo is missing; install Rust 1.95 or later with rustup, then run this again" >&2
