@@ -144,13 +144,18 @@ impl Secrets {
             let mut bytes = vec![0; (length - from).min((CHUNK_BYTES + overlap) as u64) as usize];
             file.read_exact_at(&mut bytes, from)?;
             let mut found = self.find(&bytes);
-            if path.extension().is_some_and(|it| it == "json" || it == "jsonl") {
+            // These have the user's own fields and numbers, and no verdict depends on them.
+            let is_events = path.ends_with(EVENTS);
+            if !is_events && path.extension().is_some_and(|it| it == "json" || it == "jsonl") {
                 found.retain(|place| !is_json_structure(&bytes, place));
             }
             if !found.is_empty() {
                 // The next chunk has the whole of a secret that begins in the overlap.
                 found.retain(|place| place.start < CHUNK_BYTES);
-                found.into_iter().for_each(|place| bytes[place].fill(b'*'));
+                for place in found {
+                    let must_stay_a_number = is_events && bytes[place.clone()].iter().all(u8::is_ascii_digit);
+                    bytes[place].fill(if must_stay_a_number { b'1' } else { b'*' });
+                }
                 // Servers often make a file with a key read-only.
                 let mode = file.metadata()?.permissions().mode();
                 fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o200))?;

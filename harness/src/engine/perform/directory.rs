@@ -199,10 +199,13 @@ impl Storage for Directory<'_> {
         if let Some((simulation, trace)) = simulated {
             let summary = simulated::summary(trace);
             record.simulation = Some(summary.clone());
-            Simulation::write_events(self.dir)?;
             simulation.write_logs(self.dir)?;
             simulation.write_journal(self.dir)?;
             self.dir.write_plan(&record.to_json())?;
+            // The events have the secret options, and an error after them would skip the masking.
+            if let Err(error) = Simulation::write_events(self.dir) {
+                tracing::warn!(%error, "cannot keep the events for a replay");
+            }
             let seconds = recorder.now() as f64 / 1e9;
             self.progress.println(&format!("simulated {seconds:.1} s; trace {}", summary.trace));
         }

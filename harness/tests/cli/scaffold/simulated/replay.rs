@@ -84,6 +84,11 @@ fn a_replay_goes_on_after_a_crash_that_a_failed_fsync_excuses() {
 fn the_events_have_no_secret_option() {
     let project = Project::new("python");
     project.edit("target.toml", "[options]", "[options]\ntoken = { default = '', secret = true }");
-    project.execute(&format!("stormglass run target.toml {SHORT} -f none --opt token=swordfish-42"));
-    assert!(project.read("runs/latest/events.jsonl").contains(r#""token":"************""#));
+    project.edit("target.toml", "[options]", "[options]\npin = { default = 0, secret = true }");
+    project.execute(&format!(
+        "stormglass run target.toml {SHORT} -f none --opt token=swordfish-42 --opt pin=48151623"
+    ));
+    let events = project.read("runs/latest/events.jsonl");
+    assert!(events.contains(r#""token":"************""#));
+    assert!(events.contains(r#""pin":11111111"#));
 }
