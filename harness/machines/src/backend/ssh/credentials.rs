@@ -101,7 +101,8 @@ impl Credentials {
         offers.splice(..0, certified);
 
         let mut others = others.into_iter().filter(|_| uses_whole_agent);
-        offers.extend(others.by_ref().take(AGENT_KEYS_BEFORE_FILES));
+        let room = AGENT_KEYS_BEFORE_FILES.saturating_sub(offers.len());
+        offers.extend(others.by_ref().take(room));
         offers.extend(from_files);
         offers.extend(others);
         let password = std::env::var(PASSWORD).ok().filter(|password| !password.is_empty());
@@ -131,7 +132,7 @@ fn configured_files(config: &HostConfig, home: Option<&Path>) -> Vec<PathBuf> {
     let mut files = config.identities.clone();
     if files.is_empty() || !config.identities_only {
         let usual = DEFAULT_KEYS.iter().filter_map(|name| Some(home?.join(".ssh").join(name)));
-        files.extend(usual);
+        files.extend(usual.filter(|file| !config.identities.contains(file)));
     }
     files.retain(|file| KeyFile::exists(file));
     files

@@ -102,6 +102,8 @@ impl HostConfig {
             None | Some(AGENT_SOCKET) => socket_in(AGENT_SOCKET),
             Some(socket) => socket.strip_prefix('$').map_or_else(|| Some(path(socket)), socket_in),
         };
+        // A shared configuration can name an agent that this machine lacks, such as in a container.
+        let agent = agent.map(|named| socket_in(AGENT_SOCKET).filter(|_| !named.exists()).unwrap_or(named));
         HostConfig {
             known_as: alias.unwrap_or_else(|| host.clone()),
             identities: values(settings, "identityfile").map(path).collect(),
