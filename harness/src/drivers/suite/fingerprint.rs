@@ -18,13 +18,17 @@ use crate::engine::secrets::without_secrets;
 use crate::engine::workload_file::Custom;
 use crate::faults::schedule::MAX_FILE_MIB;
 
-/// Returns the SHA-256 of the running program.
+/// Returns a digest that tells the running program from other builds.
+///
+/// Builds do not collide on purpose, so a checksum is enough. SHA-256 takes seconds on some processors.
 pub(crate) fn program() -> io::Result<String> {
-    let (mut file, mut digest, mut buffer) = (File::open(THIS_PROGRAM)?, Sha256::new(), vec![0; 1 << 16]);
+    let mut file = File::open(THIS_PROGRAM)?;
+    let mut checksum = flate2::Crc::new();
+    let mut buffer = vec![0; 1 << 16];
     while let count @ 1.. = file.read(&mut buffer)? {
-        digest.update(&buffer[..count]);
+        checksum.update(&buffer[..count]);
     }
-    Ok(HEXLOWER.encode(&digest.finalize()))
+    Ok(of_text(&format!("{} {}", checksum.amount(), checksum.sum())))
 }
 
 /// Returns a digest of the arguments of a run, and of the files that they name.
