@@ -230,7 +230,9 @@ async fn the_documented_lines_are_sent_and_accepted() {
     assert_eq!(open(&programs, &dialogue, 3).await.invoke(&op).await, done);
     assert_eq!(read(&mut first, "r0").await, done);
 
-    let (dir, table) = (TestDir::new(), page.split("```").find_map(|block| block.strip_prefix("toml")));
-    let file = dir.file("own.toml", &format!("{}[node]\ncommand = 'true'", table.unwrap()));
+    let guide = include_str!("../../../docs/own/clients.md");
+    let table = guide.split("```").find_map(|block| block.strip_prefix("toml")).unwrap();
+    let dir = TestDir::new();
+    let file = dir.file("own.toml", &format!("workloads = ['register']{table}[node]\ncommand = 'true'"));
     targets::file::load(Path::new(&file)).unwrap();
 }
