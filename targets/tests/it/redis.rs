@@ -46,8 +46,11 @@ async fn clients_follow_a_sentinel_failover() {
     }
     // Sentinels report the new epoch once the replicas are reconfigured.
     loop {
-        let after = cluster.target.status(&cluster.nodes[1]).await.unwrap();
-        if after.term > before.term {
+        // A Sentinel closes all connections of a server that it reconfigures.
+        let after = cluster.target.status(&cluster.nodes[1]).await;
+        if let Ok(after) = &after
+            && after.term > before.term
+        {
             assert_ne!(after.leader, before.leader, "an epoch has one primary");
             return;
         }
