@@ -5,21 +5,29 @@ import "./hunt.css";
 import {count, el, plural, table} from "./dom.js";
 import {banner, card, commandBox, linkButton} from "./widgets.js";
 
-/** @typedef {{fingerprint: string, sentence: string, remark: ?string, frequency: string, shrunk: ?string, rerun: string, folder: ?string}} Finding */
+/** @typedef {{fingerprint: string, folder: ?string}} Weaker */
+/** @typedef {{fingerprint: string, sentence: string, remark: ?string, frequency: string, shrunk: ?string, rerun: string, folder: ?string, also: Weaker[]}} Finding */
 /** @typedef {{runs: number, faults: number, operations: number, failed: number}} Cell */
 /**
  * @typedef {{title: string, exit_code: number, command: string, seed: string, effort: string, speed: ?string, points: ?string, doubt: ?string, findings: Finding[],
  *   workloads: string[], varieties: string[], cells: Record<string, Record<string, Cell>>, gaps: [string, string[]][]}} Hunt
  */
 
+/** @param {Weaker} finding */
+function weakerResult({fingerprint, folder}) {
+  return el("p", {}, el("b", {}, "Also in that run: "), folder ? el("a", {href: folder + "/run/report.html"}, fingerprint) : fingerprint);
+}
+
 /** @param {Finding} finding */
-function findingResult({fingerprint, sentence, remark, frequency, shrunk, rerun, folder}) {
+function findingResult({fingerprint, sentence, remark, frequency, shrunk, rerun, folder, also}) {
   return el("article", {class: "run-result"},
     el("div", {class: "run-head"}, el("span", {class: "cell is-" + (remark ? "unknown" : "invalid"), "aria-hidden": "true"}, remark ? "≈" : "✕"),
       el("h3", {}, fingerprint),
       folder && [linkButton("ISSUE.md", folder + "/ISSUE.md", {class: "no-print"}), linkButton("Open report", folder + "/run/report.html", {class: "primary no-print"})]),
-    el("p", {class: "small muted"}, [remark, frequency, shrunk].filter(Boolean).join(" · ")),
-    el("p", {}, sentence), commandBox(rerun));
+    el("p", {class: "small muted"}, [remark, frequency].filter(Boolean).join(" · ")),
+    el("p", {}, el("b", {}, "First run: "), sentence), commandBox(rerun),
+    also.map(weakerResult),
+    shrunk && el("p", {}, el("b", {}, "Shrinking: "), shrunk));
 }
 
 /** @param {Cell | undefined} cell */

@@ -39,7 +39,7 @@ impl Hunt {
                 + "\n"
         };
         let mut table = row("fault", &|name| text(name)) + &row("---", &|_| "---".to_owned());
-        for variety in &self.varieties {
+        for variety in self.reached_varieties() {
             table += &row(&text(variety), &|workload| match self.cell(workload, variety) {
                 Cell { runs: 0, .. } => "–".to_owned(),
                 Cell { runs, faults, operations, .. } => format!("{runs} / {faults} / {operations}"),

@@ -436,6 +436,28 @@ impl Hunt {
         format!("{} of {}, first after {:.1} s", finding.count, counted(self.runs, "run"), finding.seconds)
     }
 
+    /// Returns the findings that are listed on their own, each with the weaker anomalies of its run. Those that fail
+    /// the hunt come first.
+    pub fn listed(&self) -> Vec<(&Finding, Vec<&Finding>)> {
+        let weaker_of =
+            |main: &Finding| self.findings.iter().filter(|other| self.main_of(other) == Some(main)).collect();
+        let own = || self.findings.iter().filter(|finding| self.main_of(finding).is_none());
+        let failing = own().filter(|finding| finding.fails());
+        let apart = own().filter(|finding| !finding.fails());
+        failing.chain(apart).map(|finding| (finding, weaker_of(finding))).collect()
+    }
+
+    /// Returns the stronger anomaly under which a finding is listed.
+    fn main_of(&self, finding: &Finding) -> Option<&Finding> {
+        let main = finding.beside.as_ref().filter(|_| finding.fails())?;
+        self.findings.iter().find(|it| it.fingerprint == *main && it.fails() && it.beside.is_none())
+    }
+
+    /// Returns the varieties that took effect in a run.
+    fn reached_varieties(&self) -> Vec<&String> {
+        self.varieties.iter().filter(|name| self.total(name).runs > 0).collect()
+    }
+
     /// Returns lists of what no run has tested, each with a label.
     pub fn gaps(&self) -> Vec<(String, Vec<String>)> {
         let is_cut_off = |name: &String| self.cut_off_runs.iter().any(|run| run.workload == *name);

@@ -10,7 +10,11 @@ use crate::text::{visible, visible_command};
 impl Hunt {
     /// Renders `index.html`.
     pub fn page(&self) -> String {
-        let finding = |finding: &Finding| {
+        // A stored name must not become a link to another site.
+        let folder =
+            |finding: &Finding| finding.folder.as_ref().map(|folder| format!("./{}", address(folder)));
+        let weaker = |finding: &Finding| json!({"fingerprint": visible(&finding.fingerprint), "folder": folder(finding)});
+        let finding = |(finding, others): (&Finding, Vec<&Finding>)| {
             json!({
                 "fingerprint": visible(&finding.fingerprint),
                 "sentence": visible(&finding.sentence),
@@ -18,8 +22,8 @@ impl Hunt {
                 "frequency": self.frequency(finding),
                 "shrunk": finding.shrinking().map(visible),
                 "rerun": visible_command(&finding.rerun),
-                // A stored name must not become a link to another site.
-                "folder": finding.folder.as_ref().map(|folder| format!("./{}", address(folder))),
+                "folder": folder(finding),
+                "also": others.into_iter().map(weaker).collect::<Vec<Value>>(),
             })
         };
         let (title, effort) =
@@ -33,9 +37,9 @@ impl Hunt {
             "speed": self.speed(),
             "points": self.point_coverage().map(|line| crate::coverage::capitalized(&line) + "."),
             "doubt": self.doubt().as_deref().map(visible),
-            "findings": self.findings.iter().map(finding).collect::<Vec<Value>>(),
+            "findings": self.listed().into_iter().map(finding).collect::<Vec<Value>>(),
             "workloads": self.workloads,
-            "varieties": self.varieties,
+            "varieties": self.reached_varieties(),
             "cells": self.cells,
             "gaps": self.gaps(),
         });

@@ -55,10 +55,27 @@ fn passes_only_after_enough_tests_and_fails_junit_otherwise() {
 fn names_what_was_never_reached() {
     let text = tested(9).markdown();
     assert!(text.contains("| kill | 9 / 9 / 900 | – |"), "{text}");
+    assert!(!text.contains("| pause |"), "{text}");
     assert!(
         text.contains("Workloads never reached: lock") && text.contains("Faults never reached: pause"),
         "{text}"
     );
+}
+
+#[test]
+fn a_weaker_anomaly_is_listed_under_the_main_one_of_its_run() {
+    let beside =
+        |name, main: &str| Finding { beside: Some(main.to_owned()), ..finding(name, Weight::Counts) };
+    let findings = vec![
+        finding("apart", Weight::Unpromised),
+        finding("main", Weight::Counts),
+        beside("weaker", "main"),
+        beside("orphan", "apart"),
+    ];
+    let hunt = Hunt { findings, ..tested(9) };
+    let listed = hunt.listed();
+    let names: Vec<_> = listed.iter().map(|(it, weaker)| (it.fingerprint.as_str(), weaker.len())).collect();
+    assert_eq!(names, [("main", 1), ("orphan", 0), ("apart", 0)]);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use machines::exit::{self, Exit};
 use machines::output::{self, display_path, print_json};
-use results::internal::{Cell, Finding, Hunt};
+use results::internal::{Cell, Hunt};
 use results::text::{shorten, visible};
 use serde_json::json;
 
@@ -38,12 +38,6 @@ pub(crate) fn print(hunt: &Hunt, dir: &Path, form: Form) -> Exit {
     exit::with_code(hunt.exit_code)
 }
 
-/// Returns the stronger anomaly under which a finding is listed.
-fn main_of<'a>(hunt: &'a Hunt, finding: &Finding) -> Option<&'a Finding> {
-    let main = finding.beside.as_ref().filter(|_| finding.fails())?;
-    hunt.findings.iter().find(|it| it.fingerprint == *main && it.fails() && it.beside.is_none())
-}
-
 fn summary(hunt: &Hunt, dir: &Path) -> String {
     let text = |prefix: &str, indent, text: &str| output::wrapped(prefix, indent, &visible(text));
     let row = |label: &str, value: &str| text(&format!("  {label:<10} "), 13, value);
@@ -51,30 +45,17 @@ fn summary(hunt: &Hunt, dir: &Path) -> String {
         vec![text("", 2, &format!("{}: {} (exit code {})", hunt.target, hunt.verdict(), hunt.exit_code))];
     lines.push(text("  ", 2, &hunt.effort()));
     lines.extend(hunt.doubt().map(|doubt| text("  ", 2, &doubt)));
-    for fails in [true, false] {
-        for finding in hunt
-            .findings
-            .iter()
-            .filter(|finding| finding.fails() == fails && main_of(hunt, finding).is_none())
-        {
-            lines.push(format!("\n{}", text(if fails { "✕ " } else { "≈ " }, 2, &finding.fingerprint)));
-            lines.push(text(
-                "  ",
-                2,
-                &finding.remark().unwrap_or_else(|| shorten(&finding.sentence, MAX_SENTENCE_CHARS)),
-            ));
-            lines.push(row("seen in", &hunt.frequency(finding)));
-            for other in hunt.findings.iter().filter(|other| main_of(hunt, other) == Some(finding)) {
-                lines.push(row("also", &other.fingerprint));
-            }
-            lines.extend(finding.shrinking().map(|shrunk| row("shrunk", shrunk)));
-            lines.push(output::wrapped_command("  run again  ", 15, &visible(&finding.rerun)));
-            lines.extend(
-                finding
-                    .folder
-                    .iter()
-                    .map(|folder| format!("  files      {}", visible(&display_path(&dir.join(folder))))),
-            );
+    for (finding, weaker) in hunt.listed() {
+        let sign = if finding.fails() { "✕ " } else { "≈ " };
+        lines.push(format!("\n{}", text(sign, 2, &finding.fingerprint)));
+        let account = finding.remark().unwrap_or_else(|| shorten(&finding.sentence, MAX_SENTENCE_CHARS));
+        lines.push(text("  ", 2, &account));
+        lines.push(row("seen in", &hunt.frequency(finding)));
+        lines.extend(weaker.iter().map(|other| row("also", &other.fingerprint)));
+        lines.extend(finding.shrinking().map(|shrunk| row("shrunk", shrunk)));
+        lines.push(output::wrapped_command("  run again  ", 15, &visible(&finding.rerun)));
+        if let Some(folder) = &finding.folder {
+            lines.push(format!("  files      {}", visible(&display_path(&dir.join(folder)))));
         }
     }
     let width =
