@@ -3,7 +3,7 @@
 //!
 //! Usage: `cargo run --release -p ci --bin soak -- [TIMES [FAULT…]] [-- OPTION…]`. Build `stormglass`
 //! with the same profile first. Each fault gets one run on three nodes, with a schedule of TIMES steps.
-//! FAULT uses the syntax of `--faults` and defaults to every variety. Each OPTION is passed to
+//! FAULT uses the syntax of `--faults` and defaults to every variety that the nodes support. Each OPTION is passed to
 //! `stormglass run`, for example `--backend docker`.
 
 mod machine;
@@ -13,7 +13,7 @@ use std::process::{Command, ExitCode};
 
 use serde_json::Value as Json;
 
-use runs::Runner;
+use runs::{Refused, Runner};
 
 type AnyError = Box<dyn std::error::Error>;
 
@@ -45,7 +45,14 @@ fn soak(times: u64, only: &[String], options: &[String]) -> Result<bool, AnyErro
     let faults = if only.is_empty() { every_fault(&runner)? } else { only.to_vec() };
     for fault in faults {
         let before = runner.machine();
-        let row = runner.repeat_fault(&fault, times)?;
+        let row = match runner.repeat_fault(&fault, times) {
+            // Some varieties need a simulation, an endpoint or another target.
+            Err(error) if only.is_empty() && error.is::<Refused>() => {
+                println!("| `{fault}` | | | does not apply to these nodes | | |");
+                continue;
+            }
+            row => row?,
+        };
         let leaks = before.leaks(&runner.machine());
         let after_kill = runner.kill_during(&row.pattern, &before)?;
         let passed = row.installed == times && row.healed == times && leaks.is_empty() && after_kill.is_ok();

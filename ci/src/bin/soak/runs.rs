@@ -1,6 +1,7 @@
 //! The two runs of the soak test: one repeats a fault, and the other is killed during the fault.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -38,6 +39,18 @@ pub struct Row {
     pub pattern: Json,
 }
 
+/// `stormglass run` has refused its arguments, with this message.
+#[derive(Debug)]
+pub struct Refused(String);
+
+impl fmt::Display for Refused {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Refused {}
+
 impl Drop for Runner {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.out);
@@ -72,10 +85,12 @@ impl Runner {
     fn run(&self, fault: &str, args: &[&str]) -> Result<i32, AnyError> {
         let ended = self.command(args).output()?;
         let code = ended.status.code().ok_or("a run was killed")?;
-        if code == 254 || code == 255 {
-            return Err(format!("{fault}: {}", String::from_utf8_lossy(&ended.stderr)).into());
+        let message = format!("{fault}: {}", String::from_utf8_lossy(&ended.stderr));
+        match code {
+            254 => Err(Refused(message).into()),
+            255 => Err(message.into()),
+            _ => Ok(code),
         }
-        Ok(code)
     }
 
     /// Runs once without faults, so that what a container engine sets up on first use is not counted as
