@@ -6,7 +6,7 @@ use crate::program::{Ended, TestDir, finish, stormglass};
 
 /// Each workload with a bug of the serial store, its anomaly, and words of its explanation.
 const CASES: [(&str, &str, &str, &str); 8] = [
-    ("bank", "loses-update", "wrong-total", "instead of 100"),
+    ("bank", "loses-update", "wrong-total", "the total must stay 100"),
     ("long-fork", "forks", "long-fork", "opposite orders"),
     ("monotonic", "backdates", "value-order", "Values decreased"),
     ("rw-register", "commits-aborted", "G1a", "aborted write"),

@@ -56,8 +56,10 @@ fn the_next_steps_work_in_every_language() {
         let dir = TestDir::new();
         let steps = execute(dir.path(), &format!("stormglass new a --client {language}")).with_code(0).stdout;
         let commands: Vec<&str> = steps.lines().filter(|line| line.starts_with("  stormglass ")).collect();
-        assert_eq!(commands.len(), 3, "{steps}");
-        for line in commands {
+        assert_eq!(commands.len(), 4, "{steps}");
+        // A hunt takes minutes, and uses the client as the other commands do.
+        let is_wanted = |line: &&str| language == "python" || !line.starts_with("  stormglass hunt ");
+        for line in commands.into_iter().filter(is_wanted) {
             execute(&dir.path().join("a"), line).with_code(0);
         }
     }
