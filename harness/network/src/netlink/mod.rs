@@ -23,7 +23,7 @@ use message::{HEADER_BYTES, Message, attribute, u16_at, u32_at};
 
 /// The kernel rejected a netlink request.
 #[derive(Debug, Error)]
-#[error("netlink could not {action}: {source}; this needs the sandbox, or root with CAP_NET_ADMIN")]
+#[error("netlink could not {action}: {source}; {}", remedy(*.source))]
 pub struct NetlinkError {
     /// The request as a verb phrase, for the error message.
     action: String,
@@ -38,6 +38,14 @@ impl NetlinkError {
     /// Returns the kernel's error code.
     pub fn errno(&self) -> Errno {
         self.source
+    }
+}
+
+fn remedy(errno: Errno) -> &'static str {
+    match errno {
+        // The kernel gives this answer for a kind of interface that it does not know.
+        Errno::EOPNOTSUPP => "the kernel lacks this feature; for a veth pair, run `modprobe veth` as root",
+        _ => "this needs the sandbox, or root with CAP_NET_ADMIN",
     }
 }
 
