@@ -127,9 +127,9 @@ impl Disk {
         self.device.scratch_directory.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
 
-    /// Returns the number of blocked fsyncs of scratch files.
-    pub(super) fn waiting_observers(&self) -> usize {
-        self.device.waiting_observers.load(Relaxed)
+    /// Returns the number of fsyncs of scratch files that have had to wait.
+    pub(super) fn delayed_probes(&self) -> usize {
+        self.device.delayed_probes.load(Relaxed)
     }
 
     /// Like [`Disk::execute`], for work that remounts the disk.

@@ -144,7 +144,10 @@ impl Disk {
     }
 
     fn fsyncs(&self, conditions: &DiskConditions, scratch: Arc<File>) -> io::Result<Vec<FsyncSeen>> {
-        let waited_before = self.waiting_observers();
+        let waited_before = self.delayed_probes();
+        // A probe that waits is left behind. A second fsync would run after the healing, and could hold the file's
+        // lock under the next fault.
+        let attempts = if waits(conditions) { 1 } else { 2 };
         let (report, reported) = channel();
         // Use another thread, because the fsync may block until the fault is healed.
         std::thread::Builder::new().name("disk-observer".to_owned()).spawn(move || {
@@ -158,7 +161,7 @@ impl Disk {
                     Err(error) => Err(error),
                 }
             };
-            let seen = open(&scratch).and_then(|file| Ok(vec![fsync(&file)?, fsync(&file)?]));
+            let seen = open(&scratch).and_then(|file| (0..attempts).map(|_| fsync(&file)).collect());
             // The receiver is gone if the fsync took too long.
             let _ = report.send(seen);
         })?;
@@ -167,7 +170,7 @@ impl Disk {
             match reported.recv_timeout(Duration::from_millis(1)) {
                 Ok(seen) => return seen,
                 Err(RecvTimeoutError::Timeout)
-                    if waits(conditions) && self.waiting_observers() > waited_before =>
+                    if waits(conditions) && self.delayed_probes() > waited_before =>
                 {
                     return Ok(vec![FsyncSeen::Waits]);
                 }

@@ -41,8 +41,9 @@ pub(super) struct Device {
     pub scratch_directory: Mutex<Option<Arc<File>>>,
     /// Runs system calls that may block on this file system.
     pub helper_thread: HelperThread,
-    /// The number of blocked fsyncs of scratch files.
-    pub waiting_observers: AtomicUsize,
+    /// The number of fsyncs of scratch files that have had to wait. It never falls, so that the release of an
+    /// earlier one cannot hide the arrival of the next.
+    pub delayed_probes: AtomicUsize,
     watch: Mutex<Watch>,
     /// Whether a process was started whose `sync` and `syncfs` are not intercepted.
     pub misses_syncfs: AtomicBool,
@@ -62,7 +63,7 @@ impl Device {
             scratch: OsString::from(scratch),
             scratch_directory: Mutex::default(),
             helper_thread: HelperThread::start()?,
-            waiting_observers: AtomicUsize::new(0),
+            delayed_probes: AtomicUsize::new(0),
             watch: Mutex::default(),
             misses_syncfs: AtomicBool::new(false),
             misses_ranges: AtomicBool::new(false),

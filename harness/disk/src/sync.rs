@@ -78,12 +78,10 @@ impl Layer {
         };
         if outcome.completion != Completion::Immediate {
             state.count(&request.inode, Event::FsyncDelayed);
+            self.device.delayed_probes.fetch_add(usize::from(request.inode.is_scratch), Relaxed);
         }
         let layer = Arc::clone(self);
-        let observers = usize::from(request.inode.is_scratch);
-        self.device.waiting_observers.fetch_add(observers, Relaxed);
         self.pending.push(Cause::Conditions, due, request.caller, move |release| {
-            layer.device.waiting_observers.fetch_sub(observers, Relaxed);
             reply(match release {
                 Release::Proceed if outcome.fails => Err(layer.fail_fsync(&request.inode)),
                 Release::Proceed => layer.complete(&request),
