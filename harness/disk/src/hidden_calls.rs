@@ -101,7 +101,7 @@ impl Disk {
     pub fn collect_mapped_writes(&self) {
         // A disk that is gone has no pages.
         let files = self.execute(|mounted| mounted.layer.open_files()).unwrap_or_default();
-        self.device.invalidate_pages(&files);
+        self.device.invalidate_pages(&files, drop);
     }
 
     /// Returns what the disk has failed to observe so far.

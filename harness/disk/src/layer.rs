@@ -8,6 +8,7 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
@@ -41,6 +42,8 @@ pub(super) struct Device {
     pub scratch_directory: Mutex<Option<Arc<File>>>,
     /// Runs system calls that may block on this file system.
     pub helper_thread: HelperThread,
+    /// Closes the files that [`Layer::invalidate_pages`] has opened.
+    closer: HelperThread,
     /// The number of fsyncs of scratch files that have had to wait. It never falls, so that the release of an
     /// earlier one cannot hide the arrival of the next.
     pub delayed_probes: AtomicUsize,
@@ -63,6 +66,7 @@ impl Device {
             scratch: OsString::from(scratch),
             scratch_directory: Mutex::default(),
             helper_thread: HelperThread::start()?,
+            closer: HelperThread::start()?,
             delayed_probes: AtomicUsize::new(0),
             watch: Mutex::default(),
             misses_syncfs: AtomicBool::new(false),
@@ -72,12 +76,14 @@ impl Device {
 
     /// Drops these files from the page cache by opening them, which first writes back their mapped pages. The
     /// calling thread must not have `/dev/fuse` open, which rules out FUSE's notification for this.
-    pub(super) fn invalidate_pages(&self, files: &[u64]) {
+    pub(super) fn invalidate_pages(&self, files: &[u64], close: impl Fn(OwnedFd)) {
         let Some(directory) = self.shared_scratch() else { return };
         let flags = OFlag::O_RDONLY | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
         for file in files {
             // A file that no longer exists has no cached pages.
-            let _ = openat(&*directory, file.to_string().as_str(), flags, Mode::empty());
+            if let Ok(opened) = openat(&*directory, file.to_string().as_str(), flags, Mode::empty()) {
+                close(opened);
+            }
         }
     }
 
@@ -361,9 +367,13 @@ impl Layer {
         errno(libc::EIO)
     }
 
+    /// Does not wait until the files are closed again. On kernels such as Linux 6.1, `close` waits for every fsync
+    /// of the file, including one that is answered only after this returns.
     fn invalidate_pages(&self, files: Vec<u64>) {
         let device = Arc::clone(&self.device);
-        self.device.helper_thread.wait_for(move || device.invalidate_pages(&files));
+        self.device.helper_thread.wait_for(move || {
+            device.invalidate_pages(&files, |opened| device.closer.submit(move || drop(opened)));
+        });
     }
 
     /// Returns the server's files that are open or mapped.
