@@ -221,7 +221,10 @@ impl Filesystem for Server {
 
     fn open(&self, _: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
         let opened = self.0.open(ino.0, flags.0);
-        answer!(reply, opened, handle => reply.opened(FileHandle(handle), FopenFlags::empty()));
+        // On kernels such as Linux 6.1, `close` would wait for a hung fsync of the file. A reader has nothing to flush.
+        let is_reader = flags.0 & libc::O_ACCMODE == libc::O_RDONLY;
+        let options = if is_reader { FopenFlags::FOPEN_NOFLUSH } else { FopenFlags::empty() };
+        answer!(reply, opened, handle => reply.opened(FileHandle(handle), options));
     }
 
     fn create(
