@@ -15,6 +15,10 @@ pub use crate::invariants::commit_termination::{TERMINATION_IF_LISTED, TERMINATI
 pub use crate::invariants::counter::FinalCounter;
 #[cfg(feature = "invariants")]
 pub use crate::invariants::final_reads::{FinalRead, FinalReads as SelectedReads, LastRound};
+#[cfg(feature = "invariants")]
+pub use crate::invariants::jobs::event::{JOB_EVENT, JobEvent, JobState};
+#[cfg(feature = "invariants")]
+pub use crate::invariants::jobs::{JobPromise, Jobs};
 #[cfg(feature = "linearizability")]
 pub use crate::linearizability::unwritten::not_yet_written;
 pub use crate::particulars::{FinalAnswer, Particulars, Proof};

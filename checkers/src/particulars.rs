@@ -35,6 +35,10 @@ pub struct Particulars {
     pub lacking_read: Option<usize>,
     /// The last read of each replica, if data was lost.
     pub final_reads: Vec<FinalAnswer>,
+    /// The id of the job.
+    pub job: Option<i64>,
+    /// The positions of the workers' reports that show the violation, in order.
+    pub reports: Vec<usize>,
 }
 
 /// Whether the last read of a replica has the lost data.
@@ -112,6 +116,9 @@ impl Particulars {
         for read in &mut self.final_reads {
             read.call = position(read.call);
         }
+        for report in &mut self.reports {
+            *report = position(*report);
+        }
     }
 
     fn read(entry: &Value) -> Self {
@@ -135,6 +142,8 @@ impl Particulars {
             is_first_read: entry["is_first_read"] == true,
             lacking_read: position(&entry["lacking_read"]),
             final_reads: list("final_reads").filter_map(answer).collect(),
+            job: entry["job"].as_int(),
+            reports: list("reports").filter_map(position).collect(),
         }
     }
 }

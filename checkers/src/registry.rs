@@ -44,11 +44,28 @@ impl Facts {
     }
 }
 
+/// The checks of workloads and of the harness, which cannot be selected by name.
+const ELSEWHERE: &[(&str, Guarantee)] = &[
+    ("echo", Guarantee::Of("unchanged echoes")),
+    ("mismatches", Guarantee::Of("true answers of failed compare-and-sets")),
+    ("committed-offsets", Guarantee::Of("lost offsets of consumers")),
+    ("replicas", Guarantee::Of("equal replicas")),
+    ("timeouts", Guarantee::Of("operations that hang")),
+    ("server-invariants", Guarantee::Nothing),
+    ("server-assertions", Guarantee::Nothing),
+    ("server-logs", Guarantee::Nothing),
+    ("service", Guarantee::Nothing),
+    ("run", Guarantee::Nothing),
+    ("servers", Guarantee::Nothing),
+    ("clients", Guarantee::Nothing),
+    ("harness", Guarantee::Nothing),
+    ("deletes", Guarantee::Nothing),
+];
+
 impl Guarantee {
     /// Returns the guarantee of the named checker, which may belong to a workload or to the harness.
     pub fn of(checker: &str) -> Guarantee {
-        let elsewhere =
-            checkers::ELSEWHERE.iter().find(|(name, _)| *name == checker.trim_start_matches("per-key-"));
+        let elsewhere = ELSEWHERE.iter().find(|(name, _)| *name == checker.trim_start_matches("per-key-"));
         elsewhere.map_or(Facts::by_name(checker).guarantee, |(_, guarantee)| *guarantee)
     }
 }

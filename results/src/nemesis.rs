@@ -10,7 +10,7 @@ pub mod events;
 
 use std::collections::BTreeMap;
 
-use checkers::internal::cold;
+use checkers::internal::{JobEvent, cold};
 use checkers::{Event, History, Value};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -261,11 +261,14 @@ impl Attempt {
 }
 
 impl NemesisLog {
-    /// Reads the nemesis events of a history.
+    /// Reads the nemesis events of a history, except the reports of workers about jobs.
     pub fn of(history: &History) -> Self {
         let mut log = NemesisLog::default();
         for (position, event) in history.nemesis() {
-            log.take(position, &event.to_event());
+            // A run can have millions of these, and they say nothing about faults.
+            if JobEvent::read(&event).is_none() {
+                log.take(position, &event.to_event());
+            }
         }
         log
     }

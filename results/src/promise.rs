@@ -107,6 +107,11 @@ fn guarantees(plan: &StoredPlan, checker: &str, is_program: bool) -> Vec<String>
             Some(delivery) => format!("{} delivery", clean(delivery, 40)),
             None => "the delivery of queued elements".to_owned(),
         },
+        Guarantee::Execution => match delivery {
+            Some("one-effect") => "one effect per job".to_owned(),
+            Some(promise) => format!("{} execution of jobs", clean(promise, 40)),
+            None => "at-least-once execution of jobs".to_owned(),
+        },
         Guarantee::Unknown if TRANSACTION_CONSISTENCY.iter().any(|level| level.name == name) => {
             level_name(name)
         }

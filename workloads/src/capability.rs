@@ -42,6 +42,8 @@ pub enum Capability {
     Ids,
     /// `send` and `poll` on named logs.
     Logs,
+    /// `submit` and optionally `pending` on a job queue, whose workers report their attempts.
+    Jobs,
 }
 
 impl Capability {
@@ -63,6 +65,7 @@ impl Capability {
         Capability::Rows,
         Capability::Ids,
         Capability::Logs,
+        Capability::Jobs,
     ];
 
     /// Returns the name that files use, such as `replica-reads`.
@@ -84,6 +87,7 @@ impl Capability {
             Capability::Rows => "rows",
             Capability::Ids => "ids",
             Capability::Logs => "logs",
+            Capability::Jobs => "jobs",
         }
     }
 
@@ -126,6 +130,7 @@ impl Capability {
             ],
             Capability::Rows => vec![change("add", "null"), read("read", r#""rows""#)],
             Capability::Ids => vec![change("generate", "null")],
+            Capability::Jobs => vec![change("submit", "1"), read("pending", "null").optional()],
             Capability::Logs => {
                 vec![change("send", r#"{"key":"k0","message":1}"#), read("poll", r#"{"key":"k0","from":0}"#)]
             }
@@ -154,6 +159,7 @@ impl Capability {
             Capability::Rows => "monotonic",
             Capability::Ids => "unique-ids",
             Capability::Logs => "kafka",
+            Capability::Jobs => "jobs",
         }
     }
 

@@ -13,6 +13,7 @@
 //! | `unique_ids`, `kafka` | workloads for id generators and logs |
 //! | [`action`] | the requests of those two groups, their effect and the shape of their answers |
 //! | [`convergence`], [`election`], [`lock`](mod@lock), [`locks`] | workloads for replicas, leaders and locks |
+//! | `jobs` | the workload for job queues and their workers |
 //! | `atomic_commit` | the workload for commit protocols |
 //! | `echo`, `eventual_set`, `eventual_counter` | Maelstrom's `echo`, `broadcast`, `g-set`, `g-counter` and `pn-counter` |
 //! | [`generator`] | combinators that schedule operations, and a simulator |
@@ -63,6 +64,7 @@ pub mod generator;
 #[doc(hidden)]
 pub mod internal;
 mod isolation;
+mod jobs;
 mod kafka;
 pub mod lock;
 pub mod locks;
@@ -116,4 +118,5 @@ const WORKLOADS: &[registry::Entry] = &[
     registry::entry::<eventual_set::GrowOnlySet>("g-set"),
     registry::entry::<eventual_counter::GrowOnlyCounter>("g-counter"),
     registry::entry::<eventual_counter::PositiveNegativeCounter>("pn-counter"),
+    registry::entry::<jobs::Jobs>("jobs"),
 ];

@@ -240,3 +240,9 @@ pub(super) fn locks(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Com
 pub(super) fn unique_ids(f: &str, _request: ValueRef<'_>, answer: ValueRef<'_>) -> Compared {
     shaped(!answer.is_nil(), "an id", f, answer)
 }
+
+/// An id of another type would match no job, so a job that the broker holds would count as lost.
+pub(super) fn job_ids(f: &str, answer: ValueRef<'_>) -> Compared {
+    let fits = answer.as_list().is_some_and(|mut ids| ids.all(|id| id.as_int().is_some()));
+    shaped(fits, "a list of integers", f, answer)
+}

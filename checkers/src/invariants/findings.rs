@@ -66,13 +66,26 @@ impl<'h> Findings<'h> {
         about: &[ValueRef<'_>],
         describe: impl FnOnce() -> D,
     ) {
-        if self.count_one(problem, calls) {
+        let time = revealed(self.history, calls.iter().copied());
+        self.add_at(problem, time, calls, about, describe);
+    }
+
+    /// Like [`add_about`](Self::add_about), for an anomaly that another event than these operations reveals at `time`.
+    pub(super) fn add_at<D: Into<Description>>(
+        &mut self,
+        problem: &'static str,
+        time: Option<u64>,
+        calls: &[usize],
+        about: &[ValueRef<'_>],
+        describe: impl FnOnce() -> D,
+    ) {
+        if self.count_one(problem, time) {
             self.reported.push(self.proof(problem, calls, about, describe().into()));
         }
     }
 
     /// Returns whether this occurrence gets evidence.
-    fn count_one(&mut self, problem: &'static str, calls: &[usize]) -> bool {
+    fn count_one(&mut self, problem: &'static str, time: Option<u64>) -> bool {
         let count = match self.counts.iter_mut().find(|(name, _)| *name == problem) {
             Some((_, count)) => count,
             None => {
@@ -81,7 +94,7 @@ impl<'h> Findings<'h> {
             }
         };
         *count += 1;
-        self.tallies.of(problem).add(revealed(self.history, calls.iter().copied()));
+        self.tallies.of(problem).add(time);
         *count <= MAX_REPORTED
     }
 

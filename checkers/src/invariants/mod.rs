@@ -14,6 +14,7 @@
 //! | adds and reads of a growing set | [`SetFull`] `set-full`, `set-full-per-element`, `set-full-linearizable` | Jepsen, `checker/set-full` |
 //! | enqueues and dequeues in any order | [`Queue`] `queue` | Jepsen, `checker/queue` |
 //! | the same, drained at the end | [`TotalQueue`] `total-queue` | Jepsen, `checker/total-queue` |
+//! | submissions of jobs, reports of workers | `jobs` | the delivery guarantees of job queues |
 //! | increments, decrements, reads | [`CounterBounds`] `counter` | Jepsen, `checker/counter` |
 //! | the same, if only the final reads must be current | `final-counter` | Maelstrom, `pn-counter` |
 //! | increments of single counters, reads of several | `counter-order` | TiDB's `monotonic` |
@@ -52,6 +53,7 @@ pub(crate) mod counter_order;
 mod durability;
 pub(crate) mod final_reads;
 mod findings;
+pub(crate) mod jobs;
 mod kafka;
 mod leader_election;
 mod lock_progress;

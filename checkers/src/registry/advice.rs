@@ -59,6 +59,13 @@ pub(super) const ORIGIN: Advice =
     check("where the value came from: an earlier run, a failed request, another key or damaged data");
 pub(super) const POSITIONS: Advice =
     check("whether a consumer's position moves past messages that it did not receive");
+pub(super) const KEPT_JOBS: Advice = Advice { alone: LATE_ACKS, replicated: LATE_ACKS };
+const LATE_ACKS: [&str; 2] = [
+    "that a worker acknowledges a job or marks its key only after the work, and that the broker's persistence \
+     keeps every job that it accepted",
+    "that a worker acknowledges a job or marks its key only after the work, and that the broker syncs a job to \
+     disk before it accepts it",
+];
 pub(super) const DROPPED_EVENTS: Advice =
     check("whether the server drops events for a slow watcher or during a change of leader")
         .on_one_node("whether the server drops events for a slow watcher");

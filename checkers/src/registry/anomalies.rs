@@ -2,9 +2,9 @@
 
 use super::advice::{
     ATOMIC_UPDATES, Advice, CATCHING_UP, CAUSALITY, DECISIONS, DOUBLE_UPDATES, DROPPED_EVENTS, FAILED_WRITES,
-    FENCING, FRESH_READS, GRANTS, ISOLATION, MISSED_UPDATES, ONE_LOG, ONE_ORDER, ORIGIN, OVERTAKING,
-    POSITIONS, RESUMING, RETRIES, SAFE_WRITES, SERIALIZABLE, System, TERMINATION, TERMS, TIMESTAMPS, TOKENS,
-    TRANSFERS, UNIQUE_VALUES, check,
+    FENCING, FRESH_READS, GRANTS, ISOLATION, KEPT_JOBS, MISSED_UPDATES, ONE_LOG, ONE_ORDER, ORIGIN,
+    OVERTAKING, POSITIONS, RESUMING, RETRIES, SAFE_WRITES, SERIALIZABLE, System, TERMINATION, TERMS,
+    TIMESTAMPS, TOKENS, TRANSFERS, UNIQUE_VALUES, check,
 };
 use super::entry::Listed;
 use crate::transactions::consistency::Anomaly;
@@ -51,6 +51,8 @@ pub enum Picture {
     Locks,
     /// All lost elements.
     Losses,
+    /// The attempts at one job.
+    Job,
 }
 
 /// An anomaly, or a family of them.
@@ -190,6 +192,28 @@ const TABLE: &[AnomalyFacts] = &[
         "a producer's later message has an earlier offset", OVERTAKING),
     anomaly("int-nonmonotonic-send", OPEN, "Messages of one operation were reordered",
         "a later message of one operation has an earlier offset", OVERTAKING),
+    // Jobs.
+    anomaly("lost-job", MISSING, "Acknowledged job was lost",
+        "an acknowledged job was never finished", KEPT_JOBS).shown_as(Picture::Job),
+    anomaly("stuck-job", MISSING, "Job was stuck",
+        "an acknowledged job stayed in the broker or in a worker, and was never finished",
+        check("that the job of a dead worker is delivered again, that its retries are not used up, and that the \
+               job function cannot block forever")).shown_as(Picture::Job),
+    anomaly("late-job", OPEN, "Job finished after its deadline", "a job was finished later than its deadline",
+        check("the visibility timeout, the delay between retries, and whether the workers keep up with the \
+               load")).shown_as(Picture::Job),
+    // It becomes `concurrent-job` if the first attempt still reports its end.
+    anomaly("job-ran-twice", OPEN, "Job ran twice", "a job was started twice, or had its effect twice",
+        check("whether a job is submitted or delivered again after its work began, and that its idempotency key \
+               is stored in one atomic step with its effect")).shown_as(Picture::Job),
+    anomaly("concurrent-job", FINAL, "Two workers ran one job at once",
+        "a job was started while another attempt at it was running",
+        check("that the visibility timeout or the lock of a job outlasts the job, also if its worker is slow or \
+               paused")).shown_as(Picture::Job),
+    anomaly("unexpected-job", FINAL, "Job ran without a successful submission",
+        "a job ran that no client had submitted, or whose submission had failed",
+        check("that a submission is reported as failed only if the broker cannot have it, and that no job is \
+               left from an earlier run")).shown_as(Picture::Job),
     // Counters, ids, values.
     anomaly("above-upper-bound", FINAL, "Counter was too high",
         "a counter was higher than its updates allow", DOUBLE_UPDATES).shown_as(Picture::Counter),

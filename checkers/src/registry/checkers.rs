@@ -179,6 +179,20 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         || Box::new(invariants::TotalQueue::default()),
     ),
     Entry::new(
+        "jobs",
+        "every acknowledged job is finished by a worker, and no other job runs",
+        Facts {
+            guarantee: Guarantee::Execution,
+            subject: Subject::Jobs,
+            keys: Keys::One,
+            undone_by: UndoneBy::FinalReads,
+            final_reads: FinalReads::DecideIfPresent,
+            clients: Clients::Free,
+            requests: Requests::of("submit", ""),
+        },
+        || Box::new(invariants::jobs::Jobs::default()),
+    ),
+    Entry::new(
         "counter",
         "every read lies within the bounds set by the updates",
         Facts {
@@ -558,24 +572,6 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         },
         || Box::new(StatsChecker),
     ),
-];
-
-/// The checks of workloads and of the harness, which cannot be selected by name.
-pub(super) const ELSEWHERE: &[(&str, Guarantee)] = &[
-    ("echo", Guarantee::Of("unchanged echoes")),
-    ("mismatches", Guarantee::Of("true answers of failed compare-and-sets")),
-    ("committed-offsets", Guarantee::Of("lost offsets of consumers")),
-    ("replicas", Guarantee::Of("equal replicas")),
-    ("timeouts", Guarantee::Of("operations that hang")),
-    ("server-invariants", Guarantee::Nothing),
-    ("server-assertions", Guarantee::Nothing),
-    ("server-logs", Guarantee::Nothing),
-    ("service", Guarantee::Nothing),
-    ("run", Guarantee::Nothing),
-    ("servers", Guarantee::Nothing),
-    ("clients", Guarantee::Nothing),
-    ("harness", Guarantee::Nothing),
-    ("deletes", Guarantee::Nothing),
 ];
 
 /// Returns the named checker, or `None` if the name is unknown or the checker needs a model.

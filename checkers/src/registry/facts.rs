@@ -71,6 +71,8 @@ pub enum Guarantee {
     UpToIsolation(&'static str),
     /// The promise of delivery that it was given.
     Delivery,
+    /// The promise about jobs that it was given.
+    Execution,
     /// It judges the test, or what the servers reported.
     Nothing,
     /// The checker is not built in.
@@ -99,6 +101,8 @@ pub enum Subject {
     Logs,
     /// The events that watchers receive.
     Watches,
+    /// The attempts of workers at jobs, which no operation of a client shows.
+    Jobs,
     /// How far reads lag. Without a bound, nothing is a violation.
     Lag,
     /// Whether operations succeeded, whatever their answers.

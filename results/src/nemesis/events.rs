@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use checkers::Value;
+use checkers::internal::{JOB_EVENT, JobEvent};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
@@ -16,6 +17,10 @@ use serde_json::{Value as Json, json};
 pub trait Payload: Serialize {
     /// The `f` of the event.
     const NAME: &'static str;
+}
+
+impl Payload for JobEvent {
+    const NAME: &'static str = JOB_EVENT;
 }
 
 /// A type that can be read from an event's value or from one of its fields.

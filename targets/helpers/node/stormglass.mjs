@@ -3,6 +3,7 @@
 // `stormglass new` wrote this file. It needs Node.js 18 and no packages. The methods and their
 // outcomes are described in docs/reference/clients.md of Stormglass.
 
+import { createConnection } from "node:net";
 import { createInterface } from "node:readline";
 
 /** @typedef {{id: number, client?: number, f: string, value: any}} Request */
@@ -79,6 +80,50 @@ export async function noEffect(action) {
   }
 }
 
+/**
+ * Reports one attempt at a job: put the work of the job function in `work`. It calls `attempt.skip()`
+ * if the job already had its effect. Outside of a Stormglass run, this only calls `work`.
+ * @template T
+ * @param {number | string} id
+ * @param {(attempt: {skip: () => void}) => T | Promise<T>} work
+ * @returns {Promise<T>}
+ */
+export async function job(id, work) {
+  let end = "done";
+  const attempt = { skip: () => void (end = "skipped") };
+  const address = process.env.STORMGLASS_JOBS;
+  if (!address) return work(attempt);
+  // Stormglass delays its answers on purpose, so there is no timeout.
+  const socket = createConnection(Number(address.split(":").at(-1)), address.replace(/^\[|\]?:\d+$/g, ""));
+  const answers = socket[Symbol.asyncIterator]();
+  // The iterator throws the same errors, but only listens once it is used.
+  socket.on("error", () => undefined);
+  const report = async (/** @type {string} */ line) => {
+    socket.write(`${line}\n`);
+    let answer = "";
+    while (answer.length < "ok\n".length) {
+      const { done, value } = await answers.next();
+      if (done) break;
+      answer += value;
+    }
+    if (answer !== "ok\n") throw new Error(`Stormglass did not confirm \`${line}\``);
+  };
+  try {
+    await report(`start ${id}`);
+    try {
+      return await work(attempt);
+    } catch (error) {
+      end = "failed";
+      throw error;
+    } finally {
+      // The work is over, so a report that fails must not change its outcome.
+      await report(end).catch(() => undefined);
+    }
+  } finally {
+    socket.destroy();
+  }
+}
+
 /** Answers the requests on standard input, and exits at its end. @param {typeof Client} type */
 export function serve(type) {
   /** @type {Map<number, Session>} */
@@ -91,6 +136,7 @@ export function serve(type) {
     const { id, f, value, client = 0 } = request;
     const session = sessions.get(client);
     if (f === "hello") {
+      if (value.jobs) process.env.STORMGLASS_JOBS = value.jobs;
       sessions.set(client, new Session(type, value));
       const offer = { operations: operations(type), concurrency: 1000, keys: new type(value).extraKeys() };
       send(encode({ id, type: "ok", value: offer }));
@@ -105,7 +151,7 @@ export function serve(type) {
   });
 }
 
-const READS = ["read", "final-read", "watch", "leader"];
+const READS = ["read", "final-read", "watch", "leader", "pending"];
 /** Methods that must return whether they took effect, with the errors that Stormglass knows as normal. */
 const CONDITIONAL = new Map([
   ["cas", "the register does not hold the expected value"],
@@ -114,7 +160,7 @@ const CONDITIONAL = new Map([
   ["acquire", "held"],
   ["renew", "the lock was lost"],
 ]);
-const UNCONDITIONAL = ["write", "add", "increment", "enqueue", "release", "fencedWrite", "open"];
+const UNCONDITIONAL = ["write", "add", "increment", "enqueue", "submit", "release", "fencedWrite", "open"];
 const FIELDS = new Map(
   Object.entries({ transfer: ["from", "to", "amount"], watch: ["from"], send: ["key", "message"], poll: ["key", "from"] }),
 );
@@ -290,6 +336,8 @@ function answerOf(f, value, result, onlyReads) {
     if (!result) throw new Mistake(`\`${f}\` returned false; throw Fail if it had no effect`);
     return undefined;
   }
+  // Libraries return an object for the job, which may not be JSON.
+  if (f === "submit" && typeof value === "number") return undefined;
   if (result === undefined && (onlyReads || f === "dequeue")) {
     throw new Mistake(`\`${f}\` returned undefined; return null if there is no value`);
   }

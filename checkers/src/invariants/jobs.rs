@@ -1,0 +1,233 @@
+//! Checks a job queue against its promise, from the submissions of clients and the reports of workers.
+//!
+//! `submit` takes the id of a job, which is also its idempotency key. `pending` returns the ids that the broker
+//! still holds. The reports are [`JobEvent`]s. A job is finished once an attempt is `done` or `skipped`.
+//!
+//! | anomaly | meaning | promises |
+//! |---|---|---|
+//! | `lost-job` | acknowledged and unfinished, with no open attempt, and not in the last `pending` | not at-most-once |
+//! | `stuck-job` | acknowledged and unfinished, with an open attempt or in the last `pending` | not at-most-once |
+//! | `late-job` | finished later than the deadline after its first acknowledgement | all |
+//! | `job-ran-twice` | two starts, or under one-effect two `done` | not at-least-once |
+//! | `concurrent-job` | an attempt started between the start and the reported end of another | at-most-once, or if exclusive |
+//! | `unexpected-job` | an attempt started before any submission that did not fail | all |
+//!
+//! At-most-once allows every unfinished job. Even one that is listed and never started may be in a dead-letter list,
+//! because its worker died between fetching it and reporting the start.
+//!
+//! Under one-effect, a `skipped` finishes a job only if an attempt that failed or died had started before it. Only
+//! such an attempt can have had the effect without saying so.
+
+pub(crate) mod event;
+mod ledger;
+mod life;
+mod problem;
+
+use std::time::Duration;
+
+use super::findings::{Findings, valid_unless};
+use super::shape::{NONE, Undecided, or_unknown, require_invocations, validate_operations};
+use crate::answers::{Mismatch, repeated};
+use crate::checker::{Budget, Checker};
+use crate::encoding::ValueRef;
+use crate::history::History;
+use crate::meter::BudgetMeter;
+use crate::model::DecodeError;
+use crate::verdict::CheckResult;
+use event::JobState;
+use ledger::{Attempt, Job, Ledger};
+use life::Life;
+use problem::{Case, Problem};
+
+const NAME: &str = "jobs";
+const SUBMIT: &str = "submit";
+const PENDING: &str = "pending";
+
+const NO_REPORTS: &str = "no worker reported a job; check that the workers run, and that the job function calls \
+                          the helper, as in `with stormglass.job(id):`";
+
+/// What a job queue promises for each acknowledged job.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum JobPromise {
+    /// It finishes, and may run several times.
+    #[default]
+    AtLeastOnce,
+    /// It starts once or never.
+    AtMostOnce,
+    /// It has its effect exactly once, however often it is submitted or started.
+    OneEffect,
+}
+
+/// Checks that jobs run as often as promised.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Jobs {
+    /// How often a job may run.
+    pub promise: JobPromise,
+    /// Whether two attempts at once are a violation. Under at-most-once they always are.
+    pub exclusive: bool,
+    /// The longest time from the acknowledgement of a job until it is finished.
+    pub deadline: Option<Duration>,
+}
+
+impl Checker for Jobs {
+    fn name(&self) -> &str {
+        NAME
+    }
+
+    fn understands(&self, history: &History) -> Result<(), DecodeError> {
+        validate_operations(self, history, "a job queue", &[SUBMIT, PENDING])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        if f == PENDING { super::answers::job_ids(f, answer) } else { repeated(f, request, answer) }
+    }
+
+    fn knows_processes(&self) -> bool {
+        false
+    }
+
+    fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
+        or_unknown(NAME, self.try_check(history, budget))
+    }
+}
+
+impl Jobs {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+        self.understands(history)?;
+        require_invocations(history)?;
+        let ledger = Ledger::of(history, budget)?;
+        let has_reports = ledger.attempt_count() > 0;
+        let mut meter = BudgetMeter::for_scan(budget);
+        let mut findings = Findings::new(history);
+        let mut totals = Totals::default();
+        let mut attempts = Vec::new();
+        for (id, job) in ledger.jobs() {
+            attempts.clear();
+            attempts.extend(ledger.attempts_at(job));
+            meter.scanned(attempts.len() + 1)?;
+            let life = Life::of(&attempts, self.promise);
+            let taken = time_taken(history, job, &life);
+            totals.add(job, &life, taken);
+            // Without any report, the likely cause is a job function that does not call the helper.
+            if !has_reports {
+                continue;
+            }
+            let case = Case { history, id, job, listing: ledger.listing };
+            let problems = [
+                unexpected(job, &life),
+                self.repeated(&life),
+                self.concurrent(&life),
+                self.unfinished(job, &life, &attempts),
+                self.late(&life, taken),
+            ];
+            for problem in problems.into_iter().flatten() {
+                case.report(problem, &mut findings);
+            }
+        }
+        let result = findings.conclude(NAME, || {
+            let reason = match totals.finished {
+                _ if !has_reports => Some(NO_REPORTS),
+                0 => Some("no job finished, so there is nothing to check"),
+                _ => None,
+            };
+            valid_unless(NAME, reason.map(str::to_owned))
+        });
+        Ok(totals.describe(result).with("attempt_count", ledger.attempt_count()))
+    }
+
+    fn repeated(&self, life: &Life) -> Option<Problem> {
+        match self.promise {
+            JobPromise::AtLeastOnce => None,
+            // The overlap is the more exact name.
+            JobPromise::AtMostOnce if life.overlap.is_some() => None,
+            JobPromise::AtMostOnce => life.repeat.map(Problem::StartedTwice),
+            JobPromise::OneEffect => life.two_effects.map(Problem::TwoEffects),
+        }
+    }
+
+    fn concurrent(&self, life: &Life) -> Option<Problem> {
+        let is_forbidden = self.exclusive || self.promise == JobPromise::AtMostOnce;
+        life.overlap.filter(|_| is_forbidden).map(Problem::Concurrent)
+    }
+
+    fn unfinished(&self, job: &Job, life: &Life, attempts: &[Attempt]) -> Option<Problem> {
+        if self.promise == JobPromise::AtMostOnce || job.acknowledged == NONE || life.finish.is_some() {
+            return None;
+        }
+        let is_only_skipped = attempts.iter().all(|attempt| attempt.state == JobState::Skipped);
+        Some(match (life.open, life.last) {
+            (Some(open), _) => Problem::NeverEnded(open),
+            (None, last) if job.is_listed => Problem::Held(last),
+            (None, Some(last)) if is_only_skipped => Problem::OnlySkipped(last),
+            (None, last) => Problem::Lost(last),
+        })
+    }
+
+    fn late(&self, life: &Life, taken: Option<Duration>) -> Option<Problem> {
+        let deadline = self.deadline?;
+        let taken = taken.filter(|taken| *taken > deadline)?;
+        Some(Problem::Late { finish: life.finish?, taken, deadline })
+    }
+}
+
+fn unexpected(job: &Job, life: &Life) -> Option<Problem> {
+    life.first.filter(|first| first.start < job.submitted).map(Problem::Unexpected)
+}
+
+/// Returns the time from the acknowledgement of a job until it was finished. A worker can be faster than the answer.
+fn time_taken(history: &History, job: &Job, life: &Life) -> Option<Duration> {
+    let acknowledged = history.get(job.acknowledged as usize)?.time;
+    let finished = history.event(life.finish?.end as usize).time;
+    Some(Duration::from_nanos(finished.saturating_sub(acknowledged)))
+}
+
+/// Numbers of jobs, whether or not the promise allows what they count.
+#[derive(Default)]
+struct Totals {
+    submitted: usize,
+    acknowledged: usize,
+    finished: usize,
+    unfinished: usize,
+    pending: usize,
+    repeated: usize,
+    repeated_effect: usize,
+    overlapping: usize,
+    interrupted: usize,
+    slowest: Option<Duration>,
+}
+
+impl Totals {
+    fn add(&mut self, job: &Job, life: &Life, taken: Option<Duration>) {
+        let is_acknowledged = job.acknowledged != NONE;
+        let is_unfinished = is_acknowledged && life.finish.is_none();
+        self.submitted += usize::from(job.submitted != NONE);
+        self.acknowledged += usize::from(is_acknowledged);
+        self.finished += usize::from(life.finish.is_some());
+        self.unfinished += usize::from(is_unfinished);
+        self.pending += usize::from(is_unfinished && job.is_listed);
+        self.repeated += usize::from(life.repeat.is_some());
+        self.repeated_effect += usize::from(life.two_effects.is_some());
+        self.overlapping += usize::from(life.overlap.is_some());
+        self.interrupted += usize::from(life.interrupted.is_some());
+        self.slowest = self.slowest.max(taken);
+    }
+
+    fn describe(&self, result: CheckResult) -> CheckResult {
+        let result = result
+            .with("submitted_count", self.submitted)
+            .with("acknowledged_count", self.acknowledged)
+            .with("finished_count", self.finished)
+            .with("unfinished_count", self.unfinished)
+            .with("pending_count", self.pending)
+            .with("repeated_count", self.repeated)
+            .with("repeated_effect_count", self.repeated_effect)
+            .with("overlapping_count", self.overlapping)
+            .with("interrupted_count", self.interrupted);
+        match self.slowest {
+            Some(slowest) => {
+                result.with("slowest_ms", u64::try_from(slowest.as_millis()).unwrap_or(u64::MAX))
+            }
+            None => result,
+        }
+    }
+}
