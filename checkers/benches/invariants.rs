@@ -2,8 +2,9 @@
 //! Run it with `cargo bench -p checkers --bench invariants`. Words select rows: `-- set-full 100k`.
 
 use checkers::history::{HistoryBuilder, Rules};
+use checkers::internal::{JOB_EVENT, JobEvent, JobPromise, JobState, Jobs};
 use checkers::registry::checker_by_name;
-use checkers::{Budget, Event, EventType, History, Process, Value};
+use checkers::{Budget, Checker, Event, EventType, History, Process, Value};
 
 mod measure;
 
@@ -481,7 +482,46 @@ fn main() {
                 });
             }
         }
+        for (shape, job_of, end) in JOB_SHAPES {
+            bench.row(&format!("jobs, {shape}, {size}"), n as usize, || {
+                let history = jobs(n, job_of, end);
+                let checker = Jobs { promise: JobPromise::OneEffect, ..Jobs::default() };
+                move || {
+                    let result = checker.check(&history, &Budget::default());
+                    format!("{} {}", result.verdict, result.evidence.first().map_or("", problem))
+                }
+            });
+        }
     }
+}
+
+/// A name, the job of each submission, and how its attempt ends.
+type JobShape = (&'static str, fn(i64) -> i64, JobState);
+
+const JOB_SHAPES: [JobShape; 3] = [
+    ("all done", |i| i, JobState::Done),
+    ("all lost", |i| i, JobState::Died),
+    ("one key", |_| 7, JobState::Failed),
+];
+
+/// Builds `n` submissions, each followed by the two reports of its attempt.
+fn jobs(n: i64, job_of: fn(i64) -> i64, end: JobState) -> History {
+    let mut builder = HistoryBuilder::new(Rules::STRICT);
+    let client = Process::client(0).expect("a valid client number");
+    for attempt in 0..n.unsigned_abs() {
+        let job = job_of(attempt as i64);
+        let submit = |event_type| Event::new(attempt, client, event_type, "submit", job);
+        let report = |state| {
+            let value = checkers::to_value(&JobEvent { job, attempt, node: "worker-1", state });
+            Event::new(attempt, Process::NEMESIS, EventType::Info, JOB_EVENT, value)
+        };
+        for event in
+            [submit(EventType::Invoke), submit(EventType::Ok), report(JobState::Started), report(end)]
+        {
+            builder.push_event(&event).expect("a history");
+        }
+    }
+    builder.finish()
 }
 
 fn problem(evidence: &checkers::Evidence) -> &str {

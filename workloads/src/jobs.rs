@@ -147,3 +147,58 @@ impl Workload for Jobs {
         vec![Box::new(self.checker)]
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::generator::simulate::{Response, Simulation};
+    use crate::{Outcome, reference::dry_run};
+
+    fn submitted(mut generator: Box<dyn Generator>, outcome: fn(i64) -> Outcome) -> Vec<i64> {
+        let mut ids = Vec::new();
+        Simulation::with_clients(6).run(&mut generator, |call, _| {
+            let id = call.op.value.as_int().unwrap();
+            ids.push(id);
+            Response::new(Duration::from_millis(1), outcome(id))
+        });
+        ids
+    }
+
+    #[test]
+    fn only_one_effect_submits_keys_again() {
+        for (promise, keys) in
+            [("at-least-once", 1200..=1200), ("at-most-once", 1200..=1200), ("one-effect", 950..=1050)]
+        {
+            let mut workload = Jobs::default();
+            workload.set("promise", promise).unwrap();
+            let load = workload.generator(&dry_run::options(6)).limit(1200).boxed();
+            let ids: BTreeSet<i64> = submitted(load, |id| Outcome::Ok(id.into())).into_iter().collect();
+            assert!(keys.contains(&ids.len()), "{promise}: {} keys", ids.len());
+            assert_eq!(ids.first(), Some(&1));
+        }
+    }
+
+    #[test]
+    fn each_try_of_the_final_phase_has_a_fresh_id() {
+        let finals = Jobs::default().final_generator(&dry_run::options(6)).unwrap();
+        let outcome = |id: i64| {
+            if id < FIRST_FINAL_JOB + 3 { Outcome::Info(Value::Nil) } else { Outcome::Ok(id.into()) }
+        };
+        let mut ids = submitted(finals, outcome);
+        ids.sort_unstable();
+        assert_eq!(ids, Vec::from_iter(FIRST_FINAL_JOB..FIRST_FINAL_JOB + 6));
+    }
+
+    #[test]
+    fn the_last_duration_counts_and_bad_settings_are_refused() {
+        assert_eq!(job_duration(&["promise=one-effect"]), DEFAULT_DURATION);
+        assert_eq!(job_duration(&["duration=1s", "duration=0ms", "deadline=5s"]), Duration::ZERO);
+        for (name, value) in
+            [("duration", "-1s"), ("deadline", "0s"), ("exclusive", "1"), ("promise", "once")]
+        {
+            assert!(Jobs::default().set(name, value).unwrap_err().starts_with(name));
+        }
+    }
+}

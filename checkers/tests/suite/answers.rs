@@ -72,6 +72,7 @@ fn every_checker_compares_answer_and_request() {
     for (names, operation) in [
         ("set set-full set-full-linearizable counter monotonic", "add 1 2"),
         ("queue total-queue", "enqueue 1 2"),
+        ("jobs", "submit 1 2"),
         ("causal causal-reverse sequential-writes convergence durability staleness", "write 1 2"),
         ("sequential-writes", "read 1 [2,[1]]"),
         ("bank", r#"transfer {"from":0,"to":1,"amount":1} {"from":0,"to":2,"amount":1}"#),

@@ -112,7 +112,9 @@ const OF_CHECKERS: &[Row] = &[
 ];
 
 /// These check that requests are answered, and read nothing back. They need one that succeeded.
-const OF_PROGRESS: [(&str, &str); 4] = [
+const OF_PROGRESS: [(&str, &str); 5] = [
+    // Workers report what became of a job. `invariants/jobs.rs` tests histories without their reports.
+    ("jobs", "submit 1 1"),
     ("lock-progress", "acquire null null"),
     ("lock-waits", "acquire [1,null] [1,null]"),
     ("leader-election", "leader null null"),

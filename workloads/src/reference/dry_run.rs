@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use checkers::{Budget, CheckResult, Checker, History, Name, Verdict};
+use checkers::internal::{JOB_EVENT, cold};
+use checkers::{Budget, CheckResult, Checker, Event, EventType, History, Name, Process, Verdict, to_value};
 
 use super::{Behavior, Request, Store};
 use crate::client::CRASH;
@@ -23,6 +24,8 @@ const NODES: u32 = 3;
 const INTERVAL: Duration = Duration::from_millis(5);
 const LATENCY: Duration = Duration::from_millis(1);
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// The time that the workers get after the last operation. It exceeds every delay of an awkward store.
+const FINAL_WAIT: Duration = Duration::from_secs(60);
 
 /// Whether a workload detects a broken store.
 #[derive(Clone, Copy, Debug)]
@@ -92,11 +95,25 @@ impl Phases {
         for event in trace.events.iter_mut().filter(|event| !event.is_invoke()) {
             event.node = event.process.number().map(|process| names[node_of(process)].clone());
         }
+        add_reports(&mut trace.events, &mut store);
         DryRun {
             is_complete: trace.end == End::Done,
             history: History::new(trace.events).unwrap_or_default(),
         }
     }
+}
+
+/// Waits for the store's jobs, and merges the reports of its workers into the events.
+fn add_reports(events: &mut Vec<Event>, store: &mut Store) {
+    let end = Duration::from_nanos(events.last().map_or(0, |event| event.time));
+    let reports = store.reports(end + FINAL_WAIT);
+    if reports.is_empty() {
+        return;
+    }
+    events.extend(reports.iter().map(|(time, report)| {
+        Event::new(time.as_nanos() as u64, Process::NEMESIS, EventType::Info, JOB_EVENT, to_value(report))
+    }));
+    cold::sort_by_key(events, |event| event.time);
 }
 
 impl DryRun {
@@ -145,8 +162,12 @@ mod tests {
             assert_eq!(violation.map(|result| result.reason), None, "{}", entry.name);
             let detections = detections(workload.as_ref(), 6).unwrap();
             let detects = |behavior| detections.iter().any(|it| it.behavior == behavior && it.is_detected);
-            let otherwise =
-                if entry.name == "echo" { Behavior::InventsValues } else { Behavior::GrantsTwice };
+            let otherwise = match entry.name {
+                "echo" => Behavior::InventsValues,
+                // If no job ever runs, the verdict is `unknown`.
+                "jobs" => Behavior::LosesWrites,
+                _ => Behavior::GrantsTwice,
+            };
             assert!(detects(Behavior::ForgetsWrites) || detects(otherwise), "{}", entry.name);
         }
     }

@@ -9,6 +9,7 @@
 //! | `request` | what reaches the store |
 //! | `state` | what a correct replica answers |
 //! | `lock` | its locks |
+//! | `workers` | what runs its jobs |
 //! | `store` | the replicas, and how each behavior departs from a correct store |
 //! | `dry_run` | runs a workload against the store, without a cluster |
 
@@ -18,8 +19,10 @@ mod lock;
 mod request;
 mod state;
 mod store;
+mod workers;
 
 pub use behavior::Behavior;
 pub use dry_run::{Detection, detections};
 pub use request::{Request, is_read};
 pub use store::{Answer, Store};
+pub use workers::REPORTS;

@@ -21,6 +21,7 @@ pub(super) enum Change {
     Add(Value),
     Enqueue(Value),
     Dequeue(Value),
+    Submit(i64),
     Append(Log, Value),
     Decide(Value, &'static str),
     Lock(Value, Lock),
@@ -44,6 +45,8 @@ pub(super) struct State {
     registers: BTreeMap<Value, Value>,
     set: BTreeSet<Value>,
     queue: VecDeque<Value>,
+    /// The jobs that the workers have not taken yet.
+    pub(super) jobs: Vec<i64>,
     logs: BTreeMap<Log, Vec<Value>>,
     outcomes: BTreeMap<Value, &'static str>,
     locks: BTreeMap<Value, Lock>,
@@ -60,6 +63,7 @@ impl State {
                     self.queue.remove(at);
                 }
             }
+            Change::Submit(job) => self.jobs.push(job),
             Change::Append(log, entry) => self.logs.entry(log).or_default().push(entry),
             Change::Decide(txn, outcome) => drop(self.outcomes.insert(txn, outcome)),
             Change::Lock(name, lock) => drop(self.locks.insert(name, lock)),
@@ -104,6 +108,7 @@ impl State {
             ("read", None) => found(self.set.iter().cloned().collect()),
             ("add", _) => done(Change::Add(op.value.clone())),
             ("enqueue", _) => done(Change::Enqueue(op.value.clone())),
+            ("submit", _) => done(Change::Submit(op.value.as_int().ok_or(UNSUPPORTED)?)),
             ("dequeue", _) => {
                 let first = self.queue.front().cloned();
                 Ok((first.clone().unwrap_or_default(), first.map(Change::Dequeue).into_iter().collect()))

@@ -4,12 +4,14 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use checkers::Value;
+use checkers::internal::JobEvent;
+use checkers::{Value, to_value};
 
 use super::behavior::Behavior;
 use super::lock::LEASE;
 use super::request::{Request, is_read};
 use super::state::{Change, Decision, State};
+use super::workers::{MESSAGE_HOLD, REPORTS, Workers};
 use crate::action::map;
 use crate::client::{Op, Outcome};
 
@@ -19,7 +21,6 @@ const ONE_IN: u64 = 7;
 const HEALTHY_FOR: u64 = 20;
 /// It exceeds every default of `settle`, but not that of `--recovery-limit`.
 const LAG: Duration = Duration::from_secs(12);
-const MESSAGE_HOLD: Duration = Duration::from_secs(10);
 const LATEST_REQUEST_SECONDS: u64 = 8;
 const LEASES_KEPT: u32 = 5;
 const REVISIONS_KEPT: usize = 3;
@@ -83,6 +84,8 @@ pub struct Store {
     repeats: VecDeque<(u64, Kept)>,
     requests: u64,
     changes: u64,
+    deliveries: u64,
+    workers: Workers,
     /// Whether `add` and `read` mean a counter rather than a set.
     adds_amounts: bool,
 }
@@ -100,6 +103,8 @@ impl Store {
             repeats: VecDeque::new(),
             requests: 0,
             changes: 0,
+            deliveries: 0,
+            workers: Workers::on_nodes(nodes),
             adds_amounts: false,
         }
     }
@@ -137,6 +142,12 @@ impl Store {
 
     fn respond(&mut self, request: &Request<'_>) -> Answer {
         self.catch_up(request.now);
+        // The harness asks for these, so they do not count as requests and no behavior affects them.
+        if request.op.f == REPORTS {
+            let known = request.op.value.as_int().and_then(|known| usize::try_from(known).ok()).unwrap_or(0);
+            let new = self.workers.reports(request.now).iter().skip(known);
+            return Answer::ok(new.map(|(_, report)| to_value(report)).collect());
+        }
         self.requests += 1;
         match request.op.f.as_str() {
             _ if self.behavior == Behavior::StopsAnswering && self.requests > HEALTHY_FOR => Answer::NONE,
@@ -146,6 +157,7 @@ impl Store {
             }
             "echo" => Answer::ok(request.op.value.clone()),
             "leader" => Answer::ok(self.leader(request)),
+            "pending" => Answer::ok(self.workers.pending(request.now).map(Value::Int).collect()),
             _ => match self.decide(request) {
                 Ok((answer, changes)) if changes.is_empty() => Answer::ok(self.present(request.op, answer)),
                 Ok((answer, changes)) => self.change(request, answer, changes),
@@ -231,7 +243,26 @@ impl Store {
         if let Some((_, again)) = self.repeats.pop_front_if(|(due, _)| *due <= count) {
             self.execute(now, &again);
         }
+        self.deliver_jobs(now);
         answer
+    }
+
+    /// Hands the stored jobs to the workers. A replica that only copies the primary delivers none.
+    fn deliver_jobs(&mut self, now: Duration) {
+        for (replica, state) in self.replicas.iter_mut().enumerate() {
+            let delivers = replica == self.primary || self.behavior == Behavior::NeverReplicates;
+            for job in state.jobs.drain(..).filter(|_| delivers) {
+                self.deliveries += 1;
+                let is_affected = self.deliveries.is_multiple_of(ONE_IN);
+                self.workers.deliver(now, job, if is_affected { self.behavior } else { Behavior::Correct });
+            }
+        }
+    }
+
+    /// Returns what the workers have reported by `now`, with the time of each report.
+    pub(super) fn reports(&mut self, now: Duration) -> &[(Duration, JobEvent)] {
+        self.catch_up(now);
+        self.workers.reports(now)
     }
 
     fn apply(&mut self, replica: usize, changes: &[Change]) {
@@ -258,6 +289,7 @@ impl Store {
                     Later::Change { replica, change } => self.replicas[replica].apply(change),
                 }
             }
+            self.deliver_jobs(time);
         }
     }
 
@@ -302,11 +334,13 @@ impl Store {
 
 /// Returns a change like this one, with a value that no client has sent.
 fn invented(change: &Change, count: u64) -> Option<Change> {
-    let value = Value::Int(INVENTED + count as i64 * 1_000);
+    let number = INVENTED + count as i64 * 1_000;
+    let value = Value::Int(number);
     Some(match change {
         Change::Put(key, _) => Change::Put(key.clone(), value),
         Change::Add(_) => Change::Add(value),
         Change::Enqueue(_) | Change::Dequeue(_) => Change::Enqueue(value),
+        Change::Submit(_) => Change::Submit(number),
         Change::Append(log, _) => Change::Append(log.clone(), value),
         Change::Decide(_, outcome) => Change::Decide(value, outcome),
         Change::Lock(..) => return None,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use checkers::initial::Initial;
 use workloads::file::Definition;
+use workloads::internal::reference::{self, Detection};
 use workloads::{Capability, Outcome, Workload};
 
 use super::system::record;
@@ -40,6 +41,13 @@ fn assert_like_built_in(definition: &Definition) {
     assert_eq!(file.validate(3, false), Ok(()));
     assert_eq!(file.require(built_in.requires(), true), Ok(()));
     assert!(file.require(&[Capability::ReplicaReads], true).is_err(), "{name}");
+    // Workers report what became of a job, and only the reference store has workers.
+    if name == "jobs" {
+        let detected =
+            |all: Option<Vec<Detection>>| Vec::from_iter(all.unwrap().iter().map(|it| it.is_detected));
+        assert_eq!(detected(file.detections(6)), detected(reference::detections(built_in.as_ref(), 6)));
+        return;
+    }
     let describe = |it: &dyn Workload| {
         let checkers: Vec<_> = it.checkers().iter().map(|checker| checker.name().to_owned()).collect();
         let operations: BTreeSet<_> = it

@@ -36,7 +36,8 @@ impl Case {
 
     fn all() -> impl Iterator<Item = Case> {
         // These judge only some answers. The table of reference stores tests them.
-        let is_left_out = |name| ["broadcast", "echo", "g-counter", "g-set", "pn-counter"].contains(&name);
+        let is_left_out =
+            |name| ["broadcast", "echo", "g-counter", "g-set", "jobs", "pn-counter"].contains(&name);
         let all = workloads::all().iter().filter(move |entry| !is_left_out(entry.name));
         let all = all.map(|entry| Case::new(entry.name, &[]));
         all.inspect(|case| {

@@ -75,9 +75,8 @@ impl Case<'_> {
         let reports = problem.reports();
         let submission = self.submission(problem);
         let listing = self.quoted_listing(problem);
-        let answers =
-            submission.iter().chain(&listing).map(|call| self.history.partner(*call).unwrap_or(*call));
-        let revealed = answers.chain(reports.last().copied()).max();
+        // The final `pending` would give all losses the same time.
+        let revealed = reports.last().copied().or_else(|| self.history.partner(submission?));
         let time = revealed.map(|position| self.history.event(position).time);
         let calls: Vec<usize> = submission.into_iter().chain(listing).collect();
         findings.add_at(problem.name(), time, &calls, &[self.id], || {

@@ -13,6 +13,7 @@ mod corpus;
 mod differences;
 pub mod evidence;
 mod final_reads;
+mod jobs;
 mod malformed;
 mod mutation;
 pub mod oracle;
