@@ -1,6 +1,7 @@
 //! The parts that every kind of evidence has.
 
 pub(crate) mod contrast;
+pub(crate) mod job;
 pub(crate) mod roles;
 pub(crate) mod wording;
 

@@ -8,6 +8,7 @@ use checkers::{Evidence, History, Value, Verdict};
 use serde::{Deserialize, Serialize};
 
 use crate::check_results::{CheckerResult, CheckerResults};
+use crate::evidence::job::JobCase;
 use crate::evidence::roles::roles;
 pub use crate::evidence::{NOT_LINEARIZABLE, PROGRAM, anomaly, quoted};
 use crate::evidence::{end, key};
@@ -39,7 +40,7 @@ pub struct Headline {
     pub checker: String,
     /// One sentence that describes the violation.
     pub sentence: String,
-    /// The affected key or element, or `None` for a single object or a cycle over several keys.
+    /// The affected key, element or job, or `None` for a single object or a cycle over several keys.
     #[serde(default)]
     pub key: Option<Value>,
     /// The history position of the event that reveals the violation.
@@ -76,10 +77,14 @@ impl Headline {
                 ..Headline::default()
             });
         };
-        let last = roles(evidence, &result.particulars_at(index)).reveals.map(end);
+        let particulars = result.particulars_at(index);
+        let job = JobCase::of(history, evidence, &particulars);
+        let last = job.as_ref().map(|job| job.position).or(roles(evidence, &particulars).reveals.map(end));
         let time = last.and_then(|at| history.get(at)).map(|event| event.time);
         let others = quoted(evidence).iter().filter(|operation| Some(end(operation)) != last);
         let since = others.filter_map(|operation| operation.ret_time).filter(|at| Some(*at) <= time).max();
+        let since = job.as_ref().map(|job| job.interval.0).or(since);
+        let until = job.as_ref().map(|job| job.interval.1).or(time);
         Some(Headline {
             anomaly: anomaly(evidence).to_owned(),
             meaning: anomaly_summary(anomaly(evidence)).unwrap_or(GENERIC_MEANING).to_owned(),
@@ -87,7 +92,7 @@ impl Headline {
             sentence: evidence.sentence().to_owned(),
             key: match evidence {
                 Evidence::SetElement(found) => Some(found.element.clone()),
-                _ => key(evidence).cloned(),
+                _ => key(evidence).cloned().or(particulars.job.map(Value::Int)),
             },
             position: last,
             time,
@@ -97,7 +102,7 @@ impl Headline {
                 _ => None,
             },
             extent: extent(result, anomaly(evidence)),
-            faults: time
+            faults: until
                 .map(|time| active_faults(log, since.unwrap_or(time), time, FAULT_LOOKBACK))
                 .unwrap_or_default(),
         })

@@ -3,9 +3,11 @@
 //! It reads only the stored results, so it also works for earlier releases. What they did not record is left out.
 
 use checkers::Verdict;
-use checkers::internal::Guarantee;
+use checkers::internal::{Guarantee, JobPromise};
 use checkers::registry::TRANSACTION_CONSISTENCY;
+use serde::Deserialize;
 
+use crate::check_results::CheckerResult;
 use crate::run_results::RunResults;
 use crate::stored_plan::StoredPlan;
 use crate::words::{capitalized, clean, list};
@@ -26,7 +28,7 @@ pub(crate) fn sentence(results: &RunResults) -> Option<String> {
             continue;
         }
         let names = if result.verdict == Verdict::Unknown { &mut undecided } else { &mut checked };
-        for guarantee in guarantees(&plan, name, result.algorithm == crate::headline::PROGRAM) {
+        for guarantee in guarantees(&plan, name, result) {
             if !names.contains(&guarantee) && names.len() < MAX_LISTED {
                 names.push(guarantee);
             }
@@ -89,7 +91,19 @@ fn level_name(level: &str) -> String {
     }
 }
 
-fn guarantees(plan: &StoredPlan, checker: &str, is_program: bool) -> Vec<String> {
+/// The result has the promise, because flags of `check` and workload files can replace that of the plan.
+fn execution(result: &CheckerResult) -> &'static str {
+    let promise = result.details.get(JobPromise::DETAIL).and_then(|it| JobPromise::deserialize(it).ok());
+    match promise {
+        Some(JobPromise::AtLeastOnce) => "at-least-once execution of jobs",
+        Some(JobPromise::AtMostOnce) => "at-most-once execution of jobs",
+        Some(JobPromise::OneEffect) => "one effect per job",
+        None => "the execution of jobs",
+    }
+}
+
+fn guarantees(plan: &StoredPlan, checker: &str, result: &CheckerResult) -> Vec<String> {
+    let is_program = result.algorithm == crate::headline::PROGRAM;
     let name = checker.strip_prefix("per-key-").unwrap_or(checker);
     let levels: Vec<String> = levels(plan).into_iter().map(level_name).collect();
     let delivery = plan.workload_option("promise").filter(|_| follows_options(plan));
@@ -107,11 +121,7 @@ fn guarantees(plan: &StoredPlan, checker: &str, is_program: bool) -> Vec<String>
             Some(delivery) => format!("{} delivery", clean(delivery, 40)),
             None => "the delivery of queued elements".to_owned(),
         },
-        Guarantee::Execution => match delivery {
-            Some("one-effect") => "one effect per job".to_owned(),
-            Some(promise) => format!("{} execution of jobs", clean(promise, 40)),
-            None => "at-least-once execution of jobs".to_owned(),
-        },
+        Guarantee::Execution => execution(result).to_owned(),
         Guarantee::Unknown if TRANSACTION_CONSISTENCY.iter().any(|level| level.name == name) => {
             level_name(name)
         }

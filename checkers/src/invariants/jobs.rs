@@ -25,6 +25,8 @@ mod problem;
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::findings::{Findings, valid_unless};
 use super::shape::{NONE, Undecided, or_unknown, require_invocations, validate_operations};
 use crate::answers::{Mismatch, repeated};
@@ -47,7 +49,8 @@ const NO_REPORTS: &str = "no worker reported a job; check that the workers run, 
                           the helper, as in `with stormglass.job(id):`";
 
 /// What a job queue promises for each acknowledged job.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum JobPromise {
     /// It finishes, and may run several times.
     #[default]
@@ -56,6 +59,11 @@ pub enum JobPromise {
     AtMostOnce,
     /// It has its effect exactly once, however often it is submitted or started.
     OneEffect,
+}
+
+impl JobPromise {
+    /// The entry in the details of a result that has the promise that was checked.
+    pub const DETAIL: &str = "promise";
 }
 
 /// Checks that jobs run as often as promised.
@@ -132,6 +140,7 @@ impl Jobs {
             };
             valid_unless(NAME, reason.map(str::to_owned))
         });
+        let result = result.with(JobPromise::DETAIL, self.promise);
         Ok(totals.describe(result).with("attempt_count", ledger.attempt_count()))
     }
 

@@ -31,6 +31,26 @@ export interface Hold {
   end: "release" | "lease" | "paused" | "lost" | "open";
 }
 
+export interface JobAttempt {
+  /** Counts the attempts at this job from 1. */
+  number: number;
+  node: string;
+  from: number;
+  /** Null if it never ended. */
+  to: number | null;
+  state: "started" | "done" | "skipped" | "failed" | "died";
+  is_evidence: boolean;
+}
+
+export interface Job {
+  id: string;
+  attempts: JobAttempt[];
+  /** The number of all attempts. */
+  total: number;
+  /** From the acknowledgement until the job finished or the history ends, if that time is the violation. */
+  wait: {from: number; to: number; is_finished: boolean} | null;
+}
+
 export interface Scene {
   operations: SceneOperation[];
   total: number;
@@ -38,6 +58,7 @@ export interface Scene {
   gap: string | null;
   values?: Values | null;
   holds?: Hold[];
+  job?: Job;
   overlap?: {from: number; to: number; holders: number};
   /** An index into `data.losses`. */
   losses?: number;

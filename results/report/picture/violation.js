@@ -1,9 +1,10 @@
-// The picture of one piece of evidence: operations by node and client, with holds, losses and the gap.
+// The picture of one piece of evidence: operations by node and client, with holds, losses, attempts and the gap.
 
 import {clientOf, clockText} from "../data.js";
 import {count, milliseconds, plural} from "../dom.js";
 import {hashOf} from "../view.js";
 import {clusterRows} from "./cluster.js";
+import {jobPicture} from "./job.js";
 import {fromTo, sceneSeconds} from "./labels.js";
 import {valueRow} from "./values.js";
 
@@ -127,11 +128,14 @@ export function violationPicture(data, evidence, limit) {
   }
   const losses = data.losses[scene.losses ?? -1];
   if (losses) rows.unshift(lossRow(data, losses));
+  const job = scene.job && jobPicture(data, scene.job);
+  rows.push(...job?.rows ?? []);
   const times = rows.flatMap(row => row.marks).flatMap(mark => [mark.from, mark.to]).filter(Number.isFinite);
   const start = Math.min(...times);
   const fault = data.faults.filter(band => band.from <= Math.max(...times) && band.to > start - RECENT).at(-1);
   if (fault && fault.from < start) times.push(fault.from, Math.min(fault.to, start));
   const notes = [
+    ...job?.notes ?? [],
     losses && "Blue marks: when the missing elements were " + (losses.only_read ? "acknowledged or read." : "acknowledged."),
     scene.values && "The value also follows from operations that are not drawn.",
     holds.length && "A hold is drawn only while the history proves it.",
@@ -139,7 +143,7 @@ export function violationPicture(data, evidence, limit) {
     operations.some(op => op.to === null) && "An operation with an unknown outcome may take effect at any later time.",
   ].filter(Boolean);
   return {
-    times, focus: losses ? 0 : focus, notes, shade: scene.overlap && gap ? gap : undefined,
+    times, focus: losses ? 0 : job?.focus ?? focus, notes, shade: scene.overlap && gap ? gap : undefined,
     rows: scale => [...clusterRows(data, scale), ...rows, ...(scene.values ? [valueRow(data, scene.values, scale, precision)] : [])],
   };
 }

@@ -1,6 +1,7 @@
 //! Places one piece of evidence in time, among the faults.
 
 use checkers::Evidence;
+use checkers::internal::Particulars;
 
 use super::faults::Faults;
 use super::record::Record;
@@ -8,6 +9,7 @@ use super::titles::anomaly_title;
 use super::{Case, EvidenceRef, sentences};
 use crate::check_results::CheckerResult;
 use crate::evidence::contrast::Contrast;
+use crate::evidence::job::JobCase;
 use crate::evidence::roles::{Roles, Shape, roles};
 use crate::headline::{NOT_LINEARIZABLE, anomaly, quoted};
 use crate::words::{capitalized, clean, moment};
@@ -22,6 +24,8 @@ pub(super) struct Placed<'a> {
     pub(super) faults: Faults<'a>,
     /// The interval in which the system went wrong.
     pub(super) interval: Option<(u64, u64)>,
+    /// The nodes whose workers ran the job, if the evidence is about one.
+    pub(super) workers: Vec<String>,
 }
 
 pub(super) fn place<'a>(
@@ -33,6 +37,9 @@ pub(super) fn place<'a>(
     let contrast = record.contrast(checker, index);
     let result = record.results.checker(checker);
     let particulars = result.map(|result| result.particulars_at(index)).unwrap_or_default();
+    if particulars.job.is_some() {
+        return place_job(record, EvidenceRef { checker: checker.to_owned(), index }, evidence, &particulars);
+    }
     let roles = roles(evidence, &particulars).with_culprit(evidence, contrast.as_ref());
     let key = crate::evidence::key(evidence).or(particulars.set.as_ref()).cloned();
     let whereabouts = if result.is_some_and(CheckerResult::lacks_particulars) {
@@ -79,7 +86,28 @@ pub(super) fn place<'a>(
         time,
         gap: record.time(roles.gap),
     };
-    Placed { case, roles, contrast, faults: faults.unwrap_or_default(), interval }
+    Placed { case, roles, contrast, faults: faults.unwrap_or_default(), interval, workers: Vec::new() }
+}
+
+/// The checker's sentence has the workers and the times, and needs no word on the client.
+fn place_job<'a>(
+    record: &Record<'a>,
+    shown: EvidenceRef,
+    evidence: &'a Evidence,
+    particulars: &Particulars,
+) -> Placed<'a> {
+    let job = JobCase::of(record.history, evidence, particulars);
+    let time = record.time(job.as_ref().map(|job| job.time));
+    let interval = time.and(job.as_ref()).map(|job| job.interval);
+    let sentence = crate::words::sentence(evidence.sentence());
+    Placed {
+        case: Case { evidence: shown, key: None, sentence, time, gap: None },
+        roles: Roles::default(),
+        contrast: None,
+        faults: interval.map(|(from, to)| Faults::around(record, from, to, to)).unwrap_or_default(),
+        interval,
+        workers: job.iter().flat_map(|job| &job.workers).map(|node| record.shown(node)).collect(),
+    }
 }
 
 /// Returns the title of the anomaly, as specific as the evidence allows.

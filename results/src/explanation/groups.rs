@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use checkers::internal::cold;
+use checkers::internal::{Picture, cold};
 use checkers::registry::anomaly_name;
 use checkers::{Evidence, Verdict};
 use serde_json::Value as Json;
@@ -13,8 +13,8 @@ use super::record::Record;
 use super::titles::anomaly_title;
 use super::{FaultCount, Group};
 use crate::check_results::{CheckerResult, FAILURES};
-use crate::evidence::key;
 use crate::evidence::roles::{Shape, roles};
+use crate::evidence::{key, picture};
 use crate::headline::{NOT_LINEARIZABLE, SYMPTOMS, anomaly, is_violation, ranked};
 use crate::words::{capitalized, clean, counted, distinct, moment, number};
 
@@ -65,6 +65,7 @@ fn group<'a>(record: &Record<'a>, checker: &str, result: &'a CheckerResult, name
     let strongest = evidence.first().map(|&(index, it)| (it, roles(it, &result.particulars_at(index)).shape));
     let unit = match strongest {
         Some((_, Shape::NotInSet(_) | Shape::NotInQueue(_))) => "element",
+        Some((proof, _)) if picture(proof) == Picture::Job => "job",
         Some((Evidence::TransactionCycle(_), _)) => "cycle",
         Some((proof, _)) if name == NOT_LINEARIZABLE && key(proof).is_some() => "key",
         Some((_, Shape::OldValue(_))) if name == "stale-read" => "read",
@@ -80,7 +81,10 @@ fn group<'a>(record: &Record<'a>, checker: &str, result: &'a CheckerResult, name
     let placed = evidence.iter().take(MAX_CASES).map(|&(index, it)| place(record, checker, index, it));
     let (cases, mut samples): (Vec<_>, Vec<_>) = placed.map(|it| (it.case, it.faults)).unzip();
     // The checker's times are spread over the run, but those of a loss are only the final reads.
-    if let Some(times) = tally["times"].as_array().filter(|times| name != "lost" && times.len() > cases.len())
+    // The fault that affects a job may come long before or after its time.
+    let are_times_telling = name != "lost" && unit != "job";
+    if let Some(times) =
+        tally["times"].as_array().filter(|times| are_times_telling && times.len() > cases.len())
     {
         samples =
             times.iter().filter_map(Json::as_u64).map(|at| Faults::around(record, at, at, at)).collect();

@@ -12,6 +12,7 @@ use crate::check_results::CheckerResult;
 use crate::evidence::contrast::Contrast;
 use crate::evidence::roles::{Roles, Shape};
 use crate::headline::{anomaly, quoted, strongest};
+use crate::log_step::LogStep;
 use crate::words::{clean, distinct, list, name, sentence, value};
 
 const MAX_OPERATIONS: usize = 8;
@@ -40,7 +41,8 @@ pub(super) fn explain<'a>(
         ..Explanation::default()
     };
     let Some((index, evidence)) = shown else { return general };
-    let Placed { mut case, roles, contrast, faults, interval } = place(record, checker, index, evidence);
+    let Placed { mut case, roles, contrast, faults, interval, workers } =
+        place(record, checker, index, evidence);
     let element = match (roles.shape, evidence) {
         (Shape::NotInSet(element) | Shape::NotInQueue(element), _) => Some(value(element)),
         (_, Evidence::SetElement(found)) => Some(value(&found.element)),
@@ -88,7 +90,7 @@ pub(super) fn explain<'a>(
         anomaly: Some(clean(anomaly_name(anomaly(evidence)), 60)),
         key: case.key,
         element,
-        node: roles.reveals.filter(|_| !is_cycle).and_then(|it| record.node(it)),
+        node: roles.reveals.filter(|_| !is_cycle).and_then(|it| record.node(it)).or(workers.first().cloned()),
         time: case.time,
         call: roles.reveals.map(|it| it.call),
         since: record.time(roles.contradicts.and_then(|it| it.ret_time)),
@@ -99,6 +101,10 @@ pub(super) fn explain<'a>(
         ..general
     };
     explanation.advise_on(record, evidence, roles, interval);
+    // The node that took the submission knows less about an attempt than its worker.
+    if let Some(step) = explanation.log_step.take_if(|_| !workers.is_empty()) {
+        explanation.advise_reading(LogStep { nodes: workers, ..step });
+    }
     explanation
 }
 

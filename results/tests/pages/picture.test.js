@@ -132,6 +132,30 @@ test("a lost queue element is drawn although the page's sample lacks its operati
   assert.equal(await page.getAttribute("#picture .violation", "href"), "#t=4s");
 });
 
+const report = (at, job, attempt, node, state) => nemesis(at, "job", {job, attempt, node, state});
+
+test("a lost job shows its submission, each attempt on its worker, the fault and the final list", async t => {
+  const page = await open(t, reportOf([
+    ...op(0, "api-1", 1, 1.01, "submit", 17), report(1.1, 17, 1, "worker-1", "started"), report(1.3, 17, 1, "worker-1", "failed"),
+    report(2, 17, 2, "worker-2", "started"), report(2.21, 17, 2, "worker-2", "died"), ...fault("kill", 2.2, 3, {nodes: ["worker-2"]}),
+    ...op(0, "api-1", 4, 4.01, "pending", null, [5]),
+  ], ["--checker", "jobs"]));
+  const rows = await rowsOf(page);
+  assert.match(rows, /^Fault \| worker-2 killed\napi-1 \| client 0 \| submit 17 \| pending lacks 17\n/);
+  assert.match(rows, /worker-1 \| worker \| attempt 1: failed\nworker-2 \| worker \| attempt 2: died\nJob 17 \| ✕ never finished/);
+  assert.match(await page.innerText("body"), /Acknowledged job was lost, after a kill of worker-2/);
+  await assertLabelsFit(page);
+  await assertAccessible(page);
+});
+
+test("a job that no client submitted is drawn without an operation", async t => {
+  const page = await open(t, reportOf([
+    ...op(0, "api-1", 1, 1.01, "submit", 1), report(1.1, 1, 1, "worker-1", "started"), report(1.2, 1, 1, "worker-1", "done"),
+    report(2, 99, 2, "worker-2", "started"),
+  ], ["--checker", "jobs"]));
+  assert.equal(await rowsOf(page), "worker-2 | worker | ✕ attempt 1: never ended");
+});
+
 test("a run that did not recover shows the healing and the last success on each node", async t => {
   const page = await open(t, reportOf([
     ...op(0, "n2", 0.5, 0.6, "write", 1), ...op(1, "n10", 0.7, 0.8, "read", null, 1), ...fault("kill", 1, 2, {nodes: ["n10"]}),

@@ -3,6 +3,7 @@
 //! Scenes come from the complete history, because the page may hold only a sample of the operations.
 //! `scene.d.ts` describes the JSON.
 
+mod jobs;
 mod locks;
 mod losses;
 mod register;
@@ -15,6 +16,7 @@ use checkers::evidence::QuotedOperation;
 use checkers::internal::{Facts, Particulars, Picture, Subject, cold};
 use serde_json::{Value as Json, json};
 
+use self::jobs::Lives;
 use self::source::{Object, Source};
 use super::ReportInput;
 use crate::addresses::Addresses;
@@ -39,7 +41,9 @@ pub(super) fn attach(data: &mut Json, input: &ReportInput<'_>, addresses: &Addre
     source.has_nodes = plan.records_answering_node();
     // A model can be replayed only from its own initial state.
     let steps = if plan.initial.is_none() { states::MAX_STEPS } else { 0 };
-    let mut scenes = Scenes { source: &source, losses: Vec::new(), steps };
+    let particulars = results.checkers.0.iter().flat_map(|(_, result)| result.particulars());
+    let lives = Lives::of(history, particulars.filter_map(|it| it.job));
+    let mut scenes = Scenes { source: &source, lives, losses: Vec::new(), steps };
     let checkers = data["checkers"].as_array_mut().into_iter().flatten();
     for ((name, result), checker) in results.checkers.0.iter().zip(checkers) {
         for (place, shown) in checker["evidence"].as_array_mut().into_iter().flatten().enumerate() {
@@ -63,6 +67,7 @@ pub(super) fn attach(data: &mut Json, input: &ReportInput<'_>, addresses: &Addre
 
 struct Scenes<'s> {
     source: &'s Source<'s>,
+    lives: Lives<'s>,
     /// The lost elements by the last read that reveals them, which many pieces of evidence share.
     losses: Vec<(usize, Json)>,
     /// The model steps that are left for this report.
@@ -83,6 +88,9 @@ impl Scenes<'_> {
             return None;
         }
         let particulars = result.particulars_at(index);
+        if picture(evidence) == Picture::Job && particulars.job.is_some() {
+            return self.lives.scene(source, evidence, &particulars);
+        }
         let roles = roles(evidence, &particulars).with_culprit(evidence, contrast);
         let last = roles.reveals.or(quoted(evidence).last())?;
         let object = source.object(checker, evidence);
