@@ -2,6 +2,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.*;
 import java.lang.reflect.*;
+import java.net.Socket;
 import java.util.*;
 import java.util.concurrent.*;
 import java.util.function.Supplier;
@@ -91,6 +92,68 @@ public abstract class Stormglass {
         }
     }
 
+    /** One attempt at a job. Using only this class leaves the program's standard output alone. */
+    public static final class Job {
+        /** The work of a job function. */
+        public interface Work<E extends Exception> {
+            void run(Job attempt) throws E;
+        }
+
+        private static volatile String address = System.getenv("STORMGLASS_JOBS");
+        private String end = "done";
+
+        private Job() {}
+
+        /** Says that this job already had its effect, so that this attempt has none. */
+        public void skip() {
+            end = "skipped";
+        }
+
+        /** Reports one attempt at a job. Outside of a Stormglass run, it only runs the work. */
+        public static <E extends Exception> void run(long id, Work<E> work) throws E {
+            var attempt = new Job();
+            if (address == null || address.isEmpty()) {
+                work.run(attempt);
+                return;
+            }
+            Socket socket = start(id);
+            String end = "failed";
+            try {
+                work.run(attempt);
+                end = attempt.end;
+            } finally {
+                try (socket) {
+                    report(socket, end);
+                } catch (IOException error) {
+                    // The work is over, so a report that fails must not change its outcome.
+                }
+            }
+        }
+
+        private static Socket start(long id) {
+            int colon = address.lastIndexOf(':');
+            try {
+                // Stormglass delays its answers on purpose, so there is no timeout.
+                var socket = new Socket(address.substring(0, colon), Integer.parseInt(address.substring(colon + 1)));
+                try {
+                    report(socket, "start " + id);
+                } catch (IOException error) {
+                    socket.close();
+                    throw error;
+                }
+                return socket;
+            } catch (IOException error) {
+                throw new UncheckedIOException(error);
+            }
+        }
+
+        private static void report(Socket socket, String line) throws IOException {
+            socket.getOutputStream().write((line + "\n").getBytes(UTF_8));
+            String answer = new String(socket.getInputStream().readNBytes("ok\n".length()), UTF_8);
+            if (!answer.equals("ok\n")) throw new IOException("Stormglass did not confirm `" + line + "`");
+        }
+    }
+
     /** Answers the requests on standard input, and exits at its end. */
     public static void serve(Supplier<? extends Stormglass> factory) throws IOException {
         var workers = new HashMap<Object, Worker>();
@@ -117,7 +180,7 @@ public abstract class Stormglass {
         Runtime.getRuntime().halt(0);
     }
 
-    private static final Set<String> READS = Set.of("read", "final-read", "watch", "leader");
+    private static final Set<String> READS = Set.of("read", "final-read", "watch", "leader", "pending");
     /** Methods that must return whether they took effect, with the errors that Stormglass knows as normal. */
     private static final Map<String, String> CONDITIONAL = Map.of(
         "cas", "the register does not hold the expected value",
@@ -126,7 +189,7 @@ public abstract class Stormglass {
         "acquire", "held",
         "renew", "the lock was lost");
     private static final Set<String> UNCONDITIONAL =
-        Set.of("write", "add", "increment", "enqueue", "release", "fencedWrite", "open");
+        Set.of("write", "add", "increment", "enqueue", "submit", "release", "fencedWrite", "open");
     private static final Map<String, List<String>> FIELDS = Map.of(
         "transfer", List.of("from", "to", "amount"), "watch", List.of("from"),
         "send", List.of("key", "message"), "poll", List.of("key", "from"));
@@ -173,6 +236,7 @@ public abstract class Stormglass {
         client.port = client.address.matches(".*:\\d+") ? Integer.parseInt(client.address.replaceAll(".*:", "")) : 0;
         client.nodes = cast(greeting.get("nodes"));
         client.options = cast(greeting.get("options"));
+        if (greeting.get("jobs") instanceof String jobs) Job.address = jobs;
         client.timeout = (int) Math.ceil((Long) greeting.get("op_timeout_ms") * 0.8);
         return client;
     }
@@ -402,7 +466,8 @@ public abstract class Stormglass {
             if (!done) throw new Mistake("`" + f + "` returned false; throw Fail if it had no effect");
             return Map.of();
         }
-        if (!hasResult) return Map.of();
+        // Libraries return an object for the job, which is not JSON.
+        if (!hasResult || f.equals("submit") && value instanceof Long) return Map.of();
         return Collections.singletonMap("value", hasPlaceholder(value) ? Arrays.asList(((List<?>) value).get(0), result) : result);
     }
 

@@ -3,6 +3,7 @@
 // `stormglass new` wrote this file. It needs Node.js 18 and no packages. The methods and their
 // outcomes are described in docs/reference/clients.md of Stormglass.
 
+import { fstatSync } from "node:fs";
 import { createConnection } from "node:net";
 import { createInterface } from "node:readline";
 
@@ -126,6 +127,7 @@ export async function job(id, work) {
 
 /** Answers the requests on standard input, and exits at its end. @param {typeof Client} type */
 export function serve(type) {
+  redirectOutput();
   /** @type {Map<number, Session>} */
   const sessions = new Map();
   const requests = createInterface({ input: process.stdin });
@@ -175,7 +177,12 @@ const ALIASES = new Map(
 const logged = new Set();
 
 const send = process.stdout.write.bind(process.stdout);
-process.stdout.write = process.stderr.write.bind(process.stderr);
+// A client may print before it calls `serve`. A worker, whose input is no pipe, keeps its standard output.
+if (fstatSync(0).isFIFO() || fstatSync(0).isSocket()) redirectOutput();
+
+function redirectOutput() {
+  process.stdout.write = process.stderr.write.bind(process.stderr);
+}
 
 /** Runs the operations of one client, and replaces its connection after an error. */
 class Session {

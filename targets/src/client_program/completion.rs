@@ -222,6 +222,8 @@ mod tests {
             ("txn", r#"[["append","a",2]]"#, "", r#"[["append","a",2]]"#),
             ("dequeue", "null", "null", "null"),
             ("watch", r#"{"from":1}"#, compacted, compacted),
+            ("submit", "7", r#"{"id":"c0ffee"}"#, "7"),
+            ("pending", "null", "[7]", "[7]"),
             ("release", "null", "", "null"),
             ("release", "null", "null", "null"),
             ("release", r#"["a",null]"#, "true", r#"["a",null]"#),
@@ -247,6 +249,7 @@ mod tests {
             ("cas", r#"["r1",[1,2]]"#, &[r#"["r2",[1,2]]"#]),
             ("read", "null", &["", "null", "5"]),
             ("txn", TXN, &["", "[[1],null]", r#"[["r","a",1],["append","a",2]]"#]),
+            ("pending", "null", &["", "null", r#"["7"]"#]),
             ("dequeue", "null", &[""]),
             ("write", "5", &["", r#""17""#]),
             (

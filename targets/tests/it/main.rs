@@ -10,11 +10,13 @@
 //! | `endpoints` | existing servers |
 //! | `primary_reads` | clients that read from the primary only |
 //! | `program_workloads` | every workload through a client program |
+//! | `job_helpers` | the call by which job functions report their attempts |
 //! | `programs` | the lifecycle of client programs |
 
 mod cluster;
 mod endpoints;
 mod files;
+mod job_helpers;
 mod locks;
 mod primary_reads;
 mod program_workloads;

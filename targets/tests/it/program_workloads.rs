@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use checkers::internal::{JOB_EVENT, JobEvent, JobState};
 use checkers::linearizability::register_symptoms;
-use checkers::{Budget, History, Process, Verdict};
+use checkers::{Budget, Event, EventType, History, Process, Value, Verdict};
 use targets::{NodeAddress, Target, TargetOptions};
 use workloads::generator::phases;
 use workloads::generator::simulate::{Response, Simulation};
-use workloads::{GeneratorExt, Outcome, WorkloadOptions};
+use workloads::{GeneratorExt, Op, Outcome, WorkloadOptions};
 
 use crate::cluster::have;
 
@@ -72,6 +73,10 @@ fn run_with_timeouts(workload: &str, bug: &str, client: &str, timeouts: bool) ->
     for event in &mut trace.events {
         event.node = event.process.number().map(|number| ["n1", "n2"][number as usize % 2].into());
     }
+    if workload.name() == "jobs" {
+        let pending = runtime.block_on(client.invoke(&Op::new("pending", ())));
+        run_pending_jobs(&mut trace.events, pending);
+    }
     let history = History::new(trace.events).unwrap();
     let results: Vec<_> =
         workload.checkers().iter().map(|checker| checker.check(&history, &Budget::default())).collect();
@@ -81,6 +86,18 @@ fn run_with_timeouts(workload: &str, bug: &str, client: &str, timeouts: bool) ->
         text.extend(register_symptoms(&history, true).iter().map(|symptom| format!("{:?}", symptom.name)));
     }
     (results.iter().map(|found| found.verdict).max().unwrap(), text)
+}
+
+/// Stands in for the workers, which the store lacks: each job that it lists is started and done.
+fn run_pending_jobs(events: &mut Vec<Event>, pending: Outcome) {
+    let Outcome::Ok(Value::List(jobs)) = pending else { panic!("{pending:?}") };
+    let time = events.last().unwrap().time;
+    for (attempt, job) in (0..).zip(jobs.iter().filter_map(Value::as_int)) {
+        for state in [JobState::Started, JobState::Done] {
+            let report = checkers::to_value(&JobEvent { job, attempt, node: "n1", state });
+            events.push(Event::new(time, Process::NEMESIS, EventType::Info, JOB_EVENT, report));
+        }
+    }
 }
 
 #[test]
@@ -99,6 +116,7 @@ fn every_workload_accepts_the_correct_store_and_names_the_anomaly_of_a_faulty_on
         ("election", "splits", "two-leaders"),
         ("g-counter", "forgets", "below-lower-bound"),
         ("g-set", "forgets", "lost"),
+        ("jobs", "forgets", "lost-job"),
         ("kafka", "forgets", "lost-write"),
         ("lock", "shares", "two-holders"),
         ("locks", "shares", "two-holders"),

@@ -44,7 +44,7 @@ def transact_on_registers(steps, bug):
 def perform(f, value, number):
     bug = BUG if number % 5 == 0 else None
     match f, value:
-        case (("write" | "add" | "increment" | "enqueue"), _) if bug == "forgets":
+        case (("write" | "add" | "increment" | "enqueue" | "submit"), _) if bug == "forgets":
             pass
         case "open", _ if BUG == "cannot-open":
             return fail("no such table")
@@ -100,8 +100,10 @@ def perform(f, value, number):
             registers[key] = registers.get(key, 0) + amount
         case "add", _:
             elements.append(value)
-        case "enqueue", _:
+        case (("enqueue" | "submit"), _):
             queue.append(value)
+        case "pending", _:
+            return ok(queue)
         case "dequeue", _ if not queue:
             return fail("empty") if BUG == "redelivers" else ok(None)
         case "dequeue", _:

@@ -138,7 +138,7 @@ func Serve[C io.Closer](connect func(Config) (C, error)) {
 }
 
 var (
-	reads = []string{"read", "final-read", "watch", "leader"}
+	reads = []string{"read", "final-read", "watch", "leader", "pending"}
 	// Methods that must return whether they took effect, with the errors that Stormglass knows as normal.
 	conditional = map[string]Contention{
 		"cas":            "the register does not hold the expected value",
@@ -147,7 +147,7 @@ var (
 		"acquire":        "held",
 		"renew":          "the lock was lost",
 	}
-	unconditional = map[string]bool{"write": true, "add": true, "increment": true, "enqueue": true, "release": true, "FencedWrite": true, "open": true}
+	unconditional = map[string]bool{"write": true, "add": true, "increment": true, "enqueue": true, "submit": true, "release": true, "FencedWrite": true, "open": true}
 	fields        = map[string][]string{"transfer": {"from", "to", "amount"}, "watch": {"from"}, "send": {"key", "message"}, "poll": {"key", "from"}}
 	ignoredFields = map[string]bool{"overdraft": true, "pass": true}
 	// Workloads use one name for different operations, so each has a method of its own.
@@ -198,9 +198,13 @@ func newSession(greeting []byte, connect func(Config) (io.Closer, error), method
 	var rest struct {
 		TimeoutMs int64    `json:"op_timeout_ms"`
 		ReadOnly  []string `json:"read_only"`
+		Jobs      string
 	}
 	for _, part := range []any{&s.config, &s.config.Greeting, &rest} {
 		check(decode(greeting, part))
+	}
+	if rest.Jobs != "" {
+		check(os.Setenv("STORMGLASS_JOBS", rest.Jobs))
 	}
 	timeout := time.Duration(rest.TimeoutMs) * time.Millisecond
 	s.config.Timeout, s.limit = timeout/10*8, timeout/10*9

@@ -27,6 +27,13 @@ class Memory(stormglass.Client):
     def dequeue(self):
         return items.pop(0) if items else None
 
+    def submit(self, job):
+        with stormglass.job(job):
+            items.append(job)
+
+    def pending(self):
+        return []
+
     def txn(self, steps):
         for f, key, value in steps:
             if f != "r":
