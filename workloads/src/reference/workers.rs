@@ -15,9 +15,10 @@ pub const REPORTS: &str = "reports";
 
 /// How long `holds-messages` keeps a job, or an element of a queue.
 pub(super) const MESSAGE_HOLD: Duration = Duration::from_secs(10);
-/// The time from a delivery, or from the end of an attempt, until the next attempt starts.
-const PICKUP: Duration = Duration::from_millis(2);
-const WORK: Duration = Duration::from_millis(6);
+/// The time from a delivery, or from the end of an attempt, until the next attempt starts. The harness asks for
+/// reports more often than this, so that each gets a time of its own.
+const PICKUP: Duration = Duration::from_millis(15);
+const WORK: Duration = Duration::from_millis(45);
 /// The time until the job of a dead worker is delivered again.
 const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(5);
 /// A job that others overtake waits this long.

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use checkers::internal::{Facts, Subject as Judged};
 use checkers::{Event, EventType, History, Process, Verdict};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -10,7 +11,7 @@ use results::run_results::CheckerResult;
 use serde_json::Value as Json;
 use tokio::time::{Instant, sleep};
 use workloads::client::CRASH;
-use workloads::{Context, Generator, Next, Op, Thread, WorkloadOptions};
+use workloads::{Capability, Context, Generator, Next, Op, Thread, WorkloadOptions};
 
 use super::client::{RETRY_PAUSE, Subject, TrialClient};
 use super::probe::{EFFECT_TIME, Probe, Role};
@@ -61,7 +62,7 @@ pub(super) async fn ask<'a>(
         if let Some(mut finals) = generators.finals(workload.final_generator(options)) {
             driver.finish(&mut finals).await?;
         }
-        Some(())
+        driver.list_jobs().await
     }
     .await;
     for exchange in &driver.shown {
@@ -92,6 +93,8 @@ pub(super) async fn ask<'a>(
     for (name, result) in results {
         let problem = match result.verdict {
             Verdict::Invalid => &problem::REJECTED,
+            // A trial does not record the reports of workers.
+            Verdict::Unknown if Facts::by_name(&name).subject == Judged::Jobs => continue,
             Verdict::Unknown if plan.custom.is_some() => &problem::UNDECIDED,
             _ => continue,
         };
@@ -307,6 +310,20 @@ impl<'a> Driver<'a> {
             ops.push(op);
         }
         ops
+    }
+
+    /// Sends the `pending` that a run sends after its final wait. It is optional, so a plain failure is no finding.
+    async fn list_jobs(&mut self) -> Option<()> {
+        let pending = Op::new("pending", checkers::Value::Nil);
+        let has_jobs = self.subject.plan.workload.requires().contains(&Capability::Jobs);
+        if !has_jobs || !self.subject.programs.supports(pending.f.as_str()) {
+            return Some(());
+        }
+        let exchange = self.clients[0].ask(&pending).await;
+        if !exchange.is_ok() && defect(&exchange).is_none() {
+            return Some(());
+        }
+        self.complete(&mut workloads::generator::nothing(), 0, exchange).await
     }
 
     /// Keeps the delays of the final phase, because they give replicas time to catch up.

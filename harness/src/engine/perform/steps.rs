@@ -13,6 +13,7 @@ use results::nemesis::events::{HarnessFailureEvent, StrictString};
 use serving::simulator::Trace;
 use tokio::runtime::Runtime;
 
+use super::reference_workers::ReferenceWorkers;
 use super::storage::{AnyError, Storage};
 use crate::engine::backend::PreparedBackend;
 use crate::engine::check::{CheckInput, CheckOutput, check_history_with};
@@ -89,8 +90,10 @@ pub(super) fn perform(
     // The plan is stored even if the nodes could not be created.
     let mut cleanup = Ok(());
     let ran = storage.begin(plan, &record, simulation.as_ref()).and_then(|()| {
+        let environment = environment?;
+        let _workers = ReferenceWorkers::watch(plan, &environment, &runtime, &recorder);
         let ran;
-        (ran, cleanup) = execute(plan, environment?, &runtime, &recorder, crashes, progress, interrupt);
+        (ran, cleanup) = execute(plan, environment, &runtime, &recorder, crashes, progress, interrupt);
         ran.map_err(AnyError::from)
     });
     let trace = simulation.as_ref().map(|simulation| simulation.finish(&recorder));

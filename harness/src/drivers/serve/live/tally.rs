@@ -88,6 +88,10 @@ impl Tally {
     }
 
     fn nemesis(&mut self, line: Line) {
+        // Each update reads all kept events again, and the page shows no jobs. A fault has an outcome.
+        if line.f == checkers::internal::JOB_EVENT && line.outcome.is_none() {
+            return;
+        }
         let extra = Extra { outcome: line.outcome, evidence: line.evidence, ..Extra::default() };
         let event = Event::new(self.time, Process::NEMESIS, EventType::Info, line.f.as_str(), line.value);
         self.events.push(Event { extra: Some(Box::new(extra)), ..event });
