@@ -118,6 +118,11 @@ impl Lane {
 }
 
 impl ControlLink {
+    /// Returns a socket in the node's namespace.
+    pub(super) fn node_netlink(&mut self) -> &mut Netlink {
+        &mut self.netlink
+    }
+
     /// Opens all lanes on the link to `node`, in both directions.
     pub(super) fn open(
         node: usize,

@@ -13,6 +13,7 @@ use super::options::NetworkOptions;
 use super::partition::Partition;
 use super::switch::Switch;
 use super::switch::capture::Capture;
+use super::switch::connections::ConnectionFaults;
 use super::switch::links::{DropReason, LinkCounts, Links, Traffic};
 use super::wiring::{self, Attachment, Interfaces, NodeNamespace};
 
@@ -98,6 +99,14 @@ impl Fabric {
             }
             Self::Bridge(_) => held.is_empty(),
         }
+    }
+
+    /// Lets `change` act on the connection faults. Returns `None` if they are unsupported.
+    pub(super) fn with_connections<T>(&self, change: impl FnOnce(&ConnectionFaults) -> T) -> Option<T> {
+        let Self::Switch { switch, links, .. } = self else { return None };
+        let changed = change(&links.connections);
+        switch.wake();
+        Some(changed)
     }
 
     /// Returns whether exactly these conditions are configured.

@@ -77,6 +77,8 @@ pub use switch::{LinkCounts, PortBackend, PortError, Traffic};
 
 #[doc(hidden)]
 pub use evidence::HoldEvidence;
+#[doc(hidden)]
+pub use switch::connections::{ConnectionCounts, ConnectionEffect, ConnectionFault};
 
 #[doc(hidden)]
 pub use compat::root::*;

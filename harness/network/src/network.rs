@@ -19,6 +19,7 @@ use super::namespace::NetNamespace;
 use super::netlink::Netlink;
 use super::options::{MAX_MTU, MIN_MTU, NetworkOptions};
 use super::partition::{LinkState, Partition};
+use super::switch::connections::{ConnectionCounts, ConnectionFault};
 use super::switch::{LinkCounts, Traffic};
 use super::tuning;
 use super::wiring::{self, Attachment, Interfaces};
@@ -266,6 +267,39 @@ impl Network {
         let mut observer = self.observer.lock().unwrap_or_else(PoisonError::into_inner);
         let unsupported = || NetworkError::NoSwitch { wanted: "held links", backend: self.backend.clone() };
         observer.hold(links, &self.fabric).ok_or_else(unsupported)
+    }
+
+    /// Applies a fault to the TCP connections between nodes. Returns `false` if the network uses a kernel bridge.
+    #[doc(hidden)]
+    pub fn break_connections(&self, id: u64, fault: ConnectionFault) -> bool {
+        self.fabric.with_connections(|faults| faults.inject(id, fault)).is_some()
+    }
+
+    /// Returns what that fault has done so far.
+    #[doc(hidden)]
+    pub fn broken_connections(&self, id: u64) -> ConnectionCounts {
+        self.fabric.with_connections(|faults| faults.counts(id)).unwrap_or_default()
+    }
+
+    /// Ends that fault, and returns what it has done.
+    #[doc(hidden)]
+    pub fn heal_connections(&self, id: u64) -> ConnectionCounts {
+        self.fabric.with_connections(|faults| faults.heal(id)).unwrap_or_default()
+    }
+
+    /// Lets the nodes reach each other's client addresses through the switch, where faults apply. One node can then be
+    /// the client of a server that listens only there.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the kernel rejects a route.
+    #[doc(hidden)]
+    pub fn route_client_addresses(&self) -> Result<(), NetworkError> {
+        let nodes = self.len();
+        for (node, link) in self.wiring().control_links.iter_mut().enumerate() {
+            wiring::route_client_addresses(node, nodes, link.node_netlink())?;
+        }
+        Ok(())
     }
 
     /// Verifies from inside the nodes' namespaces that exactly these conditions are active.

@@ -193,6 +193,21 @@ pub(super) fn join_peers(
     Ok(())
 }
 
+/// Routes the client addresses of the other nodes over a node's `eth0`. Linux accepts a packet for any of its
+/// addresses on any interface.
+pub(super) fn route_client_addresses(
+    node: usize,
+    nodes: usize,
+    netlink: &mut Netlink,
+) -> Result<(), NetlinkError> {
+    let link = netlink.link(PEER_INTERFACE)?;
+    for other in (0..nodes).filter(|&other| other != node) {
+        netlink.set_neighbour(link, address::control(other), Mac::peer(other))?;
+        netlink.add_route(link, address::control(other), address::peer(node))?;
+    }
+    Ok(())
+}
+
 /// Creates the link between a node and the controller.
 pub(super) fn join_controller(
     node: usize,

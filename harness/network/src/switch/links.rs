@@ -6,6 +6,7 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
 use serde::Serialize;
 
+use super::connections::ConnectionFaults;
 use super::packet::Packet;
 use crate::conditions::Conditions;
 use crate::datagram;
@@ -114,6 +115,7 @@ pub(crate) struct Links {
     nodes: usize,
     rules: RwLock<Rules>,
     counters: Vec<Counters>,
+    pub(crate) connections: ConnectionFaults,
 }
 
 #[derive(Debug)]
@@ -173,6 +175,7 @@ impl Links {
                 generation: 0,
             }),
             counters: std::iter::repeat_with(Counters::default).take(nodes * nodes).collect(),
+            connections: ConnectionFaults::default(),
         }
     }
 
@@ -306,6 +309,10 @@ impl Decisions<'_> {
             Rule { is_held: true, .. } => Decision::Hold,
             Rule { conditions: Some(conditions), .. } => Decision::Shape(conditions),
         }
+    }
+
+    pub(super) fn is_open(&self, link: Link) -> bool {
+        self.rules.links[link.at].state == LinkState::Open
     }
 
     pub(super) fn is_held(&self, link: Link) -> bool {

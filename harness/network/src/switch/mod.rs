@@ -7,11 +7,13 @@
 //! * `links`: the rules and counters of each directed link
 //! * `shaper`: applies link conditions and holds, using `outcome`, `damage`, `delay_queue`, `timer` and
 //!   `scheduling`
-//! * `packet`: the headers of a frame
+//! * `connections`: faults on single TCP connections
+//! * `packet`, `segment`: the headers of a frame
 //! * `port_set`, `port`: the TAP devices or AF_PACKET sockets that lead to the nodes
 //! * `capture`, `pcapng`: packet capture
 
 pub(super) mod capture;
+pub(super) mod connections;
 pub(super) mod damage;
 mod delay_queue;
 pub(super) mod links;
@@ -21,6 +23,7 @@ mod pcapng;
 pub(super) mod port;
 mod port_set;
 mod scheduling;
+mod segment;
 mod shaper;
 pub(crate) mod timer;
 
@@ -36,7 +39,7 @@ use nix::sys::eventfd::{EfdFlags, EventFd};
 
 use crate::address::{ETHERNET_HEADER, Mac};
 use capture::Capture;
-use links::{Decision, Decisions, Links};
+use links::{Decision, Decisions, Link, Links};
 use port_set::PortSet;
 use scheduling::spin_then_wait;
 use shaper::Shaper;
@@ -48,6 +51,9 @@ pub use self::port::{PortBackend, PortError};
 const FRAMES_PER_TURN: usize = 64;
 /// Longer than any frame: the MTU of a node may be raised up to 65535.
 const FRAME_BUFFER_BYTES: usize = 65_536 + 64;
+
+/// How often the switch looks for the frames that a connection fault releases, in milliseconds.
+const CONNECTION_POLL_MS: u8 = 2;
 
 /// The epoll token for wakeups. Ports use their node number as the token.
 const WAKE: u64 = u64::MAX;
@@ -129,6 +135,7 @@ impl Forwarder {
             // With link conditions the thread has real-time priority, so spinning would starve other
             // threads.
             let ready = match is_normal {
+                _ if links.connections.is_busy() => self.epoll.wait(&mut events, CONNECTION_POLL_MS),
                 true => spin_then_wait(&self.epoll, &mut events),
                 false => self.epoll.wait(&mut events, EpollTimeout::NONE),
             };
@@ -162,6 +169,9 @@ impl Forwarder {
                         self.shaper.deliver_due(&decisions, &mut self.ports);
                     }
                 }
+            }
+            for due in links.connections.take_due() {
+                self.send_on(links.link(due.source, due.destination), &due.frame, &decisions);
             }
             self.shaper.arm_timer();
         }
@@ -208,6 +218,13 @@ impl Forwarder {
             return;
         }
         let link = self.links.link(source, destination);
+        if decisions.is_open(link) && self.links.connections.intercept(link, frame) {
+            return self.ports.comment(link, "taken by a connection fault");
+        }
+        self.send_on(link, frame, decisions);
+    }
+
+    fn send_on(&mut self, link: Link, frame: &[u8], decisions: &Decisions<'_>) {
         match decisions.decide(link, frame) {
             Decision::Pass => self.ports.deliver(link, frame, decisions),
             Decision::Drop => self.ports.comment(link, "cut off"),

@@ -1,0 +1,119 @@
+//! Reads the TCP segment in a frame, and forges the resets that end its connection.
+
+use super::packet::{Packet, TCP};
+use crate::address::ETHERNET_HEADER;
+
+const FIN: u8 = 0x01;
+const SYN: u8 = 0x02;
+const RST: u8 = 0x04;
+const IP_HEADER: usize = 20;
+const TCP_HEADER: usize = 20;
+const TIME_TO_LIVE: u8 = 64;
+
+/// One end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct End {
+    mac: [u8; 6],
+    ip: [u8; 4],
+    port: u16,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Segment {
+    sender: End,
+    receiver: End,
+    sequence: u32,
+    acknowledged: u32,
+    flags: u8,
+    pub(super) has_payload: bool,
+}
+
+fn bytes<const N: usize>(frame: &[u8], at: usize) -> Option<[u8; N]> {
+    frame.get(at..at + N)?.try_into().ok()
+}
+
+impl Segment {
+    pub(super) fn parse(frame: &[u8]) -> Option<Self> {
+        let packet = Packet::parse(frame).filter(|it| it.protocol == TCP && !it.is_later_fragment)?;
+        let tcp = packet.transport;
+        let end = |mac: usize, ip: usize, port: usize| {
+            Some(End {
+                mac: bytes(frame, mac)?,
+                ip: bytes(frame, ETHERNET_HEADER + ip)?,
+                port: u16::from_be_bytes(bytes(frame, tcp + port)?),
+            })
+        };
+        Some(Segment {
+            sender: end(6, 12, 0)?,
+            receiver: end(0, 16, 2)?,
+            sequence: u32::from_be_bytes(bytes(frame, tcp + 4)?),
+            acknowledged: u32::from_be_bytes(bytes(frame, tcp + 8)?),
+            flags: *frame.get(tcp + 13)?,
+            has_payload: packet.payload_bytes(frame) > 0,
+        })
+    }
+
+    /// The switch may have missed the handshake, but the kernel gives clients the high ports.
+    pub(super) fn is_from_client(&self) -> bool {
+        self.sender.port > self.receiver.port
+    }
+
+    /// Returns the client's end and the server's, which identify the connection.
+    pub(super) fn connection(&self) -> (End, End) {
+        if self.is_from_client() { (self.sender, self.receiver) } else { (self.receiver, self.sender) }
+    }
+
+    pub(super) fn opens(&self) -> bool {
+        self.flags & SYN != 0
+    }
+
+    pub(super) fn closes(&self) -> bool {
+        self.flags & (FIN | RST) != 0
+    }
+
+    /// Returns the frame that resets the receiver, in place of this segment.
+    pub(super) fn reset_for_receiver(&self) -> Vec<u8> {
+        reset(self.sender, self.receiver, self.sequence)
+    }
+
+    /// Returns the frame that resets the sender. If the sender has meanwhile received more, it ignores the frame, and
+    /// its next segment draws a reset from the other end.
+    pub(super) fn reset_for_sender(&self) -> Vec<u8> {
+        reset(self.receiver, self.sender, self.acknowledged)
+    }
+}
+
+/// Builds a reset. The kernel accepts it only with the sequence number that it expects next (RFC 5961).
+fn reset(from: End, to: End, sequence: u32) -> Vec<u8> {
+    let mut ip = [0; IP_HEADER];
+    ip[0] = 0x45;
+    ip[3] = (IP_HEADER + TCP_HEADER) as u8;
+    ip[8] = TIME_TO_LIVE;
+    ip[9] = TCP;
+    ip[12..16].copy_from_slice(&from.ip);
+    ip[16..].copy_from_slice(&to.ip);
+    let ip_checksum = checksum(&ip);
+    ip[10..12].copy_from_slice(&ip_checksum);
+
+    let mut tcp = [0; TCP_HEADER];
+    tcp[..2].copy_from_slice(&from.port.to_be_bytes());
+    tcp[2..4].copy_from_slice(&to.port.to_be_bytes());
+    tcp[4..8].copy_from_slice(&sequence.to_be_bytes());
+    tcp[12] = (TCP_HEADER as u8 / 4) << 4;
+    tcp[13] = RST;
+    let covered = [&ip[12..], &[0, TCP, 0, TCP_HEADER as u8], &tcp].concat();
+    tcp[16..18].copy_from_slice(&checksum(&covered));
+
+    let ether_type = (libc::ETH_P_IP as u16).to_be_bytes();
+    [&to.mac[..], &from.mac, &ether_type, &ip, &tcp].concat()
+}
+
+/// Returns the Internet checksum (RFC 1071) of an even number of bytes.
+fn checksum(bytes: &[u8]) -> [u8; 2] {
+    let words = bytes.chunks_exact(2).map(|pair| u32::from(u16::from_be_bytes([pair[0], pair[1]])));
+    let mut sum: u32 = words.sum();
+    while sum > 0xffff {
+        sum = (sum & 0xffff) + (sum >> 16);
+    }
+    (!(sum as u16)).to_be_bytes()
+}
