@@ -6,7 +6,7 @@ pub use crate::early_end::{CAUSE, EarlyEnd, WithCause};
 pub use crate::explanation::account::Account;
 pub use crate::explanation::titles::is_built_in_anomaly;
 pub use crate::failures::{
-    BrokenInvariantEvent, Failure, FailureKind, Gap, Judgement, SeveralPrimariesEvent,
+    BrokenInvariantEvent, FailedUpgradeEvent, Failure, FailureKind, Gap, Judgement, SeveralPrimariesEvent,
 };
 pub use crate::fault_classes::Effect as FaultEffect;
 pub use crate::final_wait::{FinalWaitEvent, Unproven};
@@ -24,7 +24,9 @@ pub use crate::service_level::ServiceLevel;
 pub use crate::stack_trace::last_with_traces;
 pub use crate::start_failure::NotStarted;
 pub use crate::store::time::stamp;
-pub use crate::stored_plan::{ChangedSetting, LogRules, Shrunk, SimulationSummary, StoredPlan, TimeoutScope};
+pub use crate::stored_plan::{
+    ChangedSetting, LogRules, Shrunk, SimulationSummary, StoredPlan, StoredRole, TimeoutScope,
+};
 pub use crate::suite_run::reported_anomalies;
 pub use crate::summary::markdown::fenced;
 pub use crate::words::{moment, plain_count, rough_time};
@@ -38,6 +40,8 @@ pub mod maelstrom {
 pub const IMPLIED: &str = crate::headline::IMPLIED;
 /// The key in an install event's evidence for the time that the injection took.
 pub const CONFIRMED_AFTER: &str = crate::nemesis::CONFIRMED_AFTER;
+/// The key in an install event's value for the role or node that the user has named for the fault.
+pub const PLACE: &str = crate::nemesis::PLACE;
 
 /// Escapes text to one line of Markdown.
 pub fn escaped(text: &str) -> String {

@@ -34,6 +34,9 @@ pub const NO_EFFECT: &str = "no_effect";
 /// start of its injection, but is certainly in force only from its end.
 pub(crate) const CONFIRMED_AFTER: &str = "confirmed_after_ms";
 
+/// The key in an install event's value for the role or node that the user has named for the fault.
+pub(crate) const PLACE: &str = "at";
+
 /// The outcome of an attempt to inject a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -212,8 +215,17 @@ impl Attempt {
         !self.value["disk"]["power-failure"].is_nil()
     }
 
+    /// Returns the role or node that the user has named for the fault, such as `worker` or `api+db`.
+    #[doc(hidden)]
+    pub fn place(&self) -> Option<&str> {
+        self.value[PLACE].as_str()
+    }
+
     /// Returns a label such as `clock (strobe): n2` or `partition (primaries): n1 cut off`.
     pub fn label(&self) -> String {
+        if let Some((one, other)) = self.place().and_then(|place| place.split_once('+')) {
+            return format!("{}: between {one} and {other}", self.class);
+        }
         if self.kind.as_deref() == Some("all") && self.nodes.len() > 1 {
             return format!("{}: all {} nodes", self.class, self.nodes.len());
         }
@@ -221,7 +233,8 @@ impl Attempt {
         let is_selector = |kind: &str| {
             self.nodes.len() == 1 && self.class != "partition" && ["majority", "all"].contains(&kind)
         };
-        let kind = self.kind.as_ref().filter(|kind| !is_selector(kind));
+        let follows_from_place = |kind: &str| self.place().is_some() && ["one", "custom"].contains(&kind);
+        let kind = self.kind.as_ref().filter(|kind| !is_selector(kind) && !follows_from_place(kind));
         let kind = kind.map_or(String::new(), |kind| format!(" ({kind})"));
         let affected = match self.affected().join(" ") {
             nodes if nodes.is_empty() => nodes,

@@ -143,7 +143,7 @@ impl Service {
         Some(Service {
             load: Served::count(load.successes.iter()),
             span: load_span(history, log),
-            is_single_server: plan.nodes.len() == 1,
+            is_single_server: plan.nodes.len() == 1 || plan.roles.iter().any(|role| role.nodes.len() == 1),
             under_faults: under(None),
             by_fault,
             progress: load.progress().count(),
@@ -255,7 +255,7 @@ fn untested(
         }
         let nodes: Vec<&str> = plan.nodes.iter().map(String::as_str).collect();
         let failover = FAILOVER.max(plan.op_timeout_ms.unwrap_or(0).saturating_mul(1_000_000));
-        let intervals = windows::with_untouched_majority(windows, &nodes);
+        let intervals = windows::with_untouched_majority(windows, &nodes, &plan.roles);
         let tolerable: u64 = intervals.iter().map(Tolerable::length).sum();
         if intervals.iter().map(|it| it.length().saturating_sub(failover)).sum::<u64>() >= PROGRESS_DEADLINE {
             let seconds = tolerable as f64 / 1e9;

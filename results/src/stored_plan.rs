@@ -65,6 +65,9 @@ pub struct StoredPlan {
     /// Whether the servers keep no data on disk.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub diskless: bool,
+    /// Empty if all nodes run the same system. The first role serves the clients.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<StoredRole>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kept_cluster: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -87,6 +90,17 @@ pub struct StoredPlan {
     /// The workload's checks that were not made.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
+}
+
+/// A role of a service.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[allow(missing_docs)]
+pub struct StoredRole {
+    pub name: String,
+    pub nodes: Vec<String>,
+    /// Whether it runs a command of the user's, and not another target.
+    pub is_own: bool,
 }
 
 /// Which timeouts count.

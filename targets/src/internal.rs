@@ -1,5 +1,6 @@
 //! Items for the other crates of Stormglass. They can change in any release.
 
+pub use crate::adapter::service::{RestartPolicy, Role, Servers, Service, StartStep};
 pub use crate::built_in::{built_in_target, built_in_targets, is_routed};
 pub use crate::clients::error_cause::ErrorCause;
 pub use crate::types::assertions::{assertion_variables, holds_assertions};
@@ -17,7 +18,7 @@ pub mod maelstrom {
 pub fn load_target(
     path: &std::path::Path,
 ) -> Result<std::sync::Arc<dyn crate::adapter::Adapter>, crate::file::FileError> {
-    crate::file::load_any(path)
+    crate::file::load_any(path, built_in_target)
 }
 
 /// Returns whether a target file names a program for the simulator.

@@ -24,8 +24,10 @@
 
 pub(crate) mod final_phase;
 mod generator;
+mod grants;
 mod variant;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use checkers::invariants::{LockProgress, LockSafety};
@@ -36,6 +38,7 @@ use crate::generator::Generator;
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 use final_phase::Holders;
 use generator::LockGenerator;
+use grants::Grants;
 use variant::Variant;
 
 /// The field of a request that stops the client program within the operation, for at least this many
@@ -43,6 +46,7 @@ use variant::Variant;
 pub const STALL_MS: &str = "stall_ms";
 /// The field of an acquire that stops the client program from a grant with a lease until its next request.
 pub const STALL_AFTER: &str = "stall_after";
+const MAX_HOLD: Duration = Duration::from_secs(600);
 const NS_PER_MS: u64 = 1_000_000;
 
 /// Parses a duration in a grant, such as `lease_ms`. Returns zero for a negative number and `None` for
@@ -98,6 +102,9 @@ pub struct Lock {
     options: LockOptions,
     variant: Variant,
     holders: Holders,
+    grants: Grants,
+    /// The settings that were given, with their values.
+    given: BTreeMap<String, String>,
 }
 
 impl Lock {
@@ -142,6 +149,10 @@ const SETTINGS: &[Setting] = &[
         name: "keep-one-in",
         summary: "one in N holders keeps the lock for 4 to 16 leases by renewing it (default: 0, for none)",
     },
+    Setting {
+        name: "hold",
+        summary: "time for which every holder keeps the lock, such as 3s, with renewals if it has a lease (default: 0)",
+    },
 ];
 
 impl Workload for Lock {
@@ -178,6 +189,10 @@ impl Workload for Lock {
             "stall-one-in" => self.options.stall_one_in = number()?,
             "renew-one-in" => self.options.renew_one_in = number()?,
             "keep-one-in" => self.variant.keep_one_in = number()?,
+            "hold" => {
+                let time = durations::parse_or_seconds(value, Duration::ZERO..=MAX_HOLD);
+                self.variant.hold = time.map_err(|error| format!("{name}={value}: {error}"))?;
+            }
             "crash-one-in" => self.options.crash_one_in = number()?,
             "slow-clocks" => {
                 let percent = value.parse().ok().filter(|percent| *percent <= 90);
@@ -185,7 +200,17 @@ impl Workload for Lock {
             }
             _ => return Err(format!("the workload `lock` has no option `{name}`")),
         }
+        self.given.insert(name.to_owned(), value.to_owned());
         Ok(())
+    }
+
+    fn idle_settings(&self) -> Vec<String> {
+        let renews = self.options.renew_one_in > 0;
+        let turned_on = self.given.iter().filter(|(_, value)| *value != "0");
+        let warning = |(name, value): (&String, &String)| {
+            Some(format!("the option {name}={value} had no effect: {}", self.grants.why_idle(name, renews)?))
+        };
+        turned_on.filter_map(warning).collect()
     }
 
     fn program_settings(&self) -> &'static [(&'static str, &'static str)] {
@@ -197,12 +222,10 @@ impl Workload for Lock {
     }
 
     fn generator(&self, options: &WorkloadOptions) -> Box<dyn Generator> {
-        Box::new(LockGenerator::new(
-            self.options.clone(),
-            self.variant,
-            options.concurrency,
-            self.holders.reset(),
-        ))
+        Box::new(
+            LockGenerator::new(self.options.clone(), self.variant, options.concurrency, self.holders.reset())
+                .noting(self.grants.clone()),
+        )
     }
 
     /// One client per node acquires the lock once more.

@@ -166,6 +166,12 @@ pub trait Workload: Send + Sync {
         false
     }
 
+    /// Returns a warning for each setting that has had no effect in the load, given what the clients answered.
+    #[doc(hidden)]
+    fn idle_settings(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns the checkers for a history that this workload generated.
     fn checkers(&self) -> Vec<Box<dyn Checker>>;
 

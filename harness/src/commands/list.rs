@@ -22,7 +22,6 @@ use crate::engine::doctor::kinds_on_endpoints;
 use crate::engine::flags::defaults::default_nodes;
 use crate::engine::lookup::{PlanError, is_file_name, target_by_name};
 use crate::engine::workload_file::Custom;
-use crate::faults::kinds::network::ONLY_ON_ENDPOINTS;
 use crate::faults::kinds::process::ProcessClass;
 use crate::faults::kinds::variety::former_name;
 use crate::faults::{FaultClass, NodeSelector, PartitionKind, Pattern};
@@ -179,13 +178,7 @@ fn faults() -> Vec<Entry> {
         }
         let entry = class.varieties().iter().fold(entry, |entry, variety| {
             let amount = variety.amount.map(|unit| format!("=… ({})", unit.example())).unwrap_or_default();
-            let named = match variety.fair {
-                true => "",
-                false if class == FaultClass::Network && ONLY_ON_ENDPOINTS.contains(&variety.name) => {
-                    "; only with --endpoint"
-                }
-                false => "; only when named",
-            };
+            let named = if variety.fair { "" } else { "; only when named" };
             let alias = former_name(variety.name).map(|name| format!("; alias: {name}")).unwrap_or_default();
             entry.with(
                 "variety",

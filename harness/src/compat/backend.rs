@@ -176,6 +176,7 @@ impl PreparedBackend {
         Ok(backend
             .create(
                 &Keeping::new(true),
+                &[],
                 nodes,
                 &current(on_crash),
                 runtime,

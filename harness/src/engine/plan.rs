@@ -27,7 +27,7 @@ use targets::TargetOptions;
 use targets::adapter::Adapter;
 use targets::endpoints::redact;
 use targets::target::Contact;
-use workloads::{Workload, WorkloadOptions};
+use workloads::{Capability, Workload, WorkloadOptions};
 
 use super::lookup::{PlanError, log_rules, target_by_name};
 use crate::engine::backend::Backend;
@@ -60,7 +60,7 @@ pub(crate) struct Plan {
     pub(crate) custom: Option<Arc<Custom>>,
     /// The workload's options, as `name=value`.
     pub(crate) settings: Vec<String>,
-    /// The nodes' names: `n1` to `nN`.
+    /// The nodes' names: `n1` to `nN`, or those of the roles, such as `api-1`.
     pub(crate) nodes: Vec<String>,
     /// The number of client threads.
     pub(crate) concurrency: u32,
@@ -182,7 +182,7 @@ impl Plan {
         }
         let SplitOptions { mut options, settings } =
             split_options(target.as_ref(), &mut workload, args, node_count, client.is_some())?;
-        let new_binary = faults::take_new_binary(&mut options, args)?;
+        let sequences = faults::Sequences::take(&mut options, args, target.as_ref(), node_count)?;
         let mut options = target_options(target.as_ref(), args, options, node_count, seed)?;
         let connect_timeout = endpoints::connect_timeout(args)?;
         let mut contact = Contact::default();
@@ -194,9 +194,10 @@ impl Plan {
         let backend_kind = backend_kind(args);
         let capabilities = backend_kind.capabilities();
         let nodes = backend::node_names(args, backend_kind, target.as_ref(), &options)?;
+        let serving_nodes = target.serving_nodes(node_count);
         let concurrency = match args.concurrency {
             Concurrency::Clients(count) => u64::from(count),
-            Concurrency::PerNode(count) => u64::from(count) * node_count as u64,
+            Concurrency::PerNode(count) => u64::from(count) * serving_nodes as u64,
         };
         let concurrency = match u32::try_from(concurrency) {
             Ok(count) if count <= MAX_CONCURRENCY => count,
@@ -228,7 +229,7 @@ impl Plan {
             return Err(PlanError::Missing(missing));
         }
         let (workload, custom) = workload.validated(target.as_ref(), &options, concurrency, has_programs)?;
-        workload::check_clients(workload.as_ref(), concurrency, nodes.len())?;
+        workload::check_clients(workload.as_ref(), concurrency, target.serving_nodes(nodes.len()))?;
         let resilience = args.resilience.clone();
         let retry_warning =
             resilience::validate(&resilience, target.as_ref(), &options, workload.as_ref(), has_programs)?;
@@ -239,7 +240,8 @@ impl Plan {
             backend_kind,
             clients: concurrency,
             options: &options,
-            new_binary: new_binary.as_deref(),
+            sequences: &sequences,
+            has_jobs: workload.requires().contains(&Capability::Jobs),
             fault_files: &args.fault_file,
             schedule: args.replayed.as_ref(),
             seed,
@@ -342,11 +344,16 @@ impl Plan {
         secrets.map(|(_, value)| value.as_str()).collect()
     }
 
+    /// Returns the number of nodes that serve clients. They are the first nodes.
+    pub(crate) fn serving_nodes(&self) -> usize {
+        self.target.serving_nodes(self.nodes.len())
+    }
+
     /// Returns the options for the workload's generators.
     pub(crate) fn workload_options(&self) -> WorkloadOptions {
         WorkloadOptions {
             concurrency: self.concurrency,
-            nodes: self.nodes.len() as u32,
+            nodes: self.serving_nodes() as u32,
             compare_and_set: self.target.guarantees().compares_and_sets(&self.options),
         }
     }

@@ -37,6 +37,7 @@ pub(crate) enum FaultClass {
     Drill,
     Rolling,
     Wipe,
+    Crash,
 }
 
 /// What the parser, the plan and `stormglass list faults` know about a class.
@@ -90,7 +91,7 @@ impl Description {
 
 impl FaultClass {
     /// All classes, in documentation order.
-    pub(crate) const ALL: [FaultClass; 16] = [
+    pub(crate) const ALL: [FaultClass; 17] = [
         FaultClass::Partition,
         FaultClass::Kill,
         FaultClass::Pause,
@@ -107,6 +108,7 @@ impl FaultClass {
         FaultClass::Drill,
         FaultClass::Rolling,
         FaultClass::Wipe,
+        FaultClass::Crash,
     ];
 
     const fn description(self) -> Description {
@@ -186,6 +188,12 @@ impl FaultClass {
             )
             .restarting()
             .named_on_nodes(|aim| Fault::Wipe { aim, nodes: None }),
+            FaultClass::Crash => Description::new(
+                "crash",
+                "kills processes with SIGKILL and leaves the restart to their restart policy; only when named",
+            )
+            .restarting()
+            .named_on_nodes(|aim| Fault::Crash { aim, nodes: None }),
         }
     }
 
@@ -254,7 +262,8 @@ impl FaultClass {
             | FaultClass::Command
             | FaultClass::Drill
             | FaultClass::Rolling
-            | FaultClass::Wipe => {
+            | FaultClass::Wipe
+            | FaultClass::Crash => {
                 return None;
             }
             FaultClass::Kill => {
@@ -355,6 +364,7 @@ impl Fault {
             Fault::Drill(_) => FaultClass::Drill,
             Fault::Rolling(_) => FaultClass::Rolling,
             Fault::Wipe { .. } => FaultClass::Wipe,
+            Fault::Crash { .. } => FaultClass::Crash,
             Fault::Process(fault) => match fault.class {
                 ProcessClass::Kill => FaultClass::Kill,
                 ProcessClass::Pause => FaultClass::Pause,
@@ -434,6 +444,7 @@ impl Fault {
             | Fault::Drill(_)
             | Fault::Rolling(_)
             | Fault::Wipe { .. }
+            | Fault::Crash { .. }
             | Fault::Process(_)
             | Fault::PauseClient(_)
             | Fault::KillClient(_)

@@ -3,7 +3,7 @@
 use ::clock::ClockFault;
 use disk::{Damage, NameRule};
 use machines::nodes::{Limits, Task};
-use network::{Conditions, Partition};
+use network::{Conditions, Partition, client_number};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value as Json;
@@ -12,6 +12,7 @@ use super::kinds::client::{CLIENTS, ClientFault};
 use super::kinds::disk::{DiskFault, LOSE_NAMES};
 use super::kinds::membership::Change;
 use super::kinds::named::NamedFault;
+use super::kinds::network::ON_CONNECTIONS;
 use super::kinds::process::{ProcessClass, ProcessFault};
 use super::kinds::rolling::{Roll, RollingFault};
 use super::kinds::{clock, limit};
@@ -140,6 +141,12 @@ pub(crate) enum Fault {
         #[serde(skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
     },
+    /// Kills the processes that have a restart policy, which starts them again.
+    Crash {
+        aim: NodeSelector,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        nodes: Option<Vec<String>>,
+    },
     /// Kills, pauses or terminates one named process of each node.
     #[serde(skip)]
     Process(ProcessFault),
@@ -206,6 +213,7 @@ macro_rules! node_field {
             | Fault::Failpoint { $field, .. }
             | Fault::Membership { $field, .. }
             | Fault::Wipe { $field, .. }
+            | Fault::Crash { $field, .. }
             | Fault::Process(ProcessFault { $field, .. }) => Some($field),
         }
     };
@@ -239,6 +247,7 @@ impl Fault {
             Fault::Drill(fault) => Mechanism::Drill(fault),
             Fault::Rolling(fault) => Mechanism::Rolling(fault),
             Fault::Wipe { .. } => Mechanism::Wipe,
+            Fault::Crash { .. } => Mechanism::Crash,
             Fault::Process(fault) => Mechanism::Process(fault),
             Fault::PauseClient(fault) => Mechanism::PauseClient(fault),
             Fault::KillClient(fault) => Mechanism::KillClient(fault),
@@ -261,9 +270,10 @@ impl Fault {
             | Fault::Slow { aim, .. }
             | Fault::Terminate { aim, .. }
             | Fault::Wipe { aim, .. }
+            | Fault::Crash { aim, .. }
             | Fault::CrashLoop { aim, .. } => aim.name(),
             Fault::Command(fault) | Fault::Drill(fault) => &fault.name,
-            Fault::Rolling(fault) => fault.kind.name(),
+            Fault::Rolling(fault) => return fault.name(),
             Fault::Process(fault) => &fault.process,
             Fault::PauseClient(fault) | Fault::KillClient(fault) => match &fault.during {
                 Some(operation) => return format!("{CLIENTS}-in-{operation}"),
@@ -337,6 +347,13 @@ impl Fault {
     /// Returns whether the fault is known to affect only nodes with a running server.
     pub(crate) fn needs_servers(&self) -> bool {
         self.mechanism().needs_servers()
+    }
+
+    /// Returns whether the fault acts on single connections, and not on the packets of links.
+    pub(crate) fn acts_on_connections(&self) -> bool {
+        let Fault::Network { kind, nodes, .. } = self else { return false };
+        let names_clients = nodes.iter().flatten().any(|name| client_number(name).is_some());
+        names_clients || ON_CONNECTIONS.contains(&kind.as_str())
     }
 
     pub(crate) fn is_upgrade(&self) -> bool {

@@ -28,6 +28,8 @@ pub(super) enum Mechanism<'a> {
     },
     /// Like `Stop`, but the servers also lose their data.
     Wipe,
+    /// Kills processes, which their restart policy starts again.
+    Crash,
     Pause,
     Node(NodeFault),
     Failpoint(&'a str),
@@ -100,6 +102,7 @@ impl Mechanism<'_> {
             Mechanism::Stop(_)
             | Mechanism::StopAndAlterFiles { .. }
             | Mechanism::Wipe
+            | Mechanism::Crash
             | Mechanism::Failpoint(_)
             | Mechanism::Membership(Change::Remove | Change::Replace)
             | Mechanism::Rolling(_) => true,
@@ -124,6 +127,7 @@ impl Mechanism<'_> {
             Mechanism::Process(process) => process.class != ProcessClass::Terminate,
             Mechanism::StopAndAlterFiles { .. }
             | Mechanism::Wipe
+            | Mechanism::Crash
             | Mechanism::Pause
             | Mechanism::Partition(_)
             | Mechanism::Links(_) => true,
@@ -136,6 +140,7 @@ impl Mechanism<'_> {
         match self {
             Mechanism::Stop(_)
             | Mechanism::Wipe
+            | Mechanism::Crash
             | Mechanism::Pause
             | Mechanism::Failpoint(_)
             | Mechanism::Membership(Change::Remove | Change::Replace)

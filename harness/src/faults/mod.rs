@@ -15,6 +15,7 @@
 //! | [`schedule`] | when each fault starts and how long it lasts, drawn from the seed |
 //! | `trigger` | the events that a step can wait for |
 //! | [`simulated`] | how faults differ on simulated servers |
+//! | [`place`] | the roles and nodes that a fault is narrowed to |
 //! | [`runner`] | executes a schedule and records evidence |
 //!
 //! Other crates see these modules through `compat::nemesis`, which has the released paths and types.
@@ -27,6 +28,7 @@ mod fake;
 pub(crate) mod fault;
 pub(crate) mod kinds;
 mod mechanism;
+pub(crate) mod place;
 pub(crate) mod profile;
 pub(crate) mod runner;
 pub(crate) mod schedule;
@@ -43,4 +45,4 @@ pub(crate) use schedule::{Schedule, ScheduleOptions, Step};
 pub(crate) use selector::NodeSelector;
 pub(crate) use shape::PartitionKind;
 pub(crate) use spec::{FaultSpec, NodeFaultSpec, Pattern};
-pub(crate) use trigger::Trigger;
+pub(crate) use trigger::{JobPoint, Trigger};

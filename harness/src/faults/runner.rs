@@ -12,11 +12,13 @@
 //! | `triggers` | waits for elections, restarts, log lines and traffic |
 //! | `file_points` | stops servers at a file operation |
 //! | `partitions`, `link_faults` | active partitions and link conditions |
-//! | `connections` | the same faults between clients and existing servers |
+//! | `connections` | the same faults on the connections of clients and between roles |
 //! | `processes`, `named_processes` | killed and paused servers, and single processes of a node |
 //! | `node_faults` | throttling, limits, clock skew and disk conditions |
 //! | `membership` | removes and adds cluster members |
 //! | `commands`, `drills`, `rolling` | the user's commands, the target's drills, rolling restarts |
+//! | `restarts` | restart policies, and the crashes that are left to them |
+//! | `job_gate` | holds a worker inside a job |
 //! | `clients` | killed and paused client processes |
 //! | `failpoints` | crashes servers at named points |
 //! | [`expected_crashes`] | which crashes a fault explains |
@@ -34,6 +36,7 @@ pub mod expected_crashes;
 mod failover;
 mod failpoints;
 mod file_points;
+mod job_gate;
 mod link_faults;
 mod load;
 mod membership;
@@ -43,6 +46,7 @@ mod outcome;
 mod pacer;
 mod partitions;
 mod processes;
+mod restarts;
 mod rolling;
 mod selection;
 mod step;
@@ -67,6 +71,7 @@ use serde::Serialize;
 use serde_json::{Value as Json, json};
 use targets::TargetOptions;
 use targets::fault_command::FaultCommand;
+use targets::proxy::Proxy;
 use tokio::sync::watch;
 use tokio::task::JoinError;
 use tokio::time::Instant;
@@ -86,6 +91,7 @@ pub use events::record;
 pub(crate) use events::record_event;
 use expected_crashes::{CrashScope, ExpectedCrashes};
 pub(crate) use file_points::{CALL, FILE_OPERATIONS, POINT};
+pub(crate) use job_gate::JobGate;
 use link_faults::LinkFaults;
 pub(crate) use load::{Delays, LoadStatus};
 use membership::Members;
@@ -95,6 +101,8 @@ use outcome::{Healing, Injection, failure};
 pub(crate) use pacer::{MAX_EXTENSION, Pacing};
 use partitions::Partitions;
 use processes::Processes;
+use restarts::Restarts;
+use rolling::Upgrades;
 
 /// The time before a rolling partition cuts off a new primary. It is long enough to replicate inherited
 /// entries but few new ones, which is the scenario in figure 8 of the Raft paper.
@@ -133,14 +141,17 @@ pub struct FaultRunner {
     link_faults: LinkFaults,
     /// Takes the place of `partitions` and `link_faults` if clients use the proxy.
     connections: Option<ConnectionFaults>,
+    /// Injects only the faults on connections, for servers that the run has started.
+    own_connections: Option<ConnectionFaults>,
     processes: Arc<Processes>,
+    pub(crate) restarts: Restarts,
+    pub(crate) jobs: Arc<JobGate>,
     named_processes: NamedProcesses,
     node_faults: NodeFaults,
     members: Members,
     commands: Commands,
     clients: Clients,
-    /// The options of a server after `rolling:upgrade`.
-    upgrade: Option<TargetOptions>,
+    upgrades: Upgrades,
     expected_crashes: Arc<ExpectedCrashes>,
     /// The labels of the active faults by step id, for the status line.
     active_faults: Mutex<BTreeMap<u64, String>>,
@@ -167,7 +178,10 @@ impl FaultRunner {
         let processes = Arc::new(Processes::new(Arc::clone(&cluster), Arc::clone(&expected_crashes)));
         FaultRunner {
             partitions: Partitions::new(Arc::clone(&links)),
-            connections: links.proxy().map(|proxy| ConnectionFaults::new(proxy, cluster.names())),
+            connections: links.proxy().map(|proxy| ConnectionFaults::new(proxy, &links, &cluster)),
+            own_connections: None,
+            restarts: Restarts::new(Arc::clone(&cluster), Arc::clone(&processes)),
+            jobs: Arc::default(),
             link_faults: LinkFaults::new(links, cluster.adapter().about().has_independent_servers),
             node_faults: NodeFaults::new(
                 Arc::clone(&cluster),
@@ -186,7 +200,7 @@ impl FaultRunner {
             ),
             clients: Clients::default(),
             named_processes: NamedProcesses::new(Arc::clone(&cluster), Arc::clone(&processes)),
-            upgrade: None,
+            upgrades: Upgrades::default(),
             processes,
             cluster,
             recorder,
@@ -212,14 +226,36 @@ impl FaultRunner {
         self
     }
 
-    /// Supplies what a schedule only names: the user's commands and the options of an upgraded server.
+    /// Supplies what a schedule only names: the user's commands and the options after each upgrade.
     pub(crate) fn with_definitions(
         mut self,
         commands: &[FaultCommand],
-        upgrade: Option<TargetOptions>,
+        upgrades: Vec<TargetOptions>,
     ) -> Self {
         self.commands.define(commands);
-        FaultRunner { upgrade, ..self }
+        FaultRunner { upgrades: Upgrades::new(upgrades), ..self }
+    }
+
+    /// Sets the proxy through which clients reach the servers that the run has started, if they use one.
+    pub(crate) fn with_proxy(self, proxy: Option<&Arc<Proxy>>) -> Self {
+        let own_connections =
+            proxy.map(|proxy| ConnectionFaults::new(proxy, &self.link_faults.links, &self.cluster));
+        FaultRunner { own_connections, ..self }
+    }
+
+    /// Applies the target's restart policies until the future is dropped, or the run is frozen.
+    pub(crate) async fn supervise(self: Arc<Self>) {
+        self.restarts.expect_exits(&self.expected_crashes);
+        tokio::select! {
+            biased;
+            () = self.frozen.raised() => {}
+            () = self.restarts.supervise() => {}
+        }
+    }
+
+    /// Returns what injects a partition or a `network` fault, unless the links do.
+    fn connections_for(&self, fault: &Fault) -> Option<&ConnectionFaults> {
+        self.connections.as_ref().or(self.own_connections.as_ref().filter(|_| fault.acts_on_connections()))
     }
 
     /// Returns a label for each active fault.
@@ -316,7 +352,7 @@ impl FaultRunner {
     /// returns the remaining problems.
     pub async fn heal_all(&self) -> Unhealed {
         let mut unhealed = Unhealed::default();
-        if let Some(connections) = &self.connections {
+        for connections in self.connections.iter().chain(&self.own_connections) {
             connections.end_all().await;
         }
         let links = all_open(self.partitions.end_all().await, "blocked", &mut unhealed);
@@ -347,6 +383,9 @@ impl FaultRunner {
                     (StartError::Server(error), Some(why)) => {
                         running.push(json!({"node": name, "stays_down": error.reason, "because": why}));
                         unhealed.lost.push(name.clone());
+                    }
+                    (StartError::Server(error), None) if self.restarts.has_policy(name) => {
+                        running.push(json!({"node": name, "left_to_its_policy": error.reason}));
                     }
                     (StartError::Server(_), None) => unhealed.servers.push(failed.line()),
                 },
@@ -408,7 +447,10 @@ impl FaultRunner {
             tokio::time::sleep(ROLL_AFTER).await;
             // Fill the new minority with nodes that elected this primary. The previous minority then
             // returns with the entries that it wrote meanwhile and can win the next election.
-            let names = self.cluster.names();
+            let names = selection::candidates(&self.cluster, step);
+            if !names.contains(&new) {
+                continue;
+            }
             let turn = step.id.wrapping_mul(1000).wrapping_add(turn);
             let partition = selection::partition_around(&[new], names, kind, turn, &cut_off);
             cut_off = partition.smaller_side();
@@ -463,7 +505,7 @@ impl FaultRunner {
                     None => Injection::Skipped(NO_PRIMARY.to_owned()),
                 }
             }
-            Mechanism::Links(conditions) => match &self.connections {
+            Mechanism::Links(conditions) => match self.connections_for(fault) {
                 Some(connections) => connections.degrade(step, nodes, conditions, stop).await,
                 None => {
                     self.link_faults.begin(id, &fault.kind(), nodes, self.cluster.names(), conditions).await
@@ -485,6 +527,7 @@ impl FaultRunner {
                 injection
             }
             Mechanism::Wipe => self.processes.lose_data(id, nodes).await,
+            Mechanism::Crash => self.restarts.crash(id, nodes).await,
             Mechanism::Pause => self.processes.pause(id, nodes).await,
             Mechanism::Node(fault) => self.node_faults.begin(id, nodes, fault).await,
             Mechanism::Failpoint(point) => self.arm(id, nodes, point, deadline, stop).await,
@@ -494,7 +537,7 @@ impl FaultRunner {
             }
             Mechanism::Drill(drill) => {
                 let mut drill = drill.clone();
-                let injection = drills::perform(&self.cluster, &mut drill).await;
+                let injection = drills::perform(&self.cluster, step, &mut drill).await;
                 *fault = Fault::Drill(drill);
                 injection
             }
@@ -527,7 +570,9 @@ impl FaultRunner {
 
     async fn heal(&self, id: u64, fault: &Fault) -> Healing {
         match fault.mechanism() {
-            Mechanism::Partition(_) | Mechanism::Links(_) if let Some(connections) = &self.connections => {
+            Mechanism::Partition(_) | Mechanism::Links(_)
+                if let Some(connections) = self.connections_for(fault) =>
+            {
                 connections.end(id).await
             }
             Mechanism::Partition(_) => self.partitions.end(id).await,
@@ -549,7 +594,7 @@ impl FaultRunner {
             Mechanism::Command(command) => self.commands.end(id, command).await,
             Mechanism::Process(process) => self.named_processes.end(id, process).await,
             Mechanism::PauseClient(_) => self.clients.resume(id).await,
-            Mechanism::Drill(_) | Mechanism::Rolling(_) | Mechanism::KillClient(_) => {
+            Mechanism::Crash | Mechanism::Drill(_) | Mechanism::Rolling(_) | Mechanism::KillClient(_) => {
                 Healing::done(json!({"nothing_to_undo": true}))
             }
         }

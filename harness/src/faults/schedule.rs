@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::class::FaultClass;
 use super::fault::Fault;
 use super::kinds::membership::Change;
-use super::spec::FaultSpec;
+use super::place::{self, Place, Request};
 use super::trigger::Trigger;
 
 /// The version of `schedule.json` that this program writes.
@@ -56,6 +56,9 @@ pub(crate) struct Step {
     /// How long to wait for a file operation; by default, as long as the load lasts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) within_ms: Option<u64>,
+    /// The nodes to which the fault is narrowed, if it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) among: Option<Place>,
     /// The fault to inject.
     pub(crate) fault: Fault,
 }
@@ -67,7 +70,18 @@ fn is_zero(ms: &u64) -> bool {
 impl Step {
     /// Creates a step that waits for no trigger.
     pub(crate) fn new(id: u64, at_ms: u64, for_ms: u64, fault: Fault) -> Self {
-        Step { id, at_ms, for_ms, after: None, delay_ms: 0, within_ms: None, fault }
+        Step { id, at_ms, for_ms, after: None, delay_ms: 0, within_ms: None, among: None, fault }
+    }
+
+    /// Returns the role or node that the user has named for the fault.
+    pub(crate) fn place_name(&self) -> Option<&str> {
+        self.among.as_ref()?.name.as_deref()
+    }
+
+    /// Like [`Fault::is_named`], and `name` may end with a place.
+    pub(crate) fn is_named(&self, name: &str) -> bool {
+        let has_place = |it| place::has_name(self.fault.class().name(), &self.fault.kind(), Some(it), name);
+        self.fault.is_named(name) || self.place_name().is_some_and(has_place)
     }
 
     /// Returns the file operation that the step waits for.
@@ -86,7 +100,9 @@ impl Step {
 #[derive(Clone, Debug)]
 pub(crate) struct ScheduleOptions {
     /// The faults to draw from.
-    pub(crate) faults: Vec<FaultSpec>,
+    pub(crate) faults: Vec<Request>,
+    /// How often the options change, with a step of `rolling:upgrade` each.
+    pub(crate) upgrades: usize,
     /// The time scale. On average, faults of one class start about 1.3 intervals apart.
     pub(crate) interval: Duration,
     /// The duration of the load. Every fault ends within it.

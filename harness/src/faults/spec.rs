@@ -197,6 +197,14 @@ impl NodeFaultSpec {
         Err(FaultError::unknown(format!("{what} of {}", self.class), word, &known))
     }
 
+    /// Like [`Fault::acts_on_connections`].
+    pub(crate) fn acts_on_connections(&self) -> bool {
+        let names_clients =
+            |ends: &str| network::ends(ends).iter().any(|end| ::network::client_number(end).is_some());
+        let has_variety = self.kind.as_deref().is_some_and(|kind| network::ON_CONNECTIONS.contains(&kind));
+        self.class == FaultClass::Network && (has_variety || self.files.as_deref().is_some_and(names_clients))
+    }
+
     fn variety(&self) -> Option<&'static Variety> {
         let kind = self.kind.as_deref()?;
         self.class.varieties().iter().find(|variety| variety.name == kind)
@@ -284,6 +292,7 @@ impl FaultSpec {
         match self {
             FaultSpec::AnyPartition | FaultSpec::Pattern(_) => PartitionKind::One.min_nodes(),
             FaultSpec::Partition(kind) => kind.min_nodes(),
+            FaultSpec::OnNodes(spec) if spec.acts_on_connections() => 1,
             FaultSpec::OnNodes(NodeFaultSpec { class: FaultClass::Network, .. }) => 2,
             // Removing one of two members would leave a single node.
             FaultSpec::OnNodes(NodeFaultSpec { class: FaultClass::Membership, .. }) => 3,

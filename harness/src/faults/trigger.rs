@@ -24,6 +24,18 @@ pub(crate) enum Trigger {
     Connection,
     /// A link delivers this many bytes within 100 ms.
     Transfer(NonZeroU64),
+    /// A worker reports this point of a job, and waits there for the fault.
+    Job(JobPoint),
+}
+
+/// A point within a job function.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum JobPoint {
+    /// Before its work.
+    Start,
+    /// After its work, before the library can acknowledge the job.
+    End,
 }
 
 impl Trigger {
@@ -65,13 +77,15 @@ impl std::str::FromStr for Trigger {
             None if text == "election" => Ok(Trigger::NewPrimary),
             None if text == "recovery" => Ok(Trigger::Recovery),
             None if text == "connection" => Ok(Trigger::Connection),
+            None if text == "job" => Ok(Trigger::Job(JobPoint::Start)),
+            None if text == "job-end" => Ok(Trigger::Job(JobPoint::End)),
             None if text == "transfer" => transfer(None),
             Some(("transfer", size)) => transfer(Some(size)),
             Some(("log", wanted)) if !wanted.is_empty() => Ok(Trigger::Logged(wanted.to_owned())),
             Some(("before" | "after", _)) => text.parse().map(Trigger::File),
             _ => Err(format!(
-                "unknown trigger `{text}`; use `election`, `recovery`, `connection`, `transfer[:BYTES]`, \
-                 `log:TEXT` to wait for TEXT in a server log, or a file operation such as `after:rename(snap/*)`"
+                "unknown trigger `{text}`; use `election`, `recovery`, `connection`, `transfer[:BYTES]`, `job`, \
+                 `job-end`, `log:TEXT` to wait for TEXT in a server log, or a file operation such as `after:rename(snap/*)`"
             )),
         }
     }
@@ -84,6 +98,8 @@ impl std::fmt::Display for Trigger {
             Trigger::Recovery => f.write_str("recovery"),
             Trigger::Logged(text) => write!(f, "log:{text}"),
             Trigger::File(point) => point.fmt(f),
+            Trigger::Job(JobPoint::Start) => f.write_str("job"),
+            Trigger::Job(JobPoint::End) => f.write_str("job-end"),
             Trigger::Connection => f.write_str("connection"),
             Trigger::Transfer(bytes) => write!(f, "transfer:{bytes}"),
         }

@@ -11,19 +11,32 @@ use super::{Explanation, Role};
 use crate::evidence::roles::{Roles, Shape};
 use crate::headline::{anomaly, quoted};
 use crate::log_step::LogStep;
+use crate::nemesis::{Attempt, Outcome};
 use crate::words::{distinct, moment, sentence};
 
 /// Returns what to check, for the parts that the tested system has.
 fn advice(record: &Record<'_>, evidence: &Evidence, shape: Shape<'_>, has_release: bool) -> &'static str {
+    let roles = &record.plan.roles;
     let system = System {
-        // One address can lead to several replicas.
-        has_replicas: record.plan.nodes.len() != 1 || !record.plan.endpoints.is_empty(),
+        has_replicas: match roles.is_empty() {
+            // One address can lead to several replicas.
+            true => record.plan.nodes.len() != 1 || !record.plan.endpoints.is_empty(),
+            false => roles.iter().any(|role| !role.is_own && role.nodes.len() > 1),
+        },
         // Maelstrom's protocol gives a program no disk.
         has_disk: !record.plan.diskless && !record.plan.is_maelstrom(),
     };
     let has = |f: &str| quoted(evidence).iter().any(|it| it.f == f);
     let is_duplicate_id = has("generate") && anomaly_name(anomaly(evidence)) == "duplicated";
+    let in_service =
+        |name: &str| roles.iter().any(|role| role.is_own) && anomaly_name(anomaly(evidence)) == name;
     match (shape, AnomalyFacts::of(anomaly(evidence))) {
+        _ if in_service("lost") => {
+            "that each part removes or acknowledges work only after it has finished it"
+        }
+        _ if in_service("duplicated") && !is_duplicate_id => {
+            "that work which is repeated after a crash or a retry has its effect only once"
+        }
         (Shape::TwoHolders, _) if has_release || has("release") => {
             "that a release verifies the owner of the lock"
         }
@@ -43,6 +56,20 @@ fn advice(record: &Record<'_>, evidence: &Evidence, shape: Shape<'_>, has_releas
     }
 }
 
+/// Returns the nodes of a service whose logs may show the cause. Clients see only the role that serves them, so these
+/// are the nodes that failed meanwhile, or else those that run the user's code.
+fn suspects(record: &Record<'_>, from: u64, to: u64) -> Vec<String> {
+    let overlaps = |it: &&Attempt| it.time <= to && it.heal.as_ref().is_none_or(|heal| heal.time >= from);
+    let faults = record.log.attempts.iter().filter(|it| it.outcome == Outcome::Installed).filter(overlaps);
+    let crashes = record.log.crashes.iter().filter(|crash| (from..=to).contains(&crash.time));
+    let mut nodes = distinct(faults.flat_map(|it| it.nodes.clone()).chain(crashes.map(|it| it.node.clone())));
+    nodes.retain(|node| record.plan.nodes.contains(node));
+    if nodes.is_empty() {
+        nodes.extend(record.plan.roles.iter().filter(|role| role.is_own).flat_map(|role| role.nodes.clone()));
+    }
+    nodes
+}
+
 impl Explanation {
     /// Sets the next step for a violation, which the system caused within `interval`.
     pub(super) fn advise_on(
@@ -59,7 +86,10 @@ impl Explanation {
         let Some((from, to)) = interval.filter(|_| record.is_run()) else { return self.advise(&check) };
         let involved =
             self.operations.iter().rev().filter(|it| roles.contradicts.is_none() || it.role != Role::Context);
-        let nodes = distinct(involved.filter_map(|it| it.node.clone()));
+        let nodes = match record.plan.roles.is_empty() {
+            true => distinct(involved.filter_map(|it| it.node.clone())),
+            false => suspects(record, from, to),
+        };
         let part = match to.saturating_sub(from) {
             0..100_000_000 => format!(" around {}", moment(to)),
             _ => format!(" from {} to {}", moment(from), moment(to)),

@@ -12,6 +12,7 @@ use crate::compose::exit_code;
 use crate::coverage::{CoverageVerdict, succeeded};
 use crate::crash_cause::{CrashCause, ProtocolMistake};
 use crate::early_end::EarlyEnd;
+use crate::failures::FailedUpgradeEvent;
 use crate::headline::PROGRAM;
 use crate::log_step::LogStep;
 use crate::low_service::LowService;
@@ -52,6 +53,8 @@ pub(super) fn explain(record: &Record<'_>) -> Explanation {
             "No violation was found up to then",
             Some(next),
         )
+    } else if let Some(upgrade) = record.log.first().filter(|_| results.stayed_down()) {
+        failed_upgrade(record, &upgrade)
     } else if results.stayed_down() {
         not_recovered(record)
     } else if let Some(low) = LowService::of(results) {
@@ -179,6 +182,23 @@ fn not_started(record: &Record<'_>, failure: &StartFailure) -> Explanation {
         explanation.advise_reading(LogStep { then: Some(next), ..LogStep::default() });
     }
     explanation
+}
+
+fn failed_upgrade(record: &Record<'_>, upgrade: &FailedUpgradeEvent) -> Explanation {
+    let node = record.shown(&upgrade.node);
+    let title = format!("Failed upgrade: {node} does not run with {}", upgrade.options.join(" and "));
+    let text = "It did not serve again after its restart, also not when all faults were healed";
+    let crash = record.log.crashes.iter().rfind(|crash| crash.node == upgrade.node);
+    let log: Vec<String> = crash.iter().flat_map(|crash| crash.log_tail.lines()).map(str::to_owned).collect();
+    let then = "check whether the new version or setting accepts the data and the peers of the old one";
+    let next = LogStep { nodes: vec![node.clone()], part: String::new(), then: Some(then.to_owned()) };
+    Explanation {
+        node: Some(node),
+        time: crash.map(|crash| crash.time),
+        log_tail: tail(&log),
+        ..plain(Outcome::NotRecovered, &title, text, None)
+    }
+    .reading(next)
 }
 
 pub(super) fn not_recovered(record: &Record<'_>) -> Explanation {

@@ -61,3 +61,32 @@ impl FromValue for SeveralPrimariesEvent {
         Some(SeveralPrimariesEvent { nodes: FromValue::read(&value["nodes"]) })
     }
 }
+
+/// A server has not served again since it was restarted with other options.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct FailedUpgradeEvent {
+    /// Its node.
+    pub node: String,
+    /// The options that changed, each as `name=value`.
+    pub options: Vec<String>,
+}
+
+impl FailedUpgradeEvent {
+    /// Says why the system has not recovered.
+    pub fn reason(&self) -> String {
+        format!("the upgrade failed: {} does not run with {}", self.node, self.options.join(" and "))
+    }
+}
+
+impl Payload for FailedUpgradeEvent {
+    const NAME: &'static str = "failed-upgrade";
+}
+
+impl FromValue for FailedUpgradeEvent {
+    fn from_value(value: &Value) -> Option<Self> {
+        Some(FailedUpgradeEvent {
+            node: FromValue::read(&value["node"]),
+            options: FromValue::read(&value["options"]),
+        })
+    }
+}

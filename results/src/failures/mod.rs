@@ -24,7 +24,7 @@ use crate::nemesis::events::phase;
 use crate::run_results::RunResults;
 use crate::start_failure::StartFailure;
 use crate::suite_run::reported_anomalies;
-pub use events::{BrokenInvariantEvent, SeveralPrimariesEvent};
+pub use events::{BrokenInvariantEvent, FailedUpgradeEvent, SeveralPrimariesEvent};
 pub use failure::Failure;
 pub use kind::{FailureKind, Gap};
 

@@ -8,6 +8,7 @@ use checkers::internal::cold;
 
 use crate::nemesis::events::{FaultEvent, FromValue};
 use crate::nemesis::{Attempt, NemesisLog, Outcome, Primaries};
+use crate::stored_plan::StoredRole;
 
 /// An installed or indeterminate fault. Times are in ns.
 pub(super) struct Window<'a> {
@@ -114,14 +115,23 @@ impl Tolerable<'_> {
 }
 
 /// Returns the intervals in which a majority could have served.
-pub(super) fn with_untouched_majority<'n>(windows: &[Window<'_>], nodes: &[&'n str]) -> Vec<Tolerable<'n>> {
+pub(super) fn with_untouched_majority<'n>(
+    windows: &[Window<'_>],
+    nodes: &[&'n str],
+    roles: &[StoredRole],
+) -> Vec<Tolerable<'n>> {
     let touched: Vec<Vec<&str>> = windows.iter().map(|window| window.touched(nodes)).collect();
     let moments = cold::set(windows.iter().flat_map(|w| [w.span.start, w.span.end, w.healed]));
     let tolerable = |(from, to): (&u64, &u64)| {
         let active = windows.iter().zip(&touched).filter(|(w, _)| (w.span.start..w.healed).contains(from));
         let touched = cold::set(active.flat_map(|(_, nodes)| nodes).copied());
         let is_faulty = windows.iter().any(|w| w.is_installed && w.span.contains(from));
-        (is_faulty && 2 * touched.len() < nodes.len()).then_some(Tolerable { span: *from..*to, touched })
+        // A service needs each of its roles.
+        let has_majority = |role: &StoredRole| {
+            2 * role.nodes.iter().filter(|node| touched.contains(node.as_str())).count() < role.nodes.len()
+        };
+        (is_faulty && 2 * touched.len() < nodes.len() && roles.iter().all(has_majority))
+            .then_some(Tolerable { span: *from..*to, touched })
     };
     moments.iter().zip(moments.iter().skip(1)).filter_map(tolerable).collect()
 }

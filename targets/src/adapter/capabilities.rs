@@ -12,6 +12,7 @@ use super::guarantees::Guarantees;
 use super::hunting::Hunting;
 use crate::adapter::formation::Formation;
 use crate::adapter::membership::Membership;
+use crate::adapter::service::{RestartPolicy, Service};
 use crate::existing_servers::footprint::Footprint;
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::fault_command::CommandContext;
@@ -49,6 +50,9 @@ pub struct Capabilities<'a> {
     pub drills: Option<&'a dyn Drills>,
     /// It can add and remove members.
     pub membership: Option<&'a dyn Membership>,
+    /// Its nodes have different roles.
+    #[doc(hidden)]
+    pub service: Option<&'a dyn Service>,
     /// Its servers talk through their standard input and output. The backend starts a router and passes it here.
     #[doc(hidden)]
     pub routed: Option<&'a (dyn std::any::Any + Send + Sync)>,
@@ -124,6 +128,12 @@ pub trait Processes: Send + Sync {
 
     /// Returns the names of a node's processes in start order, if any node has more than its server.
     fn process_names(&self, node: &str) -> Vec<String>;
+
+    /// Returns the processes of a node that are started again when they end, each by its name.
+    #[doc(hidden)]
+    fn restart_policies(&self, _node: &str) -> Vec<(String, RestartPolicy)> {
+        Vec::new()
+    }
 }
 
 /// The points of a run at which a target can act, in the order in which the harness reaches them.

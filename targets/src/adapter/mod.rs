@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `about`, `capabilities` | what a target declares, and its optional parts |
 //! | `formation`, `membership` | how started servers become a cluster, and how its members change |
+//! | `service` | systems whose nodes have different roles |
 //! | `guarantees`, `hunting` | what the system promises, and what a hunt may do to it |
 //! | `election` | a client that polls any target's node for its leader |
 //! | `queries` | what the harness asks, with the answers for an adapter that lacks the capability |
@@ -94,6 +95,7 @@ mod guarantees;
 mod hunting;
 pub(crate) mod membership;
 mod queries;
+pub(crate) mod service;
 
 use std::path::Path;
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
+use super::service::{RestartPolicy, Role, Service};
 use super::{
     Adapter, Basis, ExistingServers, Guarantees, HuntSettings, Inspection, Lifecycle, WorkloadDefault,
 };
@@ -55,6 +56,20 @@ impl dyn Adapter + '_ {
 
     pub fn process_names(&self, node: &str) -> Vec<String> {
         self.capabilities().processes.map(|it| it.process_names(node)).unwrap_or_default()
+    }
+
+    pub fn restart_policies(&self, node: &str) -> Vec<(String, RestartPolicy)> {
+        self.capabilities().processes.map(|it| it.restart_policies(node)).unwrap_or_default()
+    }
+
+    /// Returns no role if all nodes run the same system.
+    pub fn roles(&self) -> &[Role] {
+        self.capabilities().service.map(Service::roles).unwrap_or_default()
+    }
+
+    /// Returns how many of the run's `nodes` serve clients. They are the first ones.
+    pub fn serving_nodes(&self, nodes: usize) -> usize {
+        self.roles().first().map_or(nodes, |role| role.nodes.len())
     }
 
     pub fn failpoints(&self) -> Vec<Failpoint> {

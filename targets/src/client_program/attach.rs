@@ -7,8 +7,7 @@ use serving::internal::CollectTree;
 use super::{ExternalClient, Hello, PROTOCOL, Program, Server};
 use crate::adapter::Adapter;
 use crate::io::proxy;
-use crate::types::masking::url_encode;
-use crate::types::{Access, Kind, NodeAddress, TargetOptions};
+use crate::types::{Access, Announcements, Kind, NodeAddress, TargetOptions};
 
 impl ExternalClient {
     /// Creates a client that runs `program` against `target`, with the home node `cluster[home]`.
@@ -59,7 +58,7 @@ impl ExternalClient {
             ExternalClient::new(program, hello).with_ips(cluster).with_secret_options(&from_setup);
         client.footprint = target.existing_servers().footprint(options);
         client.greeting.extend(&json!({
-            "url": url(&access, &access.addresses[first]),
+            "url": access.url(&access.addresses[first]),
             "cluster": access.is_sharded.then_some(true),
             "sentinel": access.sentinel,
             "user": access.user,
@@ -67,6 +66,7 @@ impl ExternalClient {
             "database": (access.kind == Some(Kind::Redis)).then_some(access.database),
             "tls": tls,
             "prefix": access.prefix,
+            "roles": access.roles,
         }));
         let passwords =
             access.password.iter().chain(access.sentinel.iter().flat_map(|sentinel| &sentinel.password));
@@ -74,6 +74,16 @@ impl ExternalClient {
             options.options.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value);
         passwords.chain(secret_options).for_each(|secret| client.greeting.secrets.add(secret));
         Ok(client)
+    }
+
+    /// Gives the program this client's listeners in place of the nodes' addresses, if the run has a proxy.
+    pub(crate) async fn through_proxy(mut self) -> Result<Self, String> {
+        let greeting = &mut self.greeting.value;
+        expose_field(greeting).await?;
+        for node in greeting["nodes"].as_array_mut().into_iter().flatten() {
+            expose_field(node).await?;
+        }
+        Ok(self)
     }
 }
 
@@ -87,16 +97,9 @@ async fn expose(access: &mut Access) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the URL of a server, in the form that its client libraries accept.
-fn url(access: &Access, address: &str) -> Option<String> {
-    let secure = if access.tls.is_some() { "s" } else { "" };
-    let (user, database) = (url_encode(access.user.as_deref().unwrap_or_default()), access.database);
-    let login = access.password.as_deref().map(|password| format!("{user}:{}@", url_encode(password)));
-    let login = login.unwrap_or_default();
-    Some(match (access.kind?, address.strip_prefix("unix:")) {
-        (Kind::Redis, None) => format!("redis{secure}://{login}{address}/{database}"),
-        (Kind::Redis, Some(path)) => format!("unix://{login}{path}?db={database}"),
-        (Kind::Etcd, None) => format!("http{secure}://{address}"),
-        (Kind::Etcd, Some(path)) => format!("unix{secure}://{path}"),
-    })
+async fn expose_field(object: &mut serde_json::Value) -> Result<(), String> {
+    if let Some(address) = object["address"].as_str() {
+        object["address"] = proxy::expose(address, Announcements::Opaque).await?.into();
+    }
+    Ok(())
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use checkers::{Name, Value};
 use nix::sys::signal::{Signal, killpg};
@@ -41,6 +42,8 @@ struct State {
     killed: bool,
     /// The function of the unanswered request.
     operation: Option<Name>,
+    /// When that request was sent.
+    sent_at: Option<Instant>,
     /// The lock that the current operation acquires.
     acquiring: Option<Value>,
     /// One entry for each acquire that is not released.
@@ -160,6 +163,7 @@ impl ProgramHandle {
         self.lift(Cause::Stall);
         let mut state = self.state();
         state.operation = Some(op.f.clone());
+        state.sent_at = Some(Instant::now());
         state.acquiring = (op.f == *"acquire").then(|| lock_of(op).clone());
         // The checker must see that the pause also delays this operation.
         if !state.stopped_by.is_empty() {
@@ -187,6 +191,12 @@ impl ProgramHandle {
 
     pub(super) fn operation(&self) -> Option<Name> {
         self.state().operation.clone()
+    }
+
+    /// Returns whether the program has been inside an operation `f` for at least this long.
+    pub(super) fn is_waiting_in(&self, f: &Name, time: Duration) -> bool {
+        let state = self.state();
+        state.operation.as_ref() == Some(f) && state.sent_at.is_some_and(|sent| sent.elapsed() >= time)
     }
 
     pub(super) fn holds_lock(&self) -> bool {

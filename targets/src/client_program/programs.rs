@@ -20,6 +20,8 @@ use super::shared::Pool;
 const LATENCIES: usize = 15;
 /// The estimate for an operation that has never succeeded.
 const DEFAULT_LATENCY: Duration = Duration::from_micros(500);
+/// An operation that has taken this long is waiting for something, as a blocking acquire does.
+const BLOCKED_AFTER: Duration = Duration::from_millis(100);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 tokio::task_local! {
@@ -149,6 +151,12 @@ impl Programs {
         self.operations.get().is_none_or(|listed| listed.iter().any(|name| name == f))
     }
 
+    /// Returns whether the program has listed `f` among its operations.
+    #[doc(hidden)]
+    pub fn lists(&self, f: &str) -> bool {
+        self.operations.get().is_some() && self.supports(f)
+    }
+
     /// Validates only the answers to those operations that `workload` takes from a capability.
     pub fn set_workload(&mut self, workload: &dyn workloads::Workload) {
         self.rules = Rules::of(workload);
@@ -173,7 +181,8 @@ impl Programs {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Injects `fault` at a random point within the next `operation` of any program.
+    /// Injects `fault` at a random point within the next `operation` of any program, or within one that is
+    /// already waiting.
     ///
     /// Without `operation`, `choice` selects a function that has succeeded before, or a lock holder at
     /// any point. After `wait`, it selects any program.
@@ -191,7 +200,7 @@ impl Programs {
         let search = async {
             while !self.state().pauses_ended {
                 let stopped = match &f {
-                    Some(f) => self.stop_within(f).await,
+                    Some(f) => self.stop_within(f, choice).await,
                     None => self.stop_any(choice, ProgramHandle::holds_lock),
                 };
                 if stopped.is_some() {
@@ -223,7 +232,27 @@ impl Programs {
         state.latencies.keys().nth(at).cloned()
     }
 
-    async fn stop_within(&self, f: &Name) -> Option<Stopped> {
+    async fn stop_within(&self, f: &Name, choice: u64) -> Option<Stopped> {
+        tokio::select! {
+            biased;
+            stopped = self.stop_waiting(f, choice) => Some(stopped),
+            stopped = self.stop_within_next(f) => stopped,
+        }
+    }
+
+    async fn stop_waiting(&self, f: &Name, choice: u64) -> Stopped {
+        let is_waiting = |program: &ProgramHandle| program.is_waiting_in(f, BLOCKED_AFTER);
+        loop {
+            // The answer may have arrived just before the signal.
+            let stopped = self.stop_any(choice, is_waiting);
+            if let Some(stopped) = stopped.filter(|it| it.0.as_deref().is_some_and(is_waiting)) {
+                return stopped;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn stop_within_next(&self, f: &Name) -> Option<Stopped> {
         let (stopped, result) = oneshot::channel();
         self.state().triggers.push(Trigger { f: f.clone(), stopped });
         result.await.ok()

@@ -88,7 +88,8 @@ struct MySql {
 
 impl MySql {
     async fn dial(&self, address: &str) -> Result<Conn, ClientError> {
-        let (host, port) = host_and_port(address)?;
+        let address = super::socket::address_for_driver(address).await?;
+        let (host, port) = host_and_port(&address)?;
         let options = OptsBuilder::default()
             .ip_or_hostname(host)
             .tcp_port(port)

@@ -186,7 +186,8 @@ impl Protocol for Configured {
 
 impl Postgres {
     async fn dial(&self, address: &str) -> Result<PostgresConnection, ClientError> {
-        let (host, port) = host_and_port(address)?;
+        let address = super::socket::address_for_driver(address).await?;
+        let (host, port) = host_and_port(&address)?;
         let mut config = Config::new();
         config.host(host).port(port).user(&self.user).dbname(&self.database).application_name("stormglass");
         if let Some(password) = &self.password {

@@ -31,6 +31,11 @@ pub(crate) async fn connect(address: &str, tls: Option<&TlsConfig>) -> Result<So
     Ok(Box::new(secured.map_err(|error| handshake_error(address, &error))?))
 }
 
+/// Returns the address to give a driver that opens its own socket, so that it too passes through the proxy.
+pub(crate) async fn address_for_driver(address: &str) -> Result<String, ClientError> {
+    proxy::expose(address, proxy::Announcements::Opaque).await.map_err(ClientError::unsent)
+}
+
 impl Transport for TlsStream<Socket> {
     fn unread(&self) -> Unread {
         self.get_ref().0.unread()

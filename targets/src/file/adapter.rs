@@ -22,6 +22,7 @@ use super::template::Scope;
 use super::validate::placeholder_cluster;
 use super::{FileError, FileTarget, Stage, command, option_error};
 use crate::adapter::membership::Membership;
+use crate::adapter::service::RestartPolicy;
 use crate::adapter::{
     About, Adapter, Basis, Capabilities, Drills, Guarantees, HuntSettings, Hunting, Inspection, Installation,
     Lifecycle, Processes, UserPrograms, WorkloadDefault,
@@ -120,6 +121,7 @@ impl Adapter for FileTarget {
                 ReadyProbe::Tcp(started.address.clone()).ask(None, &self.base_dir).await?;
                 NodeStatus { primary: false, term: None, leader: None, applied: None }
             }
+            Transport::Absent => NodeStatus { primary: false, term: None, leader: None, applied: None },
         };
         let Some(primary) = &self.definition.primary else { return Ok(status) };
         let primary = primary.ask(&self.templates, &started.scope, &self.base_dir).await?;
@@ -133,10 +135,10 @@ impl Adapter for FileTarget {
         process: Process,
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
-        let open = |at| -> Result<Box<dyn Client>, String> {
+        let open = async |at| -> Result<Box<dyn Client>, String> {
             Ok(match self.client(cluster, at, process, options)? {
                 FileClient::Store(client) => client,
-                FileClient::Program(client) => client,
+                FileClient::Program(client) => Box::new(client.through_proxy().await?),
             })
         };
         let scope = |node: &NodeAddress| match self.last_start(&node.name) {
@@ -146,11 +148,11 @@ impl Adapter for FileTarget {
         let Definition { client, primary, .. } = &self.definition;
         let probe = scope(cluster.get(home).ok_or("the cluster has no such node")?)
             .and_then(|scope| client.role_probe(primary.as_ref(), &self.templates, &scope));
-        let Some(primary) = probe.map_err(|e| e.to_string())?.cloned() else { return open(home) };
+        let Some(primary) = probe.map_err(|e| e.to_string())?.cloned() else { return open(home).await };
         let mut nodes = Vec::new();
         for (at, node) in cluster.iter().enumerate() {
             let scope = scope(node).map_err(|e| e.to_string())?;
-            nodes.push(Candidate { name: node.name.clone(), scope, client: open(at)? });
+            nodes.push(Candidate { name: node.name.clone(), scope, client: open(at).await? });
         }
         let probe = RoleProbe { primary, templates: Arc::clone(&self.templates), dir: self.base_dir.clone() };
         Ok(Box::new(PrimaryClient::new(nodes, home, probe, options.op_timeout)))
@@ -303,6 +305,10 @@ impl Processes for FileTarget {
         }
         self.node(node).in_start_order().map(|(name, _)| name.to_owned()).collect()
     }
+
+    fn restart_policies(&self, node: &str) -> Vec<(String, RestartPolicy)> {
+        self.node(node).restart_policies()
+    }
 }
 
 #[async_trait]
@@ -332,7 +338,7 @@ impl Inspection for FileTarget {
         let started = self.last_start(&node.name).ok()?;
         let reported = match &started.transport {
             Transport::Store(protocol) => protocol.describe(&started.address).await,
-            Transport::Program(_) => None,
+            Transport::Program(_) | Transport::Absent => None,
         };
         let Some(version) = self.version.get_or_init(|| self.ask_version(&started.scope)).await else {
             return reported;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use workloads::Capability;
-use workloads::internal::{Field, FileError, Text};
+use workloads::internal::{Field, FileError, Location, Text};
 
 use super::http::{Http, Rules};
 use super::probes::Primary;
@@ -27,9 +27,17 @@ pub struct ClientDefinition {
 
 #[derive(Debug)]
 enum ProtocolDefinition {
-    BuiltIn { driver: &'static Driver, fields: Vec<(&'static str, Text)> },
+    BuiltIn {
+        driver: &'static Driver,
+        fields: Vec<(&'static str, Text)>,
+    },
     Http(Arc<Rules>),
-    Program { command: Vec<Text>, cas: bool },
+    Program {
+        command: Vec<Text>,
+        cas: bool,
+    },
+    /// The workload's clients do not talk to this role of a service.
+    Absent,
 }
 
 /// The value of the `protocol` field.
@@ -41,13 +49,15 @@ enum ProtocolName {
 }
 
 impl ProtocolDefinition {
-    fn read(table: &Field) -> Result<Self, FileError> {
+    /// `others` are the further fields that the table may have.
+    fn read(table: &Field, others: &[&str]) -> Result<Self, FileError> {
         let mut known: Vec<_> =
             DRIVERS.iter().map(|driver| (driver.name, ProtocolName::BuiltIn(driver))).collect();
         known.extend([("http", ProtocolName::Http), ("json-lines", ProtocolName::Program)]);
         let names: Vec<_> = known.iter().map(|(name, _)| *name).collect();
         let name = table.required("protocol", &format!("expected one of: {}", names.join(", ")))?;
-        let allow = |extra: &[&str]| table.table(&[&["protocol", "address"], extra, &["reads"]].concat());
+        let allow =
+            |extra: &[&str]| table.table(&[&["protocol", "address"], extra, &["reads"], others].concat());
         Ok(match name.choice(&known)? {
             ProtocolName::BuiltIn(driver) => {
                 allow(&[&["anywhere"], driver.fields].concat())?;
@@ -63,11 +73,15 @@ impl ProtocolDefinition {
             }
             ProtocolName::Program => {
                 allow(&["command", "cas"])?;
-                Self::Program {
-                    command: table.required("command", "set it to the client's command line")?.texts()?,
-                    cas: table.flag_or("cas", true)?,
-                }
+                Self::program(table)?
             }
+        })
+    }
+
+    fn program(table: &Field) -> Result<Self, FileError> {
+        Ok(Self::Program {
+            command: table.required("command", "set it to the client's command line")?.texts()?,
+            cas: table.flag_or("cas", true)?,
         })
     }
 }
@@ -76,8 +90,41 @@ impl ClientDefinition {
     /// Parses `[client]`.
     pub fn read(table: &Field) -> Result<Self, FileError> {
         table.entries()?;
-        let protocol = ProtocolDefinition::read(table)?;
-        let address = table.required("address", "for example \"{{ node.client_ip }}:6379\"")?.text()?;
+        Self::with_protocol(table, ProtocolDefinition::read(table, &[])?, None)
+    }
+
+    /// Parses the `[client]` of a service, for a role with a command. `address` follows from its `port`.
+    pub(super) fn read_of_role(table: &Field, address: Option<Text>) -> Result<Self, FileError> {
+        Self::with_protocol(table, ProtocolDefinition::read(table, &["role"])?, address)
+    }
+
+    /// The same for a role that is another target. It has its own address and clients, which a program may replace.
+    pub(super) fn read_of_target(table: &Field) -> Result<Self, FileError> {
+        table.table(&["role", "protocol", "command", "cas"])?;
+        let has_protocol = table.optional("protocol", |field| field.choice(&[("json-lines", ())]))?.is_some();
+        let absent = Self::absent(None, &table.at);
+        if !has_protocol && table.get("command").is_none() {
+            return Ok(absent);
+        }
+        Ok(ClientDefinition { protocol: ProtocolDefinition::program(table)?, ..absent })
+    }
+
+    /// Returns the definition for a role that serves no clients. Other roles reach it at `address`.
+    pub(super) fn absent(address: Option<Text>, location: &Location) -> Self {
+        let host = || Text { text: "{{ node.client_ip }}".to_owned(), location: location.clone() };
+        let address = address.unwrap_or_else(host);
+        ClientDefinition { address, route: Route::Home, reads: None, protocol: ProtocolDefinition::Absent }
+    }
+
+    fn with_protocol(
+        table: &Field,
+        protocol: ProtocolDefinition,
+        address: Option<Text>,
+    ) -> Result<Self, FileError> {
+        let address = match address.filter(|_| table.get("address").is_none()) {
+            Some(address) => address,
+            None => table.required("address", "for example \"{{ node.client_ip }}:6379\"")?.text()?,
+        };
         let route = if table.flag_or("anywhere", false)? { Route::Anywhere } else { Route::Home };
         Ok(ClientDefinition { address, route, reads: table.text_of("reads")?, protocol })
     }
@@ -85,7 +132,9 @@ impl ClientDefinition {
     pub(super) fn driver(&self) -> Option<&'static Driver> {
         match self.protocol {
             ProtocolDefinition::BuiltIn { driver, .. } => Some(driver),
-            ProtocolDefinition::Http(_) | ProtocolDefinition::Program { .. } => None,
+            ProtocolDefinition::Http(_) | ProtocolDefinition::Program { .. } | ProtocolDefinition::Absent => {
+                None
+            }
         }
     }
 
@@ -138,6 +187,7 @@ impl ClientDefinition {
             ProtocolDefinition::Program { .. } => {
                 workloads::supported_by(&[Capability::Registers, Capability::Set])
             }
+            ProtocolDefinition::Absent => Vec::new(),
         }
     }
 
@@ -221,6 +271,7 @@ impl ClientDefinition {
             ProtocolDefinition::Program { command, .. } => {
                 return Ok(Transport::Program(templates.render_all(command, scope)?));
             }
+            ProtocolDefinition::Absent => return Ok(Transport::Absent),
         }))
     }
 
@@ -259,4 +310,6 @@ pub enum Transport {
     Store(Arc<dyn Protocol>),
     /// Through a client program with this command line.
     Program(Vec<String>),
+    /// Not at all.
+    Absent,
 }

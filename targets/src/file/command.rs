@@ -33,9 +33,19 @@ impl Output {
 /// Runs a command in `dir` for at most `limit`. Fails if it cannot be started. The error omits the
 /// arguments, which may contain secrets.
 pub(super) async fn run(command: &[String], dir: &Path, limit: Duration) -> Result<Output, String> {
+    run_with(command, &[], dir, limit).await
+}
+
+/// Like [`run`], with further environment variables.
+pub(super) async fn run_with(
+    command: &[String],
+    env: &[(String, String)],
+    dir: &Path,
+    limit: Duration,
+) -> Result<Output, String> {
     let (name, args) = command.split_first().ok_or("the command is empty")?;
     let mut command = Command::new(name);
-    command.args(args).current_dir(dir).stdin(Stdio::null());
+    command.args(args).envs(env.iter().cloned()).current_dir(dir).stdin(Stdio::null());
     let (mut process, pipes) =
         ProcessGroup::with_streams(command).map_err(|error| format!("cannot start `{name}`: {error}"))?;
     let (mut status, mut stdout, mut stderr) = (None, Vec::new(), Vec::new());

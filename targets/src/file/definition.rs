@@ -42,6 +42,7 @@ const FIELDS: &[&str] = &[
     "peers",
     "node",
     "nodes",
+    "role",
     "cluster",
     "client",
     "primary",
@@ -86,20 +87,42 @@ pub struct Definition {
     pub hunt: HuntSettings,
 }
 
+/// The part of a file in which the roles of a service differ.
+pub(super) struct Servers {
+    pub node: NodeDefinition,
+    pub client: ClientDefinition,
+    pub sizes: RangeInclusive<usize>,
+    pub sizes_location: Location,
+}
+
 impl Definition {
     /// Parses a target file located in `base_dir`, stopping at the first error.
     pub fn read(top: &Field, source: &str, base_dir: &Path) -> Result<Self, FileError> {
         top.table(FIELDS)?;
+        if let Some(roles) = top.get("role") {
+            return Err(roles.at.error("only the `stormglass` program reads a file with roles"));
+        }
         let node = top.required("node", "add a [node] table with command = \"…\"")?;
         let client = top.required("client", "add a [client] table, for example with protocol = \"redis\"")?;
         let client = ClientDefinition::read(client)?;
-        let (nodes, nodes_location) = sizes(top)?;
+        let (sizes, sizes_location) = sizes(top)?;
+        let node = NodeDefinition::read_common(node, base_dir)?;
+        Self::with_servers(top, source, base_dir, Servers { node, client, sizes, sizes_location })
+    }
+
+    /// Parses the rest of the file.
+    pub(super) fn with_servers(
+        top: &Field,
+        source: &str,
+        base_dir: &Path,
+        servers: Servers,
+    ) -> Result<Self, FileError> {
+        let Servers { node, client, sizes: nodes, sizes_location: nodes_location } = servers;
         let mut offered = client.workloads();
         // One server has no replica to compare with. Released files for Redis and client programs may name it anyway.
         let may_compare = *nodes.end() > 1 || client.driver().is_none_or(|driver| driver.name == "redis");
         offered.retain(|name| *name != "convergence" || may_compare);
         let own_workloads = OwnWorkloads::read(top, base_dir, offered)?;
-        let node = NodeDefinition::read_common(node, base_dir)?;
         let mut options = top.each_of("options", option::read)?;
         let cluster = ClusterDefinition::read(top.get("cluster"), source, base_dir)?;
         cluster.setup.iter().flat_map(|step| &step.secrets).try_for_each(|it| it.declare(&mut options))?;

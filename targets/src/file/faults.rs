@@ -33,7 +33,7 @@ impl FileTarget {
             self.scope_of(cluster.first()?, cluster, Path::new("data"), &self.scope(options), None).ok()?;
         match self.definition.client.transport(&self.templates, &scope).ok()? {
             Transport::Store(protocol) => Some(protocol),
-            Transport::Program(_) => None,
+            Transport::Program(_) | Transport::Absent => None,
         }
     }
 

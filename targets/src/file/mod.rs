@@ -19,6 +19,8 @@
 //! | `own_workloads`, `workload_defaults` | the file's workloads, and what the system guarantees |
 //! | `changed_settings` | how the servers differ from their defaults |
 //! | `hunt` | what a hunt may do to the system |
+//! | `restart` | restart policies |
+//! | `service` | a file with `[role.NAME]` tables |
 //! | `stepped` | a file with a `[simulation]` table |
 //! | `members` | membership changes |
 
@@ -42,7 +44,9 @@ mod option;
 mod own_workloads;
 mod primary_client;
 mod probes;
+mod restart;
 mod secret;
+mod service;
 mod stages;
 mod step;
 mod stepped;
@@ -94,6 +98,8 @@ pub struct FileTarget {
     generations: Mutex<BTreeMap<Name, members::Generation>>,
     /// What the `version` command has printed.
     version: tokio::sync::OnceCell<Option<String>>,
+    /// The variable `roles`, if this is one role of a service.
+    roles: Mutex<Option<minijinja::Value>>,
 }
 
 /// The state for probing a node. Each start replaces it.
@@ -132,12 +138,18 @@ pub fn load(path: &Path) -> Result<FileTarget, FileError> {
     FileTarget::read(&Field::from_toml(path, &text)?, &text, base_dir)
 }
 
-/// Like [`load`], and also reads a file with a `[simulation]` table.
-pub(crate) fn load_any(path: &Path) -> Result<Arc<dyn crate::adapter::Adapter>, FileError> {
+/// Like [`load`], and also reads a file with roles or with a `[simulation]` table.
+pub(crate) fn load_any(
+    path: &Path,
+    built_in: service::BuiltIn,
+) -> Result<Arc<dyn crate::adapter::Adapter>, FileError> {
     let (text, base_dir) = read_file(path)?;
     let top = Field::from_toml(path, &text)?;
     if top.get(stepped::TABLE).is_some() {
         return Ok(Arc::new(stepped::SteppedTarget::read(&top, &base_dir)?));
+    }
+    if top.get(service::TABLE).is_some() {
+        return Ok(Arc::new(service::ServiceTarget::read(&top, &text, &base_dir, built_in)?));
     }
     Ok(Arc::new(FileTarget::read(&top, &text, base_dir)?))
 }
@@ -175,8 +187,12 @@ pub fn built_in() -> impl Iterator<Item = FileTarget> {
 
 impl FileTarget {
     fn read(top: &Field, source: &str, base_dir: PathBuf) -> Result<Self, FileError> {
-        Ok(FileTarget {
-            definition: Definition::read(top, source, &base_dir)?,
+        Ok(Self::of(Definition::read(top, source, &base_dir)?, base_dir))
+    }
+
+    fn of(definition: Definition, base_dir: PathBuf) -> Self {
+        FileTarget {
+            definition,
             templates: Arc::default(),
             base_dir,
             started: Mutex::default(),
@@ -188,7 +204,13 @@ impl FileTarget {
             setup_log: OnceLock::new(),
             generations: Mutex::default(),
             version: tokio::sync::OnceCell::new(),
-        })
+            roles: Mutex::default(),
+        }
+    }
+
+    fn set_roles(&self, roles: &serde_json::Value) {
+        let roles = minijinja::Value::from(minijinja::value::Serde(roles));
+        *self.roles.lock().unwrap_or_else(PoisonError::into_inner) = Some(roles);
     }
 
     /// Returns the value of every option, with defaults and the values from the setup applied.
@@ -204,11 +226,14 @@ impl FileTarget {
 
     /// Returns the template variables that all nodes share.
     fn scope(&self, options: &TargetOptions) -> Scope {
+        let mut added = vec![
+            ("clients", self.clients.load(Relaxed).into()),
+            ("bootstrap", self.bootstrap.load(Relaxed).into()),
+        ];
+        let roles = self.roles.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        added.extend(roles.map(|roles| ("roles", roles)));
         Scope::common(&self.base_dir, &self.definition.ports, &self.option_values(options), options.seed)
-            .with([
-                ("clients", self.clients.load(Relaxed).into()),
-                ("bootstrap", self.bootstrap.load(Relaxed).into()),
-            ])
+            .with(added)
     }
 
     fn scope_of(
@@ -226,7 +251,10 @@ impl FileTarget {
 
     fn node(&self, name: &str) -> NodeDefinition {
         let common = &self.definition.node;
-        self.definition.overrides.get(name).map_or_else(|| common.clone(), |own| own.merged_with(common))
+        // As the role `db` of a service, the file's `n2` is called `db-2`.
+        let own_name =
+            name.rsplit_once('-').map_or_else(|| name.to_owned(), |(_, number)| format!("n{number}"));
+        self.definition.overrides.get(&own_name).map_or_else(|| common.clone(), |own| own.merged_with(common))
     }
 
     fn last_start(&self, node: &Name) -> Result<Arc<Started>, String> {

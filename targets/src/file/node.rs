@@ -9,6 +9,8 @@ use serving::internal::CollectTree;
 use workloads::internal::{Field, FileError, Text};
 
 use super::probes::Ready;
+use super::restart::Restart;
+use crate::adapter::service::RestartPolicy;
 use crate::types::{Launch, RESERVED, StopSignal};
 
 /// The size limit for `copy`. Files are copied before every start, possibly over a network.
@@ -19,7 +21,7 @@ const MAX_NAME_BYTES: usize = 32;
 /// The default timeout for `init`.
 const INIT_WITHIN: Duration = Duration::from_secs(120);
 
-const NODE_FIELDS: &[&str] = &[
+pub(super) const NODE_FIELDS: &[&str] = &[
     "command",
     "args",
     "env",
@@ -32,8 +34,11 @@ const NODE_FIELDS: &[&str] = &[
     "inherit_env",
     "non_root",
     "process",
+    "restart",
+    "restart_delay",
 ];
-const PROCESS_FIELDS: &[&str] = &["command", "args", "env", "ready", "stop", "before_server"];
+const PROCESS_FIELDS: &[&str] =
+    &["command", "args", "env", "ready", "stop", "before_server", "restart", "restart_delay"];
 
 const SIGNALS: &[(&str, StopSignal)] =
     &[("SIGTERM", StopSignal::Terminate), ("SIGINT", StopSignal::Interrupt), ("SIGQUIT", StopSignal::Quit)];
@@ -59,6 +64,7 @@ pub struct NodeDefinition {
     /// The `[node.process.NAME]` tables, in file order.
     pub processes: Vec<(String, NodeDefinition)>,
     pub before_server: Option<bool>,
+    pub restart: Restart,
 }
 
 /// A file to create in the node's directory.
@@ -78,12 +84,20 @@ pub enum Content {
 impl NodeDefinition {
     /// Parses `[node]`, or an override of `common`.
     pub fn read(field: &Field, base_dir: &Path, common: &NodeDefinition) -> Result<Self, FileError> {
-        let table = field.table(NODE_FIELDS)?;
+        Self::read_table(field.table(NODE_FIELDS)?, base_dir, common)
+    }
+
+    /// Parses the fields of a node in a table that may have others.
+    pub(super) fn read_table(
+        table: &Field,
+        base_dir: &Path,
+        common: &NodeDefinition,
+    ) -> Result<Self, FileError> {
         let processes: Vec<_> =
             table.each_of("process", |name, field| process(name, field, base_dir, common))?;
         let added = processes.iter().filter(|(name, _)| common.process(name).is_none());
         if common.processes.len() + added.count() > MAX_PROCESSES {
-            return Err(field.at.error(format!("a node can have at most {MAX_PROCESSES} named processes")));
+            return Err(table.at.error(format!("a node can have at most {MAX_PROCESSES} named processes")));
         }
         Ok(NodeDefinition { processes, ..Self::of_table(table, base_dir)? })
     }
@@ -108,6 +122,7 @@ impl NodeDefinition {
             non_root: flag("non_root")?,
             processes: Vec::new(),
             before_server: flag("before_server")?,
+            restart: Restart::read(table)?,
         })
     }
 
@@ -135,6 +150,14 @@ impl NodeDefinition {
             all.filter(move |(_, process)| process.before_server.unwrap_or(false) == is_before)
         };
         side(true).chain([(Launch::SERVER, self)]).chain(side(false))
+    }
+
+    /// Returns the processes that have a restart policy. That of the node applies to all of them.
+    pub(super) fn restart_policies(&self) -> Vec<(String, RestartPolicy)> {
+        let policy = |process: &NodeDefinition| process.restart.or(self.restart).policy();
+        self.in_start_order()
+            .filter_map(|(name, process)| Some((name.to_owned(), policy(process)?)))
+            .collect()
     }
 
     fn process(&self, name: &str) -> Option<&NodeDefinition> {
@@ -180,6 +203,7 @@ impl NodeDefinition {
             non_root: self.non_root.or(common.non_root),
             processes: inherited.chain(added).collect(),
             before_server: self.before_server.or(common.before_server),
+            restart: self.restart.or(common.restart),
         }
     }
 }
@@ -191,25 +215,31 @@ fn process(
     base_dir: &Path,
     common: &NodeDefinition,
 ) -> Result<(String, NodeDefinition), FileError> {
+    check_name(name, field, "process")?;
+    let table = field.table(PROCESS_FIELDS)?;
+    if common.process(name).is_none() {
+        table.required("command", "set it to the program of this process")?;
+    }
+    Ok((name.to_owned(), NodeDefinition::of_table(table, base_dir)?))
+}
+
+/// Validates the name of a process or a role, which `what` tells apart.
+pub(super) fn check_name(name: &str, field: &Field, what: &str) -> Result<(), FileError> {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
     if !name.starts_with(|c: char| c.is_ascii_lowercase())
         || name.len() > MAX_NAME_BYTES
         || !name.chars().all(is_plain)
     {
         return Err(field.at.error(format!(
-            "invalid process name; use up to {MAX_NAME_BYTES} lowercase letters, digits, - and _, starting with a letter"
+            "invalid {what} name; use up to {MAX_NAME_BYTES} lowercase letters, digits, - and _, starting with a letter"
         )));
     }
     if [Launch::SERVER, Launch::INIT].contains(&name) || node_name(name, field).is_ok() {
-        return Err(field
-            .at
-            .error("`server`, `init` and the names of nodes are reserved; give the process another name"));
+        return Err(field.at.error(format!(
+            "`server`, `init` and the names of nodes are reserved; give the {what} another name"
+        )));
     }
-    let table = field.table(PROCESS_FIELDS)?;
-    if common.process(name).is_none() {
-        table.required("command", "set it to the program of this process")?;
-    }
-    Ok((name.to_owned(), NodeDefinition::of_table(table, base_dir)?))
+    Ok(())
 }
 
 /// Parses `init`: a shell script, a command, or a table with either and a timeout.

@@ -20,6 +20,27 @@ pub(super) enum FileClient {
 }
 
 impl FileTarget {
+    /// Returns the program of the clients of `cluster[home]`, if they are programs.
+    pub(super) fn program(
+        &self,
+        cluster: &[NodeAddress],
+        home: usize,
+        options: &TargetOptions,
+    ) -> Result<Option<client_program::Program>, String> {
+        let node = cluster.get(home).ok_or("the cluster has no such node")?;
+        let scope = self.scope_of(node, cluster, Path::new("data"), &self.scope(options), None);
+        let transport = scope.and_then(|scope| self.definition.client.transport(&self.templates, &scope));
+        let Transport::Program(command) = transport.map_err(|error| error.to_string())? else {
+            return Ok(None);
+        };
+        Ok(Some(self.program_at(node, command)))
+    }
+
+    fn program_at(&self, home: &NodeAddress, command: Vec<String>) -> client_program::Program {
+        let log = home.log.as_ref().map(|log| log.with_file_name("client.log"));
+        client_program::Program { command, dir: self.base_dir.clone(), log }
+    }
+
     /// Creates an unconnected client whose home node is `cluster[home]`.
     pub(super) fn client(
         &self,
@@ -54,12 +75,9 @@ impl FileTarget {
                 }));
             }
             Transport::Program(command) => command,
+            Transport::Absent => return Err(format!("{} serves no clients", home_node.name)),
         };
-        let program = client_program::Program {
-            command,
-            dir: self.base_dir.clone(),
-            log: home_node.log.as_ref().map(|log| log.with_file_name("client.log")),
-        };
+        let program = self.program_at(home_node, command);
         let hello = Hello {
             protocol: client_program::PROTOCOL,
             process: process.number(),

@@ -1,4 +1,4 @@
-//! A proxy that injects faults between workload clients and existing servers.
+//! A proxy that injects faults between workload clients and servers.
 //!
 //! It works below TLS and never changes the order or content of a connection's bytes. Built-in clients
 //! use it within the process, without a second socket. Client programs reach it through loopback
@@ -64,6 +64,8 @@ impl Caller {
 /// The connections of all clients and the faults that apply to them.
 pub struct Proxy {
     servers: Vec<String>,
+    /// The hosts at which every port leads to one server, each with its index.
+    hosts: Vec<(String, usize)>,
     state: Mutex<State>,
     /// Signals each removal of a rule to the clients that wait to connect.
     changed: watch::Sender<()>,
@@ -87,7 +89,26 @@ impl State {
 impl Proxy {
     /// Creates a proxy without faults. [`Link::server`] is an index into the addresses in `servers`.
     pub fn new(servers: Vec<String>) -> Self {
-        Proxy { servers, state: Mutex::default(), changed: watch::Sender::new(()), listeners: None }
+        Proxy {
+            servers,
+            hosts: Vec::new(),
+            state: Mutex::default(),
+            changed: watch::Sender::new(()),
+            listeners: None,
+        }
+    }
+
+    /// Creates a proxy for servers that have a host each, with one or several names and addresses.
+    #[doc(hidden)]
+    pub fn of_hosts(hosts: Vec<(String, usize)>) -> Self {
+        Proxy { hosts, ..Proxy::new(Vec::new()) }
+    }
+
+    fn server_at(&self, address: &str) -> Option<usize> {
+        let host = address.rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']));
+        let by_host =
+            || self.hosts.iter().find(|(name, _)| Some(name.as_str()) == host).map(|(_, server)| *server);
+        self.servers.iter().position(|server| server == address).or_else(by_host)
     }
 
     /// Also serves client programs. `resolve` maps an address that a server announces to the one to dial.
@@ -165,7 +186,7 @@ impl Proxy {
     }
 
     async fn connect(&self, client: u32, address: &str) -> io::Result<ClientEnd> {
-        let link = Link { client, server: self.servers.iter().position(|server| server == address) };
+        let link = Link { client, server: self.server_at(address) };
         let mut changed = self.changed.subscribe();
         while self.blocks_handshake(link) {
             changed.changed().await.map_err(io::Error::other)?;

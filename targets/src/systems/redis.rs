@@ -15,7 +15,7 @@ mod settled;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -55,8 +55,12 @@ pub struct Redis {
     topology: Mutex<Option<Topology>>,
     /// The stages of the last start of each node that has a Sentinel.
     stages: Mutex<BTreeMap<String, Arc<[Stage]>>>,
+    /// The changeable directives of the first start, or `None` once they have changed.
+    first_directives: OnceLock<Mutex<Option<Directives>>>,
     is_valkey: bool,
 }
+
+type Directives = Vec<(&'static str, String)>;
 
 impl Redis {
     pub(crate) fn valkey() -> Self {
@@ -68,6 +72,22 @@ impl Redis {
         let settings = Settings::read(options)?;
         *self.topology.lock().unwrap_or_else(PoisonError::into_inner) = Some(settings.topology);
         Ok(settings)
+    }
+
+    /// Returns the arguments that override the configuration file after a rolling change. The file is written only
+    /// once.
+    fn changed_directives(&self, settings: &Settings) -> Vec<String> {
+        let directives = config::changeable(settings);
+        let first = self.first_directives.get_or_init(|| Mutex::new(Some(directives.clone())));
+        let mut first = first.lock().unwrap_or_else(PoisonError::into_inner);
+        first.take_if(|first| *first != directives);
+        if first.is_some() {
+            return Vec::new();
+        }
+        let words = |(name, value): (&str, String)| {
+            Vec::from_iter([format!("--{name}")].into_iter().chain(value.split(' ').map(str::to_owned)))
+        };
+        directives.into_iter().flat_map(words).collect()
     }
 
     fn topology(&self) -> Option<Topology> {
@@ -151,12 +171,13 @@ impl Adapter for Redis {
             _ => (binary, Vec::new()),
         };
         let files = config::files(&settings, node, cluster, data_dir)?;
+        let changed = self.changed_directives(&settings);
         if settings.topology == Topology::Sentinel {
-            let stages = processes::with_sentinel(binary, &files);
+            let stages = processes::with_sentinel(binary, &files, &changed);
             self.stages.lock().unwrap_or_else(PoisonError::into_inner).insert(node.name.to_string(), stages);
         }
         let paths = files.iter().map(|file| file.path.as_str());
-        let args = args.into_iter().chain(paths).map(str::to_owned).collect();
+        let args = args.into_iter().chain(paths).map(str::to_owned).chain(changed).collect();
         Ok(ProcessSpec { files, ..ProcessSpec::new(Program::Path(program.into()), args) })
     }
 

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
+use super::masking::url_encode;
 use super::options::Kind;
 
 /// The addresses and credentials of a system.
@@ -24,6 +25,8 @@ pub struct Access {
     pub(crate) tls: Option<TlsFiles>,
     /// The text that the name of every key must contain.
     pub(crate) prefix: String,
+    /// The addresses of all roles, if the system has roles.
+    pub(crate) roles: Option<serde_json::Value>,
 }
 
 #[derive(Clone, Serialize)]
@@ -60,6 +63,21 @@ impl Access {
         } else {
             Announcements::Opaque
         }
+    }
+
+    /// Returns the URL of a server, in the form that its client libraries accept.
+    pub(crate) fn url(&self, address: &str) -> Option<String> {
+        let secure = if self.tls.is_some() { "s" } else { "" };
+        let user = url_encode(self.user.as_deref().unwrap_or_default());
+        let database = self.database;
+        let login = self.password.as_deref().map(|password| format!("{user}:{}@", url_encode(password)));
+        let login = login.unwrap_or_default();
+        Some(match (self.kind?, address.strip_prefix("unix:")) {
+            (Kind::Redis, None) => format!("redis{secure}://{login}{address}/{database}"),
+            (Kind::Redis, Some(path)) => format!("unix://{login}{path}?db={database}"),
+            (Kind::Etcd, None) => format!("http{secure}://{address}"),
+            (Kind::Etcd, Some(path)) => format!("unix{secure}://{path}"),
+        })
     }
 
     /// Describes servers that need no login, given the `host:port` of each node.

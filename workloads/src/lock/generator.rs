@@ -7,6 +7,7 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
 use super::final_phase::Holders;
+use super::grants::Grants;
 use super::variant::Variant;
 use super::{LockOptions, NS_PER_MS, STALL_AFTER, STALL_MS, duration_ms};
 use crate::client::{CRASH, Op};
@@ -78,6 +79,7 @@ pub(super) struct LockGenerator {
     /// The last value written. Values are unique.
     written: i64,
     holders: Holders,
+    grants: Grants,
 }
 
 fn one_in(rng: &mut ChaCha8Rng, many: u32) -> bool {
@@ -97,7 +99,19 @@ impl LockGenerator {
         // Chance must often fill a semaphore, or its limit is not tested.
         let contenders = concurrency.saturating_sub(u32::from(variant.permits.get()) - 1);
         let rest = nanoseconds(REST_PER_CLIENT * contenders) / u64::from(variant.permits.get());
-        LockGenerator { options, variant, contenders: Vec::new(), rest, written: 0, holders }
+        LockGenerator {
+            options,
+            variant,
+            contenders: Vec::new(),
+            rest,
+            written: 0,
+            holders,
+            grants: Grants::default(),
+        }
+    }
+
+    pub(super) fn noting(self, grants: Grants) -> Self {
+        LockGenerator { grants, ..self }
     }
 
     fn contender(&mut self, number: u32) -> &mut Contender {
@@ -238,6 +252,18 @@ impl Contender {
         }
         self.hold = Some(hold);
     }
+
+    /// Makes a holder that has just got `grant` keep the lock for `time`, unless it crashes or keeps it anyway.
+    fn keep(&mut self, grant: &Event, time: Duration, can_renew: bool) {
+        let is_free = |hold: &&mut Hold| !time.is_zero() && !hold.crashes && hold.keeps.is_none();
+        let Some(hold) = self.hold.as_mut().filter(is_free) else { return };
+        let until = grant.time.saturating_add(nanoseconds(time));
+        match duration_ms(&grant.value["lease_ms"]).filter(|lease| can_renew && !lease.is_zero()) {
+            Some(lease) => hold.keeps = Some((until, nanoseconds(lease.min(time)) / RENEWALS_PER_LEASE)),
+            // The library renews the lock by itself, or it has no lease.
+            None => self.due = self.due.max(until),
+        }
+    }
 }
 
 impl Generator for LockGenerator {
@@ -262,6 +288,11 @@ impl Generator for LockGenerator {
         self.holders.update(thread, event);
         let steps = self.options.steps_per_hold;
         let acquires = event.f == *"acquire";
+        let hold_time = self.variant.hold;
+        let can_renew = self.options.renew_one_in > 0;
+        if acquires && event.event_type == EventType::Ok {
+            self.grants.note(&event.value);
+        }
         let contender = self.contender(number);
         if event.is_invoke() {
             contender.asked_at = if acquires { event.time } else { contender.asked_at };
@@ -270,7 +301,10 @@ impl Generator for LockGenerator {
         contender.due = event.time + contender.pause;
         match (event.event_type, &mut contender.hold) {
             (EventType::Ok, Some(hold)) if acquires => hold.depth += 1,
-            (EventType::Ok, None) if acquires => contender.hold(event, steps),
+            (EventType::Ok, None) if acquires => {
+                contender.hold(event, steps);
+                contender.keep(event, hold_time, can_renew);
+            }
             (EventType::Ok, Some(hold)) => hold.keeps = hold.keeps.filter(|(until, _)| event.time < *until),
             // After a failure, the client releases the lock.
             (EventType::Fail, Some(hold)) => (hold.steps_left, hold.keeps) = (0, None),

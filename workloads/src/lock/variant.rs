@@ -1,6 +1,7 @@
 //! The settings of the `lock` workload that `LockOptions` lacks. Most of them need a client program.
 
 use std::num::NonZeroU16;
+use std::time::Duration;
 
 use checkers::Value;
 
@@ -14,6 +15,8 @@ pub(super) struct Variant {
     pub(super) stops: bool,
     /// One in this many holders keeps the lock for many leases. Zero disables that.
     pub(super) keep_one_in: u32,
+    /// How long every holder keeps the lock before it works and releases.
+    pub(super) hold: Duration,
 }
 
 impl Default for Variant {
@@ -24,6 +27,7 @@ impl Default for Variant {
             read_write: false,
             stops: false,
             keep_one_in: 0,
+            hold: Duration::ZERO,
         }
     }
 }

@@ -9,9 +9,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 use disk::NameRule;
-use network::{Conditions, Endpoint, Network, NetworkError, NetworkOptions, Partition};
+use network::{
+    Conditions, ConnectionCounts, ConnectionFault, Endpoint, Network, NetworkError, NetworkOptions, Partition,
+};
 use serde_json::{Value as Json, json};
 use targets::NodeAddress;
+use targets::internal::Role;
 
 use self::counters::{CONDITION_COUNTERS, HOLD_COUNTERS, LinkCounters, PARTITION_COUNTERS};
 use super::{Environment, LinkCheck, LinkConditions, LinkError, Links, Teardown};
@@ -49,11 +52,28 @@ pub fn create<'a>(
     options: &LocalOptions,
     on_crash: &OnCrash,
 ) -> Result<Environment, NetworkError> {
+    create_with_roles(nodes, &[], options, on_crash)
+}
+
+/// Like [`create`]. If the nodes have roles, they can be each other's clients, and the roles are host names.
+///
+/// # Errors
+/// Fails if the network cannot be created.
+#[doc(hidden)]
+pub fn create_with_roles<'a>(
+    nodes: impl ExactSizeIterator<Item = (&'a str, &'a Path)>,
+    roles: &[Role],
+    options: &LocalOptions,
+    on_crash: &OnCrash,
+) -> Result<Environment, NetworkError> {
     let LocalOptions { seed, mtu, capture, disks, disk_copies, disk_names, lone_clients } = options.clone();
     let wanted = NetworkOptions { seed, mtu, capture, lone_clients, ..NetworkOptions::default() };
     let network = Arc::new(Network::create(nodes.len(), &wanted)?);
     let nodes: Vec<(&str, &Path)> = nodes.collect();
-    let has_host_names = install_host_names(&nodes, &network);
+    if !roles.is_empty() {
+        network.route_client_addresses()?;
+    }
+    let has_host_names = install_host_names(&nodes, roles, &network);
     let mut names = Vec::new();
     let mut handles = Vec::new();
     for ((name, dir), end) in nodes.into_iter().zip(network.nodes()) {
@@ -86,16 +106,23 @@ pub fn create<'a>(
     Ok(Environment { seats: handles, links, description, keeper: Box::new(network) })
 }
 
-fn install_host_names(nodes: &[(&str, &Path)], network: &Network) -> bool {
-    let addresses =
-        nodes.iter().zip(network.nodes()).enumerate().map(|(number, ((name, _), end))| NodeAddress {
-            name: (*name).into(),
-            peer: end.peer_addr().into(),
-            // The address that all clients share. The control address would bypass client partitions.
-            client: network.client_addr(u32::MAX, number).into(),
-            log: None,
-        });
-    nodes.first().is_some_and(|(_, dir)| host_names::install(&addresses.collect::<Vec<_>>(), dir))
+fn install_host_names(nodes: &[(&str, &Path)], roles: &[Role], network: &Network) -> bool {
+    let mut hosts = Vec::new();
+    for (number, ((name, _), end)) in nodes.iter().zip(network.nodes()).enumerate() {
+        // The address that all clients share. The control address would bypass client partitions.
+        let client = network.client_addr(u32::MAX, number).into();
+        let mut host = NodeAddress { name: (*name).into(), peer: end.peer_addr().into(), client, log: None };
+        if let Some(role) = roles.iter().find(|role| role.has(name)) {
+            // The other roles are its clients.
+            let served = end.ctl_addr().into();
+            hosts.push(NodeAddress { name: role.name.as_str().into(), peer: served, client, log: None });
+            if role.nodes.len() == 1 {
+                host.peer = served;
+            }
+        }
+        hosts.push(host);
+    }
+    nodes.first().is_some_and(|(_, dir)| host_names::install(&hosts, dir))
 }
 
 /// There is nothing to do: the files are already in the run's directory, and the rest ends with the
@@ -229,6 +256,18 @@ impl Links for SwitchLinks {
             }
         }
         Ok(LinkCheck { holds: found.holds() && samples.mismatches == 0, evidence })
+    }
+
+    fn break_connections(&self, id: u64, fault: ConnectionFault) -> bool {
+        self.network.break_connections(id, fault)
+    }
+
+    fn broken_connections(&self, id: u64) -> ConnectionCounts {
+        self.network.broken_connections(id)
+    }
+
+    fn heal_connections(&self, id: u64) -> ConnectionCounts {
+        self.network.heal_connections(id)
     }
 
     fn activity(&self) -> Option<LinkActivity> {

@@ -3,6 +3,7 @@
 mod deploy;
 mod error;
 mod keep;
+mod roles;
 mod stages;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,6 +61,8 @@ pub struct Cluster {
     addresses: Vec<NodeAddress>,
     names: Vec<String>,
     nodes: Vec<NodeHandle>,
+    /// Whether these are the nodes of one role. Their data is not kept for later runs.
+    is_part: bool,
     /// The last start time of each server.
     starts: Mutex<BTreeMap<String, Instant>>,
     started: Notify,
@@ -67,6 +70,8 @@ pub struct Cluster {
     joining: Mutex<BTreeSet<String>>,
     /// The options of upgraded nodes.
     own_options: Mutex<BTreeMap<String, TargetOptions>>,
+    /// The variables that the run adds to the environment of each node's processes.
+    variables: Mutex<BTreeMap<String, Vec<(String, String)>>>,
     /// What each node last started.
     processes: Mutex<BTreeMap<String, ProcessSpec>>,
     /// The pid with which each process was last seen ready, by node and process name.
@@ -87,10 +92,12 @@ impl Cluster {
             addresses,
             names,
             nodes,
+            is_part: false,
             starts,
             started: Notify::new(),
             joining,
             own_options: Mutex::default(),
+            variables: Mutex::default(),
             processes: Mutex::default(),
             ready_pids: Mutex::default(),
         }
@@ -104,6 +111,25 @@ impl Cluster {
     /// Returns the node addresses, in the same order as the names.
     pub fn addresses(&self) -> &[NodeAddress] {
         &self.addresses
+    }
+
+    /// Returns the addresses of the nodes that serve clients. They are the first nodes.
+    #[doc(hidden)]
+    pub fn serving(&self) -> &[NodeAddress] {
+        &self.addresses[..self.target.serving_nodes(self.addresses.len())]
+    }
+
+    /// Adds a variable to the environment of the processes that a node starts from now on.
+    #[doc(hidden)]
+    pub fn set_variable(&self, node: &str, name: &str, value: String) {
+        let mut all = self.variables.lock().unwrap_or_else(PoisonError::into_inner);
+        all.entry(node.to_owned()).or_default().push((name.to_owned(), value));
+    }
+
+    fn with_variables(&self, node: &str, mut process: ProcessSpec) -> ProcessSpec {
+        let all = self.variables.lock().unwrap_or_else(PoisonError::into_inner);
+        process.env.extend(all.get(node).into_iter().flatten().cloned());
+        process
     }
 
     /// Returns the system under test.
@@ -293,7 +319,7 @@ impl Cluster {
             self.processes.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), process);
             return self.start_stages(handle, &stages, &before).await;
         }
-        match handle.node.perform(Task::Start(process.clone())).await? {
+        match handle.node.perform(Task::Start(self.with_variables(name, process.clone()))).await? {
             Answer::Done(_) => {
                 self.processes
                     .lock()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use network::{Conditions, Partition};
+use network::{Conditions, ConnectionCounts, ConnectionFault, Partition};
 use serde_json::Value as Json;
 use targets::NodeAddress;
 use targets::proxy::Proxy;
@@ -84,6 +84,24 @@ pub trait Links: Send + Sync {
             return Err(LinkError::Cannot(NO_HOLDS.to_owned()));
         }
         self.change_weather(conditions).await
+    }
+
+    /// Applies a fault to the TCP connections between nodes. Returns whether the backend can.
+    #[doc(hidden)]
+    fn break_connections(&self, _id: u64, _fault: ConnectionFault) -> bool {
+        false
+    }
+
+    /// Returns what that fault has done so far.
+    #[doc(hidden)]
+    fn broken_connections(&self, _id: u64) -> ConnectionCounts {
+        ConnectionCounts::new()
+    }
+
+    /// Ends that fault, and returns what it has done.
+    #[doc(hidden)]
+    fn heal_connections(&self, _id: u64) -> ConnectionCounts {
+        ConnectionCounts::new()
     }
 
     /// Returns what triggers watch, if the backend sees it.

@@ -208,8 +208,14 @@ impl ProcessState {
     /// Returns whether this is an `init` command that has succeeded. One that is shut down may also exit
     /// with 0.
     pub(super) fn has_initialized(&self) -> bool {
+        self.name == Launch::INIT && self.has_succeeded()
+    }
+
+    /// Returns whether the process has exited by itself with code 0.
+    #[doc(hidden)]
+    pub fn has_succeeded(&self) -> bool {
         let success = CrashCause::Exit { code: 0 };
-        self.name == Launch::INIT && !self.seen.ended_by_us && self.seen.end == Some(success.to_string())
+        !self.seen.ended_by_us && self.seen.end == Some(success.to_string())
     }
 }
 

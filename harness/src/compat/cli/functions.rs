@@ -26,6 +26,7 @@ pub(in crate::compat) fn run_args(args: &RunArgs, options: &RunOptions) -> flags
         options.is_simulated.then_some(BackendKind::Simulated).or(args.backend.map(|it| it.current()));
     let (replayed, when) = (None, args.when.as_ref().map(|when| when.current()));
     let fail_on_timeout = None;
+    let spare = Vec::new();
     joined!(flags::RunArgs,
         args {
             target, workload, nodes, endpoint, concurrency, rate, time_limit, faults, profile, max_faults,
@@ -37,7 +38,7 @@ pub(in crate::compat) fn run_args(args: &RunArgs, options: &RunOptions) -> flags
             client, opt_file, fresh, connect_timeout, fault_file, no_proxy, initial, resilience, keep_going,
             min_operations, fail_on_log_errors, stop_at, metrics_file, junit
         },
-        with { backend, replayed, when, fail_on_timeout }
+        with { backend, replayed, when, fail_on_timeout, spare }
     )
 }
 

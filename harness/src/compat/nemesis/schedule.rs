@@ -111,7 +111,8 @@ impl Schedule {
     /// never overlaps itself.
     pub fn draw(options: &ScheduleOptions, nodes: &[String], seed: u64) -> Self {
         let options = faults::ScheduleOptions {
-            faults: options.faults.iter().map(FaultSpec::current).collect(),
+            faults: options.faults.iter().map(|spec| spec.current().into()).collect(),
+            upgrades: 0,
             interval: options.interval,
             time_limit: options.time_limit,
             after: options.after.as_ref().map(Trigger::current),

@@ -7,6 +7,7 @@ use results::internal::{Cell, ClassAttempts, Hunt, NO_FAULTS};
 use results::nemesis::events::phase;
 use results::nemesis::{Attempt, NemesisLog, Outcome};
 
+use crate::faults::spec::CUSTOM;
 use crate::faults::{FaultClass, PartitionKind};
 
 #[derive(Default)]
@@ -41,6 +42,11 @@ pub(crate) fn variety(class: &str, kind: Option<&str>) -> String {
     }
 }
 
+/// Returns the row that counts the faults which were aimed at a role.
+pub(crate) fn role_row(role: &str) -> String {
+    format!("@{role}")
+}
+
 fn seconds(nanoseconds: u64) -> f64 {
     nanoseconds as f64 / 1e9
 }
@@ -68,7 +74,12 @@ impl Activity {
         }
         for fault in &installed {
             let first = Cell { runs: 1, operations: after(fault.time), ..Cell::default() };
-            cells.entry(variety(&fault.class, fault.kind.as_deref())).or_insert(first).faults += 1;
+            let is_between_roles = fault.place().is_some() && fault.kind.as_deref() == Some(CUSTOM);
+            let of_variety = (!is_between_roles).then(|| variety(&fault.class, fault.kind.as_deref()));
+            let of_roles = fault.place().into_iter().flat_map(|place| place.split('+')).map(role_row);
+            for row in of_variety.into_iter().chain(of_roles) {
+                cells.entry(row).or_insert(first).faults += 1;
+            }
         }
         let rank = latencies.len() * 99 / 100;
         let load_seconds = seconds(end.saturating_sub(load));

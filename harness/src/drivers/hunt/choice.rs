@@ -4,6 +4,7 @@ use results::internal::NO_FAULTS;
 
 use crate::drivers::failure_search::activity::variety;
 use crate::faults::kinds::network::{HOLDS_LINKS, HOLDS_MESSAGES};
+use crate::faults::place::PlacedEntry;
 use crate::faults::spec::{FaultError, NamedSpec, OLD_PRIMARY_RETURNS, Placement};
 use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, PartitionKind};
 
@@ -12,13 +13,18 @@ pub(super) const POWER_FAILURE: &str = "lose-unsynced";
 /// What the word `default` stands for. Clocks, disk errors and limits are left out, because many correct systems
 /// assume leases or stop on purpose.
 const DEFAULT: &str = "partition,kill,pause,network,slow,terminate,crash-loop,disk:lose-unsynced,disk:torn,\
-                       disk:slow-fsync,failpoint,membership";
+                       disk:slow-fsync,failpoint,membership,crash";
+
+/// What `default` also stands for if the user's code uses a client library, whose reconnects are under test too.
+pub(super) const FOR_CLIENT_LIBRARIES: &str = "network:reset,network:half-open,network:late";
 
 #[derive(Clone, Debug)]
 pub(super) struct Choice {
     /// How `--faults` spells it.
     pub(super) entry: String,
     pub(super) spec: FaultSpec,
+    /// What follows the `@`, if the entry names a role or a node.
+    pub(super) place: Option<String>,
     pub(super) is_promised: bool,
 }
 
@@ -38,12 +44,16 @@ pub(super) fn on_nodes(class: FaultClass, kind: Option<&str>, aim: Option<NodeSe
 impl Choice {
     /// Parses one entry of `--faults` as a promised fault.
     pub(super) fn parse(entry: &str) -> Result<Self, FaultError> {
+        if let Some(placed) = PlacedEntry::parse(entry) {
+            let place = entry.rsplit_once('@').map(|(_, place)| place.to_owned());
+            return Ok(Choice { entry: entry.to_owned(), place, ..Choice::parse(placed.fault)? });
+        }
         let spec = match (NamedSpec::parse(entry)?, entry.parse()) {
             (Some(named), _) => FaultSpec::Named(named),
             (None, Ok(standard)) => standard,
             (None, Err(error)) => FaultSpec::Named(NamedSpec::parse_process(entry)?.ok_or(error)?),
         };
-        Ok(Choice { entry: entry.to_owned(), spec, is_promised: true })
+        Ok(Choice { entry: entry.to_owned(), spec, place: None, is_promised: true })
     }
 
     /// Returns a choice for each variety that an entry of `hunt.survives` includes.
@@ -69,7 +79,7 @@ impl Choice {
     /// Splits a whole class into its varieties. Any other choice stays as it is.
     fn varieties(self, which: Varieties) -> Vec<Self> {
         let kinds: Vec<&str> = match &self.spec {
-            FaultSpec::AnyPartition => {
+            FaultSpec::AnyPartition if self.place.is_none() => {
                 PartitionKind::ALL.iter().filter(|kind| kind.is_drawn()).map(|kind| kind.name()).collect()
             }
             FaultSpec::OnNodes(NodeFaultSpec { class, kind: None, amount: None, files: None, .. }) => {
@@ -90,12 +100,21 @@ impl Choice {
             return vec![self];
         }
         let narrowed = kinds.iter().filter_map(|kind| Choice::parse(&format!("{}:{kind}", self.name())).ok());
-        narrowed.map(|choice| self.aim().and_then(|aim| choice.at(aim)).unwrap_or(choice)).collect()
+        let target = self.place.as_deref().or(self.aim().map(|aim| aim.name()));
+        narrowed.map(|choice| target.and_then(|target| choice.on(target)).unwrap_or(choice)).collect()
     }
 
     /// Returns the same fault on these nodes, unless it has a selector already.
     pub(super) fn at(&self, aim: NodeSelector) -> Option<Self> {
-        let aimed = Choice::parse(&format!("{}@{}", self.entry, aim.name())).ok()?;
+        self.on(aim.name())
+    }
+
+    /// The same for anything that may follow the `@`.
+    pub(super) fn on(&self, place: &str) -> Option<Self> {
+        if self.place.is_some() || self.entry.contains('@') {
+            return None;
+        }
+        let aimed = Choice::parse(&format!("{}@{place}", self.entry)).ok()?;
         Some(Choice { is_promised: self.is_promised, ..aimed })
     }
 
@@ -127,6 +146,10 @@ impl Choice {
         spec.class == class && spec.kind.as_deref().is_some_and(|kind| kinds.contains(&kind))
     }
 
+    pub(super) fn acts_on_connections(&self) -> bool {
+        matches!(&self.spec, FaultSpec::OnNodes(spec) if spec.acts_on_connections())
+    }
+
     pub(super) fn aim(&self) -> Option<NodeSelector> {
         match &self.spec {
             FaultSpec::OnNodes(spec) => spec.aim,
@@ -137,6 +160,7 @@ impl Choice {
     /// Returns whether the choice may leave its nodes open.
     pub(super) fn takes_aim(&self) -> bool {
         match &self.spec {
+            _ if self.place.is_some() => false,
             FaultSpec::OnNodes(spec) => spec.aim.is_none(),
             FaultSpec::Named(named) => matches!(named.fault, Fault::Process(_)),
             _ => false,
@@ -145,6 +169,10 @@ impl Choice {
 
     /// Returns its row in the table of a hunt. A pattern has none.
     pub(super) fn row(&self) -> Option<String> {
+        // The row of its role counts it.
+        if self.place.is_some() && self.spec == FaultSpec::AnyPartition {
+            return None;
+        }
         let kind = self.spec.narrowed().map(|(_, kind)| kind);
         Some(variety(self.class()?.name(), kind.as_deref()))
     }

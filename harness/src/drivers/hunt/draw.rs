@@ -20,17 +20,18 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use results::internal::{Measured, NO_FAULTS};
+use workloads::Capability;
 
 use super::appeal::Appeal;
 use super::choice::{Choice, POWER_FAILURE, on_nodes};
 use super::menu::Menu;
-use super::{contest, disorder};
+use super::{contest, disorder, roles};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::engine::flags::Concurrency;
 use crate::engine::plan::Plan;
-use crate::faults::kinds::network::HOLDS_LINKS;
-use crate::faults::{FaultClass, FaultSpec, NodeSelector, PartitionKind, Pattern, Trigger};
+use crate::faults::kinds::network::{HOLDS_LINKS, RESET};
+use crate::faults::{FaultClass, FaultSpec, JobPoint, NodeSelector, PartitionKind, Pattern, Trigger};
 
 /// The random stream of the flags. The schedule and the load use others of the same seed.
 const STREAM: u64 = 200;
@@ -46,6 +47,9 @@ const CONTESTED_ONE_IN: u32 = 10;
 /// The same for disorder before a failover, if the target asks for it.
 const DISORDERED_ONE_IN: u32 = 3;
 const TIMING_FLAGS: [&str; 4] = ["when", "at_elections", "max_faults", "fault_interval"];
+/// The fault interval of a rapid run in seconds, and its length in intervals, which is room for a dozen faults.
+const RAPID_INTERVAL: f64 = 0.5;
+const RAPID_INTERVALS: f64 = 16.0;
 /// The operations of a short simulated run, whose cost follows from them.
 const SIMULATED_OPERATIONS: f64 = 3000.0;
 /// A run of a slow system lasts until it could have served this many operations, but at most this many seconds.
@@ -84,9 +88,16 @@ impl Drawn {
 pub(super) struct Classic {
     workload: usize,
     fault: Option<Choice>,
+    /// Whether the fault is repeated quickly, because only some moments show a mistake.
+    is_rapid: bool,
+    when: Option<Trigger>,
 }
 
 impl Classic {
+    fn new(workload: usize, fault: Option<Choice>) -> Self {
+        Classic { workload, fault, is_rapid: false, when: None }
+    }
+
     /// Returns the length of its fault in failovers, if the fault must outlast one.
     pub(super) fn failovers(&self) -> Option<f64> {
         match self.fault.as_ref()?.spec {
@@ -101,6 +112,8 @@ impl Classic {
 enum Style {
     /// With the length of its fault in failovers, if that must outlast one.
     Classic(Option<f64>),
+    /// A classic run with many short faults.
+    Rapid,
     /// See [`contest`].
     Contested,
     /// See [`disorder`].
@@ -126,17 +139,34 @@ pub(super) fn classics(menu: &Menu) -> Vec<Classic> {
     let power_failure = on_nodes(FaultClass::Disk, Some(POWER_FAILURE), Some(NodeSelector::All));
     let crash_loop = on_nodes(FaultClass::CrashLoop, None, Some(NodeSelector::Majority));
     let set = surest_workload(menu);
-    let promised = |workload, spec| Some(Classic { workload, fault: Some(menu.promised(spec)?) });
-    let mut all = Vec::from_iter(promised(0, &isolation));
+    let promised = |workload, spec| Some(Classic::new(workload, Some(menu.promised(spec)?)));
+    let mut all = Vec::new();
+    let has_jobs = menu.plan().workload.requires().contains(&Capability::Jobs);
+    for kill in roles::kills(menu) {
+        let rapid = |when| Classic {
+            is_rapid: true,
+            when,
+            ..Classic::new(if has_jobs { 0 } else { set }, Some(kill.clone()))
+        };
+        match has_jobs {
+            true => {
+                all.extend([JobPoint::Start, JobPoint::End].map(|point| rapid(Some(Trigger::Job(point)))))
+            }
+            false => all.push(rapid(None)),
+        }
+    }
+    all.extend(promised(0, &isolation));
+    let reset = on_nodes(FaultClass::Network, Some(RESET), None);
+    all.extend(promised(0, &reset));
     // A system that starts slowly has time for only a few runs.
-    all.extend(menu.own_faults().map(|fault| Classic { workload: set, fault: Some(fault.clone()) }));
+    all.extend(menu.own_faults().map(|fault| Classic::new(set, Some(fault.clone()))));
     all.extend(promised(set, &power_failure));
     all.extend(promised(set, &crash_loop));
     // The first workload has had its isolation already.
     if set > 0 {
         all.extend(promised(set, &isolation));
     }
-    all.extend((1..menu.workloads.len()).map(|workload| Classic { workload, fault: None }));
+    all.extend((1..menu.workloads.len()).map(|workload| Classic::new(workload, None)));
     all
 }
 
@@ -273,6 +303,7 @@ impl Drawer<'_> {
             .then(|| disorder::faults(menu, random))
             .flatten();
         let (style, workload) = match classic {
+            Some(classic) if classic.is_rapid => (Style::Rapid, classic.workload),
             Some(classic) => (Style::Classic(classic.failovers()), classic.workload),
             None if disordered.is_some() => (Style::Disordered, any),
             None if contested.is_none() => (Style::Swarm, any),
@@ -294,7 +325,7 @@ impl Drawer<'_> {
             let sizes = self.sizes();
             let even = sizes.iter().find(|size| size.is_multiple_of(2));
             args.nodes = match style {
-                Style::Classic(_) => sizes.first(),
+                Style::Classic(_) | Style::Rapid => sizes.first(),
                 // Half of an even cluster is a majority once one member is gone.
                 Style::Contested if even.is_some() && random.random_ratio(2, 3) => even,
                 Style::Contested | Style::Disordered | Style::Swarm => sizes.choose(random),
@@ -311,6 +342,16 @@ impl Drawer<'_> {
                 args.when = trigger(self.base.repeats_exactly(), random);
             }
             args.opt.extend(self.options(plan, random));
+        }
+        if self.is_free("when") && self.is_free("at_elections") && !faults.is_empty() {
+            let has_jobs = plan.workload.requires().contains(&Capability::Jobs);
+            match classic {
+                Some(classic) => args.when = classic.when.clone().or(args.when.take()),
+                None if has_jobs && random.random() => {
+                    args.when = [JobPoint::Start, JobPoint::End].choose(random).copied().map(Trigger::Job);
+                }
+                None => {}
+            }
         }
         let has_faults = !faults.is_empty() || menu.has_fixed_faults && !plan.schedule.steps.is_empty();
         self.size(&mut scenario, plan, has_faults, style, random);
@@ -355,6 +396,9 @@ impl Drawer<'_> {
         }
         let leader = if self.menu.has_primary() { NodeSelector::Primaries } else { NodeSelector::One };
         for choice in &mut chosen {
+            if let Some(aimed) = roles::aimed(choice, &self.menu.roles, random) {
+                *choice = aimed;
+            }
             // Otherwise each fault draws its own nodes.
             if let Some(aim) = aims(choice, leader).choose(random)
                 && random.random_bool(0.6)
@@ -409,11 +453,12 @@ impl Drawer<'_> {
         let capacity = own_speed.copied().unwrap_or(operations_per_second);
         let (is_simulated, args) = (scenario.repeats_exactly(), &mut scenario.args);
         let failover = self.failover_seconds();
-        let is_classic = matches!(style, Style::Classic(_));
+        let is_classic = matches!(style, Style::Classic(_) | Style::Rapid);
         // A fault lasts from 0.4 to 1.2 intervals, so it causes a failover from about two upwards.
         let interval = match random.random_range(0..10) {
             _ if !self.is_free("fault_interval") => args.fault_interval.as_secs_f64(),
             _ if let Style::Classic(Some(failovers)) = style => failovers * failover,
+            _ if style == Style::Rapid => RAPID_INTERVAL,
             _ if is_classic => 2.5 * failover.min(UNKNOWN_FAILOVER),
             // Several leaders follow each other in one partition.
             _ if style == Style::Contested => log_uniform(random, 3.0 * failover, 6.0 * failover),
@@ -426,6 +471,7 @@ impl Drawer<'_> {
         let is_long = !is_classic && random.random_ratio(1, LONG_ONE_IN);
         let seconds = match (has_faults, is_classic) {
             (false, _) => 3.0,
+            (true, true) if style == Style::Rapid => RAPID_INTERVALS * interval,
             (true, true) => 2.5 * interval,
             (true, false) if style == Style::Disordered => (3.0 * interval).max(10.0),
             (true, false) => {

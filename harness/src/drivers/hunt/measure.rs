@@ -39,6 +39,8 @@ impl Drawer<'_> {
             true if self.menu.promised(&FaultSpec::Partition(PartitionKind::Primaries)).is_some() => {
                 Fault::Partition { kind: "primaries".to_owned(), grudge: None }
             }
+            // A service without a primary has no failover to measure.
+            false if !self.menu.plan().target.roles().is_empty() => return None,
             false
                 if self
                     .menu

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use results::internal::NO_FAULTS;
 use targets::adapter::HuntSettings;
+use targets::internal::Role;
 
-use super::choice::{Choice, Varieties, on_nodes};
+use super::choice::{Choice, FOR_CLIENT_LIBRARIES, Varieties, on_nodes};
+use crate::drivers::failure_search::activity::role_row;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::engine::doctor;
@@ -27,6 +29,8 @@ pub(super) struct Menu {
     pub(super) faults: Vec<Choice>,
     pub(super) has_fixed_faults: bool,
     pub(super) settings: HuntSettings,
+    /// The roles at which faults can be aimed.
+    pub(super) roles: Vec<Role>,
     /// The rows of the table.
     pub(super) varieties: Vec<String>,
     pub(super) left_out: BTreeMap<String, Vec<String>>,
@@ -48,7 +52,10 @@ impl Menu {
         }
         calm.args.workload = Some(workloads[0].0.clone());
         let (settings, left_out) = (base.hunt_settings(), BTreeMap::new());
+        let is_exposed = |role: &&Role| !role.is_spared && !base.args.spare.contains(&role.name);
+        let roles = workloads[0].1.target.roles().iter().filter(is_exposed).cloned().collect();
         let mut menu = Menu {
+            roles,
             workloads,
             faults: Vec::new(),
             has_fixed_faults,
@@ -61,6 +68,9 @@ impl Menu {
         if !has_fixed_faults {
             let located = |error| format!("{}: hunt.survives: {error}", args.run.target);
             menu.add_faults(args, &calm).map_err(located)?;
+            if !menu.faults.is_empty() {
+                menu.varieties.extend(menu.roles.iter().map(|role| role_row(&role.name)));
+            }
         }
         Ok(menu)
     }
@@ -88,6 +98,9 @@ impl Menu {
         let mut all = Vec::new();
         for entry in &self.settings.survives {
             let mut choices = Choice::expand(entry)?;
+            if entry == "default" && (self.plan().has_client_program() || !target.roles().is_empty()) {
+                choices.extend(Choice::expand(FOR_CLIENT_LIBRARIES)?);
+            }
             if choices.len() > 1 {
                 choices.retain(|choice| {
                     !choice.is_any_of(FaultClass::Network, target.about().excluded_varieties)
@@ -114,7 +127,9 @@ impl Menu {
         all.extend(others.into_iter().map(|other| Choice { is_promised: false, ..other }));
         // Servers that do not talk to each other have no traffic that a `network` fault could touch.
         if target.about().has_independent_servers {
-            let is_network = |choice: &Choice| choice.class() == Some(FaultClass::Network);
+            let is_network = |choice: &Choice| {
+                choice.class() == Some(FaultClass::Network) && !choice.acts_on_connections()
+            };
             let is_named =
                 self.settings.survives.iter().flat_map(|it| Choice::parse(it)).any(|it| is_network(&it));
             all.retain(|choice| is_named || !is_network(choice));
@@ -184,7 +199,9 @@ impl Menu {
 
     /// Returns the choice for a fault, if the target promises to survive it on the selected nodes or on any.
     pub(super) fn promised(&self, wanted: &FaultSpec) -> Option<Choice> {
-        let find = |spec: &FaultSpec| self.faults.iter().find(|it| it.is_promised && it.spec == *spec);
+        let find = |spec: &FaultSpec| {
+            self.faults.iter().find(|it| it.is_promised && it.place.is_none() && it.spec == *spec)
+        };
         find(wanted).cloned().or_else(|| {
             let FaultSpec::OnNodes(aimed) = wanted else { return None };
             let unaimed = FaultSpec::OnNodes(NodeFaultSpec { aim: None, ..aimed.clone() });
@@ -213,6 +230,9 @@ fn lacking_classes(plan: &Plan) -> BTreeMap<String, String> {
 
 /// Returns whether a row of a hunt's table, or its class, can have this name.
 pub(super) fn is_variety_or_class(name: &str) -> bool {
+    if name.starts_with('@') {
+        return true;
+    }
     let Some((class, kind)) = name.split_once(':') else {
         return name == NO_FAULTS || FaultClass::named(name).is_some_and(|class| class.name() == name);
     };

@@ -31,6 +31,7 @@ mod measure;
 mod menu;
 pub(crate) mod merge;
 mod points;
+mod roles;
 mod search;
 mod second_look;
 mod store;

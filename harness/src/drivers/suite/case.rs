@@ -263,7 +263,7 @@ pub(super) fn validate_run(words: &[String]) -> Result<Estimate, PlanError> {
     match Plan::without_contact(&args, "stormglass", 1) {
         Ok(plan) => {
             // A low rate extends the recovery, and the first and the last round of final reads.
-            let extension = Rate::new(plan.rate, plan.concurrency, plan.nodes.len()).max_extension;
+            let extension = Rate::new(plan.rate, plan.concurrency, plan.serving_nodes()).max_extension;
             let longest = longest.saturating_add(extension.saturating_mul(3));
             let longest = longest.saturating_add(plan.longest_final_wait());
             Ok(Estimate { missing: plan.refusal, seconds, longest })

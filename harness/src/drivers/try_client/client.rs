@@ -37,7 +37,7 @@ impl<'a> Subject<'a> {
     pub(super) fn new(plan: &'a Plan, clients: RunClients, home: usize) -> Self {
         Subject {
             plan,
-            programs: registry_with(plan, drop),
+            programs: Arc::new(registry_with(plan, drop)),
             opener: compared(plan.workload.as_ref(), clients),
             home: Cell::new(home),
             events: RefCell::default(),
@@ -63,7 +63,7 @@ impl<'a> Subject<'a> {
 
     /// Returns a client, which connects with its first operation.
     pub(super) fn client(&'a self, thread: usize) -> TrialClient<'a> {
-        let home = thread % self.plan.nodes.len();
+        let home = thread % self.plan.serving_nodes();
         TrialClient {
             subject: self,
             thread,
@@ -104,7 +104,7 @@ impl TrialClient<'_> {
 
     /// Prepares another attempt. It uses the next node, because a replica may refuse changes.
     pub(super) async fn move_on(&mut self) {
-        let nodes = self.subject.plan.nodes.len();
+        let nodes = self.subject.plan.serving_nodes();
         if nodes > 1 {
             *self = self.subject.client((self.home + 1) % nodes);
         }

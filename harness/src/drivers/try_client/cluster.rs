@@ -37,8 +37,15 @@ pub(crate) fn test_clients(
     let on_crash: OnCrash = Arc::new(|node, end, _| {
         output::note(&format!("warning: the server of {node} ended ({})", end.status()))
     });
-    let (Environment { seats, links, keeper, .. }, _) =
-        backend.create(&plan.keeping, &nodes, &on_crash, &runtime, &interrupt, std::time::Instant::now())?;
+    let (Environment { seats, links, keeper, .. }, _) = backend.create(
+        &plan.keeping,
+        plan.target.roles(),
+        &nodes,
+        &on_crash,
+        &runtime,
+        &interrupt,
+        std::time::Instant::now(),
+    )?;
     let cluster = Cluster::of_adapter(Arc::clone(&plan.target), plan.options.clone(), seats);
     let on_event = |event| match event {
         DeployEvent::Notice(line) => output::note(&visible(&line)),

@@ -143,6 +143,11 @@ impl Capabilities {
         self.links == LinkControl::Proxy
     }
 
+    /// Returns whether clients reach the servers over TCP.
+    pub(crate) fn has_sockets(self) -> bool {
+        self.links != LinkControl::Messages
+    }
+
     /// Returns whether the traffic between nodes passes through this process.
     pub(crate) fn sees_traffic(self) -> bool {
         matches!(self.links, LinkControl::Switch | LinkControl::Messages)

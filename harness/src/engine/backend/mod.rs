@@ -177,6 +177,7 @@ impl PreparedBackend {
     pub(crate) fn create(
         self,
         keeping: &Keeping,
+        roles: &[targets::internal::Role],
         nodes: &[(String, PathBuf)],
         on_crash: &OnCrash,
         runtime: &Runtime,
@@ -185,7 +186,9 @@ impl PreparedBackend {
     ) -> Result<(Environment, Option<Simulation>), AnyError> {
         let names = nodes.iter().map(|(name, dir)| (name.as_str(), dir.as_path()));
         let environment = match self {
-            PreparedBackend::Sandbox(_, options) => local::create(names, &options, on_crash)?,
+            PreparedBackend::Sandbox(_, options) => {
+                local::create_with_roles(names, roles, &options, on_crash)?
+            }
             PreparedBackend::Docker(cleanup, options) => {
                 let environment = runtime.block_on(interrupt.or(docker::create(
                     keeping.known_ranges(),

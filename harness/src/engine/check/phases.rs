@@ -10,6 +10,7 @@ use results::run_results::Recovery;
 
 use super::final_reads::{failed_final_read, has_final_read};
 use super::recovery;
+use crate::faults::place::has_name;
 
 /// The name of this check in the results.
 pub(super) const NAME: &str = "run";
@@ -87,7 +88,7 @@ fn unread(history: &History, log: &NemesisLog, plan: &StoredPlan) -> Option<Chec
 fn fault_without_effect(log: &NemesisLog, plan: &StoredPlan) -> Option<CheckResult> {
     let took_effect = |wanted: &str| {
         let mut installed = log.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Installed);
-        installed.any(|it| wanted == format!("{}:{}", it.class, it.kind.as_deref().unwrap_or_default()))
+        installed.any(|it| has_name(&it.class, it.kind.as_deref().unwrap_or_default(), it.place(), wanted))
     };
     let kind = plan.fault_kinds.iter().find(|kind| !took_effect(kind))?;
     Some(

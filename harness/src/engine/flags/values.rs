@@ -34,7 +34,7 @@ pub(super) fn of_run(args: &RunArgs) -> FieldValues {
         require_faults, fault_interval, grudge, when, at_elections, schedule, seed, bug, opt, backend,
         hosts, login, allow_host_clock, image, mtu, op_timeout, recovery_limit, check_limit, out, pcap,
         client, min_operations, opt_file, fresh, connect_timeout, fault_file, no_proxy, initial, resilience,
-        keep_going, fail_on_timeout, fail_on_log_errors,
+        keep_going, fail_on_timeout, fail_on_log_errors, spare,
     } skip { json, verbose, quiet, metrics_file, junit, stop_at, replayed })
 }
 

@@ -6,11 +6,9 @@
 //! | `storage` | what a run needs from the place that keeps its records |
 //! | `directory` | a run with its own directory, log, progress display and result files |
 //! | `in_memory` | a run that leaves no files, for the many runs of a search |
-//! | `reference_workers` | records the reports of the reference store's workers |
 
 pub(crate) mod directory;
 pub(crate) mod in_memory;
-mod reference_workers;
 mod steps;
 mod storage;
 

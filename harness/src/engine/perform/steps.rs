@@ -13,7 +13,6 @@ use results::nemesis::events::{HarnessFailureEvent, StrictString};
 use serving::simulator::Trace;
 use tokio::runtime::Runtime;
 
-use super::reference_workers::ReferenceWorkers;
 use super::storage::{AnyError, Storage};
 use crate::engine::backend::PreparedBackend;
 use crate::engine::check::{CheckInput, CheckOutput, check_history_with};
@@ -78,7 +77,15 @@ pub(super) fn perform(
     let nodes: Result<Vec<_>, AnyError> =
         plan.nodes.iter().map(|name| Ok((name.clone(), storage.node_dir(name)?))).collect();
     let created = nodes.and_then(|nodes| {
-        backend.create(&plan.keeping, &nodes, &on_crash, &runtime, interrupt, recorder.began())
+        backend.create(
+            &plan.keeping,
+            plan.target.roles(),
+            &nodes,
+            &on_crash,
+            &runtime,
+            interrupt,
+            recorder.began(),
+        )
     });
     let (environment, simulation) = match created {
         Ok((environment, simulation)) => (Ok(with_proxy(environment, plan.create_proxy())), simulation),
@@ -90,10 +97,8 @@ pub(super) fn perform(
     // The plan is stored even if the nodes could not be created.
     let mut cleanup = Ok(());
     let ran = storage.begin(plan, &record, simulation.as_ref()).and_then(|()| {
-        let environment = environment?;
-        let _workers = ReferenceWorkers::watch(plan, &environment, &runtime, &recorder);
         let ran;
-        (ran, cleanup) = execute(plan, environment, &runtime, &recorder, crashes, progress, interrupt);
+        (ran, cleanup) = execute(plan, environment?, &runtime, &recorder, crashes, progress, interrupt);
         ran.map_err(AnyError::from)
     });
     let trace = simulation.as_ref().map(|simulation| simulation.finish(&recorder));

@@ -32,6 +32,9 @@ pub(super) fn node_names(
         _ if Maelstrom::of(target).is_some() => bad(
             "Maelstrom programs run as local processes in real time; use `run` or `hunt` without another backend",
         ),
+        _ if !target.roles().is_empty() => {
+            Ok(target.roles().iter().flat_map(|role| role.nodes.clone()).collect())
+        }
         _ => Ok((1..=options.nodes).map(|n| format!("n{n}")).collect()),
     }
 }

@@ -3,8 +3,10 @@
 mod connections;
 mod definitions;
 mod file_points;
+mod places;
 mod processes;
 pub(super) mod refusal;
+mod request;
 mod triggers;
 mod upgrade;
 
@@ -20,14 +22,16 @@ use crate::engine::backend::{BackendKind, Capabilities};
 use crate::engine::doctor;
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
-use crate::faults::kinds::rolling::Roll;
-use crate::faults::profile::{Profile, standard_specs};
-use crate::faults::spec::NamedSpec;
+use crate::faults::kinds::rolling::{Roll, RollingFault};
+use crate::faults::place::Request;
+use crate::faults::profile::Profile;
 use crate::faults::{
     Fault, FaultClass, FaultSpec, NodeFaultSpec, Schedule, ScheduleOptions, Trigger, simulated,
 };
 pub(crate) use definitions::FaultDefinitions;
-pub(super) use upgrade::take_new_binary;
+use places::Places;
+use request::{FaultRequest, Strictness};
+pub(super) use upgrade::Sequences;
 
 /// The default fault interval for runs that are long enough.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
@@ -94,8 +98,10 @@ pub(super) struct ClusterInfo<'a> {
     pub(super) has_programs: bool,
     pub(super) seed: u64,
     pub(super) options: &'a TargetOptions,
-    /// The second program of `--opt binary=OLD,NEW`.
-    pub(super) new_binary: Option<&'a str>,
+    /// The options that `rolling:upgrade` changes.
+    pub(super) sequences: &'a Sequences,
+    /// Whether the workload's workers report their jobs.
+    pub(super) has_jobs: bool,
     pub(super) fault_files: &'a [PathBuf],
     /// Takes the place of a file for `--schedule`.
     pub(super) schedule: Option<&'a Schedule>,
@@ -131,6 +137,7 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
     connections::validate(&planned.schedule, cluster)?;
     file_points::validate(&planned.schedule, cluster)?;
     triggers::validate_links(&planned.schedule, cluster)?;
+    triggers::validate_jobs(&planned.schedule, cluster)?;
     if cluster.backend().has_virtual_time() {
         let named = planned.schedule.faults().filter(|fault| !fault.is_standard());
         let refused = named.filter_map(|fault| Some((fault.label(), simulated::refusal(fault)?)));
@@ -140,7 +147,7 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
     } else {
         planned.impossible.extend(planned.definitions.unobservable(&planned.schedule));
     }
-    if cluster.new_binary.is_some() && !planned.schedule.faults().any(Fault::is_upgrade) {
+    if !cluster.sequences.is_empty() && !planned.schedule.faults().any(Fault::is_upgrade) {
         return Err(PlanError::Bad(
             "--opt binary=OLD,NEW: no fault upgrades the servers; add `rolling:upgrade` to the faults"
                 .to_owned(),
@@ -238,16 +245,20 @@ fn drawn(
     definitions: FaultDefinitions,
 ) -> Result<FaultPlan, PlanError> {
     let ClusterInfo { target, nodes, clients, seed, .. } = *cluster;
-    let FaultRequest { mut specs, strictness, is_profile } = request(args, cluster)?;
-    for spec in &mut specs {
-        if let FaultSpec::Named(spec) = spec {
-            definitions.complete_spec(spec, cluster)?;
+    let places = Places::new(cluster, &args.spare)?;
+    let FaultRequest { mut requests, strictness, is_profile } = FaultRequest::read(args, cluster, &places)?;
+    for request in &mut requests {
+        let nodes = request.nodes(nodes).to_vec();
+        if let FaultSpec::Named(spec) = &mut request.spec {
+            definitions.complete_spec(spec, &nodes, cluster)?;
         }
     }
-    specs.extend(specs.iter().find_map(FaultSpec::isolation).filter(|cut| !specs.contains(cut)));
+    let isolation = requests.iter().find_map(|it| Some(Request { spec: it.spec.isolation()?, ..it.clone() }));
+    requests.extend(isolation.filter(|cut| !requests.contains(cut)));
+    let specs: Vec<FaultSpec> = requests.iter().map(|request| request.spec.clone()).collect();
     triggers::validate(&specs, args, target.name(), cluster.has_primaries())?;
     let (mut faults, mut unavailable) = (Vec::new(), Vec::new());
-    for spec in specs {
+    for (mut request, spec) in requests.into_iter().zip(specs) {
         let uses_proxy = connections::uses_proxy(&spec, cluster);
         if is_profile
             && !uses_proxy
@@ -255,13 +266,26 @@ fn drawn(
         {
             continue;
         }
-        if !uses_proxy {
-            connections::validate_spec(&spec, cluster)?;
-            validate(&spec, target, nodes)?;
-        }
         let narrowed = spec.narrowed();
         let kind = narrowed.as_ref().map(|(_, kind)| kind.as_str());
         let why = spec.classes().into_iter().find_map(|class| unavailable_reason(class, kind, cluster));
+        match places.narrow(&mut request) {
+            // The reason for the whole target says more.
+            Err(_) if why.is_some() => {}
+            Err(_) if is_profile => continue,
+            Err(why) => {
+                return Err(PlanError::Bad(format!(
+                    "--faults: {}",
+                    unavailable_message(&name_of(&request), &why)
+                )));
+            }
+            Ok(()) if is_profile && !uses_proxy && selectable(&request, nodes) < spec.min_nodes() => continue,
+            Ok(()) => {}
+        }
+        if !uses_proxy {
+            connections::validate_spec(&spec, cluster)?;
+            validate(&request, target, nodes)?;
+        }
         if let Some(why) = &why {
             let kind = kind.map_or_else(String::new, |kind| format!(":{kind}"));
             let message = unavailable_message(&format!("{}{kind}", spec.classes()[0]), why);
@@ -273,16 +297,16 @@ fn drawn(
         // A required fault stays in the schedule even if unavailable, so that the run reports it as
         // missing.
         if why.is_none() || strictness != Strictness::Optional {
-            faults.push(spec);
+            faults.push(request);
         }
     }
-    let narrowed: Vec<_> = faults.iter().filter_map(FaultSpec::narrowed).collect();
-    let mut classes: Vec<FaultClass> = faults.iter().flat_map(FaultSpec::classes).collect();
+    let mut classes: Vec<FaultClass> = faults.iter().flat_map(|request| request.spec.classes()).collect();
     classes.sort();
     classes.dedup();
     let profile = args.profile.unwrap_or(Profile::Default);
     let options = |interval: Duration| ScheduleOptions {
         faults: connections::drawable(&faults, cluster),
+        upgrades: cluster.sequences.changes(),
         interval: interval.div_f64(profile.frequency_factor()),
         time_limit: args.time_limit,
         after: triggers::trigger(args),
@@ -292,7 +316,9 @@ fn drawn(
         impossible: not_drawn(cluster, is_profile),
         failpoints: target.failpoints().iter().map(|point| point.name.to_owned()).collect(),
     };
-    let kinds: Vec<String> = narrowed.iter().map(|(class, kind)| format!("{class}:{kind}")).collect();
+    let mut kinds: Vec<String> = faults.iter().filter_map(Request::required_name).collect();
+    let upgrade = |stage| Fault::Rolling(RollingFault::new(Roll::Upgrade, stage)).label();
+    kinds.extend((1..cluster.sequences.changes()).map(upgrade));
     let asked: Vec<String> = classes.iter().map(ToString::to_string).chain(kinds.clone()).collect();
     let draw = |interval: Duration| Schedule::draw(&options(interval), nodes, seed);
     let left_out = |schedule: &Schedule| -> Vec<&String> {
@@ -314,7 +340,7 @@ fn drawn(
             return Err(PlanError::Bad(message));
         }
         unavailable.push(message);
-        classes.retain(|class| name.split(':').next() != Some(class.name()));
+        classes.retain(|class| name.split([':', '@']).next() != Some(class.name()));
     }
     let adapts = is_profile && args.fault_interval.is_zero();
     let timing = FaultTiming { interval: Some(interval), limits_downtime: is_profile, adapts };
@@ -365,9 +391,9 @@ fn default_intervals(time_limit: Duration) -> impl Iterator<Item = Duration> {
     shrinking.map(Duration::from_millis).take_while(|interval| *interval >= MIN_INTERVAL)
 }
 
-/// Returns whether a step has the fault `name`, which is `class` or `class:kind`.
+/// Returns whether a step has the fault `name`, which is a class or a [`Request::required_name`].
 fn contains(schedule: &Schedule, name: &str) -> bool {
-    schedule.faults().any(|fault| fault.is_named(name))
+    schedule.steps.iter().any(|step| step.is_named(name))
 }
 
 fn no_room(args: &RunArgs, interval: Duration, name: &str) -> String {
@@ -379,114 +405,40 @@ fn no_room(args: &RunArgs, interval: Duration, name: &str) -> String {
     )
 }
 
-struct FaultRequest {
-    specs: Vec<FaultSpec>,
-    strictness: Strictness,
-    /// Whether the faults come from a profile or `all`.
-    is_profile: bool,
+fn name_of(request: &Request) -> String {
+    match &request.spec {
+        FaultSpec::Named(named) if request.place_name().is_none() && named.fault.is_on_nodes() => {
+            named.fault.class().to_string()
+        }
+        spec => {
+            request.required_name().or_else(|| Some(spec.classes().first()?.to_string())).unwrap_or_default()
+        }
+    }
 }
 
-/// How strictly the requested faults are required.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Strictness {
-    /// Each fault must fit in the schedule and take effect.
-    Required,
-    /// The faults come from a profile. One that is unavailable is reported as missing.
-    Profile,
-    /// Unavailable faults are dropped.
-    Optional,
-}
-
-/// Returns the faults from `--faults` and `--partition`, defaulting to the profile's.
-fn request(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultRequest, PlanError> {
-    let nodes = cluster.nodes;
-    let mut named = Vec::new();
-    if cluster.new_binary.is_some() && args.faults.as_deref().is_none_or(|list| list.trim() == "all") {
-        named.push(NamedSpec::rolling(Roll::Upgrade));
-    }
-    let replaces_default = !args.grudge.is_empty() || !named.is_empty();
-    let is_profile = args
-        .faults
-        .as_deref()
-        .map_or(args.profile.is_some() || !replaces_default, |list| list.trim() == "all");
-    let possible = |specs: Vec<FaultSpec>| -> Vec<FaultSpec> {
-        let is_possible = |spec: &FaultSpec| match cluster.backend().has_proxy() {
-            true => connections::uses_proxy(spec, cluster),
-            false => nodes.len() >= spec.min_nodes(),
-        };
-        specs.into_iter().filter(is_possible).collect()
-    };
-    let (mut specs, strictness) = match (args.faults.as_deref().map(str::trim), args.profile) {
-        (None, None) if replaces_default => (Vec::new(), Strictness::Required),
-        (None, Some(profile @ (Profile::Clock | Profile::Disk))) if !cluster.backend().manages_servers() => {
-            return Err(PlanError::Bad(format!(
-                "--profile {} needs servers that Stormglass starts; with --endpoint, use gentle, default or brutal",
-                profile.name()
-            )));
-        }
-        (None, profile) => {
-            let profile = profile.unwrap_or(Profile::Default);
-            let strictness = match profile {
-                // Every class of the default profile must take effect.
-                Profile::Default => Strictness::Required,
-                Profile::Gentle | Profile::Clock | Profile::Disk => Strictness::Profile,
-                Profile::Brutal => Strictness::Optional,
-            };
-            (possible(profile.specs()), strictness)
-        }
-        (Some("all"), _) => (possible(standard_specs()), Strictness::Optional),
-        (Some("none"), _) => (Vec::new(), Strictness::Required),
-        (Some(list), _) => {
-            let names: Vec<&str> = list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
-            if names.is_empty() {
-                return Err(PlanError::Bad(
-                    "--faults: the list is empty; write `none` to run without faults".to_owned(),
-                ));
-            }
-            if let Some(alone) = names.iter().find(|name| ["none", "all"].contains(name)) {
-                return Err(PlanError::Bad(format!(
-                    "--faults {list}: `{alone}` cannot be combined with other faults"
-                )));
-            }
-            let (mut specs, processes) = (Vec::new(), processes::names(cluster));
-            for name in names {
-                match NamedSpec::parse(name)? {
-                    Some(spec) => named.push(spec),
-                    None if (!processes.is_empty() || processes::names_the_server(name))
-                        && let Some(spec) = NamedSpec::parse_process(name)? =>
-                    {
-                        named.push(spec)
-                    }
-                    None => specs.push(
-                        name.parse::<FaultSpec>()
-                            .map_err(|error| processes::explain(error, name, &processes))?,
-                    ),
-                }
-            }
-            (specs, Strictness::Required)
-        }
-    };
-    for partition in &args.grudge {
-        partition.validate(nodes)?;
-        specs.push(FaultSpec::Custom(partition.clone()));
-    }
-    specs.extend(named.into_iter().map(FaultSpec::Named));
-    Ok(FaultRequest { specs, strictness, is_profile })
+/// Returns the number of nodes that [`FaultSpec::min_nodes`] is about. The links of a node may lead to any other.
+fn selectable(request: &Request, nodes: &[String]) -> usize {
+    let affects_links = request.isolated.is_some() || request.spec.classes() == [FaultClass::Network];
+    if affects_links { nodes.len() } else { request.nodes(nodes).len() }
 }
 
 /// Rejects a fault that needs more nodes or names an unknown failpoint.
-fn validate(spec: &FaultSpec, target: &dyn Adapter, nodes: &[String]) -> Result<(), PlanError> {
+fn validate(request: &Request, target: &dyn Adapter, nodes: &[String]) -> Result<(), PlanError> {
+    let spec = &request.spec;
     let least = spec.min_nodes();
-    if nodes.len() < least {
+    let count = selectable(request, nodes);
+    if count < least {
         let name = match spec {
             FaultSpec::Partition(kind) => format!("a partition ({})", kind.name()),
             FaultSpec::OnNodes(spec) => spec.class.to_string(),
             _ => "a partition (any)".to_owned(),
         };
-        return Err(PlanError::Bad(format!(
-            "--faults: {name} needs at least {least} nodes; the cluster has {}",
-            nodes.len()
-        )));
+        let have = match request.place_name() {
+            _ if count == nodes.len() => format!("the cluster has {count}"),
+            Some(place) => format!("`{place}` has {count}"),
+            None => format!("it may affect only {count}"),
+        };
+        return Err(PlanError::Bad(format!("--faults: {name} needs at least {least} nodes; {have}")));
     }
     if let FaultSpec::OnNodes(NodeFaultSpec { class: FaultClass::Failpoint, kind: Some(point), .. }) = spec {
         let points = target.failpoints();

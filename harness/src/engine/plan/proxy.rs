@@ -1,7 +1,9 @@
 //! Decides which clients connect through the proxy.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use machines::backend::Links;
 use targets::NodeAddress;
 use targets::proxy::{Announcements, Proxy};
 
@@ -31,6 +33,23 @@ impl Plan {
             true => proxy.with_listeners(move |address| target.existing_servers().resolve_announced(address)),
             false => proxy,
         })
+    }
+
+    /// Returns the proxy in front of servers that the run starts, if a fault acts on connections.
+    pub(crate) fn proxy_for(&self, cluster: &[NodeAddress], links: &dyn Links) -> Option<Proxy> {
+        if self.uses_proxy || !self.schedule.faults().any(Fault::acts_on_connections) {
+            return None;
+        }
+        let mut hosts = BTreeSet::new();
+        for thread in 0..self.concurrency {
+            for (index, node) in links.nodes_for(thread, cluster).into_iter().enumerate() {
+                hosts.extend(
+                    [node.name.to_string(), node.peer.to_string(), node.client.to_string()]
+                        .map(|it| (it, index)),
+                );
+            }
+        }
+        Some(Proxy::of_hosts(hosts.into_iter().collect()).with_listeners(str::to_owned))
     }
 
     /// Listeners cost a second connection and hide the servers' names, so programs get them only for faults.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use machines::host_info;
-use results::internal::{ChangedSetting, LogRules, StoredPlan};
+use results::internal::{ChangedSetting, LogRules, StoredPlan, StoredRole};
 use serde_json::Value as Json;
 
 use super::{Plan, initial};
@@ -72,6 +72,12 @@ impl Plan {
                 record.client_isolation = installation.client_isolation(&self.options);
             }
         }
+        let stored = |role: &targets::internal::Role| StoredRole {
+            name: role.name.clone(),
+            nodes: role.nodes.clone(),
+            is_own: role.is_own,
+        };
+        record.roles = self.target.roles().iter().map(stored).collect();
         if let Some(custom) = &self.custom {
             custom.record(&mut record);
         }

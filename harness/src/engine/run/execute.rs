@@ -16,18 +16,20 @@ use results::nemesis::events::{
     TeardownFailureEvent, phase,
 };
 use results::nemesis::{HarnessCpu, Traffic};
-use results::run_results::Recovery;
 use results::text::visible;
 use targets::clients::external::Programs;
+use targets::proxy::Proxy;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
-use tokio::task::LocalSet;
+use tokio::task::{JoinSet, LocalSet};
 use workloads::generator::per_second;
 use workloads::{Generator, GeneratorExt};
 
 use super::cpu_usage::Stopwatch;
 pub use super::failure::ExecuteError;
 use super::final_reads::FinalPhase;
+use super::healed::Healed;
+use super::jobs::{self, JobReports};
 use super::load::{Load, LoadOptions, Servers, compared};
 use super::opener::WithConnectLimit;
 use super::pacing::{self, UnderFaults};
@@ -35,7 +37,8 @@ use super::program::{self, RunClients};
 use super::progress::Progress;
 use super::proof::{self, Prover};
 use super::rate::Rate;
-use super::recovery::{UntilServing, WithHolders, is_excused};
+use super::recovery::WithHolders;
+use super::releases::{SharedLoad, UntilReleased};
 use super::resilience::Resilient;
 use super::servers::ServerLog;
 use super::settle::Settled;
@@ -45,7 +48,7 @@ use super::{monitor, proxied, support};
 use crate::engine::plan::Plan;
 use crate::engine::workload_file::Generators;
 use crate::faults::runner::expected_crashes::ExpectedCrashes;
-use crate::faults::runner::{LoadStatus, MAX_EXTENSION, Unhealed, record_event};
+use crate::faults::runner::{LoadStatus, MAX_EXTENSION, record_event};
 use crate::faults::{FaultRunner, runner};
 use crate::recorder::Recorder;
 
@@ -81,8 +84,14 @@ pub(crate) fn execute(
         Arc::clone(&expected_crashes),
     );
     let runner =
-        runner.with_definitions(&plan.fault_definitions.commands, plan.fault_definitions.upgrade.clone());
-    let programs = program::registry(plan, recorder);
+        runner.with_definitions(&plan.fault_definitions.commands, plan.fault_definitions.upgrades.clone());
+    let own_proxy = plan.proxy_for(cluster.addresses(), links.as_ref()).map(Arc::new);
+    let runner = runner.with_proxy(own_proxy.as_ref());
+    let (jobs, load_runtime) = match JobReports::open(plan, &cluster, recorder) {
+        Ok(jobs) => (jobs, load_runtime),
+        Err(error) => (None, Err(error)),
+    };
+    let programs = program::registry(plan, recorder, jobs.as_deref());
     let runner = runner.with_programs(Arc::clone(&programs));
     let runner = Arc::new(runner.with_partitioned_clients(plan.partitioned_clients));
     progress.watch(Arc::clone(recorder), Arc::clone(&runner));
@@ -95,6 +104,8 @@ pub(crate) fn execute(
         plan,
         cluster: &cluster,
         links: &links,
+        proxy: links.proxy().or(own_proxy.as_ref()),
+        jobs: jobs.as_ref(),
         runner: &runner,
         programs,
         recorder,
@@ -114,6 +125,7 @@ pub(crate) fn execute(
         )
     });
     monitor.abort();
+    own_proxy.iter().for_each(|proxy| proxy.close());
     pacing::store_actual(recorder, plan, &runner);
     if runner.frozen.is_raised() && plan.schedule.needs_disks() {
         fault_runtime.block_on(proof::release_disks(&cluster));
@@ -179,6 +191,8 @@ struct Phases<'a> {
     plan: &'a Plan,
     cluster: &'a Arc<Cluster>,
     links: &'a Arc<dyn Links>,
+    proxy: Option<&'a Arc<Proxy>>,
+    jobs: Option<&'a Arc<JobReports>>,
     runner: &'a Arc<FaultRunner>,
     programs: Arc<Programs>,
     recorder: &'a Arc<Recorder>,
@@ -250,6 +264,14 @@ impl Phases<'_> {
         if let Some(operations) = self.plan.operations_event() {
             record_event(self.recorder, &operations);
         }
+        // These tasks end with the phases.
+        let mut background = JoinSet::new();
+        if let Some(jobs) = self.jobs {
+            background.spawn_on(Arc::clone(jobs).receive(Arc::clone(&self.runner.jobs)), fault_runtime);
+            if self.plan.target.name() == "reference" {
+                background.spawn_on(jobs::reference::relay(self.clients(), Arc::clone(jobs)), fault_runtime);
+            }
+        }
         let mut deploy = {
             let cluster = Arc::clone(self.cluster);
             let options =
@@ -268,6 +290,10 @@ impl Phases<'_> {
                 let _ = deploy.await;
                 return Ok(());
             }
+        }
+
+        if !self.runner.restarts.is_empty() {
+            background.spawn_on(Arc::clone(self.runner).supervise(), fault_runtime);
         }
 
         tokio::select! {
@@ -330,12 +356,19 @@ impl Phases<'_> {
         if workload.takes_turns() {
             generator = self.rate().share(generator, self.plan.concurrency);
         }
+        let mut blocking = None;
+        if self.plan.has_client_program() && workload.takes_turns() {
+            generator = Box::new(blocking.insert(SharedLoad::new(generator)).clone());
+        }
         let mut generator = WithHolders::new(generator);
         if self.plan.rate > 0.0 {
             let at_rate = (&mut generator).stagger(per_second(self.plan.rate));
-            self.load_under_faults(&mut load, at_rate, fault_runtime).await?;
+            self.load_under_faults(&mut load, at_rate, blocking.clone(), fault_runtime).await?;
         } else {
-            self.load_under_faults(&mut load, &mut generator, fault_runtime).await?;
+            self.load_under_faults(&mut load, &mut generator, blocking.clone(), fault_runtime).await?;
+        }
+        for warning in workload.idle_settings() {
+            self.progress.warn(self.recorder, &warning);
         }
 
         self.phase(phase::HEAL);
@@ -359,7 +392,17 @@ impl Phases<'_> {
         generators.verify().await.map_err(ExecuteError::Generator)?;
         self.phase(phase::RECOVERY);
         generators.begin_recovery();
-        let recovered = self.recover(&mut load, generator, &unhealed).await?;
+        let healed = Healed {
+            plan: self.plan,
+            cluster: self.cluster,
+            runner: self.runner,
+            recorder: self.recorder,
+            progress: self.progress,
+            expected_crashes: self.expected_crashes,
+            interrupt: self.interrupt,
+            rate: self.rate(),
+        };
+        let recovered = healed.recover(&mut load, generator, blocking, &unhealed).await?;
         if recovered && workload.stores_data() {
             self.settle(&settled, &unhealed.lost).await;
         }
@@ -377,6 +420,9 @@ impl Phases<'_> {
                 progress: self.progress,
                 interrupt: self.interrupt,
                 rate: self.rate(),
+                runner: self.runner,
+                programs: &self.programs,
+                jobs: self.jobs.map(Arc::as_ref),
                 nodes: self.cluster.names().iter().map(|node| (node.as_str(), is_damaged(node))).collect(),
                 is_recovered: recovered,
                 is_shared: self.shared.is_some(),
@@ -425,6 +471,7 @@ impl Phases<'_> {
         &self,
         load: &mut Load,
         generator: impl Generator,
+        blocking: Option<SharedLoad>,
         fault_runtime: &tokio::runtime::Handle,
     ) -> Result<(), ExecuteError> {
         let stopwatch = (!self.plan.backend.kind().has_virtual_time()).then(Stopwatch::start);
@@ -435,8 +482,9 @@ impl Phases<'_> {
         let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
         let end = began + self.plan.time_limit.as_nanos() as u64;
         let mut generator = UnderFaults::new(generator, status, end, self.plan);
+        let mut until_released = UntilReleased::new(&mut generator, blocking);
         let loaded =
-            load.run(&mut generator, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
+            load.run(&mut until_released, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
         if let Some(stopwatch) = stopwatch {
             runner::record(self.recorder, HarnessCpu::NAME, stopwatch.stop(), None, None);
         }
@@ -450,7 +498,7 @@ impl Phases<'_> {
     }
 
     fn rate(&self) -> Rate {
-        Rate::new(self.plan.rate, self.plan.concurrency, self.plan.nodes.len())
+        Rate::new(self.plan.rate, self.plan.concurrency, self.plan.serving_nodes())
     }
 
     async fn try_own_client(&self) -> Result<(), String> {
@@ -479,91 +527,16 @@ impl Phases<'_> {
             Arc::clone(&self.programs),
             LoadOptions {
                 concurrency: self.plan.concurrency,
-                nodes: self.cluster.addresses().iter().map(|address| address.name.clone()).collect(),
+                nodes: self.cluster.serving().iter().map(|address| address.name.clone()).collect(),
                 op_timeout: self.plan.op_timeout,
             },
             Arc::clone(self.recorder),
             Arc::new(WithConnectLimit(
                 self.plan.connect_timeout,
-                proxied::through(self.links.proxy(), self.plan.concurrency, clients),
+                proxied::through(self.proxy, self.plan.concurrency, clients),
             )),
             rng,
         )
-    }
-
-    /// Continues the workload until every client has succeeded or the recovery
-    /// limit passes. Clients whose home node is in `lost` are exempt. Records the outcome and returns
-    /// whether the system recovered.
-    async fn recover(
-        &self,
-        load: &mut Load,
-        WithHolders { load: generator, holders, changes }: WithHolders,
-        unhealed @ Unhealed { lost, servers, .. }: &Unhealed,
-    ) -> Result<bool, ExecuteError> {
-        let names = self.cluster.names();
-        let home_node = |thread: &u32| names.get(*thread as usize % names.len().max(1));
-        let all = self.plan.concurrency;
-        let asked = if self.plan.workload.takes_turns() { all.min(names.len() as u32) } else { all };
-        let required = (0..asked).filter(|thread| home_node(thread).is_none_or(|home| !lost.contains(home)));
-        let mut until_serving = UntilServing::new(generator, required).with_changes(changes);
-        let needs_one = self.plan.target.about().may_serve_on_one_node;
-        if needs_one {
-            until_serving = until_serving.taking_one();
-        } else if self.plan.workload.takes_turns() {
-            until_serving = until_serving.taking_turns(names.len() as u32).with_holders(holders);
-        }
-        let clients = until_serving.waiting();
-        let began = self.recorder.now();
-        if clients > 0 {
-            let mut at_rate = self.rate().apply(&mut until_serving, began, self.plan.recovery_limit);
-            load.run(&mut at_rate, None, self.interrupt).await?;
-        }
-        let is_read_only = until_serving.served_at().is_some() && until_serving.is_read_only_since(began);
-        if self.interrupt.is_raised() && (is_read_only || until_serving.served_at().is_none()) {
-            return Ok(false);
-        }
-        until_serving.accept_held_locks(self.recorder.now());
-        let now = self.recorder.now();
-        let down = self.describe_damaged(lost).await;
-        let served_at = until_serving.served_at().map(|_| began + until_serving.unavailable_for());
-        let (recovered, at, reason) = match served_at.filter(|_| !is_read_only) {
-            Some(at) if needs_one => (Some(true), at, "a client was served".to_owned()),
-            Some(at) if lost.is_empty() => (Some(true), at, "every client was served".to_owned()),
-            Some(at) => (Some(true), at, format!("{down}; the clients of the other nodes were served again")),
-            None if is_excused(unhealed, names.len()) => (None, now, down),
-            None if is_read_only => (Some(false), now, "reads succeeded, but no change did".to_owned()),
-            None => match (until_serving.refused(), until_serving.never_asked()) {
-                (0, unasked) => {
-                    (None, now, format!("{unasked} of {clients} clients had no operation to try"))
-                }
-                _ if needs_one => (Some(false), now, "no client had an ok operation".to_owned()),
-                (refused, _) => {
-                    let cause = servers.first().map(|error| format!(". {error}"));
-                    let cause = cause.unwrap_or_default();
-                    (Some(false), now, format!("{refused} of {clients} clients had no ok operation{cause}"))
-                }
-            },
-        };
-        let seconds = at.saturating_sub(began) as f64 / 1e9;
-        record_event(self.recorder, &Recovery { recovered, seconds: Some(seconds), reason });
-        Ok(recovered == Some(true))
-    }
-
-    /// Says what became of the servers that did not come back because their files were damaged.
-    async fn describe_damaged(&self, nodes: &[String]) -> String {
-        let mut states = Vec::new();
-        for node in nodes {
-            let Some(why) = self.expected_crashes.damage_reason(node) else { continue };
-            if self.cluster.server_state(node).await.is_ok_and(|state| state.running) {
-                let state = format!("{node} runs, but did not become ready after {why}");
-                // A server that stops shows the damage to its operator. One that runs can hide it.
-                self.progress.warn(self.recorder, &format!("{state}; its replica may never have caught up"));
-                states.push(state);
-            } else {
-                states.push(format!("{node} does not start because {why}"));
-            }
-        }
-        states.join("; ")
     }
 
     async fn settle(&self, settled: &Settled<'_>, lost: &[String]) {

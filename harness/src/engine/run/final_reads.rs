@@ -6,6 +6,7 @@
 
 mod arrivals;
 mod deliveries;
+mod jobs;
 mod queue;
 mod round;
 
@@ -19,12 +20,15 @@ use machines::nodes::Cluster;
 use results::headline::anomaly;
 use results::internal::FinalWaitEvent;
 use results::nemesis::events::{SettleEvent, StrictString};
+use targets::clients::external::Programs;
 use workloads::{Capability, Generator};
 
+use super::jobs::JobReports;
 use super::load::{Load, LoadError};
 use super::progress::Progress;
 use super::rate::Rate;
 use crate::engine::plan::Plan;
+use crate::faults::FaultRunner;
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 use round::Readers;
@@ -48,6 +52,9 @@ pub(super) struct FinalPhase<'a> {
     pub(super) progress: &'a Progress,
     pub(super) interrupt: &'a Interrupt,
     pub(super) rate: Rate,
+    pub(super) runner: &'a FaultRunner,
+    pub(super) programs: &'a Programs,
+    pub(super) jobs: Option<&'a JobReports>,
     /// The name of each node, and whether a fault damaged its files. Such a node need not answer.
     pub(super) nodes: Vec<(&'a str, bool)>,
     pub(super) is_recovered: bool,
@@ -60,7 +67,11 @@ impl FinalPhase<'_> {
         let mut checkers = self.plan.workload.checkers();
         checkers.retain(|checker| Facts::of(checker.as_ref()).stake().is_some());
         let of_reads = self.read_until_settled(load, operations, &checkers).await?;
-        let wait = self.await_deliveries(load).await?.or(of_reads);
+        let of_work = match self.jobs {
+            Some(reports) => self.await_jobs(load, reports, &checkers).await?,
+            None => self.await_deliveries(load).await?,
+        };
+        let wait = of_work.or(of_reads);
         if self.interrupt.is_raised() {
             return Ok(());
         }
@@ -91,12 +102,12 @@ impl FinalPhase<'_> {
             return Ok(None);
         }
         let mut readers = Readers::default();
-        self.perform(load, readers.observe(operations, self.nodes.len())).await?;
+        self.perform(load, readers.observe(operations, self.plan.serving_nodes())).await?;
         if readers.is_empty() {
             return Ok(None);
         }
         if !self.is_shared {
-            readers.add_other_nodes(self.nodes.len(), self.plan.concurrency);
+            readers.add_other_nodes(self.plan.serving_nodes(), self.plan.concurrency);
             self.read(load, &mut readers).await?;
         }
         let wait = self.repeat(load, &mut readers, checkers).await?;
@@ -124,11 +135,13 @@ impl FinalPhase<'_> {
         Ok((waited >= bound).then_some(wait))
     }
 
-    /// Returns the nodes on which a process is not running. The system must do without those with damaged files.
+    /// Returns the nodes on which a process is not running, or keeps failing. The system must do without those with damaged files.
     async fn down(&self) -> Vec<String> {
+        let failing = self.runner.restarts.failing();
         let mut down = Vec::new();
         for &(node, _) in self.nodes.iter().filter(|(_, is_damaged)| !is_damaged && !self.is_shared) {
-            if self.cluster.server_state(node).await.is_ok_and(|state| !state.running) {
+            let is_stopped = self.cluster.server_state(node).await.is_ok_and(|state| !state.running);
+            if is_stopped || failing.iter().any(|it| it == node) {
                 down.push(node.to_owned());
             }
         }

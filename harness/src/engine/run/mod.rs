@@ -13,7 +13,9 @@
 //! | `proof` | ends the run when a violation is proven |
 //! | [`cpu_usage`] | measures the CPU time of the harness |
 //! | `rate` | applies `--rate` after the load |
-//! | [`recovery`] | detects that the system serves requests again |
+//! | `releases` | lets the holders of a lock finish while others wait for it |
+//! | `jobs` | records what workers report about their jobs |
+//! | `healed`, [`recovery`] | the recovery phase; detects that the system serves requests again |
 //! | `settle` | waits for failovers before the final reads |
 //! | `final_reads` | repeats the final reads while a node lags or does not answer, and waits for the missing elements of a queue |
 //! | `shared` | warnings and cleanup on existing servers |
@@ -30,6 +32,8 @@ mod deploy;
 pub mod execute;
 mod failure;
 mod final_reads;
+mod healed;
+mod jobs;
 pub mod load;
 pub mod monitor;
 pub(crate) mod opener;
@@ -40,6 +44,7 @@ pub(crate) mod proof;
 mod proxied;
 pub(crate) mod rate;
 pub mod recovery;
+mod releases;
 mod resilience;
 mod servers;
 mod settle;

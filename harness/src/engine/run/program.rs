@@ -10,6 +10,7 @@ use machines::nodes::Cluster;
 use targets::clients::external::{ExternalClient, Program, Programs};
 use workloads::{Capability, Client};
 
+use super::jobs::JobReports;
 use super::load::OpenClient;
 use super::opener::OwnClients;
 use crate::engine::plan::Plan;
@@ -18,15 +19,20 @@ use crate::faults::runner;
 use crate::recorder::Recorder;
 
 /// Returns the registry for the run's client programs, which records their events in the history.
-pub(super) fn registry(plan: &Plan, recorder: &Arc<Recorder>) -> Arc<Programs> {
+pub(super) fn registry(plan: &Plan, recorder: &Arc<Recorder>, jobs: Option<&JobReports>) -> Arc<Programs> {
     let recorder = Arc::clone(recorder);
-    registry_with(plan, move |event| runner::record(&recorder, "client", event, None, None))
+    let mut programs =
+        registry_with(plan, move |event| runner::record(&recorder, "client", event, None, None));
+    if let Some(address) = jobs.and_then(|jobs| jobs.local_address) {
+        programs.announce("jobs", address.to_string().into());
+    }
+    Arc::new(programs)
 }
 
 pub(crate) fn registry_with(
     plan: &Plan,
     record: impl Fn(serde_json::Value) + Send + Sync + 'static,
-) -> Arc<Programs> {
+) -> Programs {
     let mut programs = Programs::new(plan.workload.name(), &plan.settings, plan.seed, record);
     programs.set_workload(plan.workload.as_ref());
     if !plan.initial.is_empty() {
@@ -47,7 +53,7 @@ pub(crate) fn registry_with(
     let is_signal = |fault: &Fault| matches!(fault, Fault::PauseClient(_) | Fault::KillClient(_));
     let signals_clients = operations.iter().any(|operation| operation.name() == "acquire")
         || plan.schedule.steps.iter().any(|step| is_signal(&step.fault));
-    Arc::new(if signals_clients { programs } else { programs.shared() })
+    if signals_clients { programs } else { programs.shared() }
 }
 
 /// The clients of a run.

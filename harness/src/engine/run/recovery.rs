@@ -11,8 +11,8 @@ use workloads::{Context, Generator, Next, Thread};
 
 use crate::faults::runner::Unhealed;
 use changes::Changes;
-pub(super) use holders::WithHolders;
-use holders::{Holders, lock_name};
+use holders::lock_name;
+pub(super) use holders::{Holders, WithHolders};
 
 /// Returns whether damaged files explain why no client is served. They do not if a majority has its files
 /// and one of those servers does not start either.

@@ -59,7 +59,8 @@ impl Resilient {
     pub(super) fn new(plan: &Plan, inner: Arc<dyn OpenClient>) -> Self {
         let read_only =
             plan.workload.operations().into_iter().filter(|it| it.read_only).map(|it| it.example.f).collect();
-        let state = Mutex::new(State { nodes: vec![Guard::default(); plan.nodes.len()], ..State::default() });
+        let state =
+            Mutex::new(State { nodes: vec![Guard::default(); plan.serving_nodes()], ..State::default() });
         let (options, op_timeout, seed) = (plan.resilience.clone(), plan.op_timeout, plan.seed);
         Resilient(Arc::new(Shared { inner, options, op_timeout, seed, read_only, state }))
     }

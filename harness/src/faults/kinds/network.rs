@@ -15,10 +15,11 @@ pub(crate) const RESET: &str = "reset";
 pub(crate) const HALF_OPEN: &str = "half-open";
 pub(crate) const LATE: &str = "late";
 
-/// The varieties that only the proxy injects. Their name determines what their conditions mean.
-pub(crate) const ONLY_ON_ENDPOINTS: [&str; 4] = [CUT, RESET, HALF_OPEN, LATE];
-pub(crate) const NEEDS_ENDPOINTS: &str = "it acts on the clients' connections to existing servers; give those \
-    with --endpoint, or use partition:unreachable or partition:one-client";
+/// The varieties that act on the connections of clients and between roles. Their name determines what their
+/// conditions mean.
+pub(crate) const ON_CONNECTIONS: [&str; 4] = [CUT, RESET, HALF_OPEN, LATE];
+pub(crate) const NEEDS_SOCKETS: &str = "it acts on TCP connections, which these servers do not have; use real \
+    servers, or partition:unreachable or partition:one-client";
 
 pub(crate) const HOLD: &str = "hold";
 pub(crate) const HOLD_LINK: &str = "hold-link";
@@ -96,13 +97,13 @@ const TABLE: &[Definition<Draw<Conditions>>] = &[
     Definition::opt_in(CUT, "silently blocks the clients' connections", None, |_, _| losing(1.0)),
     Definition::opt_in(
         RESET,
-        "resets the clients' connections, then again at the given share of requests and replies",
+        "resets the connections of clients and between roles, at the given share of requests and replies",
         Some(Unit::Share),
         |amount, rng| losing(share(amount, 0.2, rng)),
     ),
     Definition::opt_in(
         HALF_OPEN,
-        "closes the given share of the clients' connections on the server's side only",
+        "closes the given share of those connections on the server's side only",
         Some(Unit::Share),
         |amount, _| losing(amount.unwrap_or(0.5)),
     ),
@@ -195,7 +196,7 @@ pub(crate) fn links(variety: &str, nodes: &[String], names: &[String]) -> Vec<(S
 
 /// Returns the varieties that the proxy injects. The others change packets, which it does not see.
 pub(crate) fn on_endpoints() -> impl Iterator<Item = &'static str> {
-    ["delay", "lag", "reorder", "rate"].into_iter().chain(ONLY_ON_ENDPOINTS)
+    ["delay", "lag", "reorder", "rate"].into_iter().chain(ON_CONNECTIONS)
 }
 
 /// Splits the nodes and clients in parentheses, as in `network:reset(n2+client-0)`.
@@ -206,7 +207,9 @@ pub(crate) fn ends(list: &str) -> Vec<String> {
 /// Returns what is wrong with the text in parentheses. The plan checks that the names exist.
 pub(crate) fn ends_error(list: &str, has_selector: bool) -> Option<String> {
     let ends = ends(list);
-    if ends.iter().any(|name| name.parse::<Endpoint>().is_err()) {
+    let is_node_of_role =
+        |name: &str| name.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u8>().is_ok());
+    if ends.iter().any(|name| name.parse::<Endpoint>().is_err() && !is_node_of_role(name)) {
         return Some(
             "name nodes and clients in the parentheses, as in `network:reset(n2+client-0)`".to_owned(),
         );

@@ -1,16 +1,19 @@
-//! Injects partitions and `network` faults into the proxy between clients and existing servers.
+//! Injects partitions and `network` faults into the proxy between clients and servers. The switch does the same to the
+//! connections between the roles of a service.
 //!
-//! There are no probes here: the evidence is what a fault did to the clients' own traffic.
+//! There are no probes here: the evidence is what a fault did to the traffic.
 
 mod rules;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use machines::nodes::links::LinkCheck;
-use network::{Conditions, Partition, client_name};
+use machines::nodes::Cluster;
+use machines::nodes::links::{LinkCheck, Links};
+use network::{Conditions, ConnectionCounts, Partition, client_name};
 use serde_json::{Value as Json, json};
+use targets::internal::Role;
 use targets::proxy::{Effects, Proxy, Rule};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -27,12 +30,22 @@ const NO_TRAFFIC: &str =
 
 pub(super) struct ConnectionFaults {
     proxy: Arc<Proxy>,
+    links: Arc<dyn Links>,
     names: Vec<String>,
+    roles: Vec<Role>,
+    /// The steps whose faults the switch has.
+    between_roles: Mutex<BTreeSet<u64>>,
 }
 
 impl ConnectionFaults {
-    pub(super) fn new(proxy: &Arc<Proxy>, names: &[String]) -> Self {
-        ConnectionFaults { proxy: Arc::clone(proxy), names: names.to_vec() }
+    pub(super) fn new(proxy: &Arc<Proxy>, links: &Arc<dyn Links>, cluster: &Cluster) -> Self {
+        ConnectionFaults {
+            proxy: Arc::clone(proxy),
+            links: Arc::clone(links),
+            names: cluster.names().to_vec(),
+            roles: cluster.adapter().roles().to_vec(),
+            between_roles: Mutex::default(),
+        }
     }
 
     pub(super) async fn cut(
@@ -53,13 +66,27 @@ impl ConnectionFaults {
         stop: &watch::Receiver<bool>,
     ) -> Injection {
         let rule = Degradation::new(&step.fault.kind(), conditions, ends, &self.names, step.seed());
+        if let Some(fault) = rule.in_switch(self.links_between_roles(ends), step.seed())
+            && self.links.break_connections(step.id, fault)
+        {
+            self.between_roles.lock().unwrap_or_else(PoisonError::into_inner).insert(step.id);
+        }
         self.begin(step, Arc::new(rule), stop).await
+    }
+
+    /// Returns the links between different roles that have one of `ends` on either side.
+    fn links_between_roles(&self, ends: &[String]) -> BTreeSet<(usize, usize)> {
+        let role = |node: usize| self.roles.iter().position(|role| role.has(&self.names[node]));
+        let is_selected = |node: usize| ends.contains(&self.names[node]);
+        let nodes = 0..self.names.len();
+        let all = nodes.clone().flat_map(|from| nodes.clone().map(move |to| (from, to)));
+        all.filter(|&(from, to)| role(from) != role(to) && (is_selected(from) || is_selected(to))).collect()
     }
 
     /// Replaces a step's partition without healing in between.
     pub(super) fn shift(&self, id: u64, partition: &Partition) -> LinkCheck {
         self.proxy.inject(id, Arc::new(Cut::new(partition, &self.names)));
-        LinkCheck { holds: true, evidence: self.evidence(&self.proxy.effects(id)) }
+        LinkCheck { holds: true, evidence: self.evidence(&self.proxy.effects(id), &ConnectionCounts::new()) }
     }
 
     async fn begin(&self, step: &Step, rule: Arc<dyn Rule>, stop: &watch::Receiver<bool>) -> Injection {
@@ -68,9 +95,12 @@ impl ConnectionFaults {
         loop {
             let is_over = *stop.borrow() || Instant::now() >= deadline;
             // Traffic can arrive until the rule is gone, so only healing gives the final count.
-            let effects = if is_over { self.proxy.heal(step.id).await } else { self.proxy.effects(step.id) };
-            if !effects.counts.is_empty() {
-                return Injection::Installed(self.evidence(&effects));
+            let (effects, between_roles) = match is_over {
+                true => self.heal(step.id).await,
+                false => (self.proxy.effects(step.id), self.links.broken_connections(step.id)),
+            };
+            if !effects.counts.is_empty() || !between_roles.is_empty() {
+                return Injection::Installed(self.evidence(&effects, &between_roles));
             }
             if is_over {
                 return Injection::Skipped(NO_TRAFFIC.to_owned());
@@ -80,14 +110,24 @@ impl ConnectionFaults {
     }
 
     pub(super) async fn end(&self, id: u64) -> Healing {
-        Healing::done(self.evidence(&self.proxy.heal(id).await))
+        let (effects, between_roles) = self.heal(id).await;
+        Healing::done(self.evidence(&effects, &between_roles))
+    }
+
+    async fn heal(&self, id: u64) -> (Effects, ConnectionCounts) {
+        self.between_roles.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
+        let between_roles = self.links.heal_connections(id);
+        (self.proxy.heal(id).await, between_roles)
     }
 
     pub(super) async fn end_all(&self) {
+        for id in std::mem::take(&mut *self.between_roles.lock().unwrap_or_else(PoisonError::into_inner)) {
+            self.links.heal_connections(id);
+        }
         self.proxy.heal_all().await;
     }
 
-    fn evidence(&self, effects: &Effects) -> Json {
+    fn evidence(&self, effects: &Effects, between_roles: &ConnectionCounts) -> Json {
         let name =
             |server: Option<usize>| server.and_then(|at| self.names.get(at)).map_or("other", String::as_str);
         let (servers, clients): (BTreeSet<_>, BTreeSet<_>) =
@@ -95,6 +135,9 @@ impl ConnectionFaults {
         let mut evidence = json!(effects.counts);
         evidence["servers"] = json!(servers);
         evidence["clients"] = clients.into_iter().map(client_name).collect();
+        if !between_roles.is_empty() {
+            evidence["between_roles"] = json!(between_roles);
+        }
         evidence
     }
 }

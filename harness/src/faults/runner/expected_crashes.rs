@@ -8,6 +8,7 @@ use std::time::Duration;
 use machines::nodes::Crashed;
 use results::internal::CrashCause;
 use serde_json::Value as Json;
+use targets::target::Launch;
 use tokio::time::Instant;
 
 use super::ending::Ending;
@@ -52,6 +53,8 @@ pub(super) enum CrashScope {
     Damage,
     /// A refusal to start on files with a hole where a failed fsync dropped data. Later crashes are not covered.
     Hole,
+    /// An end of this process that its restart policy answers.
+    Policy { process: String, after_success: bool },
 }
 
 impl CrashScope {
@@ -162,6 +165,10 @@ impl ExpectedCrashes {
             CrashScope::Hole => self.starting().contains(node),
             CrashScope::End(that) => end.is_some_and(|end| end.process.is_none() && end.cause == *that),
             CrashScope::Server(pid) => end.is_some_and(|end| end.pid == *pid),
+            CrashScope::Policy { process, after_success } => end.is_none_or(|end| {
+                let is_answered = *after_success || end.cause != CrashCause::Exit { code: 0 };
+                is_answered && end.process.as_deref().unwrap_or(Launch::SERVER) == process
+            }),
         };
         // The most recent fault is the most likely cause.
         all.iter()

@@ -118,10 +118,10 @@ impl FaultRunner {
                 Fault::Process(ProcessFault { aim, nodes: nodes @ None, .. })
                 | Fault::Command(NamedFault { aim: Some(aim), nodes: nodes @ None, .. })
                 | Fault::Drill(NamedFault { aim: Some(aim), nodes: nodes @ None, .. }) => {
-                    *nodes = Some(selection::select(&self.cluster, *aim).await);
+                    *nodes = Some(selection::select(&self.cluster, step, *aim).await);
                 }
                 fault if fault.is_on_nodes() => {
-                    *fault = selection::resolve(&self.cluster, step.id, fault.clone()).await
+                    *fault = selection::resolve(&self.cluster, step, fault.clone()).await
                 }
                 _ => {}
             }

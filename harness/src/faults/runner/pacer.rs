@@ -181,7 +181,7 @@ impl Pacer {
         self.healed.insert(class, Healed { planned_end_ms: end_ms(&step), at: now, served_at: None });
         if took_effect && self.is_required(&step) {
             self.required_healed_at = Some(now);
-            self.pacing.required.retain(|name| !step.fault.is_named(name));
+            self.pacing.required.retain(|name| !step.is_named(name));
         } else if !took_effect && now >= self.pacing.time_limit {
             *self.retries.entry(class).or_default() += 1;
         }
@@ -242,14 +242,14 @@ impl Pacer {
 
     /// Returns the first pending step of each required fault that has not taken effect.
     pub(super) fn never_begun(&self) -> Vec<&Step> {
-        let first = |name: &String| self.pending.iter().find(|step| step.fault.is_named(name));
+        let first = |name: &String| self.pending.iter().find(|step| step.is_named(name));
         let by_id: BTreeMap<u64, &Step> =
             self.pacing.required.iter().filter_map(first).map(|step| (step.id, step)).collect();
         by_id.into_values().collect()
     }
 
     fn is_required(&self, step: &Step) -> bool {
-        (self.pacing.requires_every_step || self.pacing.required.iter().any(|name| step.fault.is_named(name)))
+        (self.pacing.requires_every_step || self.pacing.required.iter().any(|name| step.is_named(name)))
             && self.retries.get(&step.fault.class()).is_none_or(|retries| *retries < MAX_RETRIES)
     }
 

@@ -1,10 +1,14 @@
 //! Restarts or upgrades the servers one at a time, as an operator would.
 
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use machines::nodes::Task;
+use results::internal::FailedUpgradeEvent;
 use results::nemesis::events::{Action, FaultEvent};
 use serde_json::{Value as Json, json};
+use targets::{ProcessSpec, TargetOptions};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -21,7 +25,56 @@ const HEALTH_LIMIT: Duration = Duration::from_secs(30);
 const QUERY_LIMIT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The changes of the options in a run.
+#[derive(Default)]
+pub(super) struct Upgrades {
+    /// The options of a server after each upgrade.
+    options: Vec<TargetOptions>,
+    /// The nodes that have not been healthy since their upgrade, each with the options that it changed.
+    unconfirmed: Mutex<BTreeMap<String, Vec<String>>>,
+}
+
+impl Upgrades {
+    pub(super) fn new(options: Vec<TargetOptions>) -> Self {
+        Upgrades { options, unconfirmed: Mutex::default() }
+    }
+
+    fn unconfirmed(&self) -> MutexGuard<'_, BTreeMap<String, Vec<String>>> {
+        self.unconfirmed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns what decides how a server runs after a restart. It keeps a file that is written only once.
+fn effective(mut process: ProcessSpec) -> ProcessSpec {
+    process.files.retain(|file| !file.once);
+    process
+}
+
 impl FaultRunner {
+    /// Returns a node whose server has not served since its upgrade, although all faults are healed.
+    pub(crate) async fn failed_upgrade(&self) -> Option<FailedUpgradeEvent> {
+        let unconfirmed = self.upgrades.unconfirmed().clone();
+        for (node, options) in unconfirmed {
+            let is_running = self.cluster.server_state(&node).await.is_ok_and(|state| state.running);
+            let is_up = is_running
+                && !self.restarts.failing().contains(&node)
+                && self.cluster.status(&node).await.is_ok();
+            if !is_up && self.expected_crashes.damage_reason(&node).is_none() {
+                return Some(FailedUpgradeEvent { node, options });
+            }
+        }
+        None
+    }
+
+    /// Makes a node's next start use the options of an upgrade.
+    fn change_options(&self, node: &str, options: &TargetOptions) {
+        let before = self.cluster.options_of(node).options;
+        let changed = options.options.iter().filter(|option| !before.contains(option));
+        let changed = changed.map(|(name, value)| format!("{name}={value}")).collect();
+        self.upgrades.unconfirmed().insert(node.to_owned(), changed);
+        self.cluster.set_options(node, options.clone());
+    }
+
     /// Restarts all of the fault's nodes. It counts as installed only if every one came back.
     pub(super) async fn restart_in_turn(
         &self,
@@ -32,12 +85,18 @@ impl FaultRunner {
         // Each server is down for this long, and then serves for this long before the next one stops.
         let pause = Duration::from_millis(step.for_ms) / (2 * fault.nodes.len().max(1) as u32);
         let (mut left, mut done) = (fault.nodes.clone(), Vec::new());
+        let processes =
+            || Vec::from_iter(fault.nodes.iter().map(|node| self.cluster.last_process(node).map(effective)));
+        let old_processes = processes();
         let reason = loop {
             let primaries = match self.wait_until_healthy(stop).await {
                 Ok(primaries) => primaries,
                 Err(reason) if done.is_empty() => return Injection::Skipped(reason),
                 Err(reason) => break reason,
             };
+            if left.is_empty() && fault.kind == Roll::Upgrade && processes() == old_processes {
+                break "the new options changed neither the command of a server nor its files".to_owned();
+            }
             if left.is_empty() {
                 return Injection::Installed(json!({"nodes": done}));
             }
@@ -45,7 +104,7 @@ impl FaultRunner {
                 break "the load ended".to_owned();
             }
             let node = left.remove(left.iter().position(|node| !primaries.contains(node)).unwrap_or(0));
-            match self.restart_one(step.id, &node, fault.kind, pause, stop).await {
+            match self.restart_one(step.id, &node, fault, pause, stop).await {
                 Ok(evidence) => done.push(evidence),
                 Err(reason) => break reason,
             }
@@ -60,7 +119,7 @@ impl FaultRunner {
         &self,
         id: u64,
         node: &str,
-        kind: Roll,
+        fault: &RollingFault,
         down: Duration,
         stop: &watch::Receiver<bool>,
     ) -> Result<Json, String> {
@@ -69,16 +128,16 @@ impl FaultRunner {
             let event = FaultEvent {
                 id: Some(id as i64),
                 action: Some(action),
-                kind: Some(format!("{}-{}", FaultClass::Rolling, kind.name())),
+                kind: Some(format!("{}-{}", FaultClass::Rolling, fault.kind.name())),
                 nodes: Some(Some(nodes.clone())),
                 began: Some(began),
                 ..FaultEvent::default()
             };
             self.note(FaultClass::Terminate.name(), &event, outcome, evidence);
         };
-        let (before, old_process) = (self.identify(node).await, self.cluster.last_process(node));
-        if let (Roll::Upgrade, Some(options)) = (kind, &self.upgrade) {
-            self.cluster.set_options(node, options.clone());
+        let before = self.identify(node).await;
+        if let (Roll::Upgrade, Some(options)) = (fault.kind, self.upgrades.options.get(fault.stage)) {
+            self.change_options(node, options);
         }
         let began = self.recorder.now();
         let stopped = self.processes.bring_down(id, &nodes, &Task::Terminate { grace_ms: GRACE_MS }).await;
@@ -98,9 +157,7 @@ impl FaultRunner {
         if after["pid"].is_null() || after["pid"] == before["pid"] {
             return Err(format!("{node} has no new server process"));
         }
-        if kind == Roll::Upgrade && self.cluster.last_process(node) == old_process {
-            return Err(format!("{node} was started with the same program as before"));
-        }
+        self.upgrades.unconfirmed().remove(node);
         Ok(json!({"node": node, "before": before, "after": after}))
     }
 

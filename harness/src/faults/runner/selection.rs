@@ -11,6 +11,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::faults::fault::Fault;
 use crate::faults::kinds::network::has_only_clients;
+use crate::faults::schedule::Step;
 use crate::faults::selector::NodeSelector;
 use crate::faults::shape::PartitionKind;
 
@@ -49,18 +50,24 @@ pub(super) async fn new_primary(cluster: &Cluster, before: &BTreeSet<Claim>) -> 
 }
 
 /// Fills in the nodes or links of a fault. They are empty if no node matches.
-pub(super) async fn resolve(cluster: &Cluster, id: u64, fault: Fault) -> Fault {
+pub(super) async fn resolve(cluster: &Cluster, step: &Step, fault: Fault) -> Fault {
     match fault {
         Fault::Partition { kind, grudge: None } => {
-            let partition = partition_around(&primaries(cluster).await, cluster.names(), &kind, id, &[]);
+            let partition = partition_around(
+                &select(cluster, step, NodeSelector::Primaries).await,
+                candidates(cluster, step),
+                &kind,
+                step.id,
+                &[],
+            );
             Fault::Partition { kind, grudge: Some(partition) }
         }
         fault => match (fault.selector(), fault.nodes()) {
-            (Some(selector), None) => fault.on(select(cluster, selector).await),
+            (Some(selector), None) => fault.on(select(cluster, step, selector).await),
             (Some(selector), Some(clients))
                 if selector.is_resolved_at_injection() && has_only_clients(clients) =>
             {
-                let mut ends = select(cluster, selector).await;
+                let mut ends = select(cluster, step, selector).await;
                 if !ends.is_empty() {
                     ends.extend_from_slice(clients);
                 }
@@ -72,11 +79,19 @@ pub(super) async fn resolve(cluster: &Cluster, id: u64, fault: Fault) -> Fault {
 }
 
 /// Returns the nodes for a selector that is resolved at injection.
-pub(super) async fn select(cluster: &Cluster, selector: NodeSelector) -> Vec<String> {
-    match selector {
+pub(super) async fn select(cluster: &Cluster, step: &Step, selector: NodeSelector) -> Vec<String> {
+    let candidates = candidates(cluster, step);
+    let mut nodes = match selector {
         NodeSelector::Recovering => cluster.just_started(RECOVERY_WINDOW),
-        _ => selected(selector, primaries(cluster).await, cluster.names()),
-    }
+        _ => selected(selector, primaries(cluster).await, candidates),
+    };
+    nodes.retain(|node| candidates.contains(node));
+    nodes
+}
+
+/// Returns the nodes that the step's fault may affect.
+pub(super) fn candidates<'a>(cluster: &'a Cluster, step: &'a Step) -> &'a [String] {
+    step.among.as_ref().map_or(cluster.names(), |place| &place.nodes)
 }
 
 async fn primaries(cluster: &Cluster) -> Vec<String> {

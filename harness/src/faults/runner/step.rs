@@ -3,7 +3,7 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use results::internal::CONFIRMED_AFTER;
+use results::internal::{CONFIRMED_AFTER, PLACE};
 use results::nemesis::NO_EFFECT;
 use results::nemesis::events::{Action, EventOutcome, FaultEvent, WarningEvent};
 use serde_json::{Value as Json, json};
@@ -16,7 +16,7 @@ use super::{FaultRunner, disk_evidence, selection, triggers};
 use crate::faults::fault::Fault;
 use crate::faults::mechanism::Mechanism;
 use crate::faults::schedule::Step;
-use crate::faults::simulated;
+use crate::faults::{Trigger, simulated};
 
 /// The pause before a skipped injection is retried.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -33,6 +33,7 @@ impl FaultRunner {
         // class.
         let mut end = Instant::now() + Duration::from_millis(step.for_ms);
         let (mut seen_at, mut caught) = (None, None);
+        let mut held_job = None;
         if let Some(point) = step.file_point().cloned() {
             match self.catch(&mut step, &point, &stop).await {
                 Ok(server) => caught = Some(server),
@@ -46,6 +47,9 @@ impl FaultRunner {
         } else if let Some(trigger) = &step.after {
             let triggered = async {
                 triggers::wait_for(&self.cluster, &*self.link_faults.links, trigger).await;
+                if let Trigger::Job(point) = trigger {
+                    held_job = self.jobs.catch(*point, step.fault.nodes().unwrap_or_default()).await;
+                }
                 seen_at = Some(Instant::now());
                 if step.delay_ms > 0 {
                     tokio::time::sleep(Duration::from_millis(step.delay_ms)).await;
@@ -71,6 +75,9 @@ impl FaultRunner {
         let (fault, mut injection, began) = self.inject_with_retries(half, &step, &stop).await;
         if let Some(caught) = caught {
             self.release(&step, caught, &mut injection).await;
+        }
+        if let (Some(held), Injection::Installed(Json::Object(evidence))) = (held_job, &mut injection) {
+            evidence.insert("inside_job".to_owned(), json!(held.job));
         }
         if let (Some(seen_at), Injection::Installed(Json::Object(evidence))) = (seen_at, &mut injection) {
             let took_ms = seen_at.elapsed().as_secs_f64() * 1000.0;
@@ -168,19 +175,19 @@ impl FaultRunner {
                 return Injection::Refused("an earlier command fault was not healed".to_owned());
             }
             if let (Some(aim), None) = (named.aim, &named.nodes)
-                && named.nodes.insert(selection::select(&self.cluster, aim).await).is_empty()
+                && named.nodes.insert(selection::select(&self.cluster, step, aim).await).is_empty()
             {
                 return Injection::Skipped(format!("no node matches `{aim}`"));
             }
         }
         if fault.is_on_nodes() {
-            *fault = selection::resolve(&self.cluster, step.id, fault.clone()).await;
+            *fault = selection::resolve(&self.cluster, step, fault.clone()).await;
         }
         let mut now = self.recorder.now();
         if let Fault::Process(process) = fault
             && process.nodes.is_none()
         {
-            process.nodes = Some(selection::select(&self.cluster, process.aim).await);
+            process.nodes = Some(selection::select(&self.cluster, step, process.aim).await);
         }
         let injection = self.inject(step, fault, &mut now, deadline, stop).await;
         // An armed failpoint does nothing until the server reaches it, and a fault for a client may wait for an
@@ -201,6 +208,10 @@ impl FaultRunner {
             }
             Fault::Drill(_) | Fault::KillClient(_) => tokio::time::sleep_until(end).await,
             Fault::Rolling(_) => {}
+            Fault::Crash { .. } => {
+                let restarted = self.restarts.await_running(fault.nodes().unwrap_or_default());
+                let _ = tokio::time::timeout_at(end, restarted).await;
+            }
             _ => self.hold_until(end, step, fault, again).await,
         }
     }
@@ -220,6 +231,10 @@ impl FaultRunner {
         if outcome == EventOutcome::Installed && (fault.is_on_nodes() || matches!(fault, Fault::Process(_))) {
             narrow_to_affected(&mut event, &evidence);
         }
-        self.note(fault.class().name(), &event, outcome, evidence);
+        let mut value = json!(event);
+        if let Some(place) = step.place_name() {
+            value[PLACE] = place.into();
+        }
+        self.note(fault.class().name(), &value, outcome, evidence);
     }
 }

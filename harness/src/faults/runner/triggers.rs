@@ -26,8 +26,8 @@ pub(super) async fn wait_for(cluster: &Cluster, links: &dyn Links, trigger: &Tri
         }
         Trigger::Recovery => cluster.next_start().await,
         Trigger::Logged(text) => logged(cluster, text).await,
-        // `file_points` waits for it, because it must also release the server.
-        Trigger::File(_) => {}
+        // `file_points` and `job_gate` wait for these, because they must also release the server.
+        Trigger::File(_) | Trigger::Job(_) => {}
         Trigger::Connection => watch(links, |before, now| now.connections > before.connections).await,
         Trigger::Transfer(size) => {
             let is_large = |(before, now): (&u64, &u64)| now - before >= size.get();

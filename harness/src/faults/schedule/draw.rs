@@ -13,7 +13,9 @@ use super::{MAX_STEPS, Schedule, ScheduleOptions, Step, Trigger};
 use crate::faults::class::FaultClass;
 use crate::faults::fault::Fault;
 use crate::faults::kinds::process::ProcessFault;
+use crate::faults::kinds::rolling::Roll;
 use crate::faults::kinds::variety::current_name;
+use crate::faults::place::Request;
 use crate::faults::selector::NodeSelector;
 use crate::faults::shape::PartitionKind;
 use crate::faults::spec::{FaultSpec, NamedSpec, Pattern, Placement};
@@ -34,14 +36,14 @@ impl Schedule {
     /// Draws a schedule. Different classes can overlap, but a class never overlaps itself.
     pub(crate) fn draw(options: &ScheduleOptions, nodes: &[String], seed: u64) -> Self {
         let mut steps = draw_standard_tracks(options, nodes, seed);
-        let named = options.faults.iter().filter_map(|spec| match spec {
-            FaultSpec::Named(spec) => Some(spec),
+        let named = options.faults.iter().filter_map(|request| match &request.spec {
+            FaultSpec::Named(spec) => Some((spec, request)),
             _ => None,
         });
-        for track in named.clone().map(named_track).collect::<BTreeSet<u64>>() {
+        for track in named.clone().map(|(spec, _)| named_track(spec)).collect::<BTreeSet<u64>>() {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             rng.set_stream(track);
-            let specs = named.clone().filter(|spec| named_track(spec) == track).collect();
+            let specs = named.clone().filter(|(spec, _)| named_track(spec) == track).collect();
             draw_named_track(options, specs, nodes, &mut rng, &mut steps);
         }
         // Faults that stop servers cause the recovery, so they cannot wait for one. A healthy cluster
@@ -64,9 +66,14 @@ impl Schedule {
         if let Some(max) = options.most_at_once {
             steps = limit_concurrency(steps, max);
         }
-        // A cluster is upgraded once. The first step that is left does it.
-        let mut is_upgraded = false;
-        steps.retain(|step| !(step.fault.is_upgrade() && std::mem::replace(&mut is_upgraded, true)));
+        // Each change of the options is made once. The first steps that are left make them.
+        let mut stages = 0..options.upgrades;
+        steps.retain_mut(|step| match &mut step.fault {
+            Fault::Rolling(fault) if fault.kind == Roll::Upgrade => {
+                stages.next().map(|stage| fault.stage = stage).is_some()
+            }
+            _ => true,
+        });
         for (id, step) in steps.iter_mut().enumerate() {
             step.id = id as u64;
         }
@@ -85,7 +92,7 @@ fn draw_standard_tracks(options: &ScheduleOptions, nodes: &[String], seed: u64) 
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(track);
         let mut at = rng.random_range(interval / 5..=interval);
-        let mut deck: Vec<&FaultSpec> = Vec::new();
+        let mut deck: Vec<&Request> = Vec::new();
         let mut points: Vec<&str> = Vec::new();
         loop {
             // Use every requested spec once before repeating any.
@@ -93,7 +100,7 @@ fn draw_standard_tracks(options: &ScheduleOptions, nodes: &[String], seed: u64) 
                 deck = specs.clone();
                 deck.shuffle(&mut rng);
             }
-            let Some(spec) = deck.pop() else { break };
+            let Some(request) = deck.pop() else { break };
             let hold = rng.random_range(interval * 2 / 5..=interval * 6 / 5).max(1);
             // Shorten the last fault of a run instead of dropping it.
             let hold = hold.min(limit.saturating_sub(at));
@@ -104,7 +111,7 @@ fn draw_standard_tracks(options: &ScheduleOptions, nodes: &[String], seed: u64) 
             if points.is_empty() {
                 points.clone_from(&failpoints);
             }
-            let mut draw = || spec.draw(nodes, options.clients, &points, &mut rng);
+            let mut draw = || request.draw(nodes, options.clients, &points, &mut rng);
             let fault = (0..REDRAWS).map(|_| draw()).find(|fault| {
                 let is_unsupported = options.impossible.iter().any(|&(class, kind)| {
                     class == fault.class() && current_name(kind) == current_name(&fault.kind())
@@ -113,10 +120,15 @@ fn draw_standard_tracks(options: &ScheduleOptions, nodes: &[String], seed: u64) 
             });
             let fault = fault.unwrap_or_else(draw);
             points.retain(|point| *point != fault.kind());
-            let kill =
-                if let FaultSpec::Pattern(pattern) = spec { pattern_kill(*pattern, &fault) } else { None };
-            steps.push(Step::new(0, at, hold, fault));
-            steps.extend(kill.map(|kill| Step::new(0, at + PATTERN_KILLS_AFTER_MS, PATTERN_DOWN_MS, kill)));
+            let kill = if let FaultSpec::Pattern(pattern) = &request.spec {
+                pattern_kill(*pattern, &fault)
+            } else {
+                None
+            };
+            steps.push(step_of(request, at, hold, fault));
+            steps.extend(
+                kill.map(|kill| step_of(request, at + PATTERN_KILLS_AFTER_MS, PATTERN_DOWN_MS, kill)),
+            );
             at += hold + rng.random_range(interval / 5..=interval * 4 / 5);
         }
     }
@@ -125,12 +137,16 @@ fn draw_standard_tracks(options: &ScheduleOptions, nodes: &[String], seed: u64) 
     steps
 }
 
+fn step_of(request: &Request, at_ms: u64, for_ms: u64, fault: Fault) -> Step {
+    Step { among: request.place.clone(), ..Step::new(0, at_ms, for_ms, fault) }
+}
+
 /// Groups the standard specs into tracks, each with its random stream: one per class and one for all patterns.
-fn tracks(faults: &[FaultSpec]) -> Vec<(u64, Vec<&FaultSpec>)> {
-    let is_pattern = |spec: &&FaultSpec| matches!(spec, FaultSpec::Pattern(_));
-    let mut tracks: Vec<(u64, Vec<&FaultSpec>)> = FaultClass::standard()
+fn tracks(faults: &[Request]) -> Vec<(u64, Vec<&Request>)> {
+    let is_pattern = |request: &&Request| matches!(request.spec, FaultSpec::Pattern(_));
+    let mut tracks: Vec<(u64, Vec<&Request>)> = FaultClass::standard()
         .map(|class| {
-            let specs = faults.iter().filter(|spec| !is_pattern(spec) && spec.classes() == [class]);
+            let specs = faults.iter().filter(|it| !is_pattern(it) && it.spec.classes() == [class]);
             (1 + class as u64, specs.collect())
         })
         .collect();
@@ -169,7 +185,8 @@ fn avoid_down_nodes(steps: &mut [Step], nodes: &[String], seed: u64) {
         if selected.iter().any(|node| !down.contains(&node)) {
             continue;
         }
-        let up: Vec<&String> = nodes.iter().filter(|node| !down.contains(node)).collect();
+        let candidates = step.among.as_ref().map_or(nodes, |place| &place.nodes);
+        let up: Vec<&String> = candidates.iter().filter(|node| !down.contains(node)).collect();
         let mut others: Vec<String> =
             up.choose_multiple(&mut rng, selected.len()).map(|&node| node.clone()).collect();
         if !others.is_empty() {
@@ -198,21 +215,26 @@ fn named_track(spec: &NamedSpec) -> u64 {
 
 fn draw_named_track(
     options: &ScheduleOptions,
-    specs: Vec<&NamedSpec>,
+    specs: Vec<(&NamedSpec, &Request)>,
     nodes: &[String],
     rng: &mut ChaCha8Rng,
     steps: &mut Vec<Step>,
 ) {
     let limit = options.time_limit.as_millis() as u64;
     let interval = (options.interval.as_millis() as u64).max(10);
-    if specs.iter().all(|spec| spec.placement == Placement::WithIsolation) {
+    if specs.iter().all(|(spec, _)| spec.placement == Placement::WithIsolation) {
         let isolations = steps.iter().filter(|step| {
             matches!(&step.fault, Fault::Partition { kind, .. } if kind == PartitionKind::Primaries.name())
         });
         let added: Vec<Step> = isolations
             .zip(specs.iter().cycle())
-            .map(|(cut, spec)| {
-                Step::new(0, cut.at_ms, spec.for_ms.unwrap_or(cut.for_ms), spec.draw(nodes, rng))
+            .map(|(cut, (spec, request))| {
+                step_of(
+                    request,
+                    cut.at_ms,
+                    spec.for_ms.unwrap_or(cut.for_ms),
+                    spec.draw(request.nodes(nodes), rng),
+                )
             })
             .take(MAX_STEPS.saturating_sub(steps.len()))
             .collect();
@@ -225,19 +247,20 @@ fn draw_named_track(
             deck.clone_from(&specs);
             deck.shuffle(rng);
         }
-        let Some(spec) = deck.pop() else { break };
+        let Some((spec, request)) = deck.pop() else { break };
+        let nodes = request.nodes(nodes);
         let mut for_ms = spec.for_ms.unwrap_or_else(|| rng.random_range(interval * 2 / 5..=interval * 6 / 5));
         if at_ms + for_ms > limit {
             break;
         }
-        steps.push(Step::new(0, at_ms, for_ms, spec.draw(nodes, rng)));
+        steps.push(step_of(request, at_ms, for_ms, spec.draw(nodes, rng)));
         if let (Placement::BeforeTheOthers, Fault::Process(first)) = (spec.placement, &spec.fault) {
             // The old primary is down, so this step does not hold it.
             let others =
                 ProcessFault { aim: NodeSelector::All, nodes: Some(nodes.to_vec()), ..first.clone() };
             let later = for_ms - for_ms / 8;
             for_ms = (2 * for_ms).min(limit - at_ms);
-            steps.push(Step::new(0, at_ms + later, (for_ms - later).max(1), Fault::Process(others)));
+            steps.push(step_of(request, at_ms + later, (for_ms - later).max(1), Fault::Process(others)));
         }
         at_ms += for_ms + rng.random_range(interval / 5..=interval * 4 / 5);
     }

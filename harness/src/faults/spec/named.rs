@@ -117,7 +117,7 @@ impl NamedSpec {
 
     pub(crate) fn rolling(kind: Roll) -> Self {
         NamedSpec {
-            fault: Fault::Rolling(RollingFault { kind, nodes: Vec::new() }),
+            fault: Fault::Rolling(RollingFault::new(kind, 0)),
             for_ms: None,
             placement: Placement::Alone,
         }
@@ -142,7 +142,9 @@ impl NamedSpec {
             }
             Fault::PauseClient(fault) | Fault::KillClient(fault) => fault.choice = rng.random(),
             Fault::Process(fault) => {
-                fault.nodes = fault.aim.draw(fault.nodes.as_deref().unwrap_or(nodes), rng)
+                let mut candidates = fault.nodes.take().unwrap_or_else(|| nodes.to_vec());
+                candidates.retain(|node| nodes.contains(node));
+                fault.nodes = fault.aim.draw(&candidates, rng)
             }
             _ => {}
         }

@@ -94,7 +94,8 @@ pub(super) struct Session {
 impl Session {
     /// Opens a session. The server may grant a different timeout than requested.
     pub(super) async fn open(address: &str, timeout_ms: i32) -> Result<Self, ClientError> {
-        let stream = connect_tcp(address).await.map_err(ClientError::unsent)?;
+        let address = crate::clients::socket::address_for_driver(address).await?;
+        let stream = connect_tcp(&address).await.map_err(ClientError::unsent)?;
         let mut session =
             Session { stream, last_request: 0, lease: Duration::default(), last_contact: Instant::now() };
         let hello = Writer::default().int(0).long(0).int(timeout_ms).long(0).bytes(&[0; 16]).flag(false);

@@ -10,6 +10,7 @@ pub(super) fn of(system: &System, cluster: &[NodeAddress]) -> Access {
     let is_replicated = matches!(system.topology(), Topology::Replicated | Topology::Sentinel);
     let login = system.login();
     Access {
+        roles: None,
         addresses: servers.iter().map(|server| server.address.clone()).collect(),
         kind: Some(system.kind()),
         primary: servers.iter().position(|server| is_replicated && server.role == Role::Primary),

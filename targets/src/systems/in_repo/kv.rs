@@ -62,7 +62,8 @@ struct KvProtocol<C>(PhantomData<fn() -> C>);
 struct KvConnection<C: Core>(serving::Connection<C>);
 
 pub(super) async fn connect<C: Core>(address: &str) -> Result<serving::Connection<C>, ClientError> {
-    serving::Connection::connect(address, CONNECT_LIMIT).await.map_err(ClientError::unsent)
+    let address = crate::clients::socket::address_for_driver(address).await?;
+    serving::Connection::connect(&address, CONNECT_LIMIT).await.map_err(ClientError::unsent)
 }
 
 #[async_trait]

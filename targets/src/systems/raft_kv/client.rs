@@ -189,7 +189,15 @@ impl RaftClient {
         let mut connection = match self.connections[at].take() {
             Some(connection) => connection,
             None => {
-                match Connection::connect(&client_address(&self.nodes[at]), limit.min(CONNECT_LIMIT)).await {
+                let address = match crate::clients::socket::address_for_driver(&client_address(
+                    &self.nodes[at],
+                ))
+                .await
+                {
+                    Ok(address) => address,
+                    Err(error) => return Attempt::NotSent(error.reason),
+                };
+                match Connection::connect(&address, limit.min(CONNECT_LIMIT)).await {
                     Ok(connection) => connection,
                     Err(error) => {
                         self.try_another().await;

@@ -193,8 +193,20 @@ fn listen(topology: Topology, node: &NodeAddress) -> String {
     format!("bind {peer} {client}")
 }
 
+/// Returns the directives that can change at a restart, with their values.
+pub(super) fn changeable(settings: &Settings) -> Vec<(&'static str, String)> {
+    let persistence: &[(&str, &str)] = match &settings.persistence {
+        Persistence::Log(when) => &[("save", ""), ("appendonly", "yes"), ("appendfsync", when)],
+        // Save every second if any key has changed.
+        Persistence::Snapshots => &[("save", "1 1"), ("appendonly", "no")],
+        Persistence::None => &[("save", ""), ("appendonly", "no")],
+    };
+    let mut all = vec![("min-replicas-to-write", settings.min_replicas.to_string())];
+    all.extend(persistence.iter().map(|(name, value)| (*name, (*value).to_owned())));
+    all
+}
+
 fn server(settings: &Settings, node: &NodeAddress, first: &NodeAddress, data: &Path) -> Vec<String> {
-    let Settings { persistence, min_replicas, .. } = settings;
     let (peer, ms) = (node.peer, settings.down_after.as_millis());
     let mut lines = vec![
         listen(settings.topology, node),
@@ -205,16 +217,11 @@ fn server(settings: &Settings, node: &NodeAddress, first: &NodeAddress, data: &P
         "repl-diskless-sync-delay 0".to_owned(),
         "repl-timeout 5".to_owned(),
         "repl-ping-replica-period 1".to_owned(),
-        format!("min-replicas-to-write {min_replicas}"),
         "min-replicas-max-lag 2".to_owned(),
     ];
-    let (save, log) = match persistence {
-        Persistence::Log(when) => ("\"\"", format!("appendonly yes\nappendfsync {when}")),
-        // Save every second if any key has changed.
-        Persistence::Snapshots => ("1 1", "appendonly no".to_owned()),
-        Persistence::None => ("\"\"", "appendonly no".to_owned()),
-    };
-    lines.extend([format!("save {save}"), log]);
+    let line =
+        |(name, value): (&str, String)| format!("{name} {}", if value.is_empty() { "\"\"" } else { &value });
+    lines.extend(changeable(settings).into_iter().map(line));
     match settings.topology {
         Topology::Replicas | Topology::Sentinel if node.name != first.name => {
             lines.push(format!("replicaof {} {PORT}", first.peer));

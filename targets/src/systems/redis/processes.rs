@@ -9,11 +9,12 @@ use crate::types::{Launch, NodeFile, ProcessSpec, Program, READY_WITHIN, Stage};
 
 const SENTINEL: &str = "sentinel";
 
-/// Returns the stages of a node whose `files` are the configurations of its server and its Sentinel.
-pub(super) fn with_sentinel(binary: &str, files: &[NodeFile]) -> Arc<[Stage]> {
-    let processes = [(Launch::SERVER, None), (SENTINEL, Some("--sentinel"))];
-    let stage = |(config, (name, flag)): (&NodeFile, (&str, Option<&str>))| {
-        let args = [config.path.as_str()].into_iter().chain(flag).map(str::to_owned).collect();
+/// Returns the stages of a node whose `files` are the configurations of its server and its Sentinel. `server_flags`
+/// override the first.
+pub(super) fn with_sentinel(binary: &str, files: &[NodeFile], server_flags: &[String]) -> Arc<[Stage]> {
+    let processes = [(Launch::SERVER, server_flags.to_vec()), (SENTINEL, vec!["--sentinel".to_owned()])];
+    let stage = |(config, (name, flags)): (&NodeFile, (&str, Vec<String>))| {
+        let args = [vec![config.path.clone()], flags].concat();
         let spec =
             ProcessSpec { files: files.to_vec(), ..ProcessSpec::new(Program::Path(binary.into()), args) };
         Stage {

@@ -43,16 +43,26 @@ impl Cluster {
     /// Returns the first failure. For a server that does not start, it includes the end of the log.
     #[doc(hidden)]
     pub async fn deploy_with(&self, options: &DeployOptions) -> Result<(), ClusterError> {
-        match self.target.capabilities().formation {
-            Some(formation) => match formation.keep(&self.addresses, &self.options).map_err(apart)? {
-                Some(keep) if !options.fresh => self.deploy_kept(formation, &keep, options).await?,
-                _ => self.create(formation, options).await?,
-            },
-            None => self.while_running(self.await_service(), options).await?,
+        match self.target.capabilities().service {
+            Some(service) => self.deploy_roles(service, options).await?,
+            None => self.deploy_servers(options).await?,
         }
         // The initial start does not count as a recovery.
         self.starts().clear();
         Ok(())
+    }
+
+    /// Deploys nodes that all run the same system.
+    pub(super) async fn deploy_servers(&self, options: &DeployOptions) -> Result<(), ClusterError> {
+        match self.target.capabilities().formation {
+            Some(formation) => match formation.keep(&self.addresses, &self.options).map_err(apart)? {
+                Some(keep) if !options.fresh && !self.is_part => {
+                    self.deploy_kept(formation, &keep, options).await
+                }
+                _ => self.create(formation, options).await,
+            },
+            None => self.while_running(self.await_service(), options).await,
+        }
     }
 
     /// Forms a cluster from nodes without data.

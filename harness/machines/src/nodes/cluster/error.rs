@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use results::internal::NotStarted;
+use targets::internal::Role;
 use thiserror::Error;
 
 use crate::nodes::node::NodeError;
@@ -69,6 +70,18 @@ impl FailedStart {
     /// Describes the failure on one line.
     pub fn line(&self) -> String {
         self.facts.as_ref().map_or_else(|| self.to_string(), |facts| facts.describe().line())
+    }
+
+    /// Says which role the server has, and where it is defined.
+    pub(super) fn in_role(mut self, role: &Role) -> Self {
+        let (StartError::Ours(error) | StartError::Server(error)) = &mut self.error;
+        error.reason = format!("{}: {}", role.place, error.reason);
+        if let Some(NotStarted::Server { reason, .. } | NotStarted::Program { reason, .. }) =
+            self.facts.as_deref_mut()
+        {
+            reason.push_str(&format!("; {} defines its role `{}`", role.place, role.name));
+        }
+        self
     }
 
     pub(super) fn mask(&mut self, secret: &str) {

@@ -130,6 +130,7 @@ impl Start<'_> {
 
     async fn launch(&self, stage: &Stage) -> Result<Answer, NodeError> {
         let mut launch = stage.launch.clone();
+        launch.spec = self.cluster.with_variables(&self.handle.address.name, launch.spec);
         if !self.writes_files {
             launch.spec.files.clear();
         }

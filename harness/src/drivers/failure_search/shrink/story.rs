@@ -6,6 +6,7 @@ use results::nemesis::Attempt;
 use results::run_results::RunResults;
 
 use crate::drivers::failure_search::scenario::Scenario;
+use crate::faults::JobPoint;
 use crate::faults::Trigger;
 use crate::faults::runner::CALL;
 
@@ -32,6 +33,8 @@ fn trigger(scenario: &Scenario, attempt: &Attempt) -> Option<String> {
             return Some(format!("with a server stopped {call}"));
         }
         Trigger::Connection => "a new connection".to_owned(),
+        Trigger::Job(JobPoint::Start) => "the start of a job".to_owned(),
+        Trigger::Job(JobPoint::End) => "the end of a job".to_owned(),
         Trigger::Transfer(bytes) => format!("a transfer of {bytes} bytes"),
     };
     Some(format!("{} ms after {event}", step.delay_ms))

@@ -1,9 +1,10 @@
-//! Plans the partitions and `network` faults of existing servers, which act on the clients' connections.
+//! Plans the faults that act on connections. For existing servers, those are all partitions and `network` faults.
 
 use ::network::{Conditions, client_number};
 
 use super::{ClusterInfo, PlanError, unavailable_message};
 use crate::faults::kinds::network::{self, CUT, HALF_OPEN, LATE, RESET};
+use crate::faults::place::Request;
 use crate::faults::spec::CUSTOM;
 use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, PartitionKind, Schedule};
 
@@ -23,14 +24,14 @@ pub(super) fn uses_proxy(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> bool {
 }
 
 /// Returns the specs to draw from, in which each whole class is replaced by the kinds that the proxy has.
-pub(super) fn drawable(specs: &[FaultSpec], cluster: &ClusterInfo<'_>) -> Vec<FaultSpec> {
+pub(super) fn drawable(requests: &[Request], cluster: &ClusterInfo<'_>) -> Vec<Request> {
     let kinds = |spec: &FaultSpec| match spec {
         FaultSpec::AnyPartition if uses_proxy(spec, cluster) => {
             let has_sides = cluster.target.about().has_independent_servers && cluster.nodes.len() > 1;
             let shapes = PartitionKind::ALL.into_iter().filter(|shape| !shape.is_drawn());
             shapes.map(FaultSpec::Partition).chain(has_sides.then(|| spec.clone())).collect()
         }
-        FaultSpec::OnNodes(on_nodes) if uses_proxy(spec, cluster) => {
+        FaultSpec::OnNodes(on_nodes) if uses_proxy(spec, cluster) || on_nodes.acts_on_connections() => {
             // A random server would often be a replica that no client uses.
             let aim = on_nodes.aim.or(Some(NodeSelector::All));
             let is_wanted = |name: &&str| on_nodes.kind.as_deref().map_or(*name != CUT, |kind| kind == *name);
@@ -40,7 +41,13 @@ pub(super) fn drawable(specs: &[FaultSpec], cluster: &ClusterInfo<'_>) -> Vec<Fa
         }
         _ => vec![spec.clone()],
     };
-    specs.iter().flat_map(kinds).collect()
+    let mut all = Vec::new();
+    for request in requests {
+        let specs =
+            if request.isolated.is_some() { vec![request.spec.clone()] } else { kinds(&request.spec) };
+        all.extend(specs.into_iter().map(|spec| Request { spec, ..request.clone() }));
+    }
+    all
 }
 
 /// Rejects a shape that separates servers, before the number of nodes is held against it.
@@ -64,7 +71,7 @@ pub(super) fn validate(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result
     for fault in schedule.faults().filter(|fault| fault.is_standard()) {
         let problem = match cluster.backend().has_proxy() {
             true => problem_on_endpoints(fault, cluster),
-            false => problem_elsewhere(fault),
+            false => problem_elsewhere(fault, cluster),
         };
         if let Some(why) = unknown_end(fault, cluster).or(problem) {
             return Err(PlanError::Bad(unavailable_message(&fault.label(), &why)));
@@ -85,11 +92,14 @@ fn unknown_end(fault: &Fault, cluster: &ClusterInfo<'_>) -> Option<String> {
     ))
 }
 
-fn problem_elsewhere(fault: &Fault) -> Option<String> {
-    let Fault::Network { kind, nodes, .. } = fault else { return None };
-    let names_clients = nodes.iter().flatten().any(|name| client_number(name).is_some());
-    (names_clients || network::ONLY_ON_ENDPOINTS.contains(&kind.as_str()))
-        .then(|| network::NEEDS_ENDPOINTS.to_owned())
+fn problem_elsewhere(fault: &Fault, cluster: &ClusterInfo<'_>) -> Option<String> {
+    match fault {
+        _ if !fault.acts_on_connections() => None,
+        Fault::Network { kind, conditions, .. } if cluster.backend().has_sockets() => {
+            problem_in_proxy(kind, conditions)
+        }
+        _ => Some(network::NEEDS_SOCKETS.to_owned()),
+    }
 }
 
 fn problem_on_endpoints(fault: &Fault, cluster: &ClusterInfo<'_>) -> Option<String> {
@@ -109,19 +119,20 @@ fn problem_on_endpoints(fault: &Fault, cluster: &ClusterInfo<'_>) -> Option<Stri
             "Stormglass does not see existing servers start; use another selector than `recovering`"
                 .to_owned(),
         ),
-        Fault::Network { kind, conditions, .. } => {
-            let (Conditions { delay, loss, reorder, rate_kbit, .. }, none) =
-                (*conditions, Conditions::default());
-            let (used, names) = match kind.as_str() {
-                CUT | RESET | HALF_OPEN => (Conditions { loss, ..none }, "`loss`"),
-                LATE if reorder == 0.0 => {
-                    return Some("it needs the share of late requests in `reorder`".to_owned());
-                }
-                LATE => (Conditions { delay, reorder, ..none }, "`reorder` and `delay`"),
-                _ => (Conditions { delay, reorder, rate_kbit, ..none }, "`delay`, `reorder` and `rate-kbit`"),
-            };
-            (used != *conditions).then(|| format!("with --endpoint, its conditions can only be {names}"))
-        }
+        Fault::Network { kind, conditions, .. } => problem_in_proxy(kind, conditions),
         _ => super::unavailable_reason(fault.class(), None, cluster),
     }
+}
+
+fn problem_in_proxy(kind: &str, conditions: &Conditions) -> Option<String> {
+    let (Conditions { delay, loss, reorder, rate_kbit, .. }, none) = (*conditions, Conditions::default());
+    let (used, names) = match kind {
+        CUT | RESET | HALF_OPEN => (Conditions { loss, ..none }, "`loss`"),
+        LATE if reorder == 0.0 => {
+            return Some("it needs the share of late requests in `reorder`".to_owned());
+        }
+        LATE => (Conditions { delay, reorder, ..none }, "`reorder` and `delay`"),
+        _ => (Conditions { delay, reorder, rate_kbit, ..none }, "`delay`, `reorder` and `rate-kbit`"),
+    };
+    (used != *conditions).then(|| format!("on connections, its conditions can only be {names}"))
 }

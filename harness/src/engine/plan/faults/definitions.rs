@@ -17,8 +17,8 @@ use crate::faults::{Fault, NodeSelector, Schedule};
 pub(crate) struct FaultDefinitions {
     /// All `[fault.NAME]` tables, whether or not the run uses them.
     pub(crate) commands: Vec<FaultCommand>,
-    /// The options of a server after `rolling:upgrade`.
-    pub(crate) upgrade: Option<TargetOptions>,
+    /// The options of a server after each step of `rolling:upgrade`.
+    pub(crate) upgrades: Vec<TargetOptions>,
 }
 
 impl FaultDefinitions {
@@ -34,17 +34,18 @@ impl FaultDefinitions {
             commands.retain(|earlier| found.iter().all(|later| later.name != earlier.name));
             commands.extend(found);
         }
-        Ok(FaultDefinitions { commands, upgrade: super::upgrade::options(cluster)? })
+        Ok(FaultDefinitions { commands, upgrades: super::upgrade::options(cluster)? })
     }
 
     /// Like [`Self::complete`], and also notes whether a drill needs an isolated primary.
     pub(super) fn complete_spec(
         &self,
         spec: &mut NamedSpec,
+        nodes: &[String],
         cluster: &ClusterInfo<'_>,
     ) -> Result<(), PlanError> {
         if spec.placement == Placement::BeforeTheOthers
-            && cluster.nodes.iter().any(|node| cluster.target.process_names(node).len() < 2)
+            && nodes.iter().any(|node| cluster.target.process_names(node).len() < 2)
         {
             let why =
                 "every node needs a further process, such as a Sentinel, that runs while its server is down";
@@ -102,8 +103,10 @@ impl FaultDefinitions {
                     "Stormglass restarts only servers that it has started; use a `command` fault",
                 );
             }
-            Fault::Rolling(_) if is_upgrade && self.upgrade.is_none() => {
-                return unavailable("it needs a target with the option `binary`, and --opt binary=OLD,NEW");
+            Fault::Rolling(fault) if is_upgrade && fault.stage >= self.upgrades.len() => {
+                return unavailable(
+                    "it needs an option with a sequence of values, such as --opt binary=OLD,NEW",
+                );
             }
             Fault::PauseClient(_) | Fault::KillClient(_) if !cluster.has_programs => {
                 return unavailable(

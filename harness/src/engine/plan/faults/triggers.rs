@@ -56,6 +56,17 @@ pub(super) fn validate(
     Ok(())
 }
 
+/// Rejects a trigger on jobs if no worker reports any.
+pub(super) fn validate_jobs(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
+    let mut triggers = schedule.steps.iter().filter_map(|step| step.after.as_ref());
+    match triggers.find(|trigger| matches!(trigger, Trigger::Job(_))) {
+        Some(trigger) if !cluster.has_jobs || cluster.backend().has_virtual_time() => {
+            Err(PlanError::Bad(format!("the trigger `{trigger}` needs the workload `jobs` and real workers")))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Rejects a trigger on links that the backend does not see, or that carry nothing.
 pub(super) fn validate_links(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
     let Some(trigger) =
@@ -75,7 +86,7 @@ pub(super) fn validate_links(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> 
     why.map_or(Ok(()), |why| Err(PlanError::Bad(format!("the trigger `{trigger}` is unavailable: {why}"))))
 }
 
-fn selects_primaries(spec: &FaultSpec) -> bool {
+pub(super) fn selects_primaries(spec: &FaultSpec) -> bool {
     match spec {
         FaultSpec::Partition(kind) => kind.depends_on_primaries(),
         FaultSpec::OnNodes(NodeFaultSpec { aim, .. }) => aim.is_some_and(NodeSelector::depends_on_primaries),

@@ -26,7 +26,7 @@ pub(super) fn lock_name(event: &Event) -> String {
 }
 
 impl Holders {
-    pub(super) fn update(&mut self, thread: Thread, event: &Event) {
+    pub(in crate::engine::run) fn update(&mut self, thread: Thread, event: &Event) {
         match (event.event_type, event.f.as_str()) {
             (EventType::Ok, "acquire") => {
                 *self.held.entry(thread).or_default().entry(lock_name(event)).or_default() += 1;
@@ -61,7 +61,7 @@ impl Holders {
     }
 
     /// Returns the threads that hold a lock.
-    pub(super) fn threads(&self) -> impl Iterator<Item = Thread> {
+    pub(in crate::engine::run) fn threads(&self) -> impl Iterator<Item = Thread> {
         self.held.iter().filter(|(_, locks)| !locks.is_empty()).map(|(thread, _)| *thread)
     }
 }

@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use network::{CLIENTS, Conditions, Partition, client_number};
+use network::{CLIENTS, Conditions, ConnectionEffect, ConnectionFault, Partition, client_number};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use targets::proxy::{Action, Direction, Link, Message, Rule};
@@ -97,6 +97,19 @@ impl Degradation {
         let state =
             State { rng: ChaCha8Rng::seed_from_u64(seed), is_first: true, busy_until: BTreeMap::new() };
         Degradation { variety: variety.to_owned(), conditions, servers, clients, state: Mutex::new(state) }
+    }
+
+    /// Returns the same fault for these links of the switch. One that names clients affects only those.
+    pub(super) fn in_switch(&self, links: BTreeSet<(usize, usize)>, seed: u64) -> Option<ConnectionFault> {
+        let delay = self.conditions.delay.map(|delay| Duration::from_micros(delay.mean_us));
+        let (effect, share) = match self.variety.as_str() {
+            _ if links.is_empty() || !self.clients.is_empty() => return None,
+            RESET => (ConnectionEffect::Reset, self.loss()),
+            HALF_OPEN => (ConnectionEffect::HalfOpen, self.loss()),
+            LATE => (ConnectionEffect::Late(delay), self.conditions.reorder),
+            _ => return None,
+        };
+        Some(ConnectionFault { effect, share, links, seed })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -1,0 +1,207 @@
+//! Decides which nodes each fault may affect, from the roles and nodes that the flags name or spare.
+
+use network::Partition;
+use targets::internal::Role;
+
+use super::{ClusterInfo, PlanError};
+use crate::faults::kinds::client::CLIENTS;
+use crate::faults::place::{Place, PlacedEntry, Request};
+use crate::faults::spec::{FaultError, NamedSpec};
+use crate::faults::{Fault, FaultClass, FaultSpec, NodeSelector};
+
+/// The roles and nodes of a run, as places for faults.
+pub(super) struct Places<'a> {
+    cluster: &'a ClusterInfo<'a>,
+    roles: &'a [Role],
+    spared: Vec<String>,
+}
+
+impl<'a> Places<'a> {
+    /// `spare` has the names after `--spare`.
+    pub(super) fn new(cluster: &'a ClusterInfo<'a>, spare: &[String]) -> Result<Self, PlanError> {
+        let roles = cluster.target.roles();
+        if let Some(Role { place, name, .. }) = roles.iter().find(|role| is_reserved(&role.name)) {
+            return Err(PlanError::Bad(format!(
+                "{place}: `{name}` has another meaning in --faults; rename the role"
+            )));
+        }
+        let mut places = Places { cluster, roles, spared: Vec::new() };
+        for name in spare {
+            let unknown = || PlanError::unknown("role or node after --spare", name, &places.names());
+            let nodes = places.nodes_of(name).ok_or_else(unknown)?;
+            places.spared.extend(nodes);
+        }
+        places.spared.extend(roles.iter().filter(|role| role.is_spared).flat_map(|role| role.nodes.clone()));
+        Ok(places)
+    }
+
+    fn names(&self) -> Vec<&str> {
+        self.roles.iter().map(|role| &role.name).chain(self.cluster.nodes).map(String::as_str).collect()
+    }
+
+    fn nodes_of(&self, name: &str) -> Option<Vec<String>> {
+        let of_role = self.roles.iter().find(|role| role.name == name).map(|role| role.nodes.clone());
+        of_role
+            .or_else(|| self.cluster.nodes.iter().find(|node| *node == name).map(|node| vec![node.clone()]))
+    }
+
+    fn role_of(&self, node: &str) -> Option<&Role> {
+        self.roles.iter().find(|role| role.has(node))
+    }
+
+    /// Returns the nodes of a name after `@`.
+    fn named(&self, name: &str) -> Result<Vec<String>, PlanError> {
+        self.nodes_of(name).ok_or_else(|| {
+            let selectors = NodeSelector::ALL.map(NodeSelector::name).into_iter().chain([CLIENTS]);
+            let known: Vec<&str> = selectors.chain(self.names()).collect();
+            let what = if self.roles.is_empty() { "node selector" } else { "role or node selector" };
+            FaultError::unknown(what, name, &known).into()
+        })
+    }
+
+    /// Parses an entry that names a place. `parse` reads the rest of it.
+    pub(super) fn request(
+        &self,
+        entry: &str,
+        placed: &PlacedEntry<'_>,
+        parse: impl Fn(&str) -> Result<FaultSpec, PlanError>,
+    ) -> Result<Request, PlanError> {
+        if placed.fault == FaultClass::Partition.name() {
+            return self.partition(entry, placed);
+        }
+        let nodes = self.named(placed.name)?;
+        let mut spec = parse(&placed.without_place())?;
+        match &mut spec {
+            FaultSpec::OnNodes(spec) => spec.aim = spec.aim.or(Some(NodeSelector::One)),
+            FaultSpec::Named(NamedSpec { fault: Fault::Command(command), .. }) => {
+                command.aim = command.aim.or(Some(NodeSelector::One));
+            }
+            _ => {}
+        }
+        Ok(Request { place: Some(Place { name: Some(placed.name.to_owned()), nodes }), ..spec.into() })
+    }
+
+    /// Parses `partition@a`, which cuts `a` off from all other nodes, or `partition@a+b`, which separates the two.
+    fn partition(&self, entry: &str, placed: &PlacedEntry<'_>) -> Result<Request, PlanError> {
+        let bad = |reason: &str| Err(PlanError::Bad(format!("--faults {entry}: {reason}")));
+        let name = Some(placed.name.to_owned());
+        if let Some((one, other)) = placed.name.split_once('+') {
+            let (one, other) = (self.named(one)?, self.named(other)?);
+            if placed.selector.is_some() || one.iter().any(|node| other.contains(node)) {
+                return bad("name two different roles or nodes, without a selector");
+            }
+            let partition = Partition::between(&borrowed(&one), &borrowed(&other));
+            let place = Some(Place { name, nodes: [one, other].concat() });
+            return Ok(Request { place, ..FaultSpec::Custom(partition).into() });
+        }
+        let nodes = self.named(placed.name)?;
+        let selector = placed.selector.map_or(Some(NodeSelector::One), NodeSelector::named);
+        let Some(selector) = selector.filter(|selector| !selector.is_resolved_at_injection()) else {
+            return bad(
+                "use `one`, `minority`, `majority` or `all` after the dot, or partition:primaries@ROLE",
+            );
+        };
+        if nodes.len() == self.cluster.nodes.len() && (nodes.len() == 1 || selector == NodeSelector::All) {
+            return bad("there is no other node to cut it off from");
+        }
+        Ok(Request {
+            spec: FaultSpec::AnyPartition,
+            place: Some(Place { name, nodes }),
+            isolated: Some(selector),
+        })
+    }
+
+    /// Replaces each role in a partition by its nodes.
+    pub(super) fn expanded(&self, partition: &Partition) -> Partition {
+        let nodes = |name: &str| self.nodes_of(name).unwrap_or_else(|| vec![name.to_owned()]);
+        let mut whole = Partition::default();
+        for (from, to) in partition.blocked() {
+            whole.merge(&Partition::one_way(&borrowed(&nodes(to)), &borrowed(&nodes(from))));
+        }
+        whole
+    }
+
+    /// Leaves out the nodes that are spared or that the fault cannot affect. The error says why none is left.
+    pub(super) fn narrow(&self, request: &mut Request) -> Result<(), String> {
+        let class = match &request.spec {
+            // The user has named its links.
+            FaultSpec::Custom(_) => return Ok(()),
+            FaultSpec::Named(named)
+                if matches!(named.fault, Fault::PauseClient(_) | Fault::KillClient(_)) =>
+            {
+                return Ok(());
+            }
+            FaultSpec::Named(named) => named.fault.class(),
+            other => other.classes()[0],
+        };
+        let subject =
+            request.place_name().map_or_else(|| "node".to_owned(), |name| format!("node of `{name}`"));
+        let mut nodes = request.nodes(self.cluster.nodes).to_vec();
+        nodes.retain(|node| !self.spared.contains(node));
+        if nodes.is_empty() {
+            return Err(format!("every {subject} is spared"));
+        }
+        for (suits, lack) in self.conditions(class, &request.spec) {
+            nodes.retain(|node| suits(node));
+            if nodes.is_empty() {
+                return Err(format!("no {subject} {lack}"));
+            }
+        }
+        match &mut request.place {
+            Some(place) => place.nodes = nodes,
+            None if nodes.len() < self.cluster.nodes.len() => {
+                request.place = Some(Place { name: None, nodes })
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Returns what a node needs for a fault, each with the words for a place where none has it.
+    fn conditions<'b>(
+        &'b self,
+        class: FaultClass,
+        spec: &'b FaultSpec,
+    ) -> Vec<(Condition<'b>, &'static str)> {
+        let target = self.cluster.target;
+        let of_role = |has: fn(&Role) -> bool| -> Condition<'b> {
+            Box::new(move |node| self.role_of(node).is_none_or(has))
+        };
+        let mut all: Vec<(Condition<'b>, &'static str)> = match class {
+            FaultClass::Crash => vec![(
+                Box::new(move |node| !target.restart_policies(node).is_empty()),
+                "has a restart policy; set `restart` in the target file, or use `kill`",
+            )],
+            FaultClass::Disk | FaultClass::Wipe => {
+                vec![(of_role(|role| role.has_data), "keeps data in {{ node.data }}")]
+            }
+            FaultClass::Membership => {
+                vec![(of_role(|role| role.has_membership), "supports membership changes")]
+            }
+            FaultClass::Failpoint => vec![(of_role(|role| role.has_failpoints), "has failpoints")],
+            _ => Vec::new(),
+        };
+        if super::triggers::selects_primaries(spec) && !matches!(spec, FaultSpec::Partition(_)) {
+            all.push((of_role(|role| role.elects_primary), "belongs to a role that elects a primary"));
+        }
+        if let FaultSpec::Named(NamedSpec { fault: Fault::Process(fault), .. }) = spec {
+            let has_it =
+                move |node: &str| fault.nodes.as_ref().is_none_or(|nodes| nodes.iter().any(|it| it == node));
+            all.push((Box::new(has_it), "has this process"));
+        }
+        all
+    }
+}
+
+type Condition<'a> = Box<dyn Fn(&str) -> bool + 'a>;
+
+/// Returns whether `name` already means something after `@`, or its nodes would have the names of clients.
+fn is_reserved(name: &str) -> bool {
+    NodeSelector::named(name).is_some()
+        || name == CLIENTS
+        || network::client_number(&format!("{name}-1")).is_some()
+}
+
+fn borrowed(names: &[String]) -> Vec<&str> {
+    names.iter().map(String::as_str).collect()
+}

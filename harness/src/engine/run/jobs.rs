@@ -1,0 +1,236 @@
+//! Receives what workers report about their jobs, and records it in the history.
+//!
+//! One attempt at a job is one connection, so the end of a worker shows without its help. A report is recorded before
+//! it is answered, which makes the order of the events that of the work. `docs/reference/clients.md` has the protocol.
+
+pub(super) mod reference;
+
+use std::collections::HashSet;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use checkers::internal::{JobEvent, JobState};
+use machines::nodes::Cluster;
+use results::nemesis::events::WarningEvent;
+use targets::NodeAddress;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use workloads::Capability;
+
+use crate::engine::plan::Plan;
+use crate::faults::JobPoint;
+use crate::faults::runner::{JobGate, record_event};
+use crate::recorder::Recorder;
+
+/// The variable that tells a node's processes where to report.
+const VARIABLE: &str = "STORMGLASS_JOBS";
+/// The name in the history of a worker that a client program has started.
+const OF_CLIENTS: &str = "clients";
+const MAX_LINE_BYTES: u64 = 64;
+/// The pause after a failed `accept`, which usually means that the process is out of files.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// Any port will do to ask the kernel for a route.
+const DISCARD_PORT: u16 = 9;
+
+/// Where the workers of one node report.
+struct Inbox {
+    node: String,
+    listener: std::net::TcpListener,
+    /// On an SSH host's network, other machines can reach the port too.
+    senders: Vec<IpAddr>,
+}
+
+pub(super) struct JobReports {
+    recorder: Arc<Recorder>,
+    /// How long each job is held at its start.
+    duration: Duration,
+    inboxes: Mutex<Vec<Inbox>>,
+    /// Where workers on this machine report.
+    pub(super) local_address: Option<SocketAddr>,
+    attempts: AtomicU64,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    open: usize,
+    started: HashSet<i64>,
+    finished: HashSet<i64>,
+    /// When a job last started or finished for the first time. A job that fails again and again is no progress.
+    progress_at: u64,
+    has_warned: bool,
+}
+
+impl JobReports {
+    /// Opens the ports and tells the nodes about them. Returns `None` if the workload has no jobs.
+    pub(super) fn open(
+        plan: &Plan,
+        cluster: &Cluster,
+        recorder: &Arc<Recorder>,
+    ) -> io::Result<Option<Arc<Self>>> {
+        if !plan.workload.requires().contains(&Capability::Jobs) {
+            return Ok(None);
+        }
+        let inboxes = if plan.backend.kind().capabilities().has_sockets() {
+            Inbox::open_all(cluster)?
+        } else {
+            Vec::new()
+        };
+        let local_address = inboxes.first().map(|inbox| inbox.listener.local_addr()).transpose()?;
+        Ok(Some(Arc::new(JobReports {
+            recorder: Arc::clone(recorder),
+            duration: workloads::internal::job_duration(&plan.settings),
+            inboxes: Mutex::new(inboxes),
+            local_address,
+            attempts: AtomicU64::new(0),
+            state: Mutex::default(),
+        })))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn has_any(&self) -> bool {
+        !self.state().started.is_empty()
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.state().open == 0
+    }
+
+    pub(super) fn has_started(&self, job: i64) -> bool {
+        self.state().started.contains(&job)
+    }
+
+    /// Returns the time of the last progress, on the clock of the history.
+    pub(super) fn progress_at(&self) -> u64 {
+        self.state().progress_at
+    }
+
+    /// Receives reports until the future is dropped.
+    pub(super) async fn receive(self: Arc<Self>, gate: Arc<JobGate>) {
+        let inboxes = std::mem::take(&mut *self.inboxes.lock().unwrap_or_else(PoisonError::into_inner));
+        let all = inboxes.into_iter().map(|inbox| self.accept(inbox, &gate));
+        for result in machines::nodes::cluster::futures_all(all).await {
+            if let Err(error) = result {
+                tracing::error!(%error, "cannot receive the reports of workers");
+            }
+        }
+    }
+
+    async fn accept(self: &Arc<Self>, inbox: Inbox, gate: &Arc<JobGate>) -> io::Result<()> {
+        let listener = TcpListener::from_std(inbox.listener)?;
+        let mut attempts = JoinSet::new();
+        loop {
+            match listener.accept().await {
+                Ok((stream, sender)) if inbox.senders.contains(&sender.ip()) => {
+                    attempts.spawn(Arc::clone(self).follow(stream, inbox.node.clone(), Arc::clone(gate)));
+                }
+                Ok(_) => {}
+                Err(_) => sleep(ACCEPT_PAUSE).await,
+            }
+            while attempts.try_join_next().is_some() {}
+        }
+    }
+
+    /// Follows one attempt. A failed write needs no handling, because the next read shows the worker's end.
+    async fn follow(self: Arc<Self>, stream: TcpStream, node: String, gate: Arc<JobGate>) {
+        let _ = stream.set_nodelay(true);
+        let mut worker = BufReader::new(stream);
+        let Some(line) = read_line(&mut worker).await else { return };
+        let Some(job) = line.strip_prefix("start ").and_then(|id| id.trim().parse().ok()) else {
+            return self.warn(&node, &line, "`start ID` with the number that `submit` got");
+        };
+        let attempt = self.attempts.fetch_add(1, Relaxed) + 1;
+        let event = |state| JobEvent { job, attempt, node: node.clone(), state };
+        self.record(&event(JobState::Started));
+        gate.pass(JobPoint::Start, &node, job).await;
+        sleep(self.duration).await;
+        let _ = worker.write_all(b"ok\n").await;
+
+        let state = match read_line(&mut worker).await.as_deref() {
+            Some("done") => JobState::Done,
+            Some("skipped") => JobState::Skipped,
+            Some("failed") => JobState::Failed,
+            None => JobState::Died,
+            Some(line) => {
+                self.warn(&node, line, "`done`, `skipped` or `failed`");
+                // The job has ended in some way. Whether that counts as its effect is unknown.
+                JobState::Failed
+            }
+        };
+        self.record(&event(state));
+        if state != JobState::Died {
+            gate.pass(JobPoint::End, &node, job).await;
+            let _ = worker.write_all(b"ok\n").await;
+        }
+    }
+
+    fn record(&self, event: &JobEvent) {
+        record_event(&self.recorder, event);
+        let mut state = self.state();
+        let is_progress = match event.state {
+            JobState::Started => state.started.insert(event.job),
+            JobState::Done | JobState::Skipped => state.finished.insert(event.job),
+            JobState::Failed | JobState::Died => false,
+        };
+        if is_progress {
+            state.progress_at = self.recorder.now();
+        }
+        state.open =
+            if event.state == JobState::Started { state.open + 1 } else { state.open.saturating_sub(1) };
+    }
+
+    fn warn(&self, node: &str, line: &str, expected: &str) {
+        if !std::mem::replace(&mut self.state().has_warned, true) {
+            let line = results::text::visible(line);
+            let warning = format!("a worker on {node} reported `{line}`; expected {expected}");
+            record_event(&self.recorder, &WarningEvent::new(warning));
+        }
+    }
+}
+
+impl Inbox {
+    /// Opens the inbox of this machine, and then that of each node.
+    fn open_all(cluster: &Cluster) -> io::Result<Vec<Self>> {
+        let loopback = IpAddr::V4(Ipv4Addr::LOCALHOST);
+        let mut all = vec![Inbox::open(OF_CLIENTS, loopback, vec![loopback])?];
+        // Existing servers have no address here.
+        for NodeAddress { name, peer, client, .. } in
+            cluster.addresses().iter().filter(|it| !it.client.is_unspecified())
+        {
+            let inbox = Inbox::open(name, own_address_towards(*client)?, vec![*client, *peer])?;
+            cluster.set_variable(name, VARIABLE, inbox.listener.local_addr()?.to_string());
+            all.push(inbox);
+        }
+        Ok(all)
+    }
+
+    fn open(node: &str, address: IpAddr, senders: Vec<IpAddr>) -> io::Result<Self> {
+        let listener = std::net::TcpListener::bind((address, 0))?;
+        listener.set_nonblocking(true)?;
+        Ok(Inbox { node: node.to_owned(), listener, senders })
+    }
+}
+
+/// Returns the address from which this machine reaches `node`. No packet is sent.
+fn own_address_towards(node: IpAddr) -> io::Result<IpAddr> {
+    let any: IpAddr =
+        if node.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { std::net::Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0))?;
+    socket.connect((node, DISCARD_PORT))?;
+    Ok(socket.local_addr()?.ip())
+}
+
+/// Returns `None` at the end of the connection.
+async fn read_line(worker: &mut BufReader<TcpStream>) -> Option<String> {
+    let mut line = Vec::new();
+    let length = worker.take(MAX_LINE_BYTES).read_until(b'\n', &mut line).await.ok()?;
+    (length > 0).then(|| String::from_utf8_lossy(&line).trim().to_owned())
+}

@@ -1,0 +1,115 @@
+//! Narrows a fault to some nodes: a role, one node, or those that are not spared.
+
+use network::Partition;
+use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
+
+use super::fault::Fault;
+use super::kinds::client::CLIENTS;
+use super::selector::NodeSelector;
+use super::spec::{CUSTOM, FaultSpec};
+
+/// The nodes among which a fault selects.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Place {
+    /// What the user has named after `@`, such as `worker` or `api+db`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) name: Option<String>,
+    pub(crate) nodes: Vec<String>,
+}
+
+/// An entry of `--faults` that names a role or a node, as in `kill@worker` or `kill@queue.primaries`.
+pub(crate) struct PlacedEntry<'a> {
+    /// The entry up to the `@`.
+    pub(crate) fault: &'a str,
+    pub(crate) name: &'a str,
+    /// The selector after the dot.
+    pub(crate) selector: Option<&'a str>,
+}
+
+impl<'a> PlacedEntry<'a> {
+    /// Returns `None` if the entry has no `@`, or a plain selector after it.
+    pub(crate) fn parse(entry: &'a str) -> Option<Self> {
+        let (fault, place) = entry.rsplit_once('@')?;
+        let is_in_glob = place.contains(')');
+        if is_in_glob || place == CLIENTS || NodeSelector::named(place).is_some() {
+            return None;
+        }
+        let (name, selector) = place.split_once('.').map_or((place, None), |(name, it)| (name, Some(it)));
+        Some(PlacedEntry { fault, name, selector })
+    }
+
+    /// Returns the entry as it would be written for a cluster of only these nodes.
+    pub(crate) fn without_place(&self) -> String {
+        self.selector.map_or_else(|| self.fault.to_owned(), |selector| format!("{}@{selector}", self.fault))
+    }
+}
+
+/// A fault to draw, with the nodes that it may affect.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Request {
+    pub(crate) spec: FaultSpec,
+    /// `None` stands for all nodes.
+    pub(crate) place: Option<Place>,
+    /// For `partition@ROLE`, which nodes of the role are cut off from all other nodes.
+    pub(crate) isolated: Option<NodeSelector>,
+}
+
+impl From<FaultSpec> for Request {
+    fn from(spec: FaultSpec) -> Self {
+        Request { spec, place: None, isolated: None }
+    }
+}
+
+impl Request {
+    /// Returns those of `all` nodes that the fault selects from.
+    pub(crate) fn nodes<'a>(&'a self, all: &'a [String]) -> &'a [String] {
+        self.place.as_ref().map_or(all, |place| &place.nodes)
+    }
+
+    pub(crate) fn place_name(&self) -> Option<&str> {
+        self.place.as_ref()?.name.as_deref()
+    }
+
+    /// Returns what must take effect besides the class, as `class:kind`, `class@place` or `class:kind@place`.
+    pub(crate) fn required_name(&self) -> Option<String> {
+        let narrowed = self.spec.narrowed();
+        let Some(place) = self.place_name() else {
+            return narrowed.map(|(class, kind)| format!("{class}:{kind}"));
+        };
+        Some(match narrowed {
+            Some((class, kind)) if kind == CUSTOM || NodeSelector::named(&kind).is_some() => {
+                format!("{class}@{place}")
+            }
+            Some((class, kind)) => format!("{class}:{kind}@{place}"),
+            None => format!("{}@{place}", self.spec.classes().first()?),
+        })
+    }
+
+    /// Like [`FaultSpec::draw`], in a cluster of `all` nodes.
+    pub(super) fn draw(
+        &self,
+        all: &[String],
+        clients: u32,
+        failpoints: &[&str],
+        rng: &mut ChaCha8Rng,
+    ) -> Fault {
+        let nodes = self.nodes(all);
+        let Some(selected) = self.isolated.and_then(|selector| selector.draw(nodes, rng)) else {
+            return self.spec.draw(nodes, clients, failpoints, rng);
+        };
+        let (inside, outside): (Vec<&str>, Vec<&str>) =
+            all.iter().map(String::as_str).partition(|node| selected.iter().any(|it| it == node));
+        Fault::Partition { kind: CUSTOM.to_owned(), grudge: Some(Partition::between(&inside, &outside)) }
+    }
+}
+
+/// Returns whether a fault of this class and kind, at this place, is what [`Request::required_name`] has named.
+pub(crate) fn has_name(class: &str, kind: &str, place: Option<&str>, name: &str) -> bool {
+    let label = format!("{class}:{kind}");
+    match name.rsplit_once('@') {
+        Some((fault, wanted)) => place == Some(wanted) && (fault == class || fault == label),
+        None => name == label,
+    }
+}

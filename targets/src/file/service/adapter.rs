@@ -1,0 +1,223 @@
+//! The [`Adapter`] of a service.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use checkers::Process;
+use workloads::Client;
+
+use super::{Kind, ServiceTarget, once};
+use crate::adapter::membership::Membership;
+use crate::adapter::service::{Role, Servers, Service, StartStep};
+use crate::adapter::{About, Adapter, Capabilities, UserPrograms};
+use crate::client_program::ExternalClient;
+use crate::file::validate::placeholder_cluster;
+use crate::types::fault_command::CommandContext;
+use crate::types::{
+    Access, Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, TargetOption, TargetOptions,
+};
+
+impl ServiceTarget {
+    fn node_count(&self) -> usize {
+        self.roles.iter().map(|role| role.nodes.len()).sum()
+    }
+
+    /// Returns all nodes, with made-up addresses.
+    pub(super) fn placeholder_cluster(&self) -> Vec<NodeAddress> {
+        let numbered =
+            placeholder_cluster(&TargetOptions { nodes: self.node_count(), ..TargetOptions::default() });
+        let names = self.roles.iter().flat_map(|role| &role.nodes);
+        numbered
+            .into_iter()
+            .zip(names)
+            .map(|(node, name)| NodeAddress { name: name.as_str().into(), ..node })
+            .collect()
+    }
+
+    /// Creates the client program that the file names, if it names one.
+    pub(super) async fn program(
+        &self,
+        cluster: &[NodeAddress],
+        home: usize,
+        process: Process,
+        options: &TargetOptions,
+    ) -> Result<Option<ExternalClient>, String> {
+        let own = self.own_options(options, self.serving().positions.len());
+        let Some(program) = self.front.program(&self.serving().among(cluster), home, &own)? else {
+            return Ok(None);
+        };
+        // The program also gets the defaults.
+        let mut options = options.clone();
+        options.options.extend(self.front.option_values(&own));
+        ExternalClient::of_adapter(program, self, cluster, home, process, &options).await.map(Some)
+    }
+}
+
+#[async_trait]
+impl Adapter for ServiceTarget {
+    fn about(&self) -> About<'_> {
+        let front = self.front.about();
+        let parts = || self.running().map(|part| part.adapter.about());
+        let count = self.node_count();
+        About {
+            own_workloads: front.own_workloads,
+            nodes: count..=count,
+            ready_within: parts().map(|it| it.ready_within).fold(Duration::ZERO, Duration::max),
+            redelivers_within: front.redelivers_within,
+            elects_primary: self.roles.iter().any(|role| role.elects_primary),
+            tells_leaders: false,
+            uses_disk: self.roles.iter().any(|role| role.has_data),
+            restarts_after_fsync_error: parts().all(|it| it.restarts_after_fsync_error),
+            has_client_program: front.has_client_program || self.serving().adapter.about().has_client_program,
+            ..About::new(front.name, front.summary, &self.workloads)
+        }
+    }
+
+    fn process(
+        &self,
+        node: &NodeAddress,
+        cluster: &[NodeAddress],
+        data_dir: &Path,
+        options: &TargetOptions,
+    ) -> Result<ProcessSpec, OptionError> {
+        self.bind(cluster, options)?;
+        let part = self.part_of(&node.name).map_err(|reason| OptionError { reason })?;
+        part.adapter.process(node, &part.among(cluster), data_dir, &self.options_of(part, options)?)
+    }
+
+    async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
+        let part = self.part_of(&node.name)?;
+        let status = part.adapter.status(node).await?;
+        // A lone server calls itself primary, which would make it a rival of those that elect one.
+        Ok(NodeStatus { primary: status.primary && part.role.elects_primary, ..status })
+    }
+
+    async fn open(
+        &self,
+        cluster: &[NodeAddress],
+        home: usize,
+        process: Process,
+        options: &TargetOptions,
+    ) -> Result<Box<dyn Client>, String> {
+        if let Some(program) = self.program(cluster, home, process, options).await? {
+            return Ok(Box::new(program));
+        }
+        let part = self.serving();
+        let options = self.options_of(part, options).map_err(|error| error.reason)?;
+        part.adapter.open(&part.among(cluster), home, process, &options).await
+    }
+
+    fn options(&self) -> Vec<TargetOption<'_>> {
+        let mut all = self.front.options();
+        for part in &self.parts {
+            if let Kind::Target { typed_names, .. } = &part.kind {
+                let options = typed_names.iter().zip(part.adapter.options());
+                all.extend(options.map(|(name, option)| TargetOption { name, ..option }));
+            }
+        }
+        all
+    }
+
+    fn bugs(&self) -> Vec<Bug> {
+        self.running().flat_map(|part| part.adapter.bugs()).collect()
+    }
+
+    fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
+        let count = self.node_count();
+        if options.nodes != count {
+            let reason = format!(
+                "the roles have {count} nodes, not {}; give one host for each, and set `count` in a role instead of --nodes",
+                options.nodes
+            );
+            return Err(OptionError { reason });
+        }
+        self.bind(&self.placeholder_cluster(), options)?;
+        if matches!(self.serving().kind, Kind::Target { .. }) {
+            self.front.validate(&self.own_options(options, 1))?;
+        }
+        for part in &self.parts {
+            let validated = part.adapter.validate(&self.options_of(part, options)?);
+            validated.map_err(|error| match part.kind {
+                Kind::Own(_) => error,
+                Kind::Target { .. } => OptionError { reason: part.location.error(error.reason).to_string() },
+            })?;
+        }
+        Ok(())
+    }
+
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            service: Some(self),
+            guarantees: Some(self),
+            hunting: Some(self),
+            installation: Some(self),
+            processes: Some(self),
+            lifecycle: Some(self),
+            formation: Some(self),
+            inspection: Some(self),
+            user_programs: Some(self),
+            failpoints: Some(self),
+            drills: Some(self),
+            membership: self.changing_members().map(|_| self as &dyn Membership),
+            ..Capabilities::default()
+        }
+    }
+}
+
+#[async_trait]
+impl Service for ServiceTarget {
+    fn roles(&self) -> &[Role] {
+        &self.roles
+    }
+
+    fn start_order(
+        &self,
+        cluster: &[NodeAddress],
+        options: &TargetOptions,
+    ) -> Result<Vec<StartStep>, String> {
+        self.bind(cluster, options).map_err(|error| error.reason)?;
+        let step = |at: &usize| {
+            let part = &self.parts[*at];
+            if part.positions.is_empty() {
+                return Ok(StartStep::Once(part.role.name.clone()));
+            }
+            let options = self.options_of(part, options).map_err(|error| error.reason)?;
+            Ok(StartStep::Servers(Servers {
+                role: part.role.clone(),
+                adapter: Arc::clone(&part.adapter),
+                options,
+            }))
+        };
+        self.order.iter().map(step).collect()
+    }
+
+    async fn run_once(&self, role: &str, options: &TargetOptions, log: Option<&Path>) -> Result<(), String> {
+        let part = self.parts.iter().find(|part| part.role.name == role);
+        let Some(part @ super::Part { kind: Kind::Own(target), .. }) = part else {
+            return Err(format!("no step is called `{role}`"));
+        };
+        once::run(part, target, &self.own_options(options, 1), log).await
+    }
+}
+
+impl UserPrograms for ServiceTarget {
+    fn access(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<Access, String> {
+        let part = self.serving();
+        let of_part = self.options_of(part, options).map_err(|error| error.reason)?;
+        let access = part.adapter.access(&part.among(cluster), &of_part)?;
+        let roles = self.variables(cluster, options).map_err(|error| error.reason)?;
+        Ok(Access { roles: Some(roles), ..access })
+    }
+
+    fn command_context(&self, cluster: &[NodeAddress], options: &TargetOptions) -> CommandContext {
+        let mut context = CommandContext::default();
+        for part in self.running() {
+            let Ok(options) = self.options_of(part, options) else { continue };
+            context.addresses.extend(part.adapter.command_context(&part.among(cluster), &options).addresses);
+        }
+        context.options = self.front.option_values(options);
+        context
+    }
+}
