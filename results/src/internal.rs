@@ -29,7 +29,7 @@ pub use crate::stored_plan::{
 };
 pub use crate::suite_run::reported_anomalies;
 pub use crate::summary::markdown::fenced;
-pub use crate::words::{moment, plain_count, rough_time};
+pub use crate::words::{cause_line, moment, plain_count, rough_time};
 
 /// A run's figures and history in Maelstrom's formats.
 pub mod maelstrom {
@@ -42,6 +42,8 @@ pub const IMPLIED: &str = crate::headline::IMPLIED;
 pub const CONFIRMED_AFTER: &str = crate::nemesis::CONFIRMED_AFTER;
 /// The key in an install event's value for the role or node that the user has named for the fault.
 pub const PLACE: &str = crate::nemesis::PLACE;
+/// The key under which the evidence of an upgrade lists the options that it has set on a node.
+pub const CHANGED_OPTIONS: &str = crate::nemesis::CHANGED_OPTIONS;
 
 /// Escapes text to one line of Markdown.
 pub fn escaped(text: &str) -> String {

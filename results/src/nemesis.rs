@@ -91,6 +91,9 @@ pub struct Attempt {
     pub heal: Option<Heal>,
 }
 
+/// The key under which the evidence of an upgrade lists the options that it has set on a node.
+pub(crate) const CHANGED_OPTIONS: &str = "options";
+
 /// The beginning of a phase of the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Phase {
@@ -219,6 +222,17 @@ impl Attempt {
     #[doc(hidden)]
     pub fn place(&self) -> Option<&str> {
         self.value[PLACE].as_str()
+    }
+
+    /// Returns whether this is one restart of a rolling fault.
+    pub(crate) fn is_part_of_roll(&self) -> bool {
+        self.class == "terminate" && self.kind.as_ref().is_some_and(|kind| kind.starts_with("rolling-"))
+    }
+
+    /// Returns the options that an upgrade has set, each as `name=value`.
+    pub(crate) fn changed_options(&self) -> Vec<String> {
+        let changed = self.evidence.as_ref().and_then(|it| it["nodes"][0][CHANGED_OPTIONS].as_array());
+        changed.into_iter().flatten().filter_map(|it| Some(it.as_str()?.to_owned())).collect()
     }
 
     /// Returns a label such as `clock (strobe): n2` or `partition (primaries): n1 cut off`.

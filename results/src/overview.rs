@@ -29,7 +29,7 @@ use crate::low_service::LowService;
 use crate::messages::Journal;
 use crate::messages::cause::{Cause, Violation};
 use crate::nemesis::events::{FromValue, TeardownFailureEvent, WallClockEvent, WarningEvent};
-use crate::nemesis::{NemesisLog, Outcome};
+use crate::nemesis::{Attempt, NemesisLog, Outcome};
 use crate::run_results::RunResults;
 use crate::store::timestamp;
 use crate::words::{clean, moment};
@@ -73,6 +73,15 @@ pub struct Overview {
 pub(crate) struct Fault {
     pub(crate) class: String,
     pub(crate) kind: Option<String>,
+    /// The role or node that the user has named.
+    pub(crate) place: Option<String>,
+}
+
+impl Fault {
+    fn of(attempt: &Attempt) -> Self {
+        let place = attempt.place().map(str::to_owned);
+        Fault { class: attempt.class.clone(), kind: attempt.kind.clone(), place }
+    }
 }
 
 impl Overview {
@@ -114,7 +123,7 @@ impl Overview {
             outages_omitted,
             errors: errors::count(&answers.problems, &addresses),
             warnings,
-            faults: installed.map(|it| Fault { class: it.class.clone(), kind: it.kind.clone() }).collect(),
+            faults: installed.map(Fault::of).collect(),
             is_run: true,
             liars: Vec::new(),
             messages: None,

@@ -109,7 +109,7 @@ fn load_span(history: &History, log: &NemesisLog) -> Option<[u64; 2]> {
 pub struct Service {
     load: Served,
     span: Option<[u64; 2]>,
-    is_single_server: bool,
+    hits_single_server: bool,
     under_faults: Served,
     by_fault: BTreeMap<String, Served>,
     progress: usize,
@@ -140,10 +140,11 @@ impl Service {
             Some(error) => format!("{shortfall} (most frequent error: {error})"),
             None => shortfall,
         });
+        let is_single = plan.nodes.len() == 1 || plan.roles.iter().any(|role| role.nodes.len() == 1);
         Some(Service {
             load: Served::count(load.successes.iter()),
             span: load_span(history, log),
-            is_single_server: plan.nodes.len() == 1 || plan.roles.iter().any(|role| role.nodes.len() == 1),
+            hits_single_server: is_single && windows.iter().all(Window::names_nodes),
             under_faults: under(None),
             by_fault,
             progress: load.progress().count(),
@@ -175,7 +176,7 @@ impl Service {
     /// Returns whether every fault stopped the only server.
     fn had_no_server(&self) -> bool {
         let stops = |class: &String| Effect::of(class) != Effect::Other;
-        self.is_single_server
+        self.hits_single_server
             && self.under_faults.ok == 0
             && !self.by_fault.is_empty()
             && self.by_fault.keys().all(stops)

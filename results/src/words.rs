@@ -115,3 +115,12 @@ pub(crate) fn distinct<T: Clone + Eq + Hash>(items: impl IntoIterator<Item = T>)
 pub(crate) fn later_failure(cause: &str) -> String {
     format!("The harness failed later: {cause}")
 }
+
+/// Returns the line of a program's output that most likely states why it failed. Python prints that line after its
+/// stack trace, but Go, Java and Node.js before it.
+pub fn cause_line<'a>(lines: impl DoubleEndedIterator<Item = &'a str> + Clone) -> Option<&'a str> {
+    let is_cause = |line: &&str| {
+        !line.starts_with([' ', '\t']) && ["Error", "Exception", "panic:"].iter().any(|it| line.contains(it))
+    };
+    lines.clone().rfind(is_cause).or_else(|| lines.last()).map(str::trim)
+}

@@ -213,6 +213,10 @@ impl Workload for Lock {
         turned_on.filter_map(warning).collect()
     }
 
+    fn end_load(&self) {
+        self.grants.end_load();
+    }
+
     fn program_settings(&self) -> &'static [(&'static str, &'static str)] {
         &[("stalls", "stop")]
     }

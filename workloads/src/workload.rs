@@ -172,6 +172,10 @@ pub trait Workload: Send + Sync {
         Vec::new()
     }
 
+    /// Tells the load's generator that only the recovery follows, so that it holds nothing for longer than needed.
+    #[doc(hidden)]
+    fn end_load(&self) {}
+
     /// Returns the checkers for a history that this workload generated.
     fn checkers(&self) -> Vec<Box<dyn Checker>>;
 

@@ -49,7 +49,8 @@ fn create(args: &NewArgs) -> Result<PathBuf, String> {
 
     let files = match args.simulated {
         Some(language) => simulated::files(name, language),
-        None => project::files(name, place, &args.client.client(), args.ci),
+        None if args.service => project::files(name, place, project::SERVICE, &project::submitter(), args.ci),
+        None => project::files(name, place, project::STORE, &args.client.client(), args.ci),
     };
     let mut paths = files.iter().map(|(path, _)| args.dir.join(path));
     if let Some(path) = paths.find(|path| path.symlink_metadata().is_ok()) {
@@ -83,7 +84,26 @@ fn next_steps(args: &NewArgs, place: &Path) -> String {
     if let Some(language) = args.simulated {
         return simulated::next_steps(&dir, language);
     }
-    let mut text = format!(
+    let (mut text, programs) = match args.service {
+        true => (service_steps(&dir), ["python3", "redis-server"]),
+        false => (store_steps(&dir, client.source.0), [client.program, "python3"]),
+    };
+    if let Some((pipeline, _)) = args.ci.files().first() {
+        text += &format!("\n  4. Set the two variables that {pipeline} names.");
+        if !place.as_os_str().is_empty() {
+            let moved =
+                if matches!(args.ci, Pipeline::Github) { ".github" } else { ".gitlab and .gitlab-ci.yml" };
+            text += &format!("\n  5. Merge {moved} into the root of the repository.");
+        }
+    }
+    if let Some(missing) = programs.into_iter().find(|program| !is_installed(program)) {
+        text += &format!("\n\n`{missing}` is not in PATH; install it first.");
+    }
+    text
+}
+
+fn store_steps(dir: &str, client: &str) -> String {
+    format!(
         "Created {dir} with a stand-in server, store.py. Run it:
 
   cd {}
@@ -95,21 +115,24 @@ fn next_steps(args: &NewArgs, place: &Path) -> String {
 Then test your own system (see docs/own/first-steps.md):
 
   1. In target.toml, start your server instead of store.py.
-  2. In {}, call your driver, and check it with `stormglass try`.
+  2. In {client}, call your driver, and check it with `stormglass try`.
   3. In suite.toml, list the guarantees to check.",
-        shlex::try_quote(&dir).unwrap_or_default(),
-        client.source.0,
-    );
-    if let Some((pipeline, _)) = args.ci.files().first() {
-        text += &format!("\n  4. Set the two variables that {pipeline} names.");
-        if !place.as_os_str().is_empty() {
-            let moved =
-                if matches!(args.ci, Pipeline::Github) { ".github" } else { ".gitlab and .gitlab-ci.yml" };
-            text += &format!("\n  5. Merge {moved} into the root of the repository.");
-        }
-    }
-    if let Some(missing) = [client.program, "python3"].into_iter().find(|program| !is_installed(program)) {
-        text += &format!("\n\n`{missing}` is not in PATH; install it first.");
-    }
-    text
+        shlex::try_quote(dir).unwrap_or_default(),
+    )
+}
+
+fn service_steps(dir: &str) -> String {
+    format!(
+        "Created {dir} with a stand-in worker, worker.py, which loses jobs. See it:
+
+  cd {}
+  stormglass run target.toml --faults crash@worker --when job -t 10s -r 20
+
+Then fix it, or test your own service (see docs/own/services.md):
+
+  1. In target.toml, list your parts as roles.
+  2. In submit.py, call your library; in your job function, `stormglass.job`.
+  3. In suite.toml, list the guarantees to check.",
+        shlex::try_quote(dir).unwrap_or_default(),
+    )
 }

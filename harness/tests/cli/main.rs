@@ -17,6 +17,7 @@
 //! | `simulation`, `textbook` | `explore`, exact replay, and the built-in systems in simulation |
 //! | `shrinking` | `shrink`, `confirm`, and runs that end at a proof |
 //! | `nodes` | several processes on a node, `init`, host names and the environment |
+//! | `services` | roles, restart policies, jobs, connection faults, blocking locks and rolling changes |
 //! | `setup_secrets` | steps after every start, and secrets from the setup |
 //! | `fault_effects` | syncs that the kernel hides, faults that touch nothing, and crashes during commands |
 //! | `data_loss` | wipes, a Redis server without its Sentinel, resharding, and new members of NATS |
@@ -92,6 +93,7 @@ mod run;
 mod scaffold;
 mod serve;
 mod servers;
+mod services;
 mod setup_secrets;
 mod shared_programs;
 mod shrinking;

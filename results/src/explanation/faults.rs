@@ -38,6 +38,10 @@ impl<'a> Faults<'a> {
             };
             Some((attempt, relation))
         });
+        let related: Vec<(&Attempt, Relation)> = related.collect();
+        let rolls = related.iter().filter(|(it, _)| it.class == "rolling");
+        let rolls: Vec<Option<i64>> = rolls.map(|(it, _)| it.id).collect();
+        let related = related.into_iter().filter(|(it, _)| !it.is_part_of_roll() || !rolls.contains(&it.id));
         let (mut before, mut active): (Vec<_>, Vec<_>) = related.partition(|(_, it)| *it == Relation::Before);
         cold::sort_by_key(&mut active, |(_, relation)| *relation != Relation::During);
         before.reverse();

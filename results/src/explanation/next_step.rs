@@ -12,7 +12,7 @@ use crate::evidence::roles::{Roles, Shape};
 use crate::headline::{anomaly, quoted};
 use crate::log_step::LogStep;
 use crate::nemesis::{Attempt, Outcome};
-use crate::words::{distinct, moment, sentence};
+use crate::words::{clean, distinct, list, moment, sentence};
 
 /// Returns what to check, for the parts that the tested system has.
 fn advice(record: &Record<'_>, evidence: &Evidence, shape: Shape<'_>, has_release: bool) -> &'static str {
@@ -56,11 +56,33 @@ fn advice(record: &Record<'_>, evidence: &Evidence, shape: Shape<'_>, has_releas
     }
 }
 
+/// Returns the installed faults that were active at some time between `from` and `to`.
+fn active<'a>(record: &Record<'a>, from: u64, to: u64) -> impl Iterator<Item = &'a Attempt> + use<'a> {
+    let overlaps =
+        move |it: &&Attempt| it.time <= to && it.heal.as_ref().is_none_or(|heal| heal.time >= from);
+    record.log.attempts.iter().filter(|it| it.outcome == Outcome::Installed).filter(overlaps)
+}
+
+/// Returns what to check if the faults in the interval are all of a kind that has one usual bug.
+fn advice_on_faults(record: &Record<'_>, evidence: &Evidence, (from, to): (u64, u64)) -> Option<String> {
+    let faults: Vec<&Attempt> = active(record, from, to).filter(|it| !it.is_part_of_roll()).collect();
+    let changed = distinct(faults.iter().flat_map(|it| it.changed_options()));
+    if !changed.is_empty() && faults.iter().all(|it| it.class == "rolling") {
+        let change = clean(&list(&changed), 200);
+        return Some(format!("that a server reads all its old data after the change to {change}"));
+    }
+    let breaks_connections = |it: &&Attempt| {
+        it.class == "network" && matches!(it.kind.as_deref(), Some("cut" | "reset" | "half-open" | "late"))
+    };
+    let is_doubled = matches!(anomaly_name(anomaly(evidence)), "above-upper-bound" | "duplicated");
+    (is_doubled && !faults.is_empty() && faults.iter().all(breaks_connections))
+        .then(|| "whether a client library sends a request again after its connection broke".to_owned())
+}
+
 /// Returns the nodes of a service whose logs may show the cause. Clients see only the role that serves them, so these
 /// are the nodes that failed meanwhile, or else those that run the user's code.
 fn suspects(record: &Record<'_>, from: u64, to: u64) -> Vec<String> {
-    let overlaps = |it: &&Attempt| it.time <= to && it.heal.as_ref().is_none_or(|heal| heal.time >= from);
-    let faults = record.log.attempts.iter().filter(|it| it.outcome == Outcome::Installed).filter(overlaps);
+    let faults = active(record, from, to);
     let crashes = record.log.crashes.iter().filter(|crash| (from..=to).contains(&crash.time));
     let mut nodes = distinct(faults.flat_map(|it| it.nodes.clone()).chain(crashes.map(|it| it.node.clone())));
     nodes.retain(|node| record.plan.nodes.contains(node));
@@ -82,7 +104,9 @@ impl Explanation {
         // The only operation that an explanation adds to the evidence is a release by another client.
         let has_release =
             self.operations.iter().any(|it| quoted(evidence).iter().all(|own| own.call != it.call));
-        let check = format!("check {}", advice(record, evidence, roles.shape, has_release));
+        let on_faults = interval.and_then(|interval| advice_on_faults(record, evidence, interval));
+        let on_anomaly = advice(record, evidence, roles.shape, has_release);
+        let check = format!("check {}", on_faults.as_deref().unwrap_or(on_anomaly));
         let Some((from, to)) = interval.filter(|_| record.is_run()) else { return self.advise(&check) };
         let involved =
             self.operations.iter().rev().filter(|it| roles.contradicts.is_none() || it.role != Role::Context);

@@ -21,11 +21,14 @@ pub(super) fn amend(record: &Record<'_>, explanation: &mut Explanation) {
         )),
         Outcome::NotRecovered if wait.delivery_stopped => {
             "Delivery stopped".clone_into(&mut explanation.title);
-            explanation.sentence = format!(
-                "The queue answered its clients, but delivered no element that was sent after healing. Nothing \
-                 arrived in the last {:.1} s of the run.",
-                wait.quiet_seconds
-            );
+            let stop = match record.results.checker("jobs") {
+                Some(_) => "The system accepted jobs after healing, but no worker started any of them",
+                None => {
+                    "The queue answered its clients, but delivered no element that was sent after healing"
+                }
+            };
+            explanation.sentence =
+                format!("{stop}. Nothing arrived in the last {:.1} s of the run.", wait.quiet_seconds);
             explanation.advise(&format!(
                 "Check that the consumers still run, and that they reconnect. {LONGER_WAIT}"
             ));

@@ -47,6 +47,11 @@ impl<'a> Window<'a> {
         &self.attempt.class
     }
 
+    /// Returns whether the fault names servers, as one on clients does not.
+    pub(super) fn names_nodes(&self) -> bool {
+        !self.attempt.nodes.is_empty()
+    }
+
     /// Returns a set of nodes such that the remaining nodes are unaffected. Returns all nodes if that
     /// set is unknown.
     fn touched<'n>(&self, nodes: &[&'n str]) -> Vec<&'n str> {

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use super::FullSummary;
 use super::markdown::markdown;
 use crate::overview::{ErrorCount, Outage};
+use crate::words::distinct;
 
 pub(super) const MAX_OUTAGES: usize = 3;
 pub(super) const MAX_ERRORS: usize = 3;
@@ -62,6 +63,8 @@ impl FullSummary<'_> {
     /// Returns a fault class with its kinds if they say more than the class, as those of drills do.
     pub(super) fn fault_name(&self, class: &str) -> String {
         let faults = self.overview.faults.iter().filter(|fault| fault.class == class);
+        let places = distinct(faults.clone().filter_map(|fault| fault.place.as_deref()));
+        let places = if places.is_empty() { String::new() } else { format!(" at {}", places.join(", ")) };
         let mut kinds: Vec<&str> = faults.filter_map(|fault| fault.kind.as_deref()).collect();
         kinds.sort_unstable();
         kinds.dedup();
@@ -71,8 +74,8 @@ impl FullSummary<'_> {
             matches!(class, "kill" | "pause" | "terminate") && !selectors.contains(&kind)
         };
         match kinds.iter().any(|kind| has_names || is_process(kind)) {
-            true => format!("{class} ({})", kinds.join(", ")),
-            false => class.to_owned(),
+            true => format!("{class} ({}){places}", kinds.join(", ")),
+            false => format!("{class}{places}"),
         }
     }
 

@@ -206,6 +206,18 @@ impl FullSummary<'_> {
         screen.row("", limited(faults.collect()), if self.overview.is_run { 3 } else { 1 });
     }
 
+    /// Counts the jobs that were left or repeated, which the promise may allow.
+    fn jobs_line(&self) -> Option<String> {
+        let details = &self.results.checker("jobs")?.details;
+        let count = |name: &str| details.get(&format!("{name}_count"))?.as_u64();
+        Some(format!(
+            "{} finished, {} unfinished, {} started more than once",
+            count("finished")?,
+            count("unfinished")?,
+            count("repeated")?
+        ))
+    }
+
     /// Returns one line for each verdict, the worst first.
     fn checker_lines(&self) -> Vec<String> {
         let line = |(icon, verdict)| {
@@ -234,6 +246,7 @@ impl FullSummary<'_> {
             effort.map(|it| format!("the harness used {:.0} % of {} cores", 100.0 * it.share(), it.cores)),
             1,
         );
+        screen.row("jobs", self.jobs_line(), 2);
         // These would push a violation off the screen, and an injected fault explains them.
         let is_brief = self.results.verdict == Verdict::Invalid && !self.overview.faults.is_empty();
         let Detail { outages, errors, .. } = screen.detail;

@@ -43,9 +43,12 @@ export class Client {
     return undefined;
   }
 
-  /** Closes the connection, also during an operation that timed out. @returns {unknown} */
+  /**
+   * Closes each property that has a `close` method, also during an operation that timed out.
+   * @returns {unknown}
+   */
   close() {
-    return undefined;
+    return Promise.allSettled(Object.values(this).map(async (value) => value?.close?.()));
   }
 
   /**

@@ -68,6 +68,8 @@ struct Hold {
     crashes: bool,
     /// The time until which the holder only renews, and the pause between those renewals.
     keeps: Option<(u64, u64)>,
+    /// Whether the option `hold` delays the release.
+    is_delayed: bool,
 }
 
 pub(super) struct LockGenerator {
@@ -230,7 +232,15 @@ impl Contender {
         let token = event.value.as_int().map_or_else(|| event.value["token"].clone(), Value::Int);
         // No RNG is available here, so the randomly drawn `pause` picks the number of steps.
         let steps_left = 1 + self.pause as u32 % steps.max(1);
-        let mut hold = Hold { token, steps_left, depth: 1, renews_first: false, crashes: false, keeps: None };
+        let mut hold = Hold {
+            token,
+            steps_left,
+            depth: 1,
+            renews_first: false,
+            crashes: false,
+            keeps: None,
+            is_delayed: false,
+        };
         match (self.behavior, lease) {
             (Behavior::Stalls(per_mille), Some(lease)) => {
                 hold.renews_first = per_mille % 2 == 0;
@@ -258,10 +268,20 @@ impl Contender {
         let is_free = |hold: &&mut Hold| !time.is_zero() && !hold.crashes && hold.keeps.is_none();
         let Some(hold) = self.hold.as_mut().filter(is_free) else { return };
         let until = grant.time.saturating_add(nanoseconds(time));
+        hold.is_delayed = true;
         match duration_ms(&grant.value["lease_ms"]).filter(|lease| can_renew && !lease.is_zero()) {
             Some(lease) => hold.keeps = Some((until, nanoseconds(lease.min(time)) / RENEWALS_PER_LEASE)),
             // The library renews the lock by itself, or it has no lease.
             None => self.due = self.due.max(until),
+        }
+    }
+
+    /// Undoes [`Contender::keep`].
+    fn stop_keeping(&mut self, now: u64) {
+        if let Some(hold) = self.hold.as_mut().filter(|hold| hold.is_delayed) {
+            hold.is_delayed = false;
+            hold.keeps = None;
+            self.due = self.due.min(now);
         }
     }
 }
@@ -271,6 +291,9 @@ impl Generator for LockGenerator {
         let mut soonest = None;
         for &thread in ctx.free {
             let Thread::Client(number) = thread else { continue };
+            if self.grants.has_load_ended() {
+                self.contender(number).stop_keeping(ctx.time);
+            }
             while self.contender(number).due <= ctx.time {
                 if let Some(op) = self.step(number, ctx.rng) {
                     return Next::Invoke(thread, op);

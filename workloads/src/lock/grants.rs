@@ -1,4 +1,4 @@
-//! What the grants of a run have contained, and which settings were without effect for that reason.
+//! What a run has seen of grants and of its load, and which settings were without effect for that reason.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -10,6 +10,7 @@ struct Seen {
     any: AtomicBool,
     lease: AtomicBool,
     token: AtomicBool,
+    end_of_load: AtomicBool,
 }
 
 /// A handle that the workload shares with its generator.
@@ -25,9 +26,17 @@ impl Grants {
         self.0.token.fetch_or(has("token") || grant.as_int().is_some(), Relaxed);
     }
 
+    pub(super) fn end_load(&self) {
+        self.0.end_of_load.store(true, Relaxed);
+    }
+
+    pub(super) fn has_load_ended(&self) -> bool {
+        self.0.end_of_load.load(Relaxed)
+    }
+
     /// Returns why a setting has had no effect, if so.
     pub(super) fn why_idle(&self, setting: &str, renews: bool) -> Option<&'static str> {
-        let Seen { any, lease, token } = &*self.0;
+        let Seen { any, lease, token, .. } = &*self.0;
         let has_lease = lease.load(Relaxed);
         match setting {
             _ if !any.load(Relaxed) => None,

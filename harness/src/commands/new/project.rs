@@ -90,18 +90,40 @@ impl Pipeline {
     }
 }
 
+/// The files that start and check a store.
+pub(super) const STORE: &[File] = &[
+    ("target.toml", include_str!("target.toml")),
+    ("suite.toml", include_str!("suite.toml")),
+    ("store.py", source!("examples/tiny-store/store.py")),
+];
+
+/// The files that start and check a service.
+pub(super) const SERVICE: &[File] = &[
+    ("target.toml", include_str!("service/target.toml")),
+    ("suite.toml", include_str!("service/suite.toml")),
+    ("worker.py", include_str!("service/worker.py")),
+    ("broker.py", include_str!("service/broker.py")),
+];
+
+/// Returns the client of [`SERVICE`].
+pub(super) fn submitter() -> Client {
+    Client {
+        source: ("submit.py", include_str!("service/submit.py")),
+        install: "python3 redis-server",
+        ..Language::Python.client()
+    }
+}
+
 /// Returns the path and content of each file. `place` is the project's path in its repository.
 pub(super) fn files(
     name: &str,
     place: &Path,
+    system: &[File],
     client: &Client,
     pipeline: Pipeline,
 ) -> Vec<(&'static str, String)> {
     let common = [
-        ("target.toml", include_str!("target.toml")),
-        ("suite.toml", include_str!("suite.toml")),
         ("hunt.toml", include_str!("hunt.toml")),
-        ("store.py", source!("examples/tiny-store/store.py")),
         (".gitignore", "/build\n/runs\n__pycache__\nnode_modules\n"),
         client.source,
     ];
@@ -114,8 +136,9 @@ pub(super) fn files(
             .replace("@hunt@", &quoted(&place.join("hunt.toml")))
             .replace("@dir@", &quoted(&Path::new(".").join(place)))
     };
-    common
+    system
         .iter()
+        .chain(&common)
         .chain(&client.support)
         .chain(pipeline.files())
         .map(|(path, text)| (*path, fill(text)))

@@ -34,8 +34,12 @@ pub(crate) fn test_clients(
         plan.nodes.join(", ")
     ));
     let runtime = backend.runtime()?;
-    let on_crash: OnCrash = Arc::new(|node, end, _| {
-        output::note(&format!("warning: the server of {node} ended ({})", end.status()))
+    let target = Arc::clone(&plan.target);
+    let on_crash: OnCrash = Arc::new(move |node, end, _| {
+        // A part with a restart policy may exit when the trial stops what it depends on.
+        if target.restart_policies(node).is_empty() {
+            output::note(&format!("warning: the server of {node} ended ({})", end.status()));
+        }
     });
     let (Environment { seats, links, keeper, .. }, _) = backend.create(
         &plan.keeping,

@@ -482,7 +482,7 @@ impl Phases<'_> {
         let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
         let end = began + self.plan.time_limit.as_nanos() as u64;
         let mut generator = UnderFaults::new(generator, status, end, self.plan);
-        let mut until_released = UntilReleased::new(&mut generator, blocking);
+        let mut until_released = UntilReleased::new(&mut generator, &*self.plan.workload, blocking);
         let loaded =
             load.run(&mut until_released, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
         if let Some(stopwatch) = stopwatch {

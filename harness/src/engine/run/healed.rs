@@ -93,7 +93,8 @@ impl Healed<'_> {
         let began = self.recorder.now();
         if clients > 0 {
             let at_rate = self.rate.apply(&mut until_serving, began, self.plan.recovery_limit);
-            load.run(&mut UntilReleased::new(at_rate, blocking), None, self.interrupt).await?;
+            let mut until_released = UntilReleased::new(at_rate, &*self.plan.workload, blocking);
+            load.run(&mut until_released, None, self.interrupt).await?;
         }
         let is_read_only = until_serving.served_at().is_some() && until_serving.is_read_only_since(began);
         if self.interrupt.is_raised() && (is_read_only || until_serving.served_at().is_none()) {

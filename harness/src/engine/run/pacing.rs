@@ -53,6 +53,7 @@ pub(super) struct UnderFaults<G> {
     is_over: bool,
     invoked_at: BTreeMap<Thread, u64>,
     rules: ProgressRules,
+    may_block: bool,
 }
 
 impl<G: Generator> UnderFaults<G> {
@@ -67,6 +68,7 @@ impl<G: Generator> UnderFaults<G> {
             is_over: false,
             invoked_at: BTreeMap::new(),
             rules: plan.progress(),
+            may_block: plan.has_client_program() && plan.workload.takes_turns(),
         }
     }
 
@@ -107,7 +109,10 @@ impl<G: Generator> Generator for UnderFaults<G> {
                 self.rules.observe(event.f.as_str());
             }
             EventType::Ok if self.rules.is_progress(event.f.as_str(), || &event.value) => {
-                self.status.note_success(self.invoked_at.get(&thread).copied().unwrap_or_default());
+                // An acquire that waits in a queue is granted long after it was sent.
+                let has_waited = self.may_block && event.f == *"acquire";
+                let invoked = self.invoked_at.get(&thread).copied().unwrap_or_default();
+                self.status.note_success(if has_waited { event.time } else { invoked });
             }
             EventType::Fail if event.f == *"acquire" && ErrorCause::is_contention(event) => {
                 self.status.note_refusal()

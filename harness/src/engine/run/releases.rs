@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use checkers::Event;
-use workloads::{Context, Generator, Next, Thread};
+use workloads::{Context, Generator, Next, Thread, Workload};
 
 use super::recovery::Holders;
 
@@ -64,28 +64,30 @@ impl Generator for SharedLoad {
 }
 
 /// Passes a phase through. After its end, holders go on for as long as a client waits.
-pub(super) struct UntilReleased<G> {
+pub(super) struct UntilReleased<'a, G> {
     phase: G,
+    workload: &'a dyn Workload,
     /// The load that `phase` wraps. `None` if no acquire can block.
     load: Option<SharedLoad>,
     is_over: bool,
 }
 
-impl<G> UntilReleased<G> {
-    pub(super) fn new(phase: G, load: Option<SharedLoad>) -> Self {
-        UntilReleased { phase, load, is_over: false }
+impl<'a, G> UntilReleased<'a, G> {
+    pub(super) fn new(phase: G, workload: &'a dyn Workload, load: Option<SharedLoad>) -> Self {
+        UntilReleased { phase, workload, load, is_over: false }
     }
 }
 
-impl<G: Generator> Generator for UntilReleased<G> {
+impl<G: Generator> Generator for UntilReleased<'_, G> {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        let Some(load) = &self.load else { return self.phase.next(ctx) };
         if !self.is_over {
             match self.phase.next(ctx) {
-                Next::Done => self.is_over = true,
+                Next::Done => self.workload.end_load(),
                 next => return next,
             }
         }
+        let Some(load) = &self.load else { return Next::Done };
+        self.is_over = true;
         load.next_of_holders(ctx)
     }
 

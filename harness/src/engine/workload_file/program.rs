@@ -6,6 +6,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 
 use nix::sys::signal::Signal;
+use results::internal::cause_line;
 use results::text::shorten;
 use serde::de::DeserializeOwned;
 use serving::internal::child::{Child, ChildError, ErrorLog, Errors, command_in};
@@ -63,15 +64,11 @@ fn error_lines(child: &Child) -> Vec<String> {
     child.errors.last_lines().iter().map(|line| shorten(&mask_urls(line), 200)).collect()
 }
 
-/// Appends to `problem` the line of standard error that most likely states its cause. Python prints
-/// that line after its stack trace, but Go, Java and Node.js before it.
+/// Appends to `problem` the line of standard error that most likely states its cause.
 pub(super) fn with_cause(child: &Child, problem: &str) -> String {
     let lines = error_lines(child);
-    let is_cause = |line: &&String| {
-        !line.starts_with([' ', '\t']) && ["Error", "Exception", "panic:"].iter().any(|it| line.contains(it))
-    };
-    match lines.iter().rfind(is_cause).or(lines.last()) {
-        Some(line) => format!("{problem} (standard error: {})", line.trim()),
+    match cause_line(lines.iter().map(String::as_str)) {
+        Some(line) => format!("{problem} (standard error: {line})"),
         None => problem.to_owned(),
     }
 }

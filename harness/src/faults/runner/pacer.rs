@@ -15,6 +15,7 @@ use std::time::Duration;
 use super::failover::{Failover, MIN_PATIENCE};
 use super::uptime::Uptime;
 use crate::faults::class::FaultClass;
+use crate::faults::fault::Fault;
 use crate::faults::schedule::Step;
 use crate::faults::selector::NodeSelector;
 
@@ -178,7 +179,8 @@ impl Pacer {
         let step = self.running.swap_remove(position);
         let class = step.fault.class();
         self.failover.note_healing(now);
-        self.healed.insert(class, Healed { planned_end_ms: end_ms(&step), at: now, served_at: None });
+        let served_at = hits_waiter(&step).then_some(now);
+        self.healed.insert(class, Healed { planned_end_ms: end_ms(&step), at: now, served_at });
         if took_effect && self.is_required(&step) {
             self.required_healed_at = Some(now);
             self.pacing.required.retain(|name| !step.is_named(name));
@@ -334,6 +336,14 @@ fn awaits_event(step: &Step) -> bool {
 fn leaves_no_majority(step: &Step) -> bool {
     matches!(step.fault.class(), FaultClass::Kill | FaultClass::Pause)
         && matches!(step.fault.selector(), Some(NodeSelector::Majority | NodeSelector::All))
+}
+
+/// A client that waits for a lock holds nothing, so the system has nothing to recover from.
+fn hits_waiter(step: &Step) -> bool {
+    match &step.fault {
+        Fault::PauseClient(fault) | Fault::KillClient(fault) => fault.during.as_deref() == Some("acquire"),
+        _ => false,
+    }
 }
 
 fn selects_recovering(step: &Step) -> bool {

@@ -7,6 +7,8 @@ use std::time::Duration;
 use machines::nodes::cluster::futures_all;
 use machines::nodes::node::{ProcessAction, ProcessState};
 use machines::nodes::{Answer, Cluster, NodeError, Task};
+use results::internal::cause_line;
+use results::text::shorten;
 use targets::internal::RestartPolicy;
 use tokio::time::{Instant, sleep};
 
@@ -21,6 +23,7 @@ const MAX_DELAY: Duration = Duration::from_secs(2);
 /// After a failure, a process must run twice as long as it did before, within these limits, to count as up.
 const MIN_TRIAL: Duration = Duration::from_secs(1);
 const MAX_TRIAL: Duration = Duration::from_secs(5);
+const MAX_QUOTE: usize = 200;
 /// The policies belong to no step.
 const NO_STEP: u64 = u64::MAX;
 
@@ -218,10 +221,15 @@ impl Restarts {
             let LastFailure { end, in_a_row, .. } = watched.failure.as_ref()?;
             Some(format!("{node} does not stay up: it exited {in_a_row} times in a row, last with {end}"))
         });
-        if failure.is_some() {
-            return failure;
+        if let Some(failure) = failure {
+            return Some(failure + &self.quote_log(node).await.unwrap_or_default());
         }
         let unready = self.cluster.status(node).await.err()?;
         Some(format!("{node} did not become ready again ({unready})"))
+    }
+
+    async fn quote_log(&self, node: &str) -> Option<String> {
+        let Answer::Done(tail) = self.cluster.perform(node, Task::LogTail).await.ok()? else { return None };
+        Some(format!(" (its log says: {})", shorten(cause_line(tail.as_str()?.lines())?, MAX_QUOTE)))
     }
 }

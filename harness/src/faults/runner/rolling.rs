@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use machines::nodes::Task;
-use results::internal::FailedUpgradeEvent;
+use results::internal::{CHANGED_OPTIONS, FailedUpgradeEvent};
 use results::nemesis::events::{Action, FaultEvent};
 use serde_json::{Value as Json, json};
 use targets::{ProcessSpec, TargetOptions};
@@ -157,8 +157,11 @@ impl FaultRunner {
         if after["pid"].is_null() || after["pid"] == before["pid"] {
             return Err(format!("{node} has no new server process"));
         }
-        self.upgrades.unconfirmed().remove(node);
-        Ok(json!({"node": node, "before": before, "after": after}))
+        let mut evidence = json!({"node": node, "before": before, "after": after});
+        if let Some(options) = self.upgrades.unconfirmed().remove(node) {
+            evidence[CHANGED_OPTIONS] = json!(options);
+        }
+        Ok(evidence)
     }
 
     /// Returns the pid of a node's server, and the version that it reports if the target can ask for it.

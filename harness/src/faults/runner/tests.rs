@@ -351,6 +351,7 @@ async fn faults_wait_for_log_and_recovery_triggers() {
     let log = fixture.dir.path().join("n1/server.log");
     let step = |id, after, node: &str| Step {
         within_ms: None,
+        among: None,
         id,
         at_ms: 0,
         for_ms: 20_000,

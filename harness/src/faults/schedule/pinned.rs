@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::{Value as Json, json};
 
 use super::*;
+use crate::faults::spec::FaultSpec;
 
 /// Translates former names, and rounds floats because `exp` and `ln` vary between platforms.
 fn normalized(value: Json) -> Json {
@@ -23,7 +24,8 @@ fn check(file: &str, faults: &str, seconds: u64, seed: u64) {
     let target =
         targets::internal::built_in_targets().into_iter().find(|target| target.name() == "raft-kv").unwrap();
     let options = ScheduleOptions {
-        faults: faults.split(' ').map(|fault| fault.parse().unwrap()).collect(),
+        faults: faults.split(' ').map(|fault| fault.parse::<FaultSpec>().unwrap().into()).collect(),
+        upgrades: 1,
         interval: Duration::from_secs(1),
         time_limit: Duration::from_secs(seconds),
         after: None,

@@ -1,5 +1,5 @@
 use super::*;
-use crate::faults::spec::NamedSpec;
+use crate::faults::spec::{FaultSpec, NamedSpec};
 
 fn nodes(n: usize) -> Vec<String> {
     (1..=n).map(|i| format!("n{i}")).collect()
@@ -7,7 +7,8 @@ fn nodes(n: usize) -> Vec<String> {
 
 fn options(faults: &[&str]) -> ScheduleOptions {
     ScheduleOptions {
-        faults: faults.iter().map(|f| f.parse().unwrap()).collect(),
+        faults: faults.iter().map(|f| f.parse::<FaultSpec>().unwrap().into()).collect(),
+        upgrades: 1,
         interval: Duration::from_secs(5),
         time_limit: Duration::from_secs(30),
         after: None,

@@ -195,8 +195,8 @@ fn impossible_faults_are_refused_with_a_remedy() {
         (existing("--faults network:reset(n1)@one"), "remove the selector"),
         (existing("--faults network --no-proxy"), "remove --no-proxy"),
         (existing(&in_turn(&dir, 100, &[network("lag", &["n1"], json!({"tamper": 0.5}))])), "`delay`"),
-        ("raft-kv --faults network:reset".to_owned(), "--endpoint"),
-        ("raft-kv --faults network:lag(client-0)".to_owned(), "--endpoint"),
+        ("raft-kv --backend simulated --faults network:reset".to_owned(), "TCP connections"),
+        ("raft-kv --backend simulated --faults network:lag(client-0)".to_owned(), "TCP connections"),
     ] {
         let ended = finish(dir.run(&args)).with_code(254);
         assert!(ended.stderr.contains(remedy), "{args}: {}", ended.stderr);

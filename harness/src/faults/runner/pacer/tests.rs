@@ -63,7 +63,8 @@ fn simulate(steps: Vec<Step>, seconds: u64, limits_downtime: bool, system: Syste
 
 fn drawn(faults: Vec<FaultSpec>, seconds: u64, interval: Duration, seed: u64) -> Vec<Step> {
     let options = ScheduleOptions {
-        faults,
+        faults: faults.into_iter().map(Into::into).collect(),
+        upgrades: 0,
         interval,
         time_limit: Duration::from_secs(seconds),
         after: None,

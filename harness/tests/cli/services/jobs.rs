@@ -1,0 +1,71 @@
+//! The project of `new --service`, from its lost job to the fix in the guide.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::{assert_says, installed, run};
+use crate::program::{TestDir, finish, stormglass};
+use crate::verdicts::dir_with_redis;
+
+const CRASHES: &str =
+    "mailer/target.toml --faults crash@worker --when job --fault-interval 1s -t 2s -r 20 -c 2";
+
+fn project() -> Option<TestDir> {
+    let dir = dir_with_redis()?;
+    let mut new = stormglass(["new", "mailer", "--service", "--ci", "none"]);
+    new.current_dir(dir.path());
+    finish(new).with_code(0);
+    Some(dir)
+}
+
+/// Replaces the worker's function `serve`.
+fn serve_with(dir: &TestDir, function: &str) {
+    let worker = fs::read_to_string(dir.path().join("mailer/worker.py")).unwrap();
+    let (head, rest) = worker.split_once("def serve").unwrap();
+    let main = &rest[rest.find("if __name__").unwrap()..];
+    dir.file("mailer/worker.py", &format!("{head}{function}\n{main}"));
+}
+
+fn fix_of_the_guide() -> String {
+    let guide = include_str!("../../../../docs/own/services.md");
+    let block = guide.split("```").find(|block| block.starts_with("python\ndef serve")).unwrap();
+    block["python\n".len()..].to_owned()
+}
+
+#[test]
+fn worker_that_takes_a_job_for_good_loses_it_in_a_crash() {
+    let Some(dir) = project() else { return };
+    let ended = run(&dir, &format!("{CRASHES} --recovery-limit 5s")).with_code(1);
+    assert_says(&ended, "Acknowledged job was lost, after a crash of worker-");
+    assert_says(&ended, "Read the log of worker-");
+}
+
+#[test]
+fn fixed_worker_repeats_the_job_which_only_at_most_once_forbids() {
+    let Some(dir) = project() else { return };
+    serve_with(&dir, &fix_of_the_guide());
+    let ended = run(&dir, CRASHES).with_code(0);
+    assert_says(&ended, "0 unfinished");
+    assert_eq!(installed(&dir, "crash")[0]["value"]["at"], json!("worker"));
+    let ended = run(&dir, &format!("{CRASHES} --opt promise=at-most-once")).with_code(1);
+    assert_says(&ended, "twice");
+}
+
+#[test]
+fn worker_that_never_reconnects_is_stopped_delivery_and_no_loss() {
+    let Some(dir) = project() else { return };
+    let stalls = "def serve(broker, name):
+    try:
+        while True:
+            if answer := broker.call('BLPOP', 'jobs', 1):
+                work(answer[1])
+    except OSError:
+        import time
+        time.sleep(600)
+";
+    serve_with(&dir, stalls);
+    let line =
+        "mailer/target.toml --faults kill@broker --fault-interval 1s -t 2s -r 20 -c 2 --recovery-limit 5s";
+    assert_says(&run(&dir, line).with_code(3), "Delivery stopped");
+}
