@@ -69,6 +69,11 @@ pub(super) fn place<'a>(
             let seen = roles.contradicts.unwrap_or(seen);
             return (seen.ret_time.unwrap_or(seen.call_time), missed.unwrap_or(time));
         }
+        if anomaly(evidence) == "hung-operation" {
+            // The fault that made it hang began while it was waiting.
+            let timeout = record.plan.op_timeout_ms.unwrap_or(0).saturating_mul(1_000_000);
+            return (last.call_time, last.call_time.saturating_add(timeout));
+        }
         // The read with the largest gap is a late one. Faults after the first miss did not lose the write.
         let lost = roles.contradicts.filter(|_| anomaly(evidence) == "lost-write");
         let missed = lost.and_then(|it| record.same_result_since(it.ret?, last));

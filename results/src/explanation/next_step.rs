@@ -6,6 +6,7 @@ use checkers::Evidence;
 use checkers::internal::{AnomalyFacts, System};
 use checkers::registry::anomaly_name;
 
+use super::faults::Faults;
 use super::record::Record;
 use super::{Explanation, Role};
 use crate::evidence::roles::{Roles, Shape};
@@ -56,16 +57,10 @@ fn advice(record: &Record<'_>, evidence: &Evidence, shape: Shape<'_>, has_releas
     }
 }
 
-/// Returns the installed faults that were active at some time between `from` and `to`.
-fn active<'a>(record: &Record<'a>, from: u64, to: u64) -> impl Iterator<Item = &'a Attempt> + use<'a> {
-    let overlaps =
-        move |it: &&Attempt| it.time <= to && it.heal.as_ref().is_none_or(|heal| heal.time >= from);
-    record.log.attempts.iter().filter(|it| it.outcome == Outcome::Installed).filter(overlaps)
-}
-
 /// Returns what to check if the faults in the interval are all of a kind that has one usual bug.
 fn advice_on_faults(record: &Record<'_>, evidence: &Evidence, (from, to): (u64, u64)) -> Option<String> {
-    let faults: Vec<&Attempt> = active(record, from, to).filter(|it| !it.is_part_of_roll()).collect();
+    let faults: Vec<&Attempt> =
+        Faults::around(record, from, to, to).0.into_iter().map(|(it, _)| it).collect();
     let changed = distinct(faults.iter().flat_map(|it| it.changed_options()));
     if !changed.is_empty() && faults.iter().all(|it| it.class == "rolling") {
         let change = clean(&list(&changed), 200);
@@ -82,7 +77,8 @@ fn advice_on_faults(record: &Record<'_>, evidence: &Evidence, (from, to): (u64, 
 /// Returns the nodes of a service whose logs may show the cause. Clients see only the role that serves them, so these
 /// are the nodes that failed meanwhile, or else those that run the user's code.
 fn suspects(record: &Record<'_>, from: u64, to: u64) -> Vec<String> {
-    let faults = active(record, from, to);
+    let overlaps = |it: &&Attempt| it.time <= to && it.heal.as_ref().is_none_or(|heal| heal.time >= from);
+    let faults = record.log.attempts.iter().filter(|it| it.outcome == Outcome::Installed).filter(overlaps);
     let crashes = record.log.crashes.iter().filter(|crash| (from..=to).contains(&crash.time));
     let mut nodes = distinct(faults.flat_map(|it| it.nodes.clone()).chain(crashes.map(|it| it.node.clone())));
     nodes.retain(|node| record.plan.nodes.contains(node));

@@ -26,6 +26,8 @@ const MAX_KNOWN_CONNECTIONS: usize = 10_000;
 /// What happens to a connection.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum ConnectionEffect {
+    /// Nothing passes, and no end is told.
+    Cut,
     /// A request or a reply is lost, and both ends see a reset.
     Reset,
     /// The server sees a reset, and the client nothing until the fault is healed.
@@ -140,6 +142,10 @@ impl ConnectionFaults {
         let mut applying =
             faults.values_mut().filter(|it| it.fault.links.contains(&(link.source, link.destination)));
         applying.any(|active| match active.fault.effect {
+            ConnectionEffect::Cut => {
+                active.count("segments_dropped");
+                true
+            }
             ConnectionEffect::Reset => active.reset(link, &segment, queued),
             ConnectionEffect::HalfOpen => active.leave_half_open(link, &segment, queued),
             ConnectionEffect::Late(delay) => active.hold(link, &segment, frame, delay),

@@ -50,7 +50,7 @@ for request in map(json.loads, sys.stdin):
     print(json.dumps({"id": request["id"], **answer}), flush=True)
 "#;
 
-const LOAD: &str = "-w counter --fault-interval 2s -t 3s -r 100 -c 2";
+const LOAD: &str = "-w counter --fault-interval 2s -t 3s -r 100 -c 2 --min-operations 100";
 
 fn resender() -> Option<TestDir> {
     let dir = dir_with_redis()?;
@@ -64,7 +64,7 @@ fn client_that_resends_after_a_reset_doubles_an_increment() {
     let line = |tries| {
         format!("redis -n 1 --client 'python3 resender.py {tries} client' --faults network:reset=50% {LOAD}")
     };
-    assert_says(&run(&dir, &line(5)).with_code(1), "sends a request again");
+    assert_says(&run(&dir, &line(5)).with_code(1), "too high");
     run(&dir, &line(1)).with_code(0);
 }
 

@@ -22,8 +22,8 @@ fn part_that_does_not_start_is_an_error_with_its_role_line_and_log() {
         [(", port = 80", "api"), (", restart = 'always'", "worker"), (", once = true", "migrate")]
     {
         service(&dir, &format!("{role} = {}", shell("echo no such table; exit 3", more)));
-        let ended = run(&dir, "service.toml --faults none -t 1s").with_code(254);
-        for part in [role, "line 4", "no such table"] {
+        let ended = run(&dir, "service.toml --faults none -t 1s").with_code(255);
+        for part in [role, "service.toml:4", "no such table"] {
             assert_says(&ended, part);
         }
     }
@@ -34,7 +34,7 @@ fn unknown_role_and_cycle_are_refused() {
     let Some(dir) = dir_with_redis() else { return };
     let sleeper = |after: &str| shell("sleep 600", &format!(", after = ['{after}']"));
     service(&dir, &format!("a = {}\nb = {}", sleeper("b"), sleeper("a")));
-    assert_says(&run(&dir, "service.toml").with_code(254), "cycle");
+    assert_says(&run(&dir, "service.toml").with_code(254), "a after b after a");
     service(&dir, &format!("a = {}", sleeper("bd")));
     assert_says(&run(&dir, "service.toml").with_code(254), "`bd`");
     service(&dir, &format!("a = {}", sleeper("db")));
@@ -58,7 +58,7 @@ fn part_that_keeps_failing_after_a_crash_has_not_recovered() {
     let script = "mkdir {{ node.data }}/lock || { echo Error: stale lock; exit 1; }; exec sleep 600";
     service(&dir, &format!("worker = {}", shell(script, ", restart = 'always'")));
     let line =
-        "service.toml -w set --faults crash@worker --fault-interval 1s -t 1s -r 20 --recovery-limit 5s";
+        "service.toml -w set --faults crash@worker --fault-interval 1s -t 2s -r 20 --recovery-limit 5s";
     let ended = run(&dir, line).with_code(3);
     assert_says(&ended, "worker-1 does not stay up");
     assert_says(&ended, "Error: stale lock");

@@ -104,6 +104,7 @@ impl Degradation {
         let delay = self.conditions.delay.map(|delay| Duration::from_micros(delay.mean_us));
         let (effect, share) = match self.variety.as_str() {
             _ if links.is_empty() || !self.clients.is_empty() => return None,
+            CUT => (ConnectionEffect::Cut, 1.0),
             RESET => (ConnectionEffect::Reset, self.loss()),
             HALF_OPEN => (ConnectionEffect::HalfOpen, self.loss()),
             LATE => (ConnectionEffect::Late(delay), self.conditions.reorder),
