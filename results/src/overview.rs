@@ -249,12 +249,29 @@ fn warnings(results: &RunResults, log: &NemesisLog, addresses: &Addresses) -> Ve
     let of_checkers = results.checkers.0.iter().filter_map(|(_, result)| result.details.get("warning"));
     let of_checkers = of_checkers.filter_map(|text| text.as_str().map(str::to_owned));
     let mut warnings = Vec::new();
+    let of_checkers = of_checkers.chain(untested_jobs(results, log));
     for text in left.chain(recorded).chain(of_checkers).map(|text| addresses.replace(&text)) {
         if !text.is_empty() && warnings.len() < MAX_WARNINGS && !warnings.contains(&text) {
             warnings.push(text);
         }
     }
     warnings
+}
+
+/// Warns if workers were killed only between their jobs, which loses nothing in any library.
+fn untested_jobs(results: &RunResults, log: &NemesisLog) -> Option<String> {
+    let checked = results.checker("jobs").filter(|it| it.verdict == checkers::Verdict::Valid)?;
+    let roles = results.plan().roles;
+    let runs_own_code = |node: &String| roles.iter().any(|role| role.is_own && role.nodes.contains(node));
+    let kills_worker = |it: &Attempt| {
+        it.outcome == Outcome::Installed
+            && matches!(it.class.as_str(), "kill" | "crash")
+            && it.nodes.iter().any(runs_own_code)
+    };
+    let count = |name: &str| checked.details.get(name)?.as_u64();
+    let has_hit_job = count("interrupted_count")? + count("repeated_count")? > 0;
+    (!has_hit_job && log.attempts.iter().any(kills_worker))
+        .then(|| "no kill interrupted a job; add `--when job` to kill workers inside one".to_owned())
 }
 
 /// The Unix time in ms at which a run's clock started. Runs of version 0.1 did not record it.

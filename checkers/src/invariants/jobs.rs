@@ -45,8 +45,8 @@ const NAME: &str = "jobs";
 const SUBMIT: &str = "submit";
 const PENDING: &str = "pending";
 
-const NO_REPORTS: &str = "no worker reported a job; check that the workers run, and that the job function calls \
-                          the helper, as in `with stormglass.job(id):`";
+const NO_REPORTS: &str = "no worker reported a job; check that the workers start in time, and that the job \
+                          function calls the helper, as in `with stormglass.job(id):`";
 
 /// What a job queue promises for each acknowledged job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -61,10 +61,10 @@ pub(super) const POSITIONS: Advice =
     check("whether a consumer's position moves past messages that it did not receive");
 pub(super) const KEPT_JOBS: Advice = Advice { alone: LATE_ACKS, replicated: LATE_ACKS };
 const LATE_ACKS: [&str; 2] = [
-    "that a worker acknowledges a job or marks its key only after the work, and that the broker's persistence \
+    "that the broker keeps a job from the moment it hands it out until the work is done, and that its persistence \
      keeps every job that it accepted",
-    "that a worker acknowledges a job or marks its key only after the work, and that the broker syncs a job to \
-     disk before it accepts it",
+    "that the broker keeps a job from the moment it hands it out until the work is done, and that it syncs a job \
+     to disk before it accepts it",
 ];
 pub(super) const DROPPED_EVENTS: Advice =
     check("whether the server drops events for a slow watcher or during a change of leader")

@@ -91,7 +91,7 @@ pub use events::record;
 pub(crate) use events::record_event;
 use expected_crashes::{CrashScope, ExpectedCrashes};
 pub(crate) use file_points::{CALL, FILE_OPERATIONS, POINT};
-pub(crate) use job_gate::JobGate;
+use job_gate::JobGate;
 use link_faults::LinkFaults;
 pub(crate) use load::{Delays, LoadStatus};
 use membership::Members;
@@ -145,7 +145,7 @@ pub struct FaultRunner {
     own_connections: Option<ConnectionFaults>,
     processes: Arc<Processes>,
     pub(crate) restarts: Restarts,
-    pub(crate) jobs: Arc<JobGate>,
+    pub(crate) jobs: JobGate,
     named_processes: NamedProcesses,
     node_faults: NodeFaults,
     members: Members,
@@ -181,7 +181,7 @@ impl FaultRunner {
             connections: links.proxy().map(|proxy| ConnectionFaults::new(proxy, &links, &cluster)),
             own_connections: None,
             restarts: Restarts::new(Arc::clone(&cluster), Arc::clone(&processes)),
-            jobs: Arc::default(),
+            jobs: JobGate::default(),
             link_faults: LinkFaults::new(links, cluster.adapter().about().has_independent_servers),
             node_faults: NodeFaults::new(
                 Arc::clone(&cluster),

@@ -13,17 +13,20 @@ pub(super) fn amend(record: &Record<'_>, explanation: &mut Explanation) {
     let Some(wait) = FinalWaitEvent::of(record.log) else { return };
     let withdrawn = record.results.checkers.0.iter().find_map(|(_, result)| Unproven::of_result(result));
     let has_crash = record.log.crashes.iter().any(|crash| crash.excuse.is_none());
+    let has_jobs = record.results.checker("jobs").is_some();
     match explanation.outcome {
         Outcome::Violation if rests_on(&wait, record, explanation) => explanation.notes.push(format!(
-            "This result rests on a wait: the run kept reading for {:.1} s, and nothing arrived in the last \
-             {:.1} s. {LONGER_WAIT}",
-            wait.seconds, wait.quiet_seconds
+            "This result rests on a wait: the run {} for {:.1} s, and nothing arrived in the last {:.1} s. \
+             {LONGER_WAIT}",
+            if has_jobs { "waited" } else { "kept reading" },
+            wait.seconds,
+            wait.quiet_seconds
         )),
         Outcome::NotRecovered if wait.delivery_stopped => {
             "Delivery stopped".clone_into(&mut explanation.title);
-            let stop = match record.results.checker("jobs") {
-                Some(_) => "The system accepted jobs after healing, but no worker started any of them",
-                None => {
+            let stop = match has_jobs {
+                true => "The system accepted jobs after healing, but no worker started any of them",
+                false => {
                     "The queue answered its clients, but delivered no element that was sent after healing"
                 }
             };

@@ -267,7 +267,7 @@ impl Phases<'_> {
         // These tasks end with the phases.
         let mut background = JoinSet::new();
         if let Some(jobs) = self.jobs {
-            background.spawn_on(Arc::clone(jobs).receive(Arc::clone(&self.runner.jobs)), fault_runtime);
+            background.spawn_on(Arc::clone(jobs).receive(Arc::clone(self.runner)), fault_runtime);
             if self.plan.target.name() == "reference" {
                 background.spawn_on(jobs::reference::relay(self.clients(), Arc::clone(jobs)), fault_runtime);
             }
@@ -481,7 +481,7 @@ impl Phases<'_> {
         let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
         let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
         let end = began + self.plan.time_limit.as_nanos() as u64;
-        let mut generator = UnderFaults::new(generator, status, end, self.plan);
+        let mut generator = UnderFaults::new(generator, status, end, self.plan, self.jobs.cloned());
         let mut until_released = UntilReleased::new(&mut generator, &*self.plan.workload, blocking);
         let loaded =
             load.run(&mut until_released, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;

@@ -24,7 +24,7 @@ use workloads::Capability;
 
 use crate::engine::plan::Plan;
 use crate::faults::JobPoint;
-use crate::faults::runner::{JobGate, record_event};
+use crate::faults::runner::{FaultRunner, record_event};
 use crate::recorder::Recorder;
 
 /// The variable that tells a node's processes where to report.
@@ -114,9 +114,9 @@ impl JobReports {
     }
 
     /// Receives reports until the future is dropped.
-    pub(super) async fn receive(self: Arc<Self>, gate: Arc<JobGate>) {
+    pub(super) async fn receive(self: Arc<Self>, runner: Arc<FaultRunner>) {
         let inboxes = std::mem::take(&mut *self.inboxes.lock().unwrap_or_else(PoisonError::into_inner));
-        let all = inboxes.into_iter().map(|inbox| self.accept(inbox, &gate));
+        let all = inboxes.into_iter().map(|inbox| self.accept(inbox, &runner));
         for result in machines::nodes::cluster::futures_all(all).await {
             if let Err(error) = result {
                 tracing::error!(%error, "cannot receive the reports of workers");
@@ -124,13 +124,13 @@ impl JobReports {
         }
     }
 
-    async fn accept(self: &Arc<Self>, inbox: Inbox, gate: &Arc<JobGate>) -> io::Result<()> {
+    async fn accept(self: &Arc<Self>, inbox: Inbox, runner: &Arc<FaultRunner>) -> io::Result<()> {
         let listener = TcpListener::from_std(inbox.listener)?;
         let mut attempts = JoinSet::new();
         loop {
             match listener.accept().await {
                 Ok((stream, sender)) if inbox.senders.contains(&sender.ip()) => {
-                    attempts.spawn(Arc::clone(self).follow(stream, inbox.node.clone(), Arc::clone(gate)));
+                    attempts.spawn(Arc::clone(self).follow(stream, inbox.node.clone(), Arc::clone(runner)));
                 }
                 Ok(_) => {}
                 Err(_) => sleep(ACCEPT_PAUSE).await,
@@ -140,7 +140,7 @@ impl JobReports {
     }
 
     /// Follows one attempt. A failed write needs no handling, because the next read shows the worker's end.
-    async fn follow(self: Arc<Self>, stream: TcpStream, node: String, gate: Arc<JobGate>) {
+    async fn follow(self: Arc<Self>, stream: TcpStream, node: String, runner: Arc<FaultRunner>) {
         let _ = stream.set_nodelay(true);
         let mut worker = BufReader::new(stream);
         let Some(line) = read_line(&mut worker).await else { return };
@@ -150,7 +150,7 @@ impl JobReports {
         let attempt = self.attempts.fetch_add(1, Relaxed) + 1;
         let event = |state| JobEvent { job, attempt, node: node.clone(), state };
         self.record(&event(JobState::Started));
-        gate.pass(JobPoint::Start, &node, job).await;
+        runner.jobs.pass(JobPoint::Start, &node, job).await;
         sleep(self.duration).await;
         let _ = worker.write_all(b"ok\n").await;
 
@@ -166,8 +166,11 @@ impl JobReports {
             }
         };
         self.record(&event(state));
+        if state == JobState::Done {
+            runner.restarts.note_work(&node);
+        }
         if state != JobState::Died {
-            gate.pass(JobPoint::End, &node, job).await;
+            runner.jobs.pass(JobPoint::End, &node, job).await;
             let _ = worker.write_all(b"ok\n").await;
         }
     }

@@ -12,6 +12,7 @@ use serde_json::json;
 use targets::internal::ErrorCause;
 use workloads::{Context, Generator, Next, Thread};
 
+use super::jobs::JobReports;
 use crate::engine::plan::Plan;
 use crate::faults::runner::{self, Delays, LoadStatus, Pacing};
 use crate::faults::{FaultRunner, Schedule};
@@ -54,10 +55,18 @@ pub(super) struct UnderFaults<G> {
     invoked_at: BTreeMap<Thread, u64>,
     rules: ProgressRules,
     may_block: bool,
+    /// No success counts before the first job has started, because workers may still be starting.
+    jobs: Option<Arc<JobReports>>,
 }
 
 impl<G: Generator> UnderFaults<G> {
-    pub(super) fn new(load: G, status: Arc<LoadStatus>, end: u64, plan: &Plan) -> Self {
+    pub(super) fn new(
+        load: G,
+        status: Arc<LoadStatus>,
+        end: u64,
+        plan: &Plan,
+        jobs: Option<Arc<JobReports>>,
+    ) -> Self {
         UnderFaults {
             load,
             status,
@@ -69,6 +78,7 @@ impl<G: Generator> UnderFaults<G> {
             invoked_at: BTreeMap::new(),
             rules: plan.progress(),
             may_block: plan.has_client_program() && plan.workload.takes_turns(),
+            jobs,
         }
     }
 
@@ -108,6 +118,7 @@ impl<G: Generator> Generator for UnderFaults<G> {
                 self.invoked_at.insert(thread, event.time);
                 self.rules.observe(event.f.as_str());
             }
+            EventType::Ok if self.jobs.as_ref().is_some_and(|jobs| !jobs.has_any()) => {}
             EventType::Ok if self.rules.is_progress(event.f.as_str(), || &event.value) => {
                 // An acquire that waits in a queue is granted long after it was sent.
                 let has_waited = self.may_block && event.f == *"acquire";

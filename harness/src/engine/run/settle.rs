@@ -99,6 +99,8 @@ impl<'a> Settled<'a> {
             match self.cluster.server_state(name).await {
                 _ if exempt.contains(name) => {}
                 Ok(look) if look.running => running.push(address.clone()),
+                // The recovery has shown that it stays up. It may still exit and be restarted at any time.
+                _ if !self.cluster.adapter().restart_policies(name).is_empty() => {}
                 _ => down = Some(name),
             }
         }

@@ -191,6 +191,13 @@ impl Restarts {
         }
     }
 
+    /// Notes that a node has done useful work, so that its last exit was no failure to start.
+    pub(crate) fn note_work(&self, node: &str) {
+        if let Some(watched) = self.nodes().get_mut(node) {
+            watched.failure = None;
+        }
+    }
+
     /// Returns the nodes that have failed and have not stayed up since.
     pub(crate) fn failing(&self) -> Vec<String> {
         self.nodes()

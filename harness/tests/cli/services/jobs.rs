@@ -53,6 +53,23 @@ fn fixed_worker_repeats_the_job_which_only_at_most_once_forbids() {
 }
 
 #[test]
+fn worker_that_exits_after_a_few_jobs_is_correct() {
+    let Some(dir) = project() else { return };
+    // Some libraries also replace the standard output before they import the job function.
+    let recycles = "def serve(broker, name):
+    sys.stdout = None
+    import importlib
+    importlib.reload(stormglass)
+    broker.socket.settimeout(None)
+    for _ in range(5):
+        work(broker.call('BLPOP', 'jobs', 0)[1])
+    sys.exit(1 if name == 'worker-1' else 0)
+";
+    serve_with(&dir, recycles);
+    run(&dir, "mailer/target.toml --faults none -t 2s -r 20 -c 2 --min-operations 40").with_code(0);
+}
+
+#[test]
 fn worker_that_never_reconnects_is_stopped_delivery_and_no_loss() {
     let Some(dir) = project() else { return };
     let stalls = "def serve(broker, name):
