@@ -175,8 +175,7 @@ impl PreparedBackend {
         };
         Ok(backend
             .create(
-                &Keeping::new(true),
-                &[],
+                (&Keeping::new(true), &[]),
                 nodes,
                 &current(on_crash),
                 runtime,

@@ -21,6 +21,7 @@
 //! | `job_gate` | holds a worker inside a job |
 //! | `clients` | killed and paused client processes |
 //! | `failpoints` | crashes servers at named points |
+//! | `final_healing` | ends every fault after the load |
 //! | [`expected_crashes`] | which crashes a fault explains |
 //! | `outcome`, `events` | the results of injecting and healing, and their history events |
 
@@ -36,6 +37,7 @@ pub mod expected_crashes;
 mod failover;
 mod failpoints;
 mod file_points;
+mod final_healing;
 mod job_gate;
 mod link_faults;
 mod load;
@@ -58,15 +60,12 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use machines::nodes::cluster::{StartError, futures_all};
-use machines::nodes::links::{LinkCheck, LinkError, Links};
+use machines::nodes::links::{LinkError, Links};
 use machines::nodes::{Answer, Cluster, Task};
 use network::Partition;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use results::nemesis::events::{
-    Action, ClockOffsetsEvent, EventOutcome, FaultEvent, NodeExcludedEvent, Payload,
-};
+use results::nemesis::events::{Action, ClockOffsetsEvent, EventOutcome, NodeExcludedEvent, Payload};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 use targets::TargetOptions;
@@ -91,6 +90,7 @@ pub use events::record;
 pub(crate) use events::record_event;
 use expected_crashes::{CrashScope, ExpectedCrashes};
 pub(crate) use file_points::{CALL, FILE_OPERATIONS, POINT};
+pub use final_healing::Unhealed;
 use job_gate::JobGate;
 use link_faults::LinkFaults;
 pub(crate) use load::{Delays, LoadStatus};
@@ -112,19 +112,6 @@ const ROLL_AFTER: Duration = Duration::from_millis(4);
 const CLOCK_SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
 const NO_PRIMARY: &str = "no node reports being primary";
-
-/// The problems that remain after [`FaultRunner::heal_all`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Unhealed {
-    /// Failures of the harness, such as links that are still blocked or processes that are still
-    /// stopped.
-    pub ours: Vec<String>,
-    /// Failures of the system under test: servers that do not start or rejoin.
-    pub servers: Vec<String>,
-    /// The nodes whose servers stay down because a fault damaged their files. The system is not to
-    /// blame.
-    pub lost: Vec<String>,
-}
 
 /// A fault that is starting or healing.
 #[derive(Clone)]
@@ -348,62 +335,6 @@ impl FaultRunner {
         }
     }
 
-    /// Heals all faults: opens every link, and resumes or starts every server. Records the evidence and
-    /// returns the remaining problems.
-    pub async fn heal_all(&self) -> Unhealed {
-        let mut unhealed = Unhealed::default();
-        for connections in self.connections.iter().chain(&self.own_connections) {
-            connections.end_all().await;
-        }
-        let links = all_open(self.partitions.end_all().await, "blocked", &mut unhealed);
-        let link_conditions = all_open(self.link_faults.end_all().await, "degraded", &mut unhealed);
-        unhealed.ours.extend(self.node_faults.end_all().await);
-        unhealed.ours.extend(self.commands.end_all().await);
-        unhealed.ours.extend(self.named_processes.end_all().await);
-        self.processes.forget_all();
-        let names = self.cluster.names();
-        for resumed in futures_all(names.iter().map(|name| self.cluster.perform(name, Task::Resume))).await {
-            unhealed.ours.extend(resumed.err().map(|error| error.to_string()));
-        }
-        // A removed node can only join a cluster that has a quorum. A node whose removal is unconfirmed
-        // may be part of that quorum, so it is started with the members.
-        if !self.members.absent().is_empty() {
-            let others = names.iter().filter(|name| !self.members.is_removed(name));
-            // Failed starts are retried and reported below.
-            let _ = futures_all(others.map(|name| self.processes.start_one(name))).await;
-            unhealed.servers.extend(self.members.end_all().await);
-        }
-        let mut running = Vec::new();
-        let started = futures_all(names.iter().map(|name| self.processes.start_one(name))).await;
-        for (name, started) in names.iter().zip(started) {
-            match started {
-                Ok(evidence) => running.push(evidence),
-                Err(failed) => match (&failed.error, self.expected_crashes.damage_reason(name)) {
-                    (StartError::Ours(error), _) => unhealed.ours.push(error.to_string()),
-                    (StartError::Server(error), Some(why)) => {
-                        running.push(json!({"node": name, "stays_down": error.reason, "because": why}));
-                        unhealed.lost.push(name.clone());
-                    }
-                    (StartError::Server(error), None) if self.restarts.has_policy(name) => {
-                        running.push(json!({"node": name, "left_to_its_policy": error.reason}));
-                    }
-                    (StartError::Server(_), None) => unhealed.servers.push(failed.line()),
-                },
-            }
-        }
-        self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).clear();
-        let healed = unhealed.ours.is_empty() && unhealed.servers.is_empty();
-        let outcome = if healed { EventOutcome::Healed } else { EventOutcome::Indeterminate };
-        let errors: Vec<&String> = unhealed.ours.iter().chain(&unhealed.servers).collect();
-        let evidence = json!({
-            "links": links, "weather": link_conditions, "processes": running, "troubles": errors
-        });
-        let kind = Some("everything".to_owned());
-        let event = FaultEvent { action: Some(Action::Heal), kind, ..FaultEvent::default() };
-        self.note("heal", &event, outcome, evidence);
-        unhealed
-    }
-
     /// Keeps a fault active until `end`, driving crash loops and moving partitions. `again` counts
     /// repeated kills.
     async fn hold_until(&self, end: Instant, step: &Step, fault: &Fault, again: &mut u64) {
@@ -602,22 +533,6 @@ impl FaultRunner {
 
     fn note(&self, f: &str, value: &impl Serialize, outcome: EventOutcome, evidence: Json) {
         record(&self.recorder, f, json!(value), Some(outcome.name()), Some(evidence));
-    }
-}
-
-/// Returns the evidence of restoring all links, and adds any failure to `unhealed`.
-fn all_open(found: Result<LinkCheck, LinkError>, how: &str, unhealed: &mut Unhealed) -> Json {
-    match found {
-        Ok(check) => {
-            if !check.holds {
-                unhealed.ours.push(format!("links are still {how} after healing"));
-            }
-            check.evidence
-        }
-        Err(LinkError::Cannot(reason) | LinkError::Failed(reason)) => {
-            unhealed.ours.push(format!("cannot restore the links: {reason}"));
-            json!({"error": reason})
-        }
     }
 }
 

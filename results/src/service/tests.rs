@@ -153,7 +153,7 @@ fn progress_depends_on_workload() {
 
 #[test]
 fn coverage_says_that_the_only_server_was_down() {
-    let service = Service { is_single_server: true, ..run("w--w", &[kill(1, 3, &["n1"])]) };
+    let service = Service { hits_single_server: true, ..run("w--w", &[kill(1, 3, &["n1"])]) };
     let mut coverage = Coverage {
         verdict: CoverageVerdict::Sufficient,
         ..Coverage::of(&history(""), &Requirements::of_file())

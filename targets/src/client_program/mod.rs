@@ -45,6 +45,10 @@ use shared::Session;
 pub const PROTOCOL: u32 = 1;
 /// The error of an operation that was not sent, because the program has not answered `hello` yet.
 pub const STILL_STARTING: &str = "the client is still starting";
+/// The error with which a run ends an operation that has no answer.
+const TIMEOUT: &str = "timeout";
+/// Reports count an error that takes nearly three quarters of the timeout as a call that hangs.
+const HANGING_SHARE: f64 = 0.74;
 /// The pause after a failed start, which prevents a tight restart loop.
 const RESTART_PAUSE: Duration = Duration::from_millis(50);
 /// How long [`ExternalClient::try_to_start`] waits for the program to become ready.
@@ -274,6 +278,7 @@ impl Client for ExternalClient {
         }
         let starting = self.running.as_ref().is_none_or(|running| !running.is_ready()).then(Instant::now);
         let programs = Arc::clone(&self.programs);
+        let (op_timeout, patience) = (self.op_timeout, self.op_timeout.mul_f64(HANGING_SHARE));
         let running = match self.ready().await {
             Ok(running) => running,
             Err(reason) => return Outcome::Fail(Value::from(reason)),
@@ -285,6 +290,11 @@ impl Client for ExternalClient {
                 op.f
             ));
         }
+        // A call that has only the rest of a timeout after a slow start must not count as one that hangs.
+        if startup > op_timeout.saturating_sub(patience) {
+            ErrorCause::ClientDown.declare(TIMEOUT);
+        }
+        let sent = Instant::now();
         let answer = match running {
             Running::Alone(process) if process.handle.has_lost(op) => {
                 return Outcome::Fail(Value::from(lock_lost().reason));
@@ -307,6 +317,10 @@ impl Client for ExternalClient {
         self.has_state = self.has_state || (Request::of(op).is_none() && workloads::Action::of(op).is_none());
         self.node = answer.node.as_deref().map(Name::from);
         let error = || answer.error.clone().unwrap_or_else(|| Value::from("the client gave no reason"));
+        let only_seems_slow = sent.elapsed() < patience && startup + sent.elapsed() >= patience;
+        if answer.kind != Kind::Ok && only_seems_slow {
+            ErrorCause::ClientDown.declare(error());
+        }
         match answer.kind {
             Kind::Fail if answer.is_contention() => Outcome::Fail(ErrorCause::Contention.declare(error())),
             Kind::Fail => programs.rules.of_failure(op, error()),

@@ -42,8 +42,7 @@ pub(crate) fn test_clients(
         }
     });
     let (Environment { seats, links, keeper, .. }, _) = backend.create(
-        &plan.keeping,
-        plan.target.roles(),
+        (&plan.keeping, plan.target.roles()),
         &nodes,
         &on_crash,
         &runtime,

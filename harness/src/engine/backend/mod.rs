@@ -168,7 +168,7 @@ impl PreparedBackend {
         }
     }
 
-    /// Creates the nodes and links, with addresses that suit a kept cluster. `nodes` has each node's name and the
+    /// Creates the nodes and links, with addresses that suit a kept cluster and the roles. `nodes` has each node's name and the
     /// absolute path of its local directory. `began` is the start of the run's clock. Simulated nodes come with
     /// their [`Simulation`].
     ///
@@ -176,8 +176,7 @@ impl PreparedBackend {
     /// Fails if the backend fails or the run is interrupted. Everything created so far is removed.
     pub(crate) fn create(
         self,
-        keeping: &Keeping,
-        roles: &[targets::internal::Role],
+        (keeping, roles): (&Keeping, &[targets::internal::Role]),
         nodes: &[(String, PathBuf)],
         on_crash: &OnCrash,
         runtime: &Runtime,

@@ -78,8 +78,7 @@ pub(super) fn perform(
         plan.nodes.iter().map(|name| Ok((name.clone(), storage.node_dir(name)?))).collect();
     let created = nodes.and_then(|nodes| {
         backend.create(
-            &plan.keeping,
-            plan.target.roles(),
+            (&plan.keeping, plan.target.roles()),
             &nodes,
             &on_crash,
             &runtime,

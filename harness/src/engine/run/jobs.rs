@@ -150,8 +150,9 @@ impl JobReports {
         let attempt = self.attempts.fetch_add(1, Relaxed) + 1;
         let event = |state| JobEvent { job, attempt, node: node.clone(), state };
         self.record(&event(JobState::Started));
-        runner.jobs.pass(JobPoint::Start, &node, job).await;
+        // A library may acknowledge a job a moment after its start, so a fault waits for the middle of the job.
         sleep(self.duration).await;
+        runner.jobs.pass(JobPoint::Start, &node, job).await;
         let _ = worker.write_all(b"ok\n").await;
 
         let state = match read_line(&mut worker).await.as_deref() {

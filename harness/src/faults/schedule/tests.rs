@@ -165,7 +165,7 @@ fn named_faults_leave_other_tracks_alone_and_upgrade_once() {
     let mut all = standard.clone();
     for text in ["command:a@one", "drill:b", "rolling:upgrade", "pause@clients", "pause:proxy"] {
         let spec = NamedSpec::parse(text).unwrap().or_else(|| NamedSpec::parse_process(text).unwrap());
-        all.faults.push(FaultSpec::Named(spec.unwrap()));
+        all.faults.push(FaultSpec::Named(spec.unwrap()).into());
     }
     let standard_steps = |schedule: Schedule| -> Vec<Step> {
         let steps = schedule.steps.into_iter().filter(|step| step.fault.is_standard());
