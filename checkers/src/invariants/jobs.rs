@@ -163,11 +163,14 @@ impl Jobs {
         if self.promise == JobPromise::AtMostOnce || job.acknowledged == NONE || life.finish.is_some() {
             return None;
         }
-        let is_only_skipped = attempts.iter().all(|attempt| attempt.state == JobState::Skipped);
+        let is_only_skipped =
+            attempts.iter().all(|it| matches!(it.state, JobState::Skipped | JobState::Aborted));
         Some(match (life.open, life.last) {
             (Some(open), _) => Problem::NeverEnded(open),
             (None, last) if job.is_listed => Problem::Held(last),
-            (None, Some(last)) if is_only_skipped => Problem::OnlySkipped(last),
+            (None, Some(last)) if is_only_skipped && last.state == JobState::Skipped => {
+                Problem::OnlySkipped(last)
+            }
             (None, last) => Problem::Lost(last),
         })
     }

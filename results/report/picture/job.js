@@ -17,6 +17,7 @@ const ENDS = {
   skipped: ["skipped", "ok optional"],
   failed: ["failed", "fail"],
   died: ["died", "info"],
+  aborted: ["died before its work", "info"],
 };
 
 /** @param {Run} data @param {Job} job @param {import("./scene.js").JobAttempt} attempt @returns {Mark} */
@@ -54,7 +55,7 @@ export function jobPicture(data, job) {
     rows: [...workers, ...waitRows(data, job)],
     focus: Math.max(0, ...marks.map(mark => mark.to - mark.from).filter(Number.isFinite)),
     notes: [
-      job.attempts.some(attempt => attempt.state === "died") && "An attempt that died is drawn until its connection closed.",
+      job.attempts.some(attempt => ["died", "aborted"].includes(attempt.state)) && "An attempt that died is drawn until its connection closed.",
       job.attempts.length < job.total && `Showing ${job.attempts.length} of ${plural(job.total, "attempt")}.`,
     ],
   };

@@ -38,7 +38,7 @@ export interface JobAttempt {
   from: number;
   /** Null if it never ended. */
   to: number | null;
-  state: "started" | "done" | "skipped" | "failed" | "died";
+  state: "started" | "done" | "skipped" | "failed" | "died" | "aborted";
   is_evidence: boolean;
 }
 

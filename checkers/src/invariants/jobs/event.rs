@@ -35,11 +35,19 @@ pub enum JobState {
     Failed,
     /// Its connection closed without a report. This is recorded some time after the death.
     Died,
+    /// Its connection closed before it was allowed to begin its work, so it had no effect.
+    Aborted,
 }
 
 impl JobState {
-    const ALL: [JobState; 5] =
-        [JobState::Started, JobState::Done, JobState::Skipped, JobState::Failed, JobState::Died];
+    const ALL: [JobState; 6] = [
+        JobState::Started,
+        JobState::Done,
+        JobState::Skipped,
+        JobState::Failed,
+        JobState::Died,
+        JobState::Aborted,
+    ];
 
     /// Returns the word that histories use.
     pub fn as_str(self) -> &'static str {
@@ -49,6 +57,7 @@ impl JobState {
             JobState::Skipped => "skipped",
             JobState::Failed => "failed",
             JobState::Died => "died",
+            JobState::Aborted => "aborted",
         }
     }
 }

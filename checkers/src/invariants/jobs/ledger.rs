@@ -59,8 +59,12 @@ impl Attempt {
     }
 
     /// Returns whether it ended without saying whether it had its effect.
-    pub(super) fn is_interrupted(&self) -> bool {
+    pub(super) fn is_in_doubt(&self) -> bool {
         matches!(self.state, JobState::Failed | JobState::Died)
+    }
+
+    pub(super) fn is_interrupted(&self) -> bool {
+        self.is_in_doubt() || self.state == JobState::Aborted
     }
 }
 

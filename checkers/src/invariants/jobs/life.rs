@@ -22,7 +22,7 @@ pub(super) struct Life {
     pub(super) finish: Option<Attempt>,
     /// The first attempt that never ended.
     pub(super) open: Option<Attempt>,
-    /// The first attempt that failed or died.
+    /// The first attempt that failed, died or was aborted.
     pub(super) interrupted: Option<Attempt>,
 }
 
@@ -31,14 +31,15 @@ impl Life {
     pub(super) fn of(attempts: &[Attempt], promise: JobPromise) -> Life {
         let mut effects = attempts.iter().copied().filter(|attempt| attempt.state == JobState::Done);
         let interrupted = attempts.iter().copied().find(Attempt::is_interrupted);
+        let in_doubt = attempts.iter().copied().find(Attempt::is_in_doubt);
         let finishes = |attempt: &Attempt| match attempt.state {
             JobState::Done => true,
             // Starts are compared, because a death can be recorded after the skip that follows it.
             JobState::Skipped if promise == JobPromise::OneEffect => {
-                interrupted.is_some_and(|earlier| earlier.start < attempt.end)
+                in_doubt.is_some_and(|earlier| earlier.start < attempt.end)
             }
             JobState::Skipped => true,
-            JobState::Started | JobState::Failed | JobState::Died => false,
+            JobState::Started | JobState::Failed | JobState::Died | JobState::Aborted => false,
         };
         Life {
             first: attempts.first().copied(),

@@ -16,7 +16,7 @@ use crate::particulars::Particulars;
 pub(super) enum Problem {
     /// It has the last attempt, if there was one.
     Lost(Option<Attempt>),
-    /// Every attempt skipped the job. It has the last one.
+    /// Every attempt skipped the job, or was aborted before its work. It has the last one.
     OnlySkipped(Attempt),
     /// The broker still has the job. It has the last attempt, if there was one.
     Held(Option<Attempt>),
@@ -114,7 +114,7 @@ impl Case<'_> {
                 format!("{}, but {}{broker}", acknowledged(), self.unfinished(last))
             }
             Problem::OnlySkipped(last) => format!(
-                "{}, but never had its effect: every attempt skipped it, the last on {} at {}",
+                "{}, but never had its effect: every attempt that got to its work skipped it, the last on {} at {}",
                 acknowledged(),
                 self.worker(last),
                 self.moment(last.end)
@@ -185,7 +185,7 @@ impl Case<'_> {
             JobState::Done => "finished at",
             JobState::Skipped => "skipped it at",
             JobState::Failed => "failed at",
-            JobState::Died => "had died by",
+            JobState::Died | JobState::Aborted => "had died by",
         };
         format!("{verb} {}", self.moment(attempt.end))
     }

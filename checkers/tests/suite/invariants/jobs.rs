@@ -11,7 +11,7 @@ use super::{problems, rounds, script};
 use crate::simulate::Random;
 
 use JobPromise::{AtLeastOnce, AtMostOnce, OneEffect};
-use JobState::{Died, Done, Failed, Skipped, Started};
+use JobState::{Aborted, Died, Done, Failed, Skipped, Started};
 
 /// Builds a history from steps such as `ok 1` (a submission of job 1), `started 1 7` (attempt 7 at job 1, on the
 /// node `w7`) and `pending [1]`. Each event takes 100 ms.
@@ -73,8 +73,15 @@ fn each_sentence_names_the_job_the_workers_and_the_times() {
             under(OneEffect),
             "ok 1; started 1 1; skipped 1 1".to_owned(),
             "lost-job",
-            "job 1 was acknowledged at 0.100 s, but never had its effect: every attempt skipped it, the last on w1 \
-             at 0.300 s",
+            "job 1 was acknowledged at 0.100 s, but never had its effect: every attempt that got to its work skipped \
+             it, the last on w1 at 0.300 s",
+        ),
+        (
+            under(OneEffect),
+            "ok 1; started 1 1; aborted 1 1; started 1 2; skipped 1 2".to_owned(),
+            "lost-job",
+            "job 1 was acknowledged at 0.100 s, but never had its effect: every attempt that got to its work skipped \
+             it, the last on w2 at 0.500 s",
         ),
         (
             under(AtLeastOnce),
@@ -188,7 +195,7 @@ fn the_details_count_what_the_promise_allows() {
 
 #[test]
 fn a_written_event_is_read_back() {
-    for state in [Started, Done, Skipped, Failed, Died] {
+    for state in [Started, Done, Skipped, Failed, Died, Aborted] {
         let written = JobEvent { job: 17, attempt: 5, node: "worker-1", state };
         let history = script(&format!("nemesis info job {}", serde_json::to_string(&written).unwrap()));
         assert_eq!(JobEvent::read(&history.event(0)), Some(written));

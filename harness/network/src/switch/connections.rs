@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::links::Link;
 use super::segment::{End, Segment};
 
 /// How long after its client gave up a late request arrives.
@@ -52,6 +51,13 @@ pub struct ConnectionFault {
 /// How often a fault has had each effect, by names such as `connections_reset`.
 pub type ConnectionCounts = BTreeMap<&'static str, u64>;
 
+/// The nodes between which a frame travels.
+#[derive(Clone, Copy)]
+pub(super) struct Hop {
+    pub(super) source: usize,
+    pub(super) destination: usize,
+}
+
 /// A frame that the switch must send.
 pub(super) struct Outgoing {
     pub(super) source: usize,
@@ -60,7 +66,7 @@ pub(super) struct Outgoing {
 }
 
 impl Outgoing {
-    fn on(link: Link, frame: Vec<u8>) -> Self {
+    fn on(link: Hop, frame: Vec<u8>) -> Self {
         Outgoing { source: link.source, destination: link.destination, frame }
     }
 }
@@ -133,7 +139,7 @@ impl ConnectionFaults {
     }
 
     /// Returns whether a fault takes the frame, which is then not forwarded.
-    pub(super) fn intercept(&self, link: Link, frame: &[u8]) -> bool {
+    pub(super) fn intercept(&self, link: Hop, frame: &[u8]) -> bool {
         if !self.is_busy() {
             return false;
         }
@@ -179,7 +185,7 @@ impl Active {
         self.counts.is_empty() || self.rng.random::<f64>() < self.fault.share
     }
 
-    fn reset(&mut self, link: Link, segment: &Segment, queued: &mut Vec<(Instant, Outgoing)>) -> bool {
+    fn reset(&mut self, link: Hop, segment: &Segment, queued: &mut Vec<(Instant, Outgoing)>) -> bool {
         if !segment.has_payload || !self.picks() {
             return false;
         }
@@ -197,7 +203,7 @@ impl Active {
 
     fn leave_half_open(
         &mut self,
-        link: Link,
+        link: Hop,
         segment: &Segment,
         queued: &mut Vec<(Instant, Outgoing)>,
     ) -> bool {
@@ -224,7 +230,7 @@ impl Active {
         is_picked
     }
 
-    fn hold(&mut self, link: Link, segment: &Segment, frame: &[u8], delay: Option<Duration>) -> bool {
+    fn hold(&mut self, link: Hop, segment: &Segment, frame: &[u8], delay: Option<Duration>) -> bool {
         if !segment.is_from_client() {
             return false;
         }

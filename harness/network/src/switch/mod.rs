@@ -218,7 +218,8 @@ impl Forwarder {
             return;
         }
         let link = self.links.link(source, destination);
-        if decisions.is_open(link) && self.links.connections.intercept(link, frame) {
+        let hop = connections::Hop { source: link.source, destination: link.destination };
+        if decisions.is_open(link) && self.links.connections.intercept(hop, frame) {
             return self.ports.comment(link, "taken by a connection fault");
         }
         self.send_on(link, frame, decisions);

@@ -117,3 +117,33 @@ fn checksum(bytes: &[u8]) -> [u8; 2] {
     }
     (!(sum as u16)).to_be_bytes()
 }
+
+#[cfg(test)]
+mod tests {
+    use rand::{Rng, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    fn random_end(rng: &mut ChaCha8Rng) -> End {
+        End { mac: rng.random(), ip: rng.random(), port: rng.random() }
+    }
+
+    #[test]
+    fn forged_reset_reads_back_and_no_damaged_frame_panics() {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        for _ in 0..2000 {
+            let (from, to, sequence) = (random_end(&mut rng), random_end(&mut rng), rng.random());
+            let mut frame = reset(from, to, sequence);
+            let read = Segment::parse(&frame).unwrap();
+            assert_eq!((read.sender, read.receiver, read.sequence), (from, to, sequence));
+            assert!(read.closes() && !read.opens() && !read.has_payload);
+            assert_eq!(checksum(&frame[ETHERNET_HEADER..][..IP_HEADER]), [0, 0]);
+
+            let at = rng.random_range(0..frame.len());
+            frame[at] = rng.random();
+            frame.truncate(rng.random_range(0..=frame.len()));
+            Segment::parse(&frame);
+        }
+    }
+}

@@ -13,7 +13,6 @@ use crate::engine::flags::duration;
 #[command(after_help = "Examples:
   stormglass new my-store
   stormglass new tests/my-store --client go --ci gitlab
-  stormglass new my-jobs --service
   stormglass new my-raft --simulated rust")]
 pub struct NewArgs {
     /// The directory to write to; its last part names the system
@@ -25,7 +24,7 @@ pub struct NewArgs {
     /// The CI system of the pipeline
     #[arg(long, value_name = "SYSTEM", default_value = "github")]
     pub(crate) ci: Pipeline,
-    /// Write a service of several parts: a broker, workers and a client in Python
+    /// Write a job queue with workers, in Python
     #[arg(long, conflicts_with_all = ["client", "simulated"])]
     pub(crate) service: bool,
     /// Write a program for the simulator in this language, with a target file and a test

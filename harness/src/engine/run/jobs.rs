@@ -19,7 +19,7 @@ use targets::NodeAddress;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use workloads::Capability;
 
 use crate::engine::plan::Plan;
@@ -27,6 +27,8 @@ use crate::faults::JobPoint;
 use crate::faults::runner::{FaultRunner, record_event};
 use crate::recorder::Recorder;
 
+/// How long the connection of a worker that a fault has killed may take to close.
+const CLOSING_TIME: Duration = Duration::from_millis(100);
 /// The variable that tells a node's processes where to report.
 const VARIABLE: &str = "STORMGLASS_JOBS";
 /// The name in the history of a worker that a client program has started.
@@ -60,8 +62,8 @@ pub(super) struct JobReports {
 struct State {
     open: usize,
     started: HashSet<i64>,
-    finished: HashSet<i64>,
-    /// When a job last started or finished for the first time. A job that fails again and again is no progress.
+    skipped: HashSet<i64>,
+    /// When a job was last done, or first started or skipped. A job that fails again and again is no progress.
     progress_at: u64,
     has_warned: bool,
 }
@@ -94,6 +96,11 @@ impl JobReports {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns how long each attempt is held at its start.
+    pub(super) fn duration(&self) -> Duration {
+        self.duration
     }
 
     pub(super) fn has_any(&self) -> bool {
@@ -152,7 +159,11 @@ impl JobReports {
         self.record(&event(JobState::Started));
         // A library may acknowledge a job a moment after its start, so a fault waits for the middle of the job.
         sleep(self.duration).await;
-        runner.jobs.pass(JobPoint::Start, &node, job).await;
+        let was_held = runner.jobs.pass(JobPoint::Start, &node, job).await;
+        let closing = timeout(if was_held { CLOSING_TIME } else { Duration::ZERO }, worker.fill_buf());
+        if closing.await.is_ok_and(|read| !read.is_ok_and(|bytes| !bytes.is_empty())) {
+            return self.record(&event(JobState::Aborted));
+        }
         let _ = worker.write_all(b"ok\n").await;
 
         let state = match read_line(&mut worker).await.as_deref() {
@@ -181,8 +192,10 @@ impl JobReports {
         let mut state = self.state();
         let is_progress = match event.state {
             JobState::Started => state.started.insert(event.job),
-            JobState::Done | JobState::Skipped => state.finished.insert(event.job),
-            JobState::Failed | JobState::Died => false,
+            // A repeat shows that the workers have a backlog.
+            JobState::Done => true,
+            JobState::Skipped => state.skipped.insert(event.job),
+            JobState::Failed | JobState::Died | JobState::Aborted => false,
         };
         if is_progress {
             state.progress_at = self.recorder.now();

@@ -48,13 +48,14 @@ impl JobGate {
         held.await.ok()
     }
 
-    /// Returns when the worker on `node` may go on with its job.
-    pub(crate) async fn pass(&self, point: JobPoint, node: &str, job: i64) {
-        let Some(caught) = self.take_waiting(point, node) else { return };
+    /// Waits until the worker on `node` may go on with its job, and returns whether a fault was due.
+    pub(crate) async fn pass(&self, point: JobPoint, node: &str, job: i64) -> bool {
+        let Some(caught) = self.take_waiting(point, node) else { return false };
         let (release, released) = oneshot::channel();
         if caught.send(HeldJob { job, _release: release }).is_ok() {
             let _ = timeout(MAX_HOLD, released).await;
         }
+        true
     }
 
     fn take_waiting(&self, point: JobPoint, node: &str) -> Option<oneshot::Sender<HeldJob>> {

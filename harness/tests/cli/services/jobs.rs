@@ -53,6 +53,21 @@ fn fixed_worker_repeats_the_job_which_only_at_most_once_forbids() {
 }
 
 #[test]
+fn worker_that_marks_a_job_before_its_work_loses_the_effect() {
+    let Some(dir) = project() else { return };
+    let marks_first = "def work(job):
+    is_first = Broker(sys.argv[1]).call('SETNX', f'done:{job}', 1) == '1'
+    with stormglass.job(job) as attempt:
+        if not is_first:
+            attempt.skip()
+
+";
+    serve_with(&dir, &(marks_first.to_owned() + &fix_of_the_guide()));
+    let ended = run(&dir, &format!("{CRASHES} --opt promise=one-effect --recovery-limit 5s")).with_code(1);
+    assert_says(&ended, "never had its effect");
+}
+
+#[test]
 fn worker_that_exits_after_a_few_jobs_is_correct() {
     let Some(dir) = project() else { return };
     // Some libraries also replace the standard output before they import the job function.

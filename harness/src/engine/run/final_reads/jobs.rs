@@ -81,7 +81,7 @@ impl FinalPhase<'_> {
         let began = self.recorder.now();
         let since = |time: u64| Duration::from_nanos(self.recorder.now().saturating_sub(time));
         let quiet = || since(reports.progress_at().max(began));
-        let quiet_limit = self.plan.quiet_limit().max(2 * IDLE_TIME);
+        let quiet_limit = self.plan.quiet_limit().max(2 * IDLE_TIME).saturating_add(reports.duration());
         let mut probes = 0..MAX_PROBES;
         let mut is_announced = false;
         // The result of the last check, which only progress can change.
