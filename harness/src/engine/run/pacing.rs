@@ -22,6 +22,10 @@ use crate::recorder::Recorder;
 pub(crate) const ACTUAL_SCHEDULE: &str = "schedule-actual.json";
 /// How often an idle load checks whether it may end after the time limit, in nanoseconds.
 const POLL_INTERVAL: u64 = 20_000_000;
+/// The load lasts at least this many nanoseconds past the first job, in which the nemesis can ask for more.
+const AFTER_FIRST_JOB: u64 = 1_000_000_000;
+/// The longest extension of a load whose workers are still starting.
+const MAX_JOB_WAIT: Duration = Duration::from_secs(20);
 /// The shortest wait or extension that is reported, in seconds.
 const MIN_REPORTED_SECONDS: f64 = 0.5;
 
@@ -55,6 +59,8 @@ pub(super) struct UnderFaults<G> {
     invoked_at: BTreeMap<Thread, u64>,
     rules: ProgressRules,
     may_block: bool,
+    /// How far the wait for the first job may move `end`.
+    latest_end: u64,
     /// No success counts before the first job has started, because workers may still be starting.
     jobs: Option<Arc<JobReports>>,
 }
@@ -78,7 +84,8 @@ impl<G: Generator> UnderFaults<G> {
             invoked_at: BTreeMap::new(),
             rules: plan.progress(),
             may_block: plan.has_client_program() && plan.workload.takes_turns(),
-            jobs,
+            jobs: jobs.filter(|_| !plan.schedule.steps.is_empty()),
+            latest_end: end.saturating_add(plan.recovery_limit.min(MAX_JOB_WAIT).as_nanos() as u64),
         }
     }
 
@@ -118,7 +125,9 @@ impl<G: Generator> Generator for UnderFaults<G> {
                 self.invoked_at.insert(thread, event.time);
                 self.rules.observe(event.f.as_str());
             }
-            EventType::Ok if self.jobs.as_ref().is_some_and(|jobs| !jobs.has_any()) => {}
+            EventType::Ok if self.jobs.as_ref().is_some_and(|jobs| !jobs.has_any()) => {
+                self.end = self.end.max(event.time + AFTER_FIRST_JOB).min(self.latest_end);
+            }
             EventType::Ok if self.rules.is_progress(event.f.as_str(), || &event.value) => {
                 // An acquire that waits in a queue is granted long after it was sent.
                 let has_waited = self.may_block && event.f == *"acquire";

@@ -20,6 +20,8 @@ use crate::faults::{Trigger, simulated};
 
 /// The pause before a skipped injection is retried.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// How much longer a step waits for a job, because a worker may still be starting or reconnecting after a fault.
+const WORKER_START: Duration = Duration::from_secs(10);
 
 impl FaultRunner {
     /// Injects a fault, holds it for its duration and heals it. Returns whether it took effect.
@@ -29,8 +31,7 @@ impl FaultRunner {
         waited: Duration,
         mut stop: watch::Receiver<bool>,
     ) -> bool {
-        // Waiting for a trigger does not move the end, so a step never overlaps the next one of its
-        // class.
+        // Waiting for most triggers does not move the end, so that the next step of the class begins on time.
         let mut end = Instant::now() + Duration::from_millis(step.for_ms);
         let (mut seen_at, mut caught) = (None, None);
         let mut held_job = None;
@@ -55,15 +56,20 @@ impl FaultRunner {
                     tokio::time::sleep(Duration::from_millis(step.delay_ms)).await;
                 }
             };
+            let awaits_job = matches!(trigger, Trigger::Job(_));
+            let limit = if awaits_job { end + WORKER_START } else { end };
             let seen = tokio::select! {
                 biased;
-                seen = tokio::time::timeout_at(end, triggered) => seen.is_ok(),
+                seen = tokio::time::timeout_at(limit, triggered) => seen.is_ok(),
                 _ = stop.wait_for(|stop| *stop) => false,
             };
             if !seen {
                 let reason = format!("the trigger `{trigger}` did not occur during this step");
                 self.report_install(&step, &step.fault, Injection::Skipped(reason), None);
                 return false;
+            }
+            if awaits_job {
+                end = Instant::now() + Duration::from_millis(step.for_ms);
             }
         }
         // A drill or a command acts long before its effect is confirmed.
