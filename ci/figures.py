@@ -23,6 +23,7 @@ FIGURES = Path(__file__).resolve().parent / "figures.toml"
 TIMEOUT_SECONDS = 7200
 VALID = 0
 INVALID = 1
+NOT_RECOVERED = 3
 
 
 def check_total(guard: Json, count: int) -> Iterator[str]:
@@ -59,18 +60,24 @@ def judge_correct(guard: Json, cases: list[Json]) -> Iterator[str]:
         yield f"{undecided} runs are undecided"
 
 
+def reproduces(case: Json, run: Json) -> bool:
+    if case["expected"] == "not-recovered":
+        return bool(run["exit_code"] == NOT_RECOVERED)
+    expected = set(case["expected"].removeprefix("invalid:").split("|"))
+    return run["exit_code"] == INVALID and not expected.isdisjoint(run["anomalies"])
+
+
 def judge_reproduced(guard: Json, cases: list[Json]) -> Iterator[str]:
     yield from check_total(guard, len(cases))
     for case in cases:
-        expected = set(case["expected"].removeprefix("invalid:").split("|"))
-        found = [run for run in case["runs"] if run["exit_code"] == INVALID and expected & set(run["anomalies"])]
+        found = [run for run in case["runs"] if reproduces(case, run)]
         print(f"{case['name']:48} {len(found)}/{len(case['runs'])}")
         if not found:
             yield f"{case['name']} was not reproduced in {len(case['runs'])} runs"
         if not case["controls"]:
             yield f"{case['name']} had no control run"
         for control in case["controls"]:
-            if control["exit_code"] == INVALID:
+            if control["exit_code"] == INVALID or reproduces(case, control):
                 yield f"the control of {describe(case, control)}"
 
 

@@ -88,6 +88,16 @@ class KnownFailures(Judging):
             self.assertEqual(len(self.problems(wrong)), 1, wrong)
         self.assertTrue(self.problems())
 
+    def test_a_failed_recovery_counts_only_where_it_is_expected(self):
+        stops = {"expected": "not-recovered"}
+        self.assertEqual(self.problems(case("a", run(0), run(3)) | stops), [])
+        for wrong in (
+            case("a", run(3)),
+            case("a", run(1, "lost")) | stops,
+            case("a", run(3), controls=[3]) | stops,
+        ):
+            self.assertEqual(len(self.problems(wrong)), 1, wrong)
+
     def test_the_results_of_an_earlier_suite_do_not_count(self):
         self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
         write = """mkdir "$2/suite" && echo '{"cases": [7]}' >"$2/suite/results.json" && exit 1"""
