@@ -63,6 +63,8 @@ struct State {
     open: usize,
     started: HashSet<i64>,
     skipped: HashSet<i64>,
+    /// The jobs whose latest report is that of an interrupted attempt.
+    interrupted: HashSet<i64>,
     /// When a job was last done, or first started or skipped. A job that fails again and again is no progress.
     progress_at: u64,
     has_warned: bool,
@@ -107,8 +109,10 @@ impl JobReports {
         !self.state().started.is_empty()
     }
 
+    /// Returns whether no job is running, and none may be tried again. A retry can itself be a violation.
     pub(super) fn is_idle(&self) -> bool {
-        self.state().open == 0
+        let state = self.state();
+        state.open == 0 && state.interrupted.is_empty()
     }
 
     pub(super) fn has_started(&self, job: i64) -> bool {
@@ -196,6 +200,10 @@ impl JobReports {
             JobState::Done => true,
             JobState::Skipped => state.skipped.insert(event.job),
             JobState::Failed | JobState::Died | JobState::Aborted => false,
+        };
+        match event.state {
+            JobState::Started | JobState::Done | JobState::Skipped => state.interrupted.remove(&event.job),
+            JobState::Failed | JobState::Died | JobState::Aborted => state.interrupted.insert(event.job),
         };
         if is_progress {
             state.progress_at = self.recorder.now();

@@ -133,16 +133,18 @@ impl Adapter for ServiceTarget {
             );
             return Err(OptionError { reason });
         }
+        // A target with a bad option has no addresses, which would be reported as a mistake in a template.
+        for part in self.parts.iter().filter(|part| matches!(part.kind, Kind::Target { .. })) {
+            let validated = part.adapter.validate(&self.options_of(part, options)?);
+            validated
+                .map_err(|error| OptionError { reason: part.location.error(error.reason).to_string() })?;
+        }
         self.bind(&self.placeholder_cluster(), options)?;
         if matches!(self.serving().kind, Kind::Target { .. }) {
             self.front.validate(&self.own_options(options, 1))?;
         }
-        for part in &self.parts {
-            let validated = part.adapter.validate(&self.options_of(part, options)?);
-            validated.map_err(|error| match part.kind {
-                Kind::Own(_) => error,
-                Kind::Target { .. } => OptionError { reason: part.location.error(error.reason).to_string() },
-            })?;
+        for part in self.parts.iter().filter(|part| matches!(part.kind, Kind::Own(_))) {
+            part.adapter.validate(&self.options_of(part, options)?)?;
         }
         Ok(())
     }
