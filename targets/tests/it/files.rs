@@ -60,14 +60,14 @@ fn errors_name_the_line_and_the_remedy() {
             "max_nodes = 5",
             "max_nods = 5",
             "my-store.toml:2: max_nods: unknown field `max_nods` (did you mean `max_nodes`?); expected one of: name, summary, workloads, workload, \
-             workload_defaults, changed_settings, min_nodes, max_nodes, default_nodes, independent_servers, redelivers_within, ports, options, peers, node, nodes, cluster, client, \
+             workload_defaults, changed_settings, min_nodes, max_nodes, default_nodes, independent_servers, redelivers_within, ports, options, peers, node, nodes, role, cluster, client, \
              primary, membership, packages, fault, version, hunt",
         ),
         (
             "command = \"./",
             "comand = \"./",
             "my-store.toml:11: node.comand: unknown field `comand` (did you mean `command`?); expected one of: command, args, env, files, \
-             logs, ready, stop, init, path, inherit_env, non_root, process",
+             logs, ready, stop, init, path, inherit_env, non_root, process, restart, restart_delay",
         ),
         (
             "= 7000",
