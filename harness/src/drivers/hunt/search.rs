@@ -194,15 +194,15 @@ impl Search for Searcher<'_, '_> {
         if let Some(job) = self.queue.pop() {
             return Some(job);
         }
-        let overhead = hunter.hunt.measured.unwrap_or_default().overhead_seconds;
-        let room = if hunter.base.repeats_exactly() { f64::MAX } else { left - overhead };
+        let measured = hunter.hunt.measured.unwrap_or_default();
+        let room = if hunter.base.repeats_exactly() { f64::MAX } else { left - measured.overhead_seconds };
         if !self.draws || room < MIN_LOAD || hunter.args.runs.is_some_and(|runs| hunter.hunt.drawn >= runs) {
             return None;
         }
         let seed = hunter.next_seed();
         let mut drawer = hunter.drawer();
-        drawer.longest = drawer.longest.min(room);
-        drawer.room = room;
+        drawer.room = load_that_ends_in_time(room, &measured);
+        drawer.longest = drawer.longest.min(drawer.room);
         if is_shuffle_due && let Some(drawn) = drawer.shuffled(seed) {
             return Some((Purpose::Search, drawn));
         }
@@ -332,6 +332,13 @@ impl Searcher<'_, '_> {
             folder: is_kept.then_some(folder),
         });
     }
+}
+
+/// A run that is cut off has no final reads. Its start is slower than the measured one, which had the machine to
+/// itself, and it must recover from its last fault.
+fn load_that_ends_in_time(room: f64, measured: &Measured) -> f64 {
+    let margin = measured.overhead_seconds / 2.0 + measured.failover_seconds.unwrap_or(0.0);
+    (room - margin).max(room / 2.0).max(MIN_LOAD)
 }
 
 /// Returns whether a run has left its servers in a state in which they must get no further fault.
