@@ -92,6 +92,8 @@ const SHRINKING_PART: u32 = 3;
 const LOAD_PART: f64 = 6.0;
 /// Real runs mostly wait. They are added until they use this share of the cores.
 const CPU_SHARE: f64 = 0.85;
+/// A single node has no peer that could time out, so its runs may also wait for a core.
+const CPU_SHARE_OF_ONE_NODE: f64 = 1.3;
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
 struct Hunter<'a> {
@@ -317,8 +319,9 @@ impl<'a> Hunter<'a> {
     /// Returns the number of runs at once that suits the latest measurement.
     fn jobs(&self) -> usize {
         let cores_per_run = self.hunt.measured.map(|it| it.cores_per_run).filter(|cores| *cores > 0.0);
+        let share = if self.menu.plan().nodes.len() == 1 { CPU_SHARE_OF_ONE_NODE } else { CPU_SHARE };
         let fitting =
-            cores_per_run.map_or(0, |cores| (pool::cores() as f64 * CPU_SHARE / cores).round() as usize);
+            cores_per_run.map_or(0, |cores| (pool::cores() as f64 * share / cores).round() as usize);
         fitting.clamp(*self.job_limits.start(), *self.job_limits.end())
     }
 

@@ -209,7 +209,9 @@ impl Drawer<'_> {
             self.fill(&mut trials, &mut brief, Some(Effect::Ignored), until_ms, random);
         }
         let needed_ms = trials.next_ms + trials.steps.iter().map(|step| self.delay_ms(step)).sum::<u64>();
-        let limit = time(self.kept_load(needed_ms as f64 / 1000.0));
+        let needed = needed_ms as f64 / 1000.0;
+        // The runs at file operations crash a single node several times as often.
+        let limit = time(if nodes == 1 { needed.min(self.room) } else { self.kept_load(needed) });
         // The load then waits for the main faults, unless the end of the search would cut it off.
         if self.room >= 2.0 * limit.as_secs_f64() {
             trials.steps.iter_mut().for_each(|step| step.optional = !main_ids.contains(&step.id));
@@ -308,6 +310,7 @@ impl Drawer<'_> {
             // Its length is also the time that the server has to stop.
             FaultClass::Terminate => (1.0, 2.0, false),
             _ if hits_majority && fault.brings_down() => (0.01, 0.2, false),
+            _ if nodes == 1 => (0.05, 0.3, false),
             _ => (0.1, 1.0, !hits_majority && effect == Effect::Awaited),
         };
         let effect_within_ms = waits.then(|| ms(failover) * EFFECT_PATIENCE);
