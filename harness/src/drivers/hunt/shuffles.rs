@@ -67,15 +67,24 @@ impl Drawer<'_> {
             args.fault_interval = time(failover * log_uniform(random, 1.0, 4.0));
         }
         if self.is_free("nodes") {
-            let sizes = self.sizes();
-            args.nodes =
-                if random.random_bool(USUAL_SIZE) { sizes.first() } else { sizes.choose(random) }.copied();
+            args.nodes = self.cluster_size(change.as_ref(), random);
         }
         args.opt.extend(self.options(plan, Keys::Few, random));
         self.size_shuffle(args, plan, failover, random);
         let classes = [FaultClass::Shuffle.name()].into_iter().chain(change.iter().map(Choice::name));
         let drawn = Drawn { scenario, classes: classes.map(str::to_owned).collect(), is_promised: true };
         drawn.scenario.plan().is_ok_and(|plan| plan.impossible.is_empty()).then_some(drawn)
+    }
+
+    fn cluster_size(&self, change: Option<&Choice>, random: &mut ChaCha8Rng) -> Option<usize> {
+        let mut sizes = self.sizes();
+        if change.is_some() {
+            // A change of members needs a node to spare, and its majorities differ between even and odd sizes.
+            sizes.dedup();
+        } else if random.random_bool(USUAL_SIZE) {
+            return sizes.first().copied();
+        }
+        sizes.choose(random).copied()
     }
 
     /// Draws the length and the load. Many requests would hide each other's loss, and cost the time of the moves.
@@ -120,9 +129,14 @@ impl Drawer<'_> {
 
     /// A drill or a change of members is safe under one leader, and has its bugs in the handovers of a shuffle.
     fn planned_change(&self, random: &mut ChaCha8Rng) -> Option<Choice> {
-        let is_change = |it: &&Choice| matches!(it.class(), Some(FaultClass::Drill | FaultClass::Membership));
-        let changes = Vec::from_iter(self.menu.faults.iter().filter(|it| it.is_promised).filter(is_change));
-        let change = *changes.choose(random)?;
+        let of_class = |class| {
+            let promised = self.menu.faults.iter().filter(|it| it.is_promised);
+            Vec::from_iter(promised.filter(|it| it.class() == Some(class)))
+        };
+        // The varieties of `membership` are alike, and must not crowd out a drill.
+        let mut classes = Vec::from([FaultClass::Drill, FaultClass::Membership].map(of_class));
+        classes.retain(|changes| !changes.is_empty());
+        let change = *classes.choose(random)?.choose(random)?;
         random.random_ratio(1, CHANGES_ONE_IN).then(|| change.clone())
     }
 }
