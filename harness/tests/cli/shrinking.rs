@@ -30,6 +30,10 @@ protocol = "redis"
 address = "{{ node.client_ip }}:6379"
 "#;
 
+/// The condition of that server's panic, and one that holds from the eighth start on.
+const LOCK_IS_FREE: &str = "mkdir $0/lock";
+const HAS_FEW_FILES: &str = "mktemp $0/start.XXXXXX && [ $(ls $0/start.* | wc -l) -lt 8 ]";
+
 #[track_caller]
 fn execute(dir: &TestDir, args: &str) -> Ended {
     let mut command = stormglass(args.split_whitespace());
@@ -75,6 +79,33 @@ fn a_real_failure_is_shrunk_to_the_fault_that_causes_it() {
     let kept = fs::read_to_string(dir.path().join("case/case-schedule.json")).unwrap();
     assert!(kept.contains("kill") && !kept.contains("pause"), "{kept}");
     assert!(dir.path().join("case/run/report.html").is_file());
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_failure_that_needs_many_starts_is_shrunk_to_a_crash_loop() {
+    if !targets::target::is_installed("redis-server") {
+        return skip_missing("redis-server");
+    }
+    let dir = TestDir::new();
+    dir.file("store.toml", &PANICS_AT_RESTART.replace(LOCK_IS_FREE, HAS_FEW_FILES));
+    let kill = json!({"class": "kill", "aim": "one", "nodes": ["n1"]});
+    let mut steps =
+        Vec::from_iter((0..12).map(|id| json!({"id": id, "at_ms": 100 * id, "for_ms": 1, "fault": kill})));
+    // This one ends before its second kill.
+    steps[0]["fault"] = json!({"class": "crash-loop", "aim": "one", "nodes": ["n1"], "up_ms": 5000});
+    dir.file("steps.json", &schedule(&steps));
+    let run = "run store.toml -n 1 -c 1 -r 50 -t 1500ms --fail-on-log-errors --schedule steps.json";
+    let _ = execute(&dir, run).with_code(1);
+
+    let mut command = stormglass("shrink --jobs 2 --budget 1h --out case".split(' '));
+    command.current_dir(dir.path());
+    let mut shrinking = Running::start(command);
+    shrinking.await_stderr("accepted only a crash loop, and then kill");
+    shrinking.signal(Signal::SIGINT);
+    let _ = shrinking.end_within(LIMIT);
+    let case = fs::read_to_string(dir.path().join("case/case-schedule.json")).unwrap();
+    assert!(serde_json::from_str::<Json>(&case).unwrap()["steps"].as_array().unwrap().len() <= 2, "{case}");
 }
 
 #[test]

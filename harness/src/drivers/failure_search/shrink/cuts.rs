@@ -1,6 +1,5 @@
 //! The smaller scenarios that a shrinker tries. Each kind of cut lists its largest first.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -14,7 +13,7 @@ use crate::engine::flags::Concurrency;
 use crate::faults::{Fault, FaultClass, Step, Trigger};
 
 /// Shorter times are not cut further, in milliseconds.
-const MIN_TIME: u64 = 20;
+pub(super) const MIN_TIME: u64 = 20;
 /// A fault that begins at most this long after an event may depend on it.
 const TRIGGER_WINDOW: u64 = 1000;
 /// How long before its event a triggered step begins to wait.
@@ -22,12 +21,11 @@ const TRIGGER_LEAD: u64 = 500;
 /// The monitor sees an election up to 250 ms late.
 const MONITOR_LAG: u64 = 125;
 /// The load that a real run keeps before its first fault and after its last.
-const MARGIN: u64 = 1000;
+pub(super) const MARGIN: u64 = 1000;
 /// Of the single faults, and of the pairs and triples of neighbors, this many each are tried alone.
 const MAX_WINDOWS: usize = 5;
 /// A run with more faults is typical of a hunt, in which most faults have nothing to do with the failure.
 pub(super) const FEW_FAULTS: usize = 3;
-const MAX_LOSSES: usize = 2;
 /// This many file operations are tried as the trigger of a crash, each with this wait in milliseconds.
 const MAX_POINTS: usize = 8;
 const POINT_WAIT: u64 = 5000;
@@ -62,7 +60,7 @@ pub(super) const CUTS: [Cuts; 10] = [
     fewer_struck,
 ];
 
-fn cut(name: impl Into<String>, scenario: Scenario, is_large: bool) -> Cut {
+pub(super) fn cut(name: impl Into<String>, scenario: Scenario, is_large: bool) -> Cut {
     Cut { name: name.into(), scenario, is_large }
 }
 
@@ -75,7 +73,7 @@ fn end(step: &Step) -> u64 {
 }
 
 /// Removes the time from `from` to `to`. Steps within it disappear, and later ones move up.
-fn without_time(scenario: &Scenario, from: u64, to: u64) -> Scenario {
+pub(super) fn without_time(scenario: &Scenario, from: u64, to: u64) -> Scenario {
     let moved = |time: u64| time - (time.clamp(from, to) - from);
     let step = |step: &Step| Step {
         at_ms: moved(step.at_ms),
@@ -132,23 +130,6 @@ pub(super) fn few_faults(scenario: &Scenario, moment: &Moment) -> Vec<Cut> {
     if !steps.is_empty() {
         let end = moment.at_ms.clamp(MARGIN, 5 * MARGIN) + MARGIN;
         cuts.insert(0, cut("no faults", without_time(&scenario.with_steps(Vec::new()), end, u64::MAX), true));
-    }
-    cuts
-}
-
-/// Keeps one suspect among many faults, with the load before it, because its damage may need files that have grown.
-/// The suspects are the last fault before the failure, and the power failures that dropped the most.
-pub(super) fn suspects(scenario: &Scenario, moment: &Moment) -> Vec<Cut> {
-    let steps = scenario.steps();
-    let losses = BTreeMap::from_iter(moment.lost_bytes.iter().map(|(id, bytes)| (Reverse(*bytes), *id)));
-    let of_losses = losses.values().filter_map(|id| steps.iter().find(|step| step.id == *id));
-    let last = steps.iter().rfind(|step| step.at_ms <= moment.at_ms);
-    let mut cuts = Vec::new();
-    for step in last.into_iter().chain(of_losses.take(MAX_LOSSES)).filter(|_| steps.len() > FEW_FAULTS) {
-        let name = format!("only {} after its load", step.fault.label());
-        let alone =
-            without_time(&scenario.with_steps(vec![step.clone()]), step.usual_end_ms() + MARGIN, u64::MAX);
-        cuts.push(cut(name, alone, true));
     }
     cuts
 }

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `start` | the stored run to shrink |
 //! | `simulated`, `real` | which cuts to try and to accept, with cheap and with expensive runs |
-//! | `cuts` | the smaller scenarios |
+//! | `cuts`, `suspects` | the smaller scenarios |
 //! | `moves` | the moves of a shuffle |
 //! | `case` | the files of the result |
 //! | `story` | the result in a few sentences |
@@ -20,6 +20,7 @@ mod real;
 mod simulated;
 pub(crate) mod start;
 mod story;
+mod suspects;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};

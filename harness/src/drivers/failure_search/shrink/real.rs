@@ -2,7 +2,8 @@
 //! run, and only a cut that fails gets more.
 //!
 //! A large cut has three chances. One that removes faults must then fail in one of two more runs, and any other cut
-//! in both. A result that then never fails is dropped for the run before shrinking.
+//! in both. If none does, a cut that failed once is the result. A result that then never fails is dropped for the run
+//! before shrinking.
 //!
 //! A run with many faults is first repeated whole, beside the first cuts if there are several jobs.
 //!
@@ -10,7 +11,7 @@
 //! that would end after its deadline.
 
 use std::cell::Cell;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use results::internal::plain_count;
 
 use super::case::KeptData;
 use super::cuts::{self, CUTS, Cut, FEW_FAULTS};
-use super::{Best, Shrinker, Tried, case};
+use super::{Best, Shrinker, Tried, case, suspects};
 use crate::drivers::failure_search::sample::Sample;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::suite::rate::Rate;
@@ -36,6 +37,8 @@ const REPEATS: u32 = 2;
 const CHANCES: u32 = 3;
 /// This many cuts come before the suspects, because they are shorter.
 const BEFORE_SUSPECTS: usize = 3;
+/// Each chance of a suspect has one run for this many jobs, because its failure is often rare.
+const JOBS_PER_SUSPECT_RUN: usize = 3;
 const REPEATED: &str = "the whole run on a fresh cluster";
 /// A shorter load saves nothing beside the start of the servers.
 const MIN_LOAD: Duration = Duration::from_secs(1);
@@ -49,11 +52,18 @@ struct Place {
     started: usize,
 }
 
+struct Candidate {
+    cut: Cut,
+    runs_per_chance: u32,
+}
+
 struct Real<'a> {
     shrinker: &'a Shrinker<'a>,
     best: Best,
     /// Whether a run of `best` has failed.
     has_recurred: bool,
+    /// Of the cuts that failed too rarely to be accepted, the one with the fewest faults.
+    rare: Option<(String, Tried)>,
     /// How often each cut was tried, by its key.
     tries: HashMap<String, u32>,
     /// The time that a run takes besides its load.
@@ -76,6 +86,7 @@ pub(super) fn shrink(shrinker: &Shrinker<'_>) -> Result<Best, String> {
         shrinker,
         best: Best::new(original.clone(), start.moment.clone()),
         has_recurred: false,
+        rare: None,
         tries: HashMap::new(),
         overhead_seconds: shrinker.overhead_seconds(),
         evidence: Rate::default(),
@@ -84,6 +95,7 @@ pub(super) fn shrink(shrinker: &Shrinker<'_>) -> Result<Best, String> {
         trouble: None,
     };
     while real.improve(&original)? {}
+    real.fall_back_on_rare()?;
     real.measure(&original)?;
     let needed = real.needed_budget(&original);
     if !real.has_recurred {
@@ -111,6 +123,10 @@ fn keeping_data(scenario: &Scenario) -> Scenario {
     let is_small = steps.len() <= FEW_FAULTS;
     steps.iter_mut().for_each(|step| step.keep_data = is_small && step.fault.brings_down());
     scenario.with_steps(steps)
+}
+
+fn faults_of(tried: &Tried) -> Option<usize> {
+    tried.failure.as_ref().map(|(scenario, _)| scenario.steps().len())
 }
 
 fn outline(scenario: &Scenario) -> String {
@@ -149,33 +165,42 @@ impl Real<'_> {
         self.tries.get(&self.key(cut)).copied().unwrap_or(0)
     }
 
-    /// Returns the cuts that have a chance left, the most promising first.
-    fn cuts(&self) -> Vec<Cut> {
+    /// Returns the distinct cuts, the most promising first.
+    fn candidates(&self) -> Vec<Candidate> {
         let Best { scenario, moment, .. } = &self.best;
-        let mut all = cuts::few_faults(scenario, moment);
-        let place = all.len().min(BEFORE_SUSPECTS);
-        all.splice(place..place, cuts::suspects(scenario, moment));
+        let mut cuts = cuts::few_faults(scenario, moment);
+        let place = cuts.len().min(BEFORE_SUSPECTS);
         // A trigger needs FUSE, which a failure that recurs anyway can do without.
         if !self.has_recurred || self.best.rate.failures < self.best.rate.runs || scenario.steps().len() > 1 {
-            all.extend(cuts::at_file_operations(scenario, moment));
+            cuts.extend(cuts::at_file_operations(scenario, moment));
         }
-        all.extend(CUTS.iter().flat_map(|cuts| cuts(scenario, moment)));
+        cuts.extend(CUTS.iter().flat_map(|cuts| cuts(scenario, moment)));
+        let mut all = Vec::from_iter(cuts.into_iter().map(|cut| Candidate { cut, runs_per_chance: 1 }));
+        let runs_per_chance = self.shrinker.jobs.div_ceil(JOBS_PER_SUSPECT_RUN) as u32;
+        let suspects = suspects::cuts(scenario, moment).into_iter();
+        all.splice(place..place, suspects.map(|cut| Candidate { cut, runs_per_chance }));
         if self.shrinker.start.kept_data == KeptData::Shared {
-            all.iter_mut().for_each(|cut| cut.scenario = keeping_data(&cut.scenario));
+            all.iter_mut().for_each(|it| it.cut.scenario = keeping_data(&it.cut.scenario));
         }
-        all.retain(|cut| self.evidence.runs > 0 || !self.lacks_all_faults(&cut.scenario));
-        let mut ranked = std::collections::BTreeMap::new();
-        let mut seen = std::collections::HashSet::new();
-        for (place, cut) in all.into_iter().enumerate() {
-            let tries = self.tries_of(&cut);
-            let turn = if cut.is_large { tries } else { CHANCES - 1 + tries };
+        let mut seen = HashSet::new();
+        all.retain(|Candidate { cut, .. }| {
+            let is_too_early = self.evidence.runs == 0 && self.lacks_all_faults(&cut.scenario);
             let is_long_enough = cut.scenario.args.time_limit >= MIN_LOAD.min(scenario.args.time_limit);
-            if turn < CHANCES && is_long_enough && seen.insert(self.key(&cut)) && cut.scenario.plan().is_ok()
-            {
-                ranked.insert((turn, place), cut);
-            }
+            !is_too_early && is_long_enough && seen.insert(self.key(cut)) && cut.scenario.plan().is_ok()
+        });
+        all
+    }
+
+    /// Returns a cut for each run that it has left. All first chances come before the second ones.
+    fn runs_left<'c>(&self, candidates: &'c [Candidate]) -> Vec<&'c Cut> {
+        let mut runs = Vec::new();
+        for Candidate { cut, runs_per_chance } in candidates {
+            let first_chance = if cut.is_large { 0 } else { CHANCES - 1 };
+            let chances = (self.tries_of(cut)..).map(|run| first_chance + run / runs_per_chance);
+            runs.extend(chances.take_while(|chance| *chance < CHANCES).map(|chance| (chance, cut)));
         }
-        ranked.into_values().collect()
+        runs.sort_by_key(|(chance, _)| *chance);
+        runs.into_iter().map(|(_, cut)| cut).collect()
     }
 
     /// Performs the runs that can end in time with new seeds, shows each, and passes it on.
@@ -226,7 +251,9 @@ impl Real<'_> {
 
     /// Tries cuts until one fails, and repeats that one. Returns whether to go on.
     fn improve(&mut self, original: &Scenario) -> Result<bool, String> {
-        let (shrinker, cuts) = (self.shrinker, self.cuts());
+        let shrinker = self.shrinker;
+        let candidates = self.candidates();
+        let cuts = self.runs_left(&candidates);
         let reserve = self.measuring_cost(original).min(shrinker.budget.as_secs_f64() * MAX_RESERVE);
         let until = shrinker.budget.saturating_sub(Duration::from_secs_f64(reserve));
         if cuts.is_empty() || shrinker.interrupt.is_raised() || shrinker.began.elapsed() >= until {
@@ -243,7 +270,7 @@ impl Real<'_> {
                 shrinker.count(&mut whole, scenario, sample);
                 return ControlFlow::Continue(());
             };
-            ended.push(&cuts[place]);
+            ended.push(cuts[place]);
             if shrinker.moment(&sample).is_none() {
                 return ControlFlow::Continue(());
             }
@@ -269,14 +296,28 @@ impl Real<'_> {
             let is_decided = failures >= needed || runs - failures > 1 + REPEATS - needed;
             if is_decided { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
-        // With no time to repeat it, a smaller run that failed is still better than none.
-        let is_only_failure = !self.has_recurred && tried.rate.runs == 1;
-        if (tried.rate.failures >= needed || is_only_failure)
-            && let Some(better) = shrinker.accept(&format!("accepted {}", cut.name), tried)?
-        {
-            (self.best, self.has_recurred) = (better, true);
+        if tried.rate.failures >= needed {
+            self.accept(&cut.name, tried)?;
+        } else if self.rare.as_ref().is_none_or(|(_, known)| faults_of(&tried) < faults_of(known)) {
+            self.rare = Some((cut.name.clone(), tried));
         }
         Ok(true)
+    }
+
+    fn accept(&mut self, name: &str, tried: Tried) -> Result<(), String> {
+        if let Some(better) = self.shrinker.accept(&format!("accepted {name}"), tried)? {
+            self.best = better;
+            self.has_recurred = true;
+        }
+        Ok(())
+    }
+
+    /// A smaller run that failed once is better than one that has never failed again.
+    fn fall_back_on_rare(&mut self) -> Result<(), String> {
+        match self.rare.take().filter(|_| !self.has_recurred) {
+            Some((name, tried)) => self.accept(&name, tried),
+            None => Ok(()),
+        }
     }
 
     /// Measures the rates with new runs, because those that accepted the last cut are a biased sample.
@@ -310,11 +351,10 @@ impl Real<'_> {
             (result, self.has_recurred) = (std::mem::take(&mut before), false);
         }
         let (rate, is_reduced) = (result.rate, is_reduced && !is_lost);
-        if !self.has_recurred {
-            self.best.rate = rate;
-            if let Some(best) = shrinker.accept("the schedule of the run", result)? {
-                (self.best, self.has_recurred) = (best, true);
-            }
+        if !self.has_recurred
+            && let Some(best) = shrinker.accept("the schedule of the run", result)?
+        {
+            (self.best, self.has_recurred) = (best, true);
         }
         if rate.runs > 0 {
             (self.best.rate, self.best.is_measured) = (rate, true);
@@ -326,8 +366,11 @@ impl Real<'_> {
 
     /// Returns a budget for one more run of each large cut that is left, or `None` if none is.
     fn needed_budget(&self, original: &Scenario) -> Option<String> {
-        let cuts = self.cuts();
-        let left = cuts.iter().filter(|cut| cut.is_large && self.tries_of(cut) < CHANCES - 1);
+        let candidates = self.candidates();
+        let left = candidates
+            .iter()
+            .map(|it| &it.cut)
+            .filter(|cut| cut.is_large && self.tries_of(cut) < CHANCES - 1);
         let seconds: f64 = left.map(|cut| self.cost(&cut.scenario, 1) / self.shrinker.jobs as f64).sum();
         let total = self.shrinker.began.elapsed().as_secs_f64() + seconds + self.measuring_cost(original);
         (seconds > 0.0).then(|| format!("{}m", (total / 60.0).ceil()))
