@@ -162,6 +162,28 @@ fn every_database_survives_a_power_failure_after_its_setup() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_deposed_postgres_primary_survives_a_power_failure_before_it_has_copied_the_new_one() {
+    if lacks_fuse() {
+        return;
+    }
+    let dir = TestDir::new();
+    let isolation = json!({"class": "partition", "kind": "primaries"});
+    let disk = json!({"power-failure": "lose-unsynced"});
+    let power_failure =
+        json!({"class": "disk", "kind": "lose-unsynced", "aim": "one", "nodes": ["n1"], "disk": disk});
+    let steps = [
+        json!({"id": 0, "at_ms": 500, "for_ms": 500, "effect_within_ms": 40000, "fault": isolation}),
+        json!({"id": 1, "at_ms": 600, "for_ms": 100, "after": {"file": "after:delete(db/*)"}, "fault": power_failure}),
+    ];
+    let steps = dir.file("steps.json", &schedule(&steps));
+    let run = format!("run postgres-failover -w set -t 2s -r 50 --schedule {steps}");
+    if let Some(ended) = with_version(&dir, &run, "") {
+        let _ = ended.with_code(0);
+    }
+}
+
+#[test]
 fn postgres_is_judged_by_its_own_claim_unless_a_promise_is_given() {
     let dir = TestDir::new();
     if !targets::target::is_installed("/usr/lib/postgresql/*/bin/postgres") {
