@@ -41,6 +41,8 @@ const MIN_LOAD: f64 = 2.0;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A run that is cut off is kept if it had no success for this many seconds.
 const MIN_OUTAGE: f64 = 5.0;
+/// The time that such a run has to heal. A server that does not start can keep it waiting for minutes.
+const LAST_HEALING: Duration = Duration::from_secs(20);
 const MAX_CUT_OFF_RUNS: usize = 100;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -106,7 +108,11 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
         Sampler { stop_at: &stop_at, scratch: &scratch, interrupt: &stop, is_cancelled: &is_cancelled };
     let second_look = SecondLook::new(hunter);
     // What a run has seen by the end of the budget counts. After `--first` or Ctrl-C, the user is waiting.
-    let is_wanted = || end_ms.load(Relaxed) > 0 && !user.is_raised();
+    let last_check = hunter.base.args.check_limit.saturating_add(LAST_HEALING);
+    let is_wanted = || {
+        let end = Duration::from_millis(end_ms.load(Relaxed));
+        !end.is_zero() && !user.is_raised() && began.elapsed() < end.saturating_add(last_check)
+    };
     // The hunt then ends at an earlier run, and must not wait for another hang.
     let has_defect = AtomicBool::new(false);
     let work = |(purpose, drawn): &(Purpose, Drawn)| {

@@ -9,6 +9,7 @@ use results::internal::Failure;
 use super::Hunter;
 use crate::drivers::failure_search::sample::{Sample, Sampler};
 use crate::drivers::failure_search::scenario::Scenario;
+use crate::drivers::failure_search::sighting::Sighting;
 
 /// Many systems reconnect or elect only after 30 s.
 const PATIENT_RECOVERY: Duration = Duration::from_secs(45);
@@ -56,8 +57,8 @@ pub(super) struct SecondLook {
     confirmed: Mutex<BTreeSet<String>>,
     least_recovery: Duration,
     usual_timeout: Duration,
-    /// Whether any other failure of the run ends the hunt.
-    ends_at_any: bool,
+    /// The failures that are certain to end the hunt, as in `--first`.
+    first: Option<Vec<String>>,
 }
 
 impl SecondLook {
@@ -68,13 +69,23 @@ impl SecondLook {
             confirmed: Mutex::default(),
             least_recovery: if keeps_limit { Duration::ZERO } else { PATIENT_RECOVERY },
             usual_timeout: hunter.base.args.op_timeout,
-            ends_at_any: hunter.known.is_empty() && hunter.args.first.as_ref().is_some_and(Vec::is_empty),
+            first: hunter.args.first.clone().filter(|_| hunter.known.is_empty()),
         }
     }
 
     /// Waits until no repetition runs. None starts while the result is held.
     pub(super) fn share_machine(&self) -> RwLockReadGuard<'_, ()> {
         self.machine.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether the run has an awaited failure that needs no repetition.
+    fn ends_hunt(&self, sample: &Sample) -> bool {
+        let is_certain = |it: &Sighting| !it.rests_on_wait && it.kind.blames_system();
+        match self.first.as_deref() {
+            None => false,
+            Some([]) => sample.failures.iter().any(is_certain),
+            Some(names) => names.iter().filter_map(|name| sample.shown(name)).any(is_certain),
+        }
     }
 
     pub(super) fn take(&self, sampler: &Sampler<'_>, scenario: &Scenario, first: &Sample) -> Repetition {
@@ -90,7 +101,7 @@ impl SecondLook {
         {
             return Repetition::NotNeeded;
         }
-        if self.ends_at_any && first.failures.iter().any(|it| !it.rests_on_wait && it.kind.blames_system()) {
+        if self.ends_hunt(first) {
             return Repetition::NotTried;
         }
         let mut patient = scenario.clone();

@@ -22,7 +22,7 @@ pub(crate) fn printed_json(command: &mut Command, limit: Duration) -> io::Result
     printed_json_until(command, limit, &|| signals::stopped().map(|_| signals::for_runs()))
 }
 
-/// Like [`printed_json`]. The command receives the first signal that `stop` returns.
+/// Like [`printed_json`]. The command receives the first signal that `stop` returns, and any later SIGKILL.
 pub(crate) fn printed_json_until(
     command: &mut Command,
     limit: Duration,
@@ -60,7 +60,7 @@ fn wait(command: &mut Command, limit: Duration, stop: &dyn Fn() -> Option<Signal
         if let Some(status) = child.try_wait()? {
             return Ok(status);
         }
-        if !is_signalled && let Some(signal) = stop() {
+        if let Some(signal) = stop().filter(|signal| !is_signalled || *signal == Signal::SIGKILL) {
             is_signalled = kill(Pid::from_raw(child.id().cast_signed()), signal).is_ok();
         }
         std::thread::sleep(POLL_INTERVAL);
@@ -69,4 +69,20 @@ fn wait(command: &mut Command, limit: Duration, stop: &dyn Fn() -> Option<Signal
     let _ = child.kill();
     let _ = child.wait();
     Err(io::Error::other(format!("the run did not end within {} s", limit.as_secs())))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::os::unix::process::ExitStatusExt;
+
+    use super::*;
+
+    #[test]
+    fn a_child_that_survives_its_first_signal_can_be_killed() {
+        let is_first = Cell::new(true);
+        let stop = || Some(if is_first.replace(false) { Signal::SIGCONT } else { Signal::SIGKILL });
+        let status = wait(Command::new("sleep").arg("60"), Duration::from_secs(30), &stop).unwrap();
+        assert_eq!(status.signal(), Some(Signal::SIGKILL as i32));
+    }
 }
