@@ -22,7 +22,9 @@ pub(crate) enum FirstStart {
 impl FaultRunner {
     /// Runs a step at `@first-start`.
     pub(crate) async fn crash_first_start(&self, step: Step, stop: watch::Receiver<bool>) -> FirstStart {
-        let step = Step { at_ms: 0, optional: false, ..step };
+        // The only server has no role before it has started.
+        let fault = step.fault.clone().on(self.cluster.names().to_vec());
+        let step = Step { at_ms: 0, optional: false, fault, ..step };
         self.begun().push(step.clone());
         if !self.run_step(step, Duration::ZERO, stop).await {
             return FirstStart::Untouched;
