@@ -29,6 +29,9 @@ const MAX_OTHER_FAILURES: usize = 3;
 /// A very small case tests nothing with hundreds of seeds.
 const MAX_UNCOUNTED_LINES: u32 = 3;
 
+const REMOVED_OPERATION: &str = "if the fix has removed the file operation that the case waits for, the case \
+    tests nothing. Run `stormglass hunt` again, which tries the new operations.";
+
 type AnyError = Box<dyn std::error::Error>;
 /// The first word of the answer for a case, and its text.
 type Answer = (&'static str, String);
@@ -186,6 +189,12 @@ fn confirm_case(
             say(verdict, &format!("{name}, seed {}, after {clean} clean runs: {reason}", scenario.seed()));
             let others = sample.failures.iter().filter(|it| main.is_some_and(|main| main.kind != it.kind));
             others.take(MAX_OTHER_FAILURES).for_each(|failure| say("also", &failure.sentence));
+            let has_points = scenario
+                .plan()
+                .is_ok_and(|plan| plan.schedule.steps.iter().any(|step| step.file_point().is_some()));
+            if main.is_none() && sample.has_skipped_fault && has_points {
+                say("next", REMOVED_OPERATION);
+            }
             let report = keep(&scenario, &sample, &args.out)
                 .map_err(|error| (Exit::HarnessFailure, error.to_string()))?;
             output::out(format_args!("report: {}", visible(&report)));

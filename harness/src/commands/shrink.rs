@@ -9,9 +9,9 @@ use results::text::visible;
 use serde_json::json;
 
 use crate::commands::cli::ShrinkArgs;
-use crate::drivers::failure_search::shrink::Shrinker;
 use crate::drivers::failure_search::shrink::case::{self, CaseRun};
 use crate::drivers::failure_search::shrink::start::Start;
+use crate::drivers::failure_search::shrink::{CrashLoops, Shrinker};
 use crate::engine::flags::rerun::program;
 use crate::engine::flags::shell::shell_words;
 
@@ -51,6 +51,7 @@ pub fn shrink(args: &ShrinkArgs) -> Exit {
         budget,
         limit,
         assumed_rate: None,
+        crash_loops: CrashLoops::Unknown,
         out: &out,
         scratch: None,
         interrupt,

@@ -115,7 +115,11 @@ fn correct_stores_survive_crashes_at_their_first_start() {
     let cases = [("files", "kill", "after:create"), ("sqlite", "lose-unsynced", "before:fsync")];
     for (engine, fault, point) in cases.into_iter().filter(|_| !lacks_fuse()) {
         let dir = TestDir::new();
-        let _ = run(&dir, &format!("--opt engine={engine}"), &at_first_start(fault, point)).with_code(0);
+        let mut steps = at_first_start(fault, point);
+        // No server is primary yet.
+        steps[0]["fault"]["aim"] = json!("primaries");
+        steps[0]["fault"].as_object_mut().unwrap().remove("nodes");
+        let _ = run(&dir, &format!("--opt engine={engine}"), &steps).with_code(0);
         assert!(!dir.out().join("latest/nodes/n1/after-fault-0").exists(), "{engine}");
     }
 }
@@ -215,4 +219,14 @@ fn a_hunt_crashes_the_first_start_and_keeps_the_damaged_directory() {
     let issue = fs::read_to_string(folder.join("ISSUE.md")).unwrap();
     let damaged = issue.split('`').find(|text| text.starts_with("run/nodes/n1/after-fault-")).expect(&issue);
     assert_eq!(fs::read(folder.join(damaged).join("header")).unwrap(), b"");
+    let run: Json = serde_json::from_slice(&fs::read(folder.join("run/results.json")).unwrap()).unwrap();
+    assert_eq!(finding["rerun"], run["plan"]["rerun"]);
+
+    // The correct store has no header.
+    let case = fs::read_to_string(folder.join("case.toml")).unwrap();
+    fs::write(folder.join("case.toml"), case.replace("unfinished-header", "none")).unwrap();
+    let mut command = stormglass(["confirm"]);
+    command.arg(&folder).arg("--out").arg(dir.out());
+    let answer = Running::start(command).end_within(3 * LIMIT).with_code(2).stdout;
+    assert!(answer.contains("next: if the fix has removed the file operation"), "{answer}");
 }

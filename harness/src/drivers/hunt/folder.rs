@@ -12,6 +12,7 @@ use results::store::file::NODES;
 use sha2::{Digest, Sha256};
 
 use super::Hunter;
+use super::choice::on_nodes;
 use super::issue::{self, Issue, LAST};
 use super::store::SCRATCH;
 use crate::drivers::failure_search::pool::{self, Order};
@@ -19,12 +20,12 @@ use crate::drivers::failure_search::sample::{Sample, Sampler};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::failure_search::shrink::case::KeptData;
 use crate::drivers::failure_search::shrink::start::Start;
-use crate::drivers::failure_search::shrink::{Best, Shrinker, case};
+use crate::drivers::failure_search::shrink::{Best, CrashLoops, Shrinker, case};
 use crate::drivers::suite::rate::Rate;
 use crate::drivers::suite::shrunk::RUN;
 use crate::engine::secrets::Secrets;
-use crate::faults::Fault;
 use crate::faults::runner::{KEPT_DATA, copy_data};
+use crate::faults::{Fault, FaultClass};
 
 type AnyError = Box<dyn std::error::Error>;
 
@@ -108,20 +109,32 @@ fn keep_last_data(run: &Path, copy: &Path) {
     }
 }
 
-/// Replaces the case by a small one. Returns its size and its rate.
-pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> Result<String, AnyError> {
+pub(super) struct Shrunk {
+    /// The size and the rate of the case.
+    pub(super) summary: String,
+    /// The command of the case, if that of the finding names the schedule which the case has replaced.
+    pub(super) rerun: Option<String>,
+}
+
+/// Replaces the case by a small one.
+pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> Result<Shrunk, AnyError> {
     let (began, out) = (Instant::now(), hunter.dir.join(name(&finding.fingerprint)));
     // After an interrupted attempt, the run may show the same anomaly or outage under another fingerprint.
     let read = |wanted| Start::read(&out.join(RUN), wanted, &hunter.base.args.opt);
     let start = read(Some(finding.failure())).or_else(|_| read(finding.fingerprint.split(':').next()))?;
     let scratch = hunter.dir.join(SCRATCH);
     let limit = time.mul_f64(1.0 - RESERVE);
+    let crash_loops = match hunter.menu.promised(&on_nodes(FaultClass::CrashLoop, None, None)) {
+        Some(_) => CrashLoops::Promised,
+        None => CrashLoops::Unknown,
+    };
     let shrinker = Shrinker {
         start: &start,
         jobs: hunter.jobs(),
         budget: if start.drawn.repeats_exactly() { limit.mul_f64(1.0 - RESERVE) } else { limit },
         limit,
         assumed_rate: Some(rate(hunter, finding)),
+        crash_loops,
         out: &out,
         scratch: Some(&scratch),
         interrupt: hunter.interrupt,
@@ -141,7 +154,8 @@ pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> 
         .or_else(|| run_to_the_end(hunter, &best, &case_run.failure, &scratch, began + time));
     Issue { hunter, finding, case_run: &case_run, shrunk: Some(&shrunk), aftermath }.write(&out)?;
     mask_files(hunter, &out)?;
-    Ok(shrunk)
+    let rerun = case_run.results.rerun().filter(|_| start.drawn.args.schedule.is_some());
+    Ok(Shrunk { summary: shrunk, rerun: rerun.map(str::to_owned) })
 }
 
 /// A short variable such as `postgres` can be a word of the case too, so only the run masks it, in its record.

@@ -304,7 +304,15 @@ impl<'a> Hunter<'a> {
                 self.spent().as_secs_f64(),
                 finding.fingerprint
             ));
-            let shrunk = folder::shrink(self, finding, share).map_err(|error| format!("not shrunk: {error}"));
+            let shrunk = match folder::shrink(self, finding, share) {
+                Ok(folder::Shrunk { summary, rerun }) => {
+                    if let Some(rerun) = rerun {
+                        self.hunt.findings[*at].rerun = rerun;
+                    }
+                    Ok(summary)
+                }
+                Err(error) => Err(format!("not shrunk: {error}")),
+            };
             if !self.interrupt.is_raised() {
                 let (Ok(line) | Err(line)) = &shrunk;
                 self.display.say(&format!("{:6.1}s  {line}", self.spent().as_secs_f64()));

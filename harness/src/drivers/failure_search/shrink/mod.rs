@@ -35,6 +35,7 @@ use super::sample::{Sample, Sampler};
 use super::scenario::Scenario;
 use crate::drivers::suite::rate::Rate;
 use start::Start;
+pub(crate) use suspects::CrashLoops;
 
 /// A crash or a logged error shows without waiting for a cluster that it has stopped.
 const SHORT_RECOVERY: Duration = Duration::from_secs(5);
@@ -47,6 +48,7 @@ pub(crate) struct Shrinker<'a> {
     pub(crate) limit: Duration,
     /// The rate to write until the result has one of its own.
     pub(crate) assumed_rate: Option<Rate>,
+    pub(crate) crash_loops: CrashLoops,
     /// The directory of the result.
     pub(crate) out: &'a Path,
     /// Another directory for the attempts, if the result is for others and must have no data of the nodes.

@@ -177,7 +177,7 @@ impl Real<'_> {
         cuts.extend(CUTS.iter().flat_map(|cuts| cuts(scenario, moment)));
         let mut all = Vec::from_iter(cuts.into_iter().map(|cut| Candidate { cut, runs_per_chance: 1 }));
         let runs_per_chance = self.shrinker.jobs.div_ceil(JOBS_PER_SUSPECT_RUN) as u32;
-        let suspects = suspects::cuts(scenario, moment).into_iter();
+        let suspects = suspects::cuts(scenario, moment, self.shrinker.crash_loops).into_iter();
         all.splice(place..place, suspects.map(|cut| Candidate { cut, runs_per_chance }));
         if self.shrinker.start.kept_data == KeptData::Shared {
             all.iter_mut().for_each(|it| it.cut.scenario = keeping_data(&it.cut.scenario));
@@ -186,7 +186,13 @@ impl Real<'_> {
         all.retain(|Candidate { cut, .. }| {
             let is_too_early = self.evidence.runs == 0 && self.lacks_all_faults(&cut.scenario);
             let is_long_enough = cut.scenario.args.time_limit >= MIN_LOAD.min(scenario.args.time_limit);
-            !is_too_early && is_long_enough && seen.insert(self.key(cut)) && cut.scenario.plan().is_ok()
+            // Less load does not simplify a failure that precedes it, and would make the fixed case `unknown`.
+            let is_simpler = moment.operations > 0 || cut.scenario.steps().len() < scenario.steps().len();
+            !is_too_early
+                && is_long_enough
+                && is_simpler
+                && seen.insert(self.key(cut))
+                && cut.scenario.plan().is_ok()
         });
         all
     }

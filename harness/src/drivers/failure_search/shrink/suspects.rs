@@ -6,8 +6,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use disk::internal::Since;
-
 use super::cuts::{Cut, FEW_FAULTS, MARGIN, MIN_TIME, cut, without_time};
 use crate::drivers::failure_search::moment::Moment;
 use crate::drivers::failure_search::scenario::Scenario;
@@ -15,9 +13,16 @@ use crate::faults::{Fault, FaultClass, Step};
 
 const MAX_LOSSES: usize = 2;
 
+/// Whether a cut may have a crash loop although the run has none.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum CrashLoops {
+    Promised,
+    Unknown,
+}
+
 /// The suspects are the last fault before the failure, and the power failures that dropped the most. Each keeps the
 /// load before it, because its damage may need files that have grown.
-pub(super) fn cuts(scenario: &Scenario, moment: &Moment) -> Vec<Cut> {
+pub(super) fn cuts(scenario: &Scenario, moment: &Moment, crash_loops: CrashLoops) -> Vec<Cut> {
     let steps = scenario.steps();
     if steps.len() <= FEW_FAULTS {
         return Vec::new();
@@ -31,8 +36,11 @@ pub(super) fn cuts(scenario: &Scenario, moment: &Moment) -> Vec<Cut> {
         let name = format!("only {} after its load", step.fault.label());
         cuts.push(cut(name, ending_after(scenario, vec![(*step).clone()]), true));
     }
-    let strongest = losses.first().copied().or(last);
-    cuts.extend(strongest.and_then(|suspect| after_crash_loop(scenario, moment, suspect)));
+    let has_crash_loop = steps.iter().any(|step| step.fault.class() == FaultClass::CrashLoop);
+    if has_crash_loop || crash_loops == CrashLoops::Promised {
+        let strongest = losses.first().copied().or(last);
+        cuts.extend(strongest.and_then(|suspect| after_crash_loop(scenario, moment, suspect)));
+    }
     cuts
 }
 
@@ -45,8 +53,7 @@ fn ending_after(scenario: &Scenario, steps: Vec<Step>) -> Scenario {
 
 /// Replaces the other crashes by one crash loop, because the damage may need the files that many starts leave behind.
 fn after_crash_loop(scenario: &Scenario, moment: &Moment, suspect: &Step) -> Option<Cut> {
-    // A target that survives kills may not promise to survive them during its recovery.
-    let crash = scenario.steps().iter().find(|step| strikes_during_recovery(step))?;
+    let crash = scenario.steps().iter().find(|step| step.fault.brings_down())?;
     let starts = moment.restarts_ms.len();
     if starts <= FEW_FAULTS {
         return None;
@@ -61,11 +68,6 @@ fn after_crash_loop(scenario: &Scenario, moment: &Moment, suspect: &Step) -> Opt
     let timed = Step::new(1, at_ms, suspect.for_ms, suspect.fault.clone());
     let name = format!("only a crash loop, and then {}", suspect.fault.label());
     Some(cut(name, ending_after(scenario, vec![crash_loop, timed]), true))
-}
-
-fn strikes_during_recovery(step: &Step) -> bool {
-    let is_at_restart = step.file_point().is_some_and(|point| point.since == Since::Restart);
-    step.fault.class() == FaultClass::CrashLoop || is_at_restart && step.fault.brings_down()
 }
 
 /// Returns the usual time from a fault until its servers ran again.
@@ -84,7 +86,7 @@ mod tests {
     use super::*;
 
     /// Four crashes, of which the second has dropped data. A restart usually takes 60 ms.
-    fn cuts_of(point: &str) -> Vec<Cut> {
+    fn cuts_of(crash_loops: CrashLoops) -> Vec<Cut> {
         let words = ["raft-kv", "-n", "1", "-t", "9s"].map(str::to_owned);
         let kill = json!({"class": "kill", "aim": "all", "nodes": ["n1"]});
         let power_failure = json!({
@@ -92,7 +94,7 @@ mod tests {
             "disk": {"power-failure": "lose-unsynced"},
         });
         let steps = json!([
-            {"id": 0, "at_ms": 1000, "for_ms": 1, "fault": kill, "after": {"file": point}},
+            {"id": 0, "at_ms": 1000, "for_ms": 1, "fault": kill},
             {"id": 1, "at_ms": 2000, "for_ms": 1, "fault": power_failure},
             {"id": 2, "at_ms": 3000, "for_ms": 1, "fault": kill},
             {"id": 3, "at_ms": 4000, "for_ms": 1, "fault": kill},
@@ -104,7 +106,11 @@ mod tests {
             lost_bytes: vec![(1, 84)],
             ..Moment::default()
         };
-        cuts(&Scenario::parse(&words).unwrap().with_steps(serde_json::from_value(steps).unwrap()), &moment)
+        cuts(
+            &Scenario::parse(&words).unwrap().with_steps(serde_json::from_value(steps).unwrap()),
+            &moment,
+            crash_loops,
+        )
     }
 
     fn times(cut: &Cut) -> Vec<(FaultClass, u64, u64)> {
@@ -114,7 +120,7 @@ mod tests {
     #[test]
     fn the_other_crashes_become_one_loop_with_as_many_starts() {
         use FaultClass::{CrashLoop, Disk, Kill};
-        let cuts = cuts_of("after:write@restart");
+        let cuts = cuts_of(CrashLoops::Promised);
         let with_loop = vec![(CrashLoop, 2000, 360), (Disk, 2380, 1)];
         assert_eq!(
             Vec::from_iter(cuts.iter().map(times)),
@@ -123,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_without_a_crash_during_recovery_gets_no_loop() {
-        assert!(cuts_of("after:write").iter().all(|cut| cut.scenario.steps().len() == 1));
+    fn a_target_that_may_not_survive_a_crash_loop_gets_none() {
+        assert!(cuts_of(CrashLoops::Unknown).iter().all(|cut| cut.scenario.steps().len() == 1));
     }
 }
