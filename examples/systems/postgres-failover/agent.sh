@@ -16,13 +16,18 @@ enter_term() {
     sync "$conf.new" && mv "$conf.new" "$conf" && sync data/db && pg_ctl -s reload
 }
 
+# A power failure must not leave the file empty.
+copy_from() {
+    echo "$1" >data/clone.new && sync data/clone.new && mv data/clone.new data/clone && sync data
+}
+
 while sleep 0.5; do
     states=$(for node in n1 n2 n3; do state "$node" & done | sort -rn)
     read -r term leader _ standby _ < <(grep " $HOSTNAME [tf] " <<<"$states") || continue
     read -r new_term new_leader _ <<<"$states"
     standbys=$(grep "^$term .* t " <<<"$states" | sort -k5,5nr -k3,3)
     if [[ $standby == f ]]; then
-        [[ $new_term -gt $term && $new_leader != none ]] && echo "$new_leader" >data/clone && pg_ctl stop -W -m immediate
+        [[ $new_term -gt $term && $new_leader != none ]] && copy_from "$new_leader" && pg_ctl stop -W -m immediate
     elif ((new_term > term)); then
         enter_term "$new_term" "$new_leader"
     elif [[ $leader == "$HOSTNAME" ]]; then
