@@ -214,7 +214,8 @@ fn a_hunt_crashes_the_first_start_and_keeps_the_damaged_directory() {
     command.arg("--out").arg(dir.out());
     let hunt = Running::start(command).end_within(11 * LIMIT).with_code(1).json();
     let finding = &hunt["findings"][0];
-    assert!(finding["shrunk"].as_str().unwrap().starts_with("1 fault"), "{hunt:#}");
+    let shrunk = finding["shrunk"].as_str().unwrap();
+    assert!(shrunk.starts_with("1 fault") && !shrunk.contains("--budget"), "{hunt:#}");
     let folder = Path::new(hunt["directory"].as_str().unwrap()).join(finding["folder"].as_str().unwrap());
     let issue = fs::read_to_string(folder.join("ISSUE.md")).unwrap();
     let damaged = issue.split('`').find(|text| text.starts_with("run/nodes/n1/after-fault-")).expect(&issue);

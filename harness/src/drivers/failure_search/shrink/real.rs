@@ -102,8 +102,9 @@ pub(super) fn shrink(shrinker: &Shrinker<'_>) -> Result<Best, String> {
         return Err(real.explain_absence(&original, needed));
     }
     let is_reduced = !real.is_best(&original);
+    let has_little_load = is_reduced || real.best.moment.operations == 0;
     let advice = match needed {
-        _ if shrinker.interrupt.is_raised() || is_reduced && real.best.faults() <= 1 => None,
+        _ if shrinker.interrupt.is_raised() || has_little_load && real.best.faults() <= 1 => None,
         Some(needed) if is_reduced => Some(format!(
             "the budget ended before all large cuts were tried; they need about --budget {needed}"
         )),
