@@ -32,7 +32,7 @@ address = "{{ node.client_ip }}:6379"
 
 /// The condition of that server's panic, and one that holds from the eighth start on.
 const LOCK_IS_FREE: &str = "mkdir $0/lock";
-const HAS_FEW_FILES: &str = "mktemp $0/start.XXXXXX && [ $(ls $0/start.* | wc -l) -lt 8 ]";
+const HAS_FEW_FILES: &str = "mktemp -p $0 && [ $(ls $0/tmp.* | wc -l) -lt 8 ]";
 
 #[track_caller]
 fn execute(dir: &TestDir, args: &str) -> Ended {
