@@ -24,6 +24,7 @@ mod draw;
 mod error;
 pub(crate) mod field;
 mod generate;
+mod interned;
 mod options;
 mod power;
 mod soundness;

@@ -13,6 +13,7 @@ use super::compile::Compiled;
 use super::error::FileError;
 use super::field::{self, FIELDS, Field, Location, Parsed};
 use super::generate::Run;
+use super::interned::{self, Lists};
 use super::options::Options;
 use super::step::{Body, Phase};
 use super::wrappers::{Stats, Unchecked};
@@ -22,7 +23,12 @@ use crate::{Capability, Operation, Setting, Workload, WorkloadOptions};
 
 const MAX_WORKLOADS: usize = 100;
 
-/// A workload from a file. Its name and help texts are leaked, because [`Workload`] needs them to be static.
+static SETTINGS: Lists<Setting> =
+    Lists::new(|one, other| one.name == other.name && one.summary == other.summary);
+static PROGRAM_SETTINGS: Lists<(&str, &str)> = Lists::new(PartialEq::eq);
+static CAPABILITIES: Lists<Capability> = Lists::new(PartialEq::eq);
+
+/// A workload from a file. Its name and help texts are never freed, because [`Workload`] needs them to be static.
 #[derive(Clone, Debug)]
 pub struct Definition {
     name: &'static str,
@@ -82,7 +88,7 @@ impl Definition {
         let own = defaults
             .own
             .iter()
-            .map(|it| Setting { name: it.name.clone().leak(), summary: it.summary.clone().leak() });
+            .map(|it| Setting { name: interned::text(&it.name), summary: interned::text(&it.summary) });
         let is_set = |name: &str| source.get("extends").is_some_and(|extends| extends.get(name).is_some());
         let (inherited, hidden): (Vec<Setting>, _) =
             base.iter().flat_map(|base| base.settings()).partition(|it| defaults.get(it.name).is_none());
@@ -94,10 +100,12 @@ impl Definition {
         }
         let for_programs = base.iter().flat_map(|base| base.program_settings()).filter(|it| !is_set(it.0));
         Ok(Definition {
-            name: name.to_owned().leak(),
-            summary: summary.unwrap_or("a workload from a file").replace(char::is_control, " ").leak(),
-            settings: own.chain(inherited).collect::<Vec<_>>().leak(),
-            program_settings: for_programs.copied().collect::<Vec<_>>().leak(),
+            name: interned::text(name),
+            summary: interned::text(
+                &summary.unwrap_or("a workload from a file").replace(char::is_control, " "),
+            ),
+            settings: SETTINGS.get(own.chain(inherited).collect()),
+            program_settings: PROGRAM_SETTINGS.get(for_programs.copied().collect()),
             source: Arc::new(source),
             defaults,
         })
@@ -123,7 +131,7 @@ impl Definition {
         Ok(FileWorkload {
             definition: self.clone(),
             options,
-            requires: file.capabilities().leak(),
+            requires: CAPABILITIES.get(file.capabilities()),
             run: Run::new(file),
         })
     }
