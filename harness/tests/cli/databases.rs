@@ -1,5 +1,6 @@
 //! The built-in SQL databases, brokers and document stores.
 
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -35,7 +36,10 @@ fn command(dir: &TestDir, words: &str) -> Command {
 
 /// Runs a command with a version of its server, or returns `None` if that is not installed.
 fn with_version(dir: &TestDir, words: &str, version: &str) -> Option<Ended> {
-    let mut command = command(dir, words);
+    run_with_version(command(dir, words), version)
+}
+
+fn run_with_version(mut command: Command, version: &str) -> Option<Ended> {
     if !version.is_empty() {
         let bin = version_dir(version)?.join("bin");
         let option = if version.starts_with("valkey") {
@@ -45,9 +49,10 @@ fn with_version(dir: &TestDir, words: &str, version: &str) -> Option<Ended> {
         };
         command.args(["--opt", &option]);
     }
+    let words = format!("{command:?}");
     let ended = Running::start(command).end_within(LIMIT);
     if ended.stderr.contains("install the package") {
-        skip_missing(words);
+        skip_missing(&words);
         return None;
     }
     Some(ended)
@@ -180,6 +185,20 @@ fn a_deposed_postgres_primary_survives_a_power_failure_before_it_has_copied_the_
     let run = format!("run postgres-failover -w set -t 2s -r 50 --schedule {steps}");
     if let Some(ended) = with_version(&dir, &run, "") {
         let _ = ended.with_code(0);
+    }
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn mysql_and_mariadb_leave_the_temporary_tables_of_other_servers() {
+    for (target, version) in [("galera -n 2", ""), ("mariadb", ""), ("mysql", "mysql-8")] {
+        let dir = TestDir::new();
+        let table = dir.file("#sql-of-another-server", "");
+        let mut run = command(&dir, &format!("run {target} -w set -f none -t 1s -r 50 --fresh"));
+        run.env("TMPDIR", dir.path());
+        let Some(ended) = run_with_version(run, version) else { continue };
+        let _ = ended.with_code(0);
+        assert!(Path::new(&table).exists(), "{target}");
     }
 }
 
