@@ -28,6 +28,7 @@ pub use crate::store::time::stamp;
 pub use crate::stored_plan::{
     ChangedSetting, LogRules, Shrunk, SimulationSummary, StoredPlan, StoredRole, TimeoutScope,
 };
+pub use crate::suite::trend::Handover;
 pub use crate::suite_run::reported_anomalies;
 pub use crate::summary::markdown::fenced;
 pub use crate::words::{cause_line, moment, plain_count, rough_time};

@@ -14,7 +14,7 @@ mod markdown;
 mod merge;
 mod page;
 mod plain;
-mod trend;
+pub(crate) mod trend;
 mod view;
 
 use std::collections::BTreeMap;

@@ -106,28 +106,56 @@ fn mark(view: &CaseView<'_>) -> char {
     }
 }
 
+/// What a campaign passes on to the next. It is small, so that a merge need not hold the runs of both.
+pub struct Handover {
+    /// `None` after a merge that found no results. It does not know its suite, but must pass the trend on.
+    title: Option<String>,
+    id: Option<String>,
+    /// The attempts that began.
+    attempts: Vec<String>,
+    without_it: Trend,
+    with_it: Trend,
+}
+
+impl Handover {
+    /// Returns what a later campaign needs of `previous`.
+    pub fn of(previous: &CampaignResults) -> Self {
+        let mut with_it = previous.trend.clone();
+        with_it.push(previous);
+        let begun = previous.attempts.iter().filter(|attempt| attempt.began > 0);
+        Handover {
+            title: (!previous.suite.cases.is_empty()).then(|| previous.suite.title.clone()),
+            id: previous.campaign_id().map(str::to_owned),
+            attempts: begun.map(|attempt| attempt.id.clone()).collect(),
+            without_it: previous.trend.clone(),
+            with_it,
+        }
+    }
+
+    /// Continues the trend in `results`; see [`CampaignResults::follow`].
+    pub fn pass_to(self, results: &mut CampaignResults) {
+        let suite = &results.suite;
+        if let Some(title) = self.title.filter(|title| !suite.cases.is_empty() && *title != suite.title) {
+            results
+                .notes
+                .push(format!("the previous results are of the suite `{title}`, so a new trend begins"));
+            return;
+        }
+        let attempts = cold::set(results.attempts.iter().map(|attempt| &attempt.id));
+        let is_same = match (results.campaign_id(), self.id.as_deref()) {
+            (None, None) => self.attempts.iter().any(|id| attempts.contains(id)),
+            (one, other) => one == other,
+        };
+        results.trend = if is_same { self.without_it } else { self.with_it };
+        results.trend.truncate(&suite.cases);
+    }
+}
+
 impl CampaignResults {
     /// Continues the trend of `previous`. If that is an earlier result of this same campaign, as after a
     /// repeated merge, only the campaigns before it count.
     pub fn follow(&mut self, previous: &CampaignResults) {
-        // A merge that found no results does not know its suite, but must pass the trend on.
-        let both_known = !self.suite.cases.is_empty() && !previous.suite.cases.is_empty();
-        if both_known && self.suite.title != previous.suite.title {
-            let title = &previous.suite.title;
-            self.notes
-                .push(format!("the previous results are of the suite `{title}`, so a new trend begins"));
-            return;
-        }
-        let attempts = cold::set(self.attempts.iter().map(|attempt| &attempt.id));
-        let is_same = match (self.campaign_id(), previous.campaign_id()) {
-            (None, None) => previous.attempts.iter().any(|one| one.began > 0 && attempts.contains(&one.id)),
-            (one, other) => one == other,
-        };
-        self.trend = previous.trend.clone();
-        if !is_same {
-            self.trend.push(previous);
-        }
-        self.trend.truncate(&self.suite.cases);
+        Handover::of(previous).pass_to(self);
     }
 
     /// Returns each kind of change since the earlier campaigns, with the names of its cases.

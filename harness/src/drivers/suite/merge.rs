@@ -4,11 +4,13 @@ use std::path::Path;
 
 use machines::exit::Exit;
 use machines::output::print_error;
+use results::internal::Handover;
 use results::suite::campaign::{CampaignError, CampaignResults, merge_directories, shard_directories};
 
 use super::{recover, reports};
 use crate::drivers::flags::MergeArgs;
 use crate::drivers::suite::junit::report_error;
+use crate::engine::memory;
 
 fn refuse(out: &Path, error: &CampaignError) -> Exit {
     if matches!(error, CampaignError::Overlap { .. }) {
@@ -25,6 +27,13 @@ fn refuse(out: &Path, error: &CampaignError) -> Exit {
     report_error(out, Exit::BadInput, error)
 }
 
+/// Reads the previous campaign, and frees its runs while the merge is still reading its own.
+fn read_handover(path: &Path) -> Result<Handover, CampaignError> {
+    let handover = Handover::of(&CampaignResults::read(path)?);
+    memory::release_unused();
+    Ok(handover)
+}
+
 /// Merges the results below the directories, applies `amend`, and writes the reports. Prints any error.
 pub(crate) fn merge_into(
     args: &MergeArgs,
@@ -35,7 +44,7 @@ pub(crate) fn merge_into(
     let unstored: Vec<String> = shards.iter().flat_map(|dir| recover::check_unfinished(dir, &[])).collect();
     let (merged, previous) = reports::in_parallel(
         || merge_directories(dirs, args.campaign.as_deref(), out),
-        || args.previous.as_ref().map(|path| (path, CampaignResults::read(path))),
+        || args.previous.as_ref().map(|path| (path, read_handover(path))),
     );
     let mut results = merged.map_err(|error| refuse(out, &error))?;
     results.problems.extend(unstored);

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::time::SystemTime;
 
 use machines::output::{self, print_json};
+use results::internal::Handover;
 use results::store::{write_atomic, write_json_atomic};
 use results::suite::campaign::{CampaignError, CampaignResults};
 use results::suite::{CaseResult, SuiteResults};
@@ -59,13 +60,9 @@ pub(crate) fn in_parallel<A: Send, B>(other: impl FnOnce() -> A + Send, own: imp
 }
 
 /// Continues the trend of the results in `previous`, which do not exist yet for the first campaign.
-pub(crate) fn follow(
-    results: &mut CampaignResults,
-    previous: &Path,
-    read: Result<CampaignResults, CampaignError>,
-) {
+pub(crate) fn follow(results: &mut CampaignResults, previous: &Path, read: Result<Handover, CampaignError>) {
     match read {
-        Ok(previous) => results.follow(&previous),
+        Ok(handover) => handover.pass_to(results),
         Err(_) if !previous.is_file() && !previous.join(RESULTS).exists() => {
             results
                 .notes

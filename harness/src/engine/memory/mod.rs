@@ -66,6 +66,15 @@ pub(crate) fn guard(json: bool) {
     }
 }
 
+/// Returns freed memory to the kernel. glibc would keep it for the thread that allocated it.
+pub(crate) fn release_unused() {
+    // SAFETY: `malloc_trim` takes an integer, and locks what it changes.
+    #[cfg(target_env = "gnu")]
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
 fn watch(cgroups: &Cgroups) {
     while let Some(bytes) = cgroups.available() {
         if bytes == 0 {
