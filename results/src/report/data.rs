@@ -6,10 +6,10 @@ use checkers::registry::anomaly_name;
 use checkers::{Evidence, History, OpStatus, Operation};
 use serde_json::{Value, json};
 
-use super::ReportInput;
 use super::errors::{self, Nodes};
 use super::operations::{TimeScale, table};
 use super::trim::{Limits, last_lines, trimmed, trimmed_text};
+use super::{Log, ReportInput};
 use crate::impact::while_active;
 use crate::lanes::Clients;
 use crate::nemesis::events::{
@@ -65,7 +65,12 @@ fn resolve_alias(mut object: Value, field: &str) -> Value {
     object
 }
 
-pub(super) fn value<'o>(input: &ReportInput<'_>, overview: impl FnOnce() -> &'o Overview) -> Value {
+/// Calls `overview` and `logs` while another thread encodes the operations.
+pub(super) fn value<'o>(
+    input: &ReportInput<'_>,
+    overview: impl FnOnce() -> &'o Overview,
+    logs: impl FnOnce() -> Vec<Log>,
+) -> Value {
     let ReportInput { results, history, .. } = input;
     let evidence: Vec<&Evidence> = results.evidence().map(|(_, evidence)| evidence).collect();
     let clients = Clients::of(results, history);
@@ -73,7 +78,7 @@ pub(super) fn value<'o>(input: &ReportInput<'_>, overview: impl FnOnce() -> &'o 
     // Encoding the operations takes about as long as everything else.
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().spawn_scoped(scope, encode).ok();
-        assemble(input, overview(), clients, || {
+        assemble(input, overview(), &logs(), clients, || {
             thread.and_then(|thread| thread.join().ok()).unwrap_or_else(encode)
         })
     })
@@ -82,6 +87,7 @@ pub(super) fn value<'o>(input: &ReportInput<'_>, overview: impl FnOnce() -> &'o 
 fn assemble(
     input: &ReportInput<'_>,
     overview: &Overview,
+    logs: &[Log],
     clients: Clients,
     operations: impl FnOnce() -> Value,
 ) -> Value {
@@ -191,7 +197,7 @@ fn assemble(
         .collect();
     let pacing = log.first::<PacingEvent>().map(|pacing| pacing.notes);
     data["pacing"] = trimmed(&json!(pacing.unwrap_or_default()), SMALL);
-    data["logs"] = input.logs.iter().map(|log| log.json(scale)).collect();
+    data["logs"] = logs.iter().map(|log| log.json(scale)).collect();
     data["context"] = trimmed(&json!(crate::context::Context::of_results(results)), PROSE);
     data["expected_failure"] = crate::context::is_expected_failure(results).into();
     data["start_failure"] = trimmed(&json!(crate::start_failure::StartFailure::of(results)), PROSE);

@@ -56,17 +56,18 @@ impl<'a> ReportInput<'a> {
 /// Renders the report as an HTML document.
 pub fn render(input: &ReportInput<'_>) -> String {
     let overview = Overview::of(input.results, input.history);
-    page(input, || &overview, None)
+    page(input, || &overview, || input.logs.clone(), None)
 }
 
 /// `run_name` is the name of the run's directory, which is the only date that a run of version 0.1 has.
 fn page<'o>(
     input: &ReportInput<'_>,
     overview: impl FnOnce() -> &'o Overview,
+    logs: impl FnOnce() -> Vec<Log>,
     run_name: Option<&str>,
 ) -> String {
     let results = input.results;
-    let mut data = data::value(input, overview);
+    let mut data = data::value(input, overview, logs);
     data["run_name"] = run_name.into();
     let explained = |part: &str| data["explanation"][part].as_str().unwrap_or_default();
     Page {
@@ -122,10 +123,11 @@ pub fn render_run<'o>(
     let schedule =
         fs::read(run.join(file::SCHEDULE)).ok().and_then(|text| serde_json::from_slice(&text).ok());
     let logs: Vec<String> = node_files(run).into_iter().filter(|path| path.ends_with(".log")).collect();
-    let logs = logs::read(run, history, &logs, results.headline.as_ref().and_then(|headline| headline.time));
+    let violation = results.headline.as_ref().and_then(|headline| headline.time);
+    let read_logs = || logs::read(run, history, &logs, violation);
     let dir = fs::canonicalize(run.path()).unwrap_or_default();
-    let input = ReportInput { results, history, schedule: schedule.as_ref(), logs, files };
-    page(&input, overview, dir.file_name().and_then(|name| name.to_str()))
+    let input = ReportInput { results, history, schedule: schedule.as_ref(), logs: Vec::new(), files };
+    page(&input, overview, read_logs, dir.file_name().and_then(|name| name.to_str()))
 }
 
 /// Returns the sorted paths of the files directly in each `nodes/<name>/`, relative to the run
