@@ -23,12 +23,15 @@ pub struct Drill {
     /// What the drill can do to the data of the servers' other users.
     #[doc(hidden)]
     pub harm: Option<&'static str>,
+    /// The size of the smallest cluster on which the drill is possible.
+    #[doc(hidden)]
+    pub min_nodes: usize,
 }
 
 impl Drill {
     /// Describes a drill that chooses its servers itself.
     pub const fn new(name: &'static str, summary: &'static str) -> Self {
-        Drill { name, summary, takes_nodes: false, needs_isolation: false, harm: None }
+        Drill { name, summary, takes_nodes: false, needs_isolation: false, harm: None, min_nodes: 1 }
     }
 
     /// Makes the drill take a node selector, which defaults to `one`.
@@ -39,6 +42,10 @@ impl Drill {
 
     pub(crate) const fn harming(self, harm: &'static str) -> Self {
         Drill { harm: Some(harm), ..self }
+    }
+
+    pub(crate) const fn on_at_least(self, min_nodes: usize) -> Self {
+        Drill { min_nodes, ..self }
     }
 
     pub(crate) const fn during_isolation(self) -> Self {

@@ -16,8 +16,8 @@ use crate::engine::doctor;
 use crate::engine::lookup::PlanError;
 use crate::engine::plan::Plan;
 use crate::faults::kinds::network::HOLDS_MESSAGES;
-use crate::faults::spec::{FaultError, counterpart};
-use crate::faults::{FaultClass, FaultSpec, NodeFaultSpec, PartitionKind, Pattern};
+use crate::faults::spec::{FaultError, NamedSpec, counterpart};
+use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, PartitionKind, Pattern};
 
 /// The flags that choose the faults.
 const FAULT_FLAGS: [&str; 4] = ["faults", "profile", "schedule", "grudge"];
@@ -165,8 +165,10 @@ impl Menu {
             sizes.push(Some(5));
         }
         self.varieties.push(NO_FAULTS.to_owned());
-        let is_possible = |plan: &Plan| plan.impossible.is_empty() && plan.refusal.is_none();
         for choice in self.candidates()? {
+            let is_possible = |plan: &Plan| {
+                plan.impossible.is_empty() && plan.refusal.is_none() && !is_too_small(plan, &choice)
+            };
             let mut plans = Vec::new();
             for nodes in &sizes {
                 let mut scenario = calm.clone();
@@ -260,6 +262,13 @@ pub(super) fn has_parts(plan: &Plan) -> bool {
     let roles = plan.target.roles();
     let is_attached = plan.backend.kind().capabilities().is_attached();
     roles.iter().any(|role| role.is_own || !is_attached)
+}
+
+/// Returns whether the choice is a drill that needs more nodes than the plan has.
+fn is_too_small(plan: &Plan, choice: &Choice) -> bool {
+    let FaultSpec::Named(NamedSpec { fault: Fault::Drill(wanted), .. }) = &choice.spec else { return false };
+    let drills = plan.target.drills(&plan.options);
+    drills.iter().any(|drill| drill.name == wanted.name && plan.nodes.len() < drill.min_nodes)
 }
 
 /// Returns whether a cluster like that of the plan could promise to survive a fault.

@@ -20,7 +20,7 @@ use crate::types::drill::DrillOutcome::{self, NotNow, Observed, Refused, Unknown
 use crate::types::drill::{Drill, DrillRequest};
 
 pub(super) const DRILLS: &[Drill] = &[
-    Drill::new("move-leader", "transfers the leadership to another member"),
+    Drill::new("move-leader", "transfers the leadership to another member").on_at_least(2),
     Drill::new("compact", "discards the history of all keys, including those of other users").harming(
         "discards the history of all keys, including those of other users, and ends their lagging watches",
     ),

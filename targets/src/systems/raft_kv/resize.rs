@@ -17,7 +17,8 @@ use crate::types::NodeAddress;
 use crate::types::drill::{Drill, DrillOutcome};
 
 pub(super) const DRILL: Drill =
-    Drill::new("resize", "asks every leader for 3 s to remove a member and to add it again, without a pause");
+    Drill::new("resize", "asks every leader for 3 s to remove a member and to add it again, without a pause")
+        .on_at_least(MIN_MEMBERS + 1);
 
 const DURATION: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -25,8 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const MIN_MEMBERS: usize = 3;
 
 pub(super) async fn perform(cluster: &[NodeAddress], choice: u64) -> DrillOutcome {
-    if cluster.len() <= MIN_MEMBERS {
-        return DrillOutcome::Refused(format!("it needs at least {} nodes", MIN_MEMBERS + 1));
+    if cluster.len() < DRILL.min_nodes {
+        return DrillOutcome::Refused(format!("it needs at least {} nodes", DRILL.min_nodes));
     }
     let mut servers = Vec::new();
     for node in cluster {

@@ -69,3 +69,13 @@ fn a_given_workload_and_given_faults_leave_no_choice() {
     assert!(!menu.has_no_faults());
     assert!(prepared("raft-kv -f none").2.has_no_faults());
 }
+
+#[test]
+fn a_drill_that_needs_more_nodes_is_neither_drawn_nor_a_gap() {
+    let drill = "drill:resize".to_owned();
+    for (flags, is_drawn) in [("", true), ("-n 4", true), ("-n 3", false), ("-n 1", false)] {
+        let (_, _, menu) = prepared(&format!("raft-kv {flags}"));
+        assert_eq!(menu.varieties.contains(&drill), is_drawn, "{flags}");
+        assert!(menu.unavailable.is_empty() && !menu.left_out.values().any(|gaps| gaps.contains(&drill)));
+    }
+}
