@@ -83,6 +83,12 @@ fn plans(args: &TryArgs) -> Result<Vec<Plan>, PlanError> {
     defaults.containers.service.clone_from(&args.service);
     defaults.containers.allow.clone_from(&args.allow);
     let target = target_of(&defaults)?;
+    if target.about().is_stepped {
+        return Err(PlanError::Bad(format!(
+            "{} names a program for the simulator, which has no client to try; use `run` or `hunt`",
+            args.target
+        )));
+    }
     let mut names: Vec<Option<String>> = match (&args.workload[..], &args.client) {
         ([], None) => {
             let typed = args.opt.iter().filter_map(|text| text.split_once('='));
