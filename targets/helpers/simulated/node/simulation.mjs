@@ -317,7 +317,7 @@ function replay(Kind, [path = "", only = "", ...rest]) {
     const place = `line ${++number} of ${path}`;
     if (line.truncated) console.log("the run went on, but its recording reached the size limit");
     nodes.delete(line.stop);
-    if (!line.node || !["", line.node, line.node.split("#")[0]].includes(only)) continue;
+    if (!line.events || !["", line.node, line.node.split("#")[0]].includes(only)) continue;
     steps++;
     const replayed = compared(replayStep(nodeOf(nodes, line), line, Kind, place));
     const recorded = line.effects ? compared(line.effects) : replayed;

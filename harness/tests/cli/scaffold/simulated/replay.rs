@@ -23,6 +23,8 @@ fn assert_replays(project: &Project, program: &str, file: &str, cancel: &str, cr
     assert!(said.contains(&format!("steps of {node}; {SAME}")), "{said}");
     let said = replay("n9").stderr;
     assert!(said.contains("has no events of n9"), "{said}");
+    let ended = project.execute(&format!("{program} --replay runs/latest/history.jsonl n1"));
+    assert!(!ended.status.success() && ended.stderr.contains("history.jsonl"), "{}", ended.stderr);
 
     project.edit(file, " A counter would", &format!("\n        {cancel} A counter would"));
     let said = replay("").with_code(1).stdout;
