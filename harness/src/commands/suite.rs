@@ -67,7 +67,8 @@ fn list(planned: &Planned, shard: Option<Shard>) {
         let more =
             if shard.is_some() && *controls > 0 { format!(", {controls} controls") } else { String::new() };
         if runs + controls > 0 {
-            output::out(visible(&format!("{}: {runs} runs, {}{more}{missing}", case.name, case.expected)));
+            let noun = if *runs == 1 { "run" } else { "runs" };
+            output::out(visible(&format!("{}: {runs} {noun}, {}{more}{missing}", case.name, case.expected)));
         }
     }
     let (total, digest) = (counts.iter().flatten().sum::<usize>(), planned.plan.digest());

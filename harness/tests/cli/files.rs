@@ -106,7 +106,7 @@ fn saved_and_compressed_forms_are_read() {
     let packed = gzip(recorded.as_bytes());
     expect(&packed[..packed.len() - 4], REGISTER, 254, "damaged or incomplete");
     expect(b"PK\x03\x04", REGISTER, 254, "save the sheet as CSV");
-    expect(utf16(CASE), "suite input --list", 0, "a: 1 runs");
+    expect(utf16(CASE), "suite input --list", 0, "a: 1 run,");
     expect(b"\n# \xe4\n", "suite input --list", 254, "line 2 is not UTF-8");
     expect(utf16(r#"{"format":99,"steps":[]}"#), "run raft-kv --schedule input", 254, "99");
 }

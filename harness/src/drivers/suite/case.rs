@@ -77,7 +77,7 @@ impl Case {
 
 /// An error in a suite file.
 #[derive(Debug, Error)]
-#[error("{}:{line}: {reason}", .file.display())]
+#[error("{}{}: {reason}", .file.display(), if *.line == 0 { String::new() } else { format!(":{}", .line) })]
 pub struct SuiteError {
     /// The path of the suite file.
     pub file: PathBuf,
