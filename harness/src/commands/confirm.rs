@@ -17,6 +17,7 @@ use crate::drivers::failure_search::pool::{self, Order};
 use crate::drivers::failure_search::sample::{Sample, Sampler, store_simulated};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::failure_search::shrink::case::{CASE, ORIGINAL};
+use crate::drivers::failure_search::shrink::origin::Origin;
 use crate::drivers::suite::Suite;
 use crate::drivers::suite::file::Case;
 use crate::drivers::suite::rate::Rate;
@@ -39,6 +40,13 @@ type Answer = (&'static str, String);
 /// Runs each case that has a rate. Stops at the first that is not confirmed.
 pub fn confirm(args: &ConfirmArgs) -> Exit {
     let file = if args.case.is_dir() { args.case.join(CASE) } else { args.case.clone() };
+    if args.case.is_dir() && !file.exists() {
+        let message = format!(
+            "{} has no {CASE}; give the folder of a finding, or make a case from a run with `stormglass shrink`",
+            args.case.display()
+        );
+        return print_error(Exit::BadInput, &message);
+    }
     let cases = match Suite::read_rated(&file, SystemTime::now()) {
         Ok(cases) if cases.is_empty() => {
             let message =
@@ -48,6 +56,13 @@ pub fn confirm(args: &ConfirmArgs) -> Exit {
         Ok(cases) => cases,
         Err(error) => return print_error(Exit::BadInput, &error),
     };
+    let origin = Origin::of(&file);
+    if let Err(error) = cases.iter().try_for_each(|(case, ..)| origin.check_target(case)) {
+        return print_error(Exit::BadInput, &error);
+    }
+    if let Some(warning) = cases.iter().find_map(|(case, ..)| origin.warning_of_copies(case)) {
+        say("warning", &warning);
+    }
     let interrupt = Interrupt::default();
     if let Err(error) = interrupt.listen(|| {}) {
         return print_error(Exit::HarnessFailure, &error);
@@ -109,7 +124,8 @@ fn confirm_case(
     let needed_with_listed = (needed + listed.clone().count() as u32).max(1);
     output::note(&format!("stormglass: {name} {}; trying {needed_with_listed}", rate.describe()));
     if is_file_name(&base.args.target) {
-        output::note(&format!("stormglass: the target is {}", visible(&base.args.target)));
+        let path = std::path::absolute(&base.args.target).unwrap_or_else(|_| (&base.args.target).into());
+        output::note(&format!("stormglass: the target is {}", visible(&path.display().to_string())));
     }
     let seeds = listed.chain((1..).filter(|seed| !base.repeats_exactly() || !case.seeds.contains(seed)));
     let wanted = match (&case.expected, failure) {

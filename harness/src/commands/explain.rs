@@ -13,6 +13,7 @@ use results::suite::campaign::CampaignResults;
 
 use super::report::{Loaded, load};
 use crate::commands::cli::ExplainArgs;
+use crate::drivers::failure_search::shrink::case::run_meant_by;
 
 /// Prints the explanation. Like `report`, it succeeds whatever the verdict was.
 pub fn explain(args: &ExplainArgs) -> Exit {
@@ -27,7 +28,7 @@ pub fn explain(args: &ExplainArgs) -> Exit {
 }
 
 fn brief(path: &Path, format: BriefFormat) -> Result<String, Box<dyn Error>> {
-    let path = directory(path)?;
+    let path = &run_meant_by(directory(path)?)?;
     if !path.join(file::HISTORY).exists() {
         match CampaignResults::read(path) {
             Ok(suite) => return Ok(brief_of_suite(&suite, path, format)),

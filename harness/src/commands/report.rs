@@ -13,6 +13,7 @@ use results::store::file::{HISTORY, PLAN};
 use serde_json::Value as Json;
 
 use crate::commands::cli::ReportArgs;
+use crate::drivers::failure_search::shrink::case::run_meant_by;
 use crate::engine::check::{CheckInput, check_history};
 use crate::engine::result_files::write_pages;
 
@@ -30,8 +31,9 @@ pub fn report(args: &ReportArgs) -> Exit {
 }
 
 fn write_report(args: &ReportArgs) -> Result<String, AnyError> {
-    let dir = RunDir::open(&args.run)?;
-    let Loaded { history, results, damage } = load(&dir, &args.run)?;
+    let run = run_meant_by(&args.run)?;
+    let dir = RunDir::open(&run)?;
+    let Loaded { history, results, damage } = load(&dir, &run)?;
     if history.is_none() && results.plan().check.is_some() {
         return Err("this is a result stored by `check`, without its history; run that check again".into());
     }

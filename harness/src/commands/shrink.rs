@@ -20,7 +20,11 @@ const REAL_BUDGET: Duration = Duration::from_secs(10 * 60);
 
 /// Shrinks a stored run. Succeeds if it has written a case.
 pub fn shrink(args: &ShrinkArgs) -> Exit {
-    let start = match Start::read(&args.run, args.anomaly.as_deref(), &[]) {
+    let run = match case::run_meant_by(&args.run) {
+        Ok(run) => run,
+        Err(error) => return print_error(Exit::BadInput, &error),
+    };
+    let start = match Start::read(&run, args.anomaly.as_deref(), &[]) {
         Ok(start) => start,
         Err(error) => return print_error(Exit::BadInput, &error),
     };
@@ -32,7 +36,7 @@ pub fn shrink(args: &ShrinkArgs) -> Exit {
     if let Err(error) = interrupt.listen(|| output::note("interrupted: keeping the smallest case so far")) {
         return print_error(Exit::HarnessFailure, &error);
     }
-    let dir = args.run.canonicalize().unwrap_or_else(|_| args.run.clone());
+    let dir = run.canonicalize().unwrap_or(run);
     let out = args.out.clone().unwrap_or_else(|| display_path(&dir.join("shrunk")).into());
     if let Err(error) = case::check_place(&out) {
         return print_error(Exit::BadInput, &error);

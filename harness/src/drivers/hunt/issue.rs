@@ -179,7 +179,8 @@ impl Issue<'_> {
             fenced("sh", &visible_lines(&command)),
         );
         if !inputs.named.is_empty() {
-            text += " `run/inputs/` has copies of the target's files.";
+            text += " `run/inputs/` has copies of the target's files, which both commands use in the folder. To test a \
+                fix in the originals, run `stormglass confirm FOLDER` where the hunt ran.";
         }
         for (file, reason) in inputs.withheld {
             text += &escaped(&format!(" The file {} is left out, because {reason}.", file.display()));

@@ -1,5 +1,6 @@
 //! Programs that the simulator steps, in the projects of `stormglass new --simulated`.
 
+mod folders;
 mod renamed;
 mod replay;
 
@@ -101,6 +102,12 @@ fn the_python_register_is_valid_and_repeats_but_not_with_a_minority() {
     project.assert_invalid("--opt trouble=minority -f partition");
     let log = project.read("runs/latest/nodes/n2/server.log");
     assert!(log.contains("printed by n2") && !log.contains("printed by n1"), "{log}");
+}
+
+#[test]
+fn try_refuses_a_program_for_the_simulator() {
+    let ended = Project::new("python").execute("stormglass try target.toml").with_code(254);
+    assert!(ended.stderr.contains("use `run` or `hunt`"), "{}", ended.stderr);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use checkers::History;
-use results::internal::{Account, FailureKind, Shrunk, StoredPlan};
+use results::internal::{Account, FailureKind, HUNT, Shrunk, StoredPlan};
 use results::overview::Overview;
 use results::run_results::RunResults;
 use results::store::{RunDir, file, write_atomic};
@@ -34,6 +34,16 @@ type AnyError = Box<dyn std::error::Error>;
 
 fn failed(out: &Path) -> impl Fn(AnyError) -> String {
     move |error| format!("cannot write to {}: {error}", out.display())
+}
+
+/// Returns the run that a user means by a path: the folder of a case or a finding stands for its run.
+pub(crate) fn run_meant_by(path: &Path) -> Result<PathBuf, String> {
+    if path.join(HUNT).is_file() {
+        return Err(format!("{} is a hunt; give the folder of one of its findings", path.display()));
+    }
+    // `shrink --out` may have written the case into a run.
+    let is_folder = path.join(CASE).is_file() && RunDir::open(path).is_err();
+    Ok(if is_folder { path.join(RUN) } else { path.to_owned() })
 }
 
 /// Refuses a directory in which the result would replace other files than an earlier result.

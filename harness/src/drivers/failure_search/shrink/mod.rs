@@ -16,6 +16,7 @@
 pub(crate) mod case;
 mod cuts;
 mod moves;
+pub(crate) mod origin;
 mod real;
 mod simulated;
 pub(crate) mod start;
