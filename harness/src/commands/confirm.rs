@@ -29,6 +29,8 @@ const MAX_INCONCLUSIVE: u32 = 10;
 const MAX_OTHER_FAILURES: usize = 3;
 /// A very small case tests nothing with hundreds of seeds.
 const MAX_UNCOUNTED_LINES: u32 = 3;
+/// A small simulated case that needs more clean runs leaves the decision to the case before shrinking.
+const MAX_RUNS_OF_SMALL_CASE: u32 = 5000;
 
 const REMOVED_OPERATION: &str = "if the fix has removed the file operation that the case waits for, the case \
     tests nothing. Run `stormglass hunt` again, which tries the new operations.";
@@ -36,6 +38,13 @@ const REMOVED_OPERATION: &str = "if the fix has removed the file operation that 
 type AnyError = Box<dyn std::error::Error>;
 /// The first word of the answer for a case, and its text.
 type Answer = (&'static str, String);
+
+/// Which cases of the file can prove a fix, because they have failed with new seeds.
+#[derive(Clone, Copy)]
+struct Provers {
+    has_any: bool,
+    has_original: bool,
+}
 
 /// Runs each case that has a rate. Stops at the first that is not confirmed.
 pub fn confirm(args: &ConfirmArgs) -> Exit {
@@ -67,11 +76,14 @@ pub fn confirm(args: &ConfirmArgs) -> Exit {
     if let Err(error) = interrupt.listen(|| {}) {
         return print_error(Exit::HarnessFailure, &error);
     }
-    let has_rate = cases.iter().any(|(_, rate, _)| rate.failures > 0);
+    let provers = Provers {
+        has_any: cases.iter().any(|(_, rate, _)| rate.failures > 0),
+        has_original: cases.iter().any(|(case, rate, _)| rate.failures > 0 && case.name.ends_with(ORIGINAL)),
+    };
     // A later case can still fail, so no case is called confirmed before all have run.
     let mut answers = Vec::new();
     for (case, rate, failure) in &cases {
-        match confirm_case(args, case, failure.as_deref(), *rate, has_rate, &interrupt) {
+        match confirm_case(args, case, failure.as_deref(), *rate, provers, &interrupt) {
             Ok(ControlFlow::Continue(answer)) => answers.push(answer),
             Ok(ControlFlow::Break(exit)) => return exit,
             Err((exit, error)) => return print_error(exit, &error),
@@ -94,13 +106,13 @@ fn say(verdict: &str, text: &str) {
 
 /// Continues with the answer for a case that passed, or else prints the answer and breaks.
 ///
-/// A case that failed only with its own seeds proves no fix, unless another case `has_rate`.
+/// A case that failed only with its own seeds proves no fix, unless it leaves that to one of the `provers`.
 fn confirm_case(
     args: &ConfirmArgs,
     case: &Case,
     failure: Option<&str>,
     rate: Rate,
-    has_rate: bool,
+    provers: Provers,
     interrupt: &Interrupt,
 ) -> Result<ControlFlow<Exit, Answer>, (Exit, String)> {
     let bad = |error| (Exit::BadInput, error);
@@ -117,7 +129,11 @@ fn confirm_case(
         base.args.bug.clear();
     }
     let jobs = base.jobs(args.jobs).map_err(bad)?;
-    let needed = if rate.failures == 0 { 0 } else { rate.clean_runs_for(1.0 - args.confidence / 100.0) };
+    // With enough time, shrinking reaches a simulated case that hardly any other seed fails, or even tests.
+    let can_defer = provers.has_original && !case.name.ends_with(ORIGINAL) && base.repeats_exactly();
+    let for_proof = rate.clean_runs_for(1.0 - args.confidence / 100.0);
+    let is_too_rare = rate.failures == 0 || can_defer && for_proof > MAX_RUNS_OF_SMALL_CASE;
+    let needed = if is_too_rare { 0 } else { for_proof };
     let name = visible(&case.name);
     // The listed seeds were chosen because they fail, so they come first and add to the others.
     let listed = case.seeds.iter().copied().filter(|_| base.repeats_exactly());
@@ -166,11 +182,11 @@ fn confirm_case(
         say("not counted", &format!("{name}, {uncounted} runs in all"));
     }
     match last {
-        _ if clean >= needed_with_listed && rate.failures == 0 && has_rate => {
+        _ if clean >= needed_with_listed && is_too_rare && provers.has_any => {
             let text = format!("{name} did not fail, but it is too rare to prove a fix.");
             Ok(ControlFlow::Continue(("passed", text)))
         }
-        _ if clean >= needed_with_listed && rate.failures == 0 => {
+        _ if clean >= needed_with_listed && is_too_rare => {
             say(
                 "unknown",
                 "the case no longer fails. It failed only with its own seed, so any change of timing can hide \
@@ -184,6 +200,13 @@ fn confirm_case(
                 "{clean} runs without {name}. If nothing had changed, the probability of that would be {luck:.2} %."
             );
             Ok(ControlFlow::Continue(("confirmed", text)))
+        }
+        Some((_, sample))
+            if can_defer && clean > 0 && sample.failures.is_empty() && !interrupt.is_raised() =>
+        {
+            let text =
+                format!("{name} did not fail, but too few of its runs tested the system to prove a fix.");
+            Ok(ControlFlow::Continue(("passed", text)))
         }
         Some((scenario, sample)) if !interrupt.is_raised() => {
             let same = wanted.iter().find_map(|name| sample.shown(name));

@@ -166,6 +166,37 @@ fn a_longer_timeout_that_hides_the_small_case_is_not_confirmed() {
 }
 
 #[test]
+fn a_small_case_that_is_rare_or_mostly_idle_leaves_the_decision_to_the_original() {
+    let dir = TestDir::new();
+    let case = |name: &str, rate: &str, flags: &str| {
+        format!(
+            "[[case]]\nname = '{name}'\nexpect = 'invalid:stale-read'\nrate = '{rate}'\n\
+             run = 'primary-backup -n 3 --backend simulated --bug backup.stale-primary-reads {flags}'\n"
+        )
+    };
+    let original =
+        case("a-before-shrinking", "5/5", "-t 4s -r 50 -f partition:primaries --fault-interval 2s");
+    let confirm = |cases: &str, flags: &str| {
+        dir.file("case.toml", &format!("title = 't'\n{cases}"));
+        execute(&dir, &format!("confirm case.toml --jobs 1 {flags}"))
+    };
+    let rare = case("a", "1/3000", "-t 1s -r 20 -f none");
+    let idle = case("a", "1/100", "-t 300ms -r 20 -c 1 -f failpoint --fault-interval 100ms");
+    for (small, reason) in [(&rare, "it is too rare"), (&idle, "too few of its runs")] {
+        let both = format!("{small}{original}");
+        let fixed = confirm(&both, "--without-bugs").with_code(0).stdout;
+        assert!(fixed.contains(&format!("passed: a did not fail, but {reason}")), "{fixed}");
+        assert!(fixed.contains("confirmed: 5 runs without a-before-shrinking"), "{fixed}");
+        let unfixed = confirm(&both, "").with_code(1).stdout;
+        assert!(
+            unfixed.contains("not fixed: a-before-shrinking") && !unfixed.contains("passed"),
+            "{unfixed}"
+        );
+    }
+    let _ = confirm(&idle, "--without-bugs").with_code(2);
+}
+
+#[test]
 fn shrink_needs_a_violation_and_confirm_needs_a_rate() {
     let dir = TestDir::new();
     let run = "raft-kv --backend simulated -n 1 -t 1s -r 50 -f none";
