@@ -3,6 +3,8 @@
 use async_trait::async_trait;
 use checkers::{Name, Value};
 
+use crate::outcome::{ErrorCause, Pending};
+
 /// The operation by which a generator crashes a client. The runner drops the client instead of passing
 /// the operation on, and records `info`.
 pub const CRASH: &str = "crash";
@@ -63,5 +65,17 @@ pub trait Client: Send {
     /// means that no single node answered.
     fn last_node(&self) -> Option<&Name> {
         None
+    }
+
+    /// Like `invoke`, for the engine.
+    #[doc(hidden)]
+    fn invoke_with_cause<'a>(&'a mut self, op: &'a Op) -> Pending<'a> {
+        Box::pin(async move { self.invoke(op).await.into() })
+    }
+
+    /// Returns why the last call did not end, after the runner has cancelled it.
+    #[doc(hidden)]
+    fn cause_of_timeout(&self) -> ErrorCause {
+        ErrorCause::Unserved
     }
 }

@@ -20,6 +20,7 @@
 //! | [`file`](mod@file), [`checks`], [`nearest`] | workload files, checkers by name, and suggestions for misspelled names |
 //! | `document` | the reader of all TOML files that users write |
 //! | [`client`] | the trait that a target implements |
+//! | `outcome` | the engine's outcome of an operation, whose errors have a cause |
 //! | `reference` | a store with broken and awkward behaviors, against which workloads are tested |
 //! | [`memory_kv`], [`noop`] | clients without a target, for tests and measurements |
 //!
@@ -74,6 +75,7 @@ mod monotonic;
 pub mod nearest;
 pub mod noop;
 mod operation;
+mod outcome;
 pub mod queue;
 mod reference;
 pub mod register;

@@ -11,8 +11,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use checkers::Value;
+use workloads::Op;
+use workloads::internal::{OpError, Outcome};
 use workloads::lock::{STALL_AFTER, STALL_MS};
-use workloads::{Op, Outcome};
 
 use crate::clients::lock_service::perceived_lease;
 use crate::clients::store::{Request, Step};
@@ -63,9 +64,9 @@ fn quote(value: &Value) -> String {
 }
 
 /// Returns the outcome of an operation that the program answered with `fail`.
-fn of_failure(op: &Op, error: Value) -> Outcome {
+fn of_failure(op: &Op, error: OpError) -> Outcome {
     // Jepsen's clients report an empty queue this way. It is an observation that the checker needs.
-    let is_empty = op.f == *"dequeue" && error.as_str() == Some("empty");
+    let is_empty = op.f == *"dequeue" && error.value.as_str() == Some("empty");
     if is_empty { Outcome::Ok(Value::Nil) } else { Outcome::Fail(error) }
 }
 
@@ -193,6 +194,8 @@ fn duration(ms: &Value) -> Result<Option<Duration>, Expected> {
 
 #[cfg(test)]
 mod tests {
+    use workloads::internal::ErrorCause::Unserved;
+
     use super::*;
 
     fn json(text: &str) -> Value {
@@ -263,7 +266,7 @@ mod tests {
         ] {
             for answer in answers {
                 let Outcome::Info(reason) = outcome(f, asked, answer) else { panic!("{f} {answer}") };
-                assert!(reason.as_str().unwrap().starts_with(workloads::client::MISTAKE), "{reason}");
+                assert!(reason.value.as_str().unwrap().starts_with(workloads::client::MISTAKE), "{reason:?}");
             }
         }
     }
@@ -277,7 +280,7 @@ mod tests {
 
     #[test]
     fn only_the_exact_error_empty_means_an_empty_queue() {
-        let failed = |error: &str| of_failure(&Op::new("dequeue", Value::Nil), Value::from(error));
+        let failed = |error: &str| of_failure(&Op::new("dequeue", Value::Nil), Unserved.error(error));
         assert_eq!(failed("empty"), Outcome::Ok(Value::Nil));
         assert!(matches!(failed("empty reply from server"), Outcome::Fail(_)));
     }

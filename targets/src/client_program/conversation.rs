@@ -25,7 +25,6 @@ use super::greeting::{Greeting, Secrets};
 use super::handle::{Cause, ProgramHandle};
 use super::programs::RuleSink;
 use super::{Program, Programs};
-use crate::clients::error_cause::ErrorCause;
 use crate::types::assertions::{Banner, assertion_variables};
 
 const QUEUED_ANSWERS: usize = 32;
@@ -224,9 +223,7 @@ impl ClientProcess {
     /// Describes how the program exited, including its last line of standard error.
     pub(super) async fn describe_exit(&mut self) -> String {
         if self.handle.was_killed() {
-            let reason = "a fault killed the client program";
-            ErrorCause::ClientDown.declare(reason);
-            return reason.to_owned();
+            return "a fault killed the client program".to_owned();
         }
         self.handle.exited();
         self.handle.detach();

@@ -25,10 +25,11 @@ use async_trait::async_trait;
 use checkers::{Name, Value};
 use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout};
+use workloads::Op;
+use workloads::internal::{ErrorCause, Outcome, Perform};
 use workloads::lock::STALL_AFTER;
-use workloads::{Client, Op, Outcome};
 
-use crate::clients::error_cause::ErrorCause;
+use crate::clients::error::ClientError;
 use crate::clients::lock_service::lock_lost;
 use crate::clients::store::Request;
 use crate::existing_servers::footprint::Footprint;
@@ -46,8 +47,6 @@ use shared::Session;
 pub const PROTOCOL: u32 = 1;
 /// The error of an operation that was not sent, because the program has not answered `hello` yet.
 pub const STILL_STARTING: &str = "the client is still starting";
-/// The error with which a run ends an operation that has no answer.
-const TIMEOUT: &str = "timeout";
 /// Reports count an error that takes nearly three quarters of the timeout as a call that hangs.
 const HANGING_SHARE: f64 = 0.74;
 /// The pause after a failed start, which prevents a tight restart loop.
@@ -110,6 +109,8 @@ pub struct ExternalClient {
     may_share: bool,
     /// Whether an earlier operation may have left state in the program, such as a consumer's position.
     has_state: bool,
+    /// Whether the start of the program took so much of the last call that its timeout says nothing.
+    started_late: bool,
     node: Option<Name>,
 }
 
@@ -152,6 +153,7 @@ impl ExternalClient {
             running: None,
             may_share,
             has_state: false,
+            started_late: false,
             node: None,
         }
     }
@@ -180,7 +182,7 @@ impl ExternalClient {
         let limit = STARTUP_TIMEOUT.max(self.op_timeout);
         let (deadline, mut failures) = (Instant::now() + limit, 0);
         loop {
-            let Err(reason) = self.ready().await.map(drop) else { return Ok(()) };
+            let Err(ClientError { reason, .. }) = self.ready().await else { return Ok(()) };
             // A process that is still starting does not count as a failure.
             failures += u32::from(self.running.is_none());
             if self.running.is_some() && Instant::now() >= deadline {
@@ -199,7 +201,7 @@ impl ExternalClient {
 
     /// Starts the program if needed and completes the handshake. Errors are definite, because no
     /// operation has been sent.
-    async fn ready(&mut self) -> Result<&mut Running, String> {
+    async fn ready(&mut self) -> Result<(), ClientError> {
         let usable = self.running.take().and_then(|running| match running {
             Running::Alone(process) => process.is_usable().then_some(Running::Alone(process)),
             // A client that has lost its state must continue as a new process, which takes an `info`.
@@ -209,16 +211,18 @@ impl ExternalClient {
             }
         });
         match self.greet(usable).await {
-            Ok(running) if running.is_ready() => Ok(self.running.insert(running)),
+            Ok(running) if running.is_ready() => {
+                self.running = Some(running);
+                Ok(())
+            }
             // A large program may start slowly on a busy machine. Keep it for a later operation.
             Ok(running) => {
                 self.running = Some(running);
-                ErrorCause::ClientDown.declare(STILL_STARTING);
-                Err(STILL_STARTING.to_owned())
+                Err(ClientError { cause: ErrorCause::ClientDown, ..ClientError::unsent(STILL_STARTING) })
             }
             Err(reason) => {
                 sleep(RESTART_PAUSE).await;
-                Err(reason)
+                Err(ClientError::unsent(reason))
             }
         }
     }
@@ -268,10 +272,11 @@ async fn ask_alone(process: &mut ClientProcess, programs: &Programs, op: &Op) ->
 }
 
 #[async_trait]
-impl Client for ExternalClient {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
+impl Perform for ExternalClient {
+    async fn perform(&mut self, op: &Op) -> Outcome {
         // Without an answer, the node of the previous operation must not be recorded.
         self.node = None;
+        self.started_late = false;
         // Stalls and loss reports concern a whole process. A generator program may use locks unannounced.
         if op.f == *"acquire" && std::mem::take(&mut self.may_share) {
             self.greeting.value["shared"] = false.into();
@@ -280,10 +285,10 @@ impl Client for ExternalClient {
         let starting = self.running.as_ref().is_none_or(|running| !running.is_ready()).then(Instant::now);
         let programs = Arc::clone(&self.programs);
         let (op_timeout, patience) = (self.op_timeout, self.op_timeout.mul_f64(HANGING_SHARE));
-        let running = match self.ready().await {
-            Ok(running) => running,
-            Err(reason) => return Outcome::Fail(Value::from(reason)),
-        };
+        if let Err(error) = self.ready().await {
+            return error.into_outcome(false);
+        }
+        let running = self.running.as_mut().expect("the program is ready");
         let startup = starting.map_or(Duration::ZERO, |since| since.elapsed());
         if !programs.supports(&op.f) {
             return Outcome::mistake(format!(
@@ -292,13 +297,11 @@ impl Client for ExternalClient {
             ));
         }
         // A call that has only the rest of a timeout after a slow start must not count as one that hangs.
-        if startup > op_timeout.saturating_sub(patience) {
-            ErrorCause::ClientDown.declare(TIMEOUT);
-        }
+        self.started_late = startup > op_timeout.saturating_sub(patience);
         let sent = Instant::now();
         let answer = match running {
             Running::Alone(process) if process.handle.has_lost(op) => {
-                return Outcome::Fail(Value::from(lock_lost().reason));
+                return lock_lost().into_outcome(false);
             }
             Running::Alone(process) => ask_alone(process, &programs, op).await,
             Running::Shared(session) => {
@@ -311,26 +314,31 @@ impl Client for ExternalClient {
             Err(reason) => {
                 // The operation may have taken effect. Kill the program, or it could still send it
                 // later.
-                self.running = None;
-                return Outcome::Info(Value::from(reason));
+                let running = self.running.take();
+                let was_killed =
+                    matches!(running, Some(Running::Alone(process)) if process.handle.was_killed());
+                let cause = if was_killed { ErrorCause::ClientDown } else { ErrorCause::Unserved };
+                return Outcome::Info(cause.error(reason));
             }
         };
         self.has_state = self.has_state || (Request::of(op).is_none() && workloads::Action::of(op).is_none());
         self.node = answer.node.as_deref().map(Name::from);
         let error = || answer.error.clone().unwrap_or_else(|| Value::from("the client gave no reason"));
         let only_seems_slow = sent.elapsed() < patience && startup + sent.elapsed() >= patience;
-        if answer.kind != Kind::Ok && only_seems_slow {
-            ErrorCause::ClientDown.declare(error());
-        }
+        let cause = if only_seems_slow { ErrorCause::ClientDown } else { ErrorCause::Unserved };
         match answer.kind {
-            Kind::Fail if answer.is_contention() => Outcome::Fail(ErrorCause::Contention.declare(error())),
-            Kind::Fail => programs.rules.of_failure(op, error()),
-            Kind::Info => Outcome::Info(error()),
+            Kind::Fail if answer.is_contention() => Outcome::Fail(ErrorCause::Contention.error(error())),
+            Kind::Fail => programs.rules.of_failure(op, cause.error(error())),
+            Kind::Info => Outcome::Info(cause.error(error())),
             Kind::Ok => programs.rules.of_success(op, answer.value.as_ref(), startup),
         }
     }
 
-    fn last_node(&self) -> Option<&Name> {
+    fn node(&self) -> Option<&Name> {
         self.node.as_ref()
+    }
+
+    fn timeout_cause(&self) -> ErrorCause {
+        if self.started_late { ErrorCause::ClientDown } else { ErrorCause::Unserved }
     }
 }

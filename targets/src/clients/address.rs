@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use super::definite::ClientError;
+use super::error::ClientError;
 use crate::io::route;
 
 /// The longest name that DNS allows.

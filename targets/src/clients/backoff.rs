@@ -10,8 +10,8 @@ use std::time::Duration;
 use checkers::{Event, EventType};
 use tokio::time::Instant;
 use workloads::generator::per_second;
+use workloads::internal::ErrorCause;
 
-use super::error_cause::ErrorCause;
 #[doc(hidden)]
 pub use crate::compat::backoff::*;
 

@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use checkers::Name;
-use workloads::{Client, Op, Outcome};
+use workloads::internal::{Outcome, Perform};
+use workloads::{Client, Op};
 
-use super::definite::ClientError;
+use super::error::ClientError;
 
 /// The lowest limit that is chosen automatically.
 const MINIMUM: Duration = Duration::from_millis(500);
@@ -68,12 +68,12 @@ struct Limited {
 }
 
 #[async_trait]
-impl Client for Limited {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
-        scope(self.limit, self.client.invoke(op)).await
+impl Perform for Limited {
+    async fn perform(&mut self, op: &Op) -> Outcome {
+        scope(self.limit, self.client.invoke_with_cause(op)).await
     }
 
-    fn last_node(&self) -> Option<&Name> {
-        self.client.last_node()
+    fn wrapped(&self) -> Option<&dyn Client> {
+        Some(&*self.client)
     }
 }

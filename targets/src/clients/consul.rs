@@ -11,10 +11,12 @@ use checkers::Value;
 use serde_json::Value as Json;
 use workloads::Capability;
 
-use super::definite::{CONSUL, ClientError};
+use super::definite::CONSUL;
 use super::driver::{ANY_OR_PRIMARY, Driver, one_of};
+use super::error::ClientError;
 use super::lock_service::LockService;
-use super::store::{Connection, Protocol, Request, from_text, plain, to_text};
+use super::protocol::{Connection, Protocol};
+use super::store::{Request, from_text, plain, to_text};
 use super::web::{HttpRequest, WebConnection};
 use crate::types::{NodeStatus, ServerInfo};
 
@@ -66,7 +68,7 @@ struct Consul {
 impl Consul {
     async fn dial(&self, address: &str) -> Result<ConsulConnection, ClientError> {
         Ok(ConsulConnection {
-            web: WebConnection::open(address).await?,
+            web: WebConnection::connect(address, None).await?,
             query: self.query,
             has_written: false,
         })
@@ -128,7 +130,7 @@ struct ConsulConnection {
 impl ConsulConnection {
     /// Returns null for a key or a session that does not exist.
     async fn ask(&mut self, request: &HttpRequest) -> Result<Json, ClientError> {
-        let response = self.web.ask(request).await?;
+        let response = self.web.fetch(request).await?;
         match response.status {
             200 => serde_json::from_str(&response.body).map_err(ClientError::unanswered),
             404 if request.method == "GET" || request.path.starts_with("/v1/session/renew/") => {
@@ -197,7 +199,7 @@ impl Connection for ConsulConnection {
                 let keys = keys.as_array().into_iter().flatten();
                 Ok(Value::list(keys.filter_map(|key| key.as_str()?.rsplit('/').next()).map(from_text)))
             }
-            _ => Err(request.unsupported()),
+            _ => Err(request.refusal()),
         }
     }
 

@@ -2,6 +2,9 @@
 //!
 //! An error that no table lists is indeterminate, and its message starts with `unclassified:`.
 
+use ErrorClass::{Doubtful, NotHere, Refused};
+
+pub use crate::compat::client_error::ClientError;
 #[doc(hidden)]
 pub use crate::compat::definite::*;
 
@@ -16,88 +19,8 @@ pub enum ErrorClass {
     Doubtful,
 }
 
-use ErrorClass::{Doubtful, NotHere, Refused};
-
-use super::error_cause::ErrorCause;
-
-/// The error of a request to a server.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{reason}")]
-pub struct ClientError {
-    /// Whether the request may have taken effect.
-    pub meaning: ErrorClass,
-    /// The message to record in the history.
-    pub reason: String,
-}
-
-impl ClientError {
-    /// Creates a definite error for a request that was never sent.
-    pub fn unsent(reason: impl ToString) -> Self {
-        ClientError { meaning: NotHere, reason: reason.to_string() }
-    }
-
-    /// Creates an indeterminate error for a request that was sent but got no complete response.
-    pub fn unanswered(reason: impl ToString) -> Self {
-        ClientError { meaning: Doubtful, reason: reason.to_string() }
-    }
-
-    /// Creates a definite error for a request that the server rejected.
-    pub fn refused(reason: impl ToString) -> Self {
-        ClientError { meaning: Refused, reason: reason.to_string() }
-    }
-
-    /// Creates a definite error for a request that lost against another client.
-    pub(crate) fn contention(reason: impl ToString) -> Self {
-        Self::refused(reason).contention_if(true)
-    }
-
-    /// Declares that the error is contention, if it is.
-    pub(crate) fn contention_if(self, is_contention: bool) -> Self {
-        if is_contention {
-            ErrorCause::Contention.declare(self.reason.as_str());
-        }
-        self
-    }
-
-    /// Creates the error of a compare-and-set that did not find the expected value.
-    pub fn cas_mismatch() -> Self {
-        Self::refused(workloads::client::CAS_MISMATCH)
-    }
-
-    /// Classifies a Redis error reply, including its leading error code.
-    pub fn redis(text: &str) -> Self {
-        let text = script_error(text).unwrap_or(text);
-        Self::classify(REDIS, text, text.to_owned())
-    }
-
-    /// Classifies an etcd error by its message.
-    pub fn etcd(message: &str) -> Self {
-        Self::classify(ETCD, message, message.to_owned())
-    }
-
-    /// Classifies a PostgreSQL error by its SQLSTATE.
-    pub fn postgres(state: &str, message: &str) -> Self {
-        // A serialization failure, or a deadlock.
-        let is_contention = ["40001", "40P01"].contains(&state);
-        Self::classify(POSTGRES, state, format!("{message} (SQLSTATE {state})")).contention_if(is_contention)
-    }
-
-    /// Classifies an error by its number. The entries of `table` end with a colon.
-    pub(super) fn numbered(table: ErrorTable, code: i64, message: &str) -> Self {
-        Self::classify(table, &format!("{code}:"), format!("{message} (error {code})"))
-    }
-
-    /// Classifies `error` by the first matching prefix in `table`.
-    pub(super) fn classify(table: ErrorTable, error: &str, reason: String) -> Self {
-        match table.iter().find(|(prefix, _)| error.starts_with(prefix)) {
-            Some((_, meaning)) => ClientError { meaning: *meaning, reason },
-            None => ClientError { meaning: Doubtful, reason: format!("unclassified: {reason}") },
-        }
-    }
-}
-
 /// Returns the error of a command inside a script, which Redis 6 wraps in a generic error.
-fn script_error(text: &str) -> Option<&str> {
+pub(super) fn script_error(text: &str) -> Option<&str> {
     let (_, located) = text.strip_prefix("ERR Error running script")?.rsplit_once("@user_script:")?;
     Some(located.split_once(": ")?.1.trim_start_matches('-').trim_end())
 }
@@ -108,7 +31,7 @@ pub(super) type ErrorTable = &'static [(&'static str, ErrorClass)];
 /// Redis returns these errors before it executes a command (`processCommand` in `server.c`). Inside a
 /// script they come from the rejected command, and the script's earlier writes remain. The table is
 /// therefore correct only for scripts with a single write after which nothing can fail.
-const REDIS: ErrorTable = &[
+pub(super) const REDIS: ErrorTable = &[
     ("READONLY", NotHere),
     ("MOVED", NotHere),
     ("ASK", NotHere),
@@ -143,7 +66,7 @@ const REDIS: ErrorTable = &[
 
 /// The messages in etcd's `rpctypes`. The gRPC codes are too coarse: `Unavailable` covers both a request
 /// that was never accepted and one that timed out.
-const ETCD: ErrorTable = &[
+pub(super) const ETCD: ErrorTable = &[
     ("etcdserver: no leader", NotHere),
     ("etcdserver: not leader", NotHere),
     ("etcdserver: too many requests", NotHere),
@@ -190,7 +113,7 @@ const ETCD: ErrorTable = &[
 /// is indeterminate if it can also occur during or after the commit, in PostgreSQL or in a compatible
 /// server that retries internally. That covers lack of disk space or memory, timeouts, duplicate keys
 /// (the server's first attempt may have inserted the row) and lost connections.
-const POSTGRES: ErrorTable = &[
+pub(super) const POSTGRES: ErrorTable = &[
     ("08", Doubtful),
     // A standby refuses serializable transactions.
     ("0A000", NotHere),
@@ -302,6 +225,7 @@ pub(super) const CONSUL: ErrorTable = &[
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clients::error::ClientError;
 
     #[test]
     fn unclassified_error_is_indeterminate() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use workloads::Capability;
 
-use super::store::Protocol;
+use super::protocol::Protocol;
 use crate::types::Kind;
 
 /// The read modes of a protocol whose only choice is which node to read from.

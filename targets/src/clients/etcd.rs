@@ -36,9 +36,10 @@ use async_trait::async_trait;
 use checkers::{Name, Value};
 use workloads::{Action, Capability, Op};
 
-use super::definite::ClientError;
 use super::driver::{Driver, Settings};
-use super::store::{Connection, Protocol, from_text, to_text};
+use super::error::ClientError;
+use super::protocol::{Connection, Protocol};
+use super::store::{from_text, to_text};
 use super::stream::TlsConfig;
 use crate::clients::lock_service::LockService;
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};

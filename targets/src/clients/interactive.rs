@@ -9,8 +9,10 @@ use async_trait::async_trait;
 use checkers::Value;
 use workloads::{Action, Capability, Op};
 
-use super::definite::{ClientError, ErrorClass};
-use super::store::{Connection, Request, Step, with_read_results};
+use super::definite::ErrorClass;
+use super::error::ClientError;
+use super::protocol::Connection;
+use super::store::{Request, Step, with_read_results};
 
 /// A connection that has at most one open transaction.
 #[async_trait]

@@ -1,13 +1,13 @@
-//! The interface that each system implements for its locks.
+//! The interface that each built-in system implements for its locks.
 
 use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::Name;
 use workloads::Op;
+use workloads::internal::{LOCK_LOST, STALE_TOKEN};
 
-use super::definite::ClientError;
-use super::error_cause::{LOCK_LOST, STALE_TOKEN};
+use super::error::ClientError;
 
 /// A successful acquisition of a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,12 +80,12 @@ pub trait LockService: Send {
 }
 
 /// Returns the error for renewing or releasing a lock that is no longer held.
-pub fn lock_lost() -> ClientError {
+pub(crate) fn lock_lost() -> ClientError {
     ClientError::refused(LOCK_LOST)
 }
 
 /// Returns the error for a write that fencing rejects.
-pub fn stale_token() -> ClientError {
+pub(crate) fn stale_token() -> ClientError {
     ClientError::refused(STALE_TOKEN)
 }
 

@@ -13,14 +13,15 @@ use std::time::Duration;
 use async_trait::async_trait;
 use checkers::{Name, Process, Value};
 use tokio::time::{Instant, sleep, timeout_at};
-use workloads::{Client, Op, Outcome};
+use workloads::internal::{Outcome, Perform};
+use workloads::{Client, Op};
 
 use crate::clients::backoff;
-use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::error::ClientError;
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, perceived_lease};
+use crate::clients::protocol::Protocol;
 use crate::clients::redis::RedisProtocol;
 use crate::clients::redis::lock::PrimaryLock;
-use crate::clients::store::Protocol;
 use crate::clients::store_client::StoreClient;
 
 /// The minimum delay between attempts to acquire. It is short compared with the time that a lock is
@@ -45,7 +46,7 @@ pub struct LockClient {
 impl LockClient {
     /// Creates a client. `op_timeout` is the runner's timeout. The client gives up slightly earlier, so
     /// that an unsuccessful acquire is recorded as `fail` rather than `info`.
-    pub fn new(service: Box<dyn LockService>, op_timeout: Duration) -> Self {
+    pub(crate) fn with_service(service: Box<dyn LockService>, op_timeout: Duration) -> Self {
         LockClient { service, time_limit: op_timeout.mul_f64(0.75), failed_attempts: 0, name: String::new() }
     }
 
@@ -63,7 +64,7 @@ impl LockClient {
         let longest = MAX_ACQUIRE_WAIT.min(self.time_limit / 2);
         loop {
             let asked = Instant::now();
-            let (reason, pause) = match timeout_at(deadline, self.service.acquire()).await {
+            let (error, pause) = match timeout_at(deadline, self.service.acquire()).await {
                 Ok(Ok(Some(Grant { token, lease, kept }))) => {
                     // Round down, as for the lease, so that the recorded hold is never too long.
                     let waited = whole_ms(asked - began);
@@ -77,17 +78,17 @@ impl LockClient {
                 }
                 Ok(Ok(None)) => {
                     backoff::served();
-                    ("held by another client".to_owned(), Duration::ZERO)
+                    (ClientError::contention("held by another client"), Duration::ZERO)
                 }
-                Ok(Err(error)) => (error.reason, backoff::due().saturating_duration_since(Instant::now())),
-                Err(_) => return Outcome::Fail(Value::from("the request timed out")),
+                Ok(Err(error)) => (error, backoff::due().saturating_duration_since(Instant::now())),
+                Err(_) => return Outcome::fail("the request timed out"),
             };
             self.failed_attempts += 1;
             // The factor is coprime with the range, so a client cycles through all delays.
             let wait = MIN_RETRY_DELAY + Duration::from_millis(self.failed_attempts * 7 % RETRY_JITTER_MS);
             let wait = wait.max(pause);
             if began.elapsed() + wait >= longest {
-                return Outcome::Fail(Value::from(reason));
+                return Outcome::Fail(error.cause.error(error.reason));
             }
             sleep(wait).await;
         }
@@ -126,23 +127,20 @@ fn map(entries: &[(&str, i64)]) -> Value {
 }
 
 #[async_trait]
-impl Client for LockClient {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
+impl Perform for LockClient {
+    async fn perform(&mut self, op: &Op) -> Outcome {
         let deadline = Instant::now() + self.time_limit;
         if op.f == *"acquire" {
             return self.acquire(op, deadline).await;
         }
         match timeout_at(deadline, self.as_holder(op)).await {
             Ok(Ok(answer)) => Outcome::Ok(answer),
-            Ok(Err(error)) if error.meaning == ErrorClass::Doubtful => {
-                Outcome::Info(Value::from(error.reason))
-            }
-            Ok(Err(error)) => Outcome::Fail(Value::from(error.reason)),
-            Err(_) => Outcome::Info(Value::from("the request timed out")),
+            Ok(Err(error)) => error.into_outcome(false),
+            Err(_) => Outcome::info("the request timed out"),
         }
     }
 
-    fn last_node(&self) -> Option<&Name> {
+    fn node(&self) -> Option<&Name> {
         self.service.last_node()
     }
 }
@@ -176,7 +174,7 @@ impl StoreAndLock {
     ) -> Self {
         let make = move |name: &str| {
             let lock = protocol.lock(&address, name)?;
-            Some(LockClient::new(lock, op_timeout).named(process.to_string()))
+            Some(LockClient::with_service(lock, op_timeout).named(process.to_string()))
         };
         Self::new(Box::new(store), Box::new(make))
     }
@@ -192,7 +190,7 @@ impl StoreAndLock {
         let make = move |name: &str| {
             // The inner client must give up first, because its error names the cause.
             let lock = PrimaryLock::new(store(op_timeout.mul_f64(0.9)), &protocol, name, process);
-            Some(LockClient::new(Box::new(lock), op_timeout))
+            Some(LockClient::with_service(Box::new(lock), op_timeout))
         };
         Self::new(Box::new(data), Box::new(make))
     }
@@ -206,19 +204,19 @@ impl StoreAndLock {
 }
 
 #[async_trait]
-impl Client for StoreAndLock {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
+impl Perform for StoreAndLock {
+    async fn perform(&mut self, op: &Op) -> Outcome {
         self.lock_node = None;
         let is_lock_op = ["acquire", "renew", "release", "leader"].contains(&op.f.as_str());
         if !is_lock_op && op.value.get("token").is_none() {
-            return self.store.invoke(op).await;
+            return self.store.invoke_with_cause(op).await;
         }
         let named = op.value.as_pair().and_then(|(name, inner)| Some((name.as_str()?, inner)));
         let (name, inner) = named.unwrap_or(("", &op.value));
         let Some(lock) = self.lock(name) else {
-            return Outcome::Fail(Value::from("this system does not support locks"));
+            return Outcome::fail("this system does not support locks");
         };
-        let outcome = lock.invoke(&Op { f: op.f.clone(), value: inner.clone() }).await;
+        let outcome = lock.invoke_with_cause(&Op { f: op.f.clone(), value: inner.clone() }).await;
         self.lock_node = lock.service.last_node().cloned();
         match outcome {
             Outcome::Ok(answer) if named.is_some() => Outcome::Ok(Value::pair(name, answer)),
@@ -226,7 +224,11 @@ impl Client for StoreAndLock {
         }
     }
 
-    fn last_node(&self) -> Option<&Name> {
+    fn wrapped(&self) -> Option<&dyn Client> {
+        Some(&*self.store)
+    }
+
+    fn node(&self) -> Option<&Name> {
         self.lock_node.as_ref().or(self.store.last_node())
     }
 }

@@ -5,9 +5,9 @@
 //!
 //! | Module | Contents |
 //! |---|---|
-//! | [`store`] | requests, and the traits that a protocol implements |
+//! | [`store`] | requests, and the traits that a user's protocol implements |
+//! | `protocol`, `error` | the same traits for the built-in protocols, and their errors, which have a cause |
 //! | [`definite`] | which errors prove that a request had no effect |
-//! | `error_cause` | which errors are contention between clients |
 //! | [`backoff`] | the limit on requests to a server that refuses them |
 //! | `describe` | the product and version of a server |
 //! | `driver` | what a protocol declares about itself |
@@ -26,7 +26,7 @@ mod consul;
 pub mod definite;
 mod describe;
 pub(crate) mod driver;
-pub(crate) mod error_cause;
+pub(crate) mod error;
 pub mod etcd;
 mod interactive;
 pub(crate) mod lock_service;
@@ -35,6 +35,7 @@ mod mongodb;
 mod mysql;
 pub(crate) mod nats;
 pub mod postgres;
+pub(crate) mod protocol;
 mod rabbitmq;
 pub mod redis;
 pub mod request_number;

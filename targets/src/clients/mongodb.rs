@@ -9,11 +9,11 @@ use async_trait::async_trait;
 use bson::{Bson, Document, doc};
 use workloads::{Capability, Op};
 
-use super::definite::ClientError;
 use super::driver::{Driver, one_of};
+use super::error::ClientError;
 use super::interactive::{self, Interactive, Session};
+use super::protocol::{Connection, Protocol};
 use super::socket::{self, Socket};
-use super::store::{Connection, Protocol};
 use crate::types::{NodeStatus, ServerInfo};
 use session::MongoSession;
 use wire::{checked, exchange, number};

@@ -8,11 +8,12 @@ use mysql_async::{Conn, Error, OptsBuilder, Params, Row};
 use workloads::{Capability, Op};
 
 use super::address::host_and_port;
-use super::definite::{ClientError, MYSQL};
+use super::definite::MYSQL;
 use super::driver::{ANY_OR_PRIMARY, Driver};
+use super::error::ClientError;
 use super::interactive::{self, Interactive};
+use super::protocol::{Connection, Protocol};
 use super::sql::{self, Dialect, Sql, SqlError, SqlSession};
-use super::store::{Connection, Protocol};
 use crate::types::{NodeStatus, ServerInfo};
 
 pub(crate) const DRIVER: Driver = Driver {

@@ -17,9 +17,11 @@ use serde_json::{Value as Json, json};
 use tokio::time::timeout;
 use workloads::{Action, Capability, Op};
 
-use super::definite::{ClientError, ErrorClass, NATS};
+use super::definite::{ErrorClass, NATS};
 use super::driver::{Driver, Settings, one_of};
-use super::store::{Connection, Protocol, Request, from_text, plain, to_text};
+use super::error::ClientError;
+use super::protocol::{Connection, Protocol};
+use super::store::{Request, from_text, plain, to_text};
 use crate::types::{NodeStatus, ServerInfo};
 use wire::Wire;
 
@@ -274,7 +276,7 @@ impl NatsConnection {
             Request::Add { element } => {
                 self.publish(&format!("{BUCKET}.set.{}", plain(&to_text(element))?), "", element).await?
             }
-            _ => return Err(request.unsupported()),
+            _ => return Err(request.refusal()),
         };
         Ok(Value::Nil)
     }

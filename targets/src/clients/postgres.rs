@@ -14,11 +14,11 @@ use tokio_postgres::{Client, Config, NoTls};
 use workloads::{Capability, Op};
 
 use super::address::host_and_port;
-use super::definite::ClientError;
 use super::driver::{ANY_OR_PRIMARY, Driver};
+use super::error::ClientError;
 use super::interactive::{self, Interactive};
+use super::protocol::{Connection, Protocol};
 use super::sql::{self, Dialect, Sql, SqlError, SqlSession};
-use super::store::{Connection, Protocol};
 use crate::clients::lock_service::LockService;
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::{NodeStatus, ServerInfo};

@@ -8,9 +8,10 @@ use async_trait::async_trait;
 use checkers::Value;
 use workloads::Capability;
 
-use super::definite::ClientError;
 use super::driver::{ANY_OR_PRIMARY, Driver, one_of};
-use super::store::{Connection, Protocol, Request, from_text, to_text};
+use super::error::ClientError;
+use super::protocol::{Connection, Protocol};
+use super::store::{Request, from_text, to_text};
 use crate::types::{NodeStatus, ServerInfo};
 use wire::{Arguments, Channel, Method};
 
@@ -153,7 +154,7 @@ impl Connection for RabbitMqConnection {
         match request {
             Request::Enqueue { element } => self.enqueue(element).await,
             Request::Dequeue => self.dequeue().await,
-            _ => Err(request.unsupported()),
+            _ => Err(request.refusal()),
         }
     }
 

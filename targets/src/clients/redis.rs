@@ -19,11 +19,11 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use workloads::{Action, Capability, Op};
 
-use super::definite::ClientError;
 use super::describe::{redis_hello, redis_info};
 use super::driver::{ANY_OR_PRIMARY, Driver};
+use super::error::ClientError;
+use super::protocol::{Connection, Protocol};
 use super::resp::Reply;
-use super::store::{Connection, Protocol};
 use super::stream::TlsConfig;
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::{Kind, NodeStatus, ServerInfo};

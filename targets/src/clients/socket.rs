@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::Error as TlsError;
 
-use super::definite::ClientError;
+use super::error::ClientError;
 use super::stream::{TlsConfig, handshake_error, lacks_tls, tls_error};
 use crate::io::proxy;
 use crate::io::transport::{self, Transport, Unread};

@@ -3,8 +3,8 @@
 use async_trait::async_trait;
 use checkers::Value;
 
-use super::definite::ClientError;
 use super::driver::one_of;
+use super::error::ClientError;
 use super::interactive::Session;
 use super::store::{Request, Step, from_text, to_text};
 
@@ -120,7 +120,7 @@ impl<C: Sql> Session for SqlSession<C> {
             }
             Request::Increment { key, by } => self.change(sql.increment, &[key, &by.to_string()]).await?,
             Request::Add { element } => self.change(sql.add, &[&to_text(element)]).await?,
-            _ => return Err(request.unsupported()),
+            _ => return Err(request.refusal()),
         };
         Ok(Value::Nil)
     }

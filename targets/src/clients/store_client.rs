@@ -8,13 +8,16 @@ use std::time::Duration;
 use async_trait::async_trait;
 use checkers::{Name, Value};
 use tokio::time::{Instant, sleep_until, timeout_at};
-use workloads::{Action, Client, Op, Outcome};
+use workloads::internal::{Outcome, Perform};
+use workloads::{Action, Op};
 
 use super::backoff;
 use super::connect_limit;
-use super::definite::{ClientError, ErrorClass};
+use super::definite::ErrorClass;
+use super::error::ClientError;
+use super::protocol::{Connection, Protocol};
 use super::redis::{IS_REPLICA, Redirect};
-use super::store::{Connection, Protocol, Request};
+use super::store::Request;
 
 /// The pause after every node has been tried once.
 const ROUND_PAUSE: Duration = Duration::from_millis(50);
@@ -103,7 +106,7 @@ impl StoreClient {
     ///
     /// `op_timeout` is the runner's timeout. The client gives up slightly earlier, so that an unanswered
     /// read is recorded as `fail` rather than `info`.
-    pub fn new(
+    pub(crate) fn with_protocol(
         protocol: Arc<dyn Protocol>,
         nodes: impl IntoIterator<Item = (Name, String)>,
         home: usize,
@@ -140,7 +143,7 @@ impl StoreClient {
         if self.replica.is_none() {
             let Some(protocol) = self.protocol.replica_reads() else { return self };
             let home = self.nodes.get(self.home).map(|server| (server.name.clone(), server.address.clone()));
-            let client = StoreClient::new(protocol, home, 0, Route::Home, Duration::ZERO);
+            let client = StoreClient::with_protocol(protocol, home, 0, Route::Home, Duration::ZERO);
             let (time_limit, connect_limit) = (self.time_limit, self.connect_limit);
             self.replica = Some(Box::new(StoreClient { time_limit, connect_limit, ..client }));
         }
@@ -370,14 +373,11 @@ impl StoreClient {
 }
 
 #[async_trait]
-impl Client for StoreClient {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
+impl Perform for StoreClient {
+    async fn perform(&mut self, op: &Op) -> Outcome {
         let request = Request::of(op);
         if request.is_none() && !self.protocol.supports_custom(op) {
-            return Outcome::Fail(Value::from(format!(
-                "this store does not support `{}` with {}",
-                op.f, op.value
-            )));
+            return Outcome::fail(format!("this store does not support `{}` with {}", op.f, op.value));
         }
         let is_read_only = request.is_some_and(|request| request.is_read_only())
             || Action::of(op).is_some_and(|action| action.is_read_only())
@@ -401,14 +401,11 @@ impl Client for StoreClient {
                 ),
             ) => Outcome::Ok(found),
             (Ok(_), _) => Outcome::Ok(op.value.clone()),
-            (Err(error), _) if error.meaning == ErrorClass::Doubtful && !is_read_only => {
-                Outcome::Info(Value::from(error.reason))
-            }
-            (Err(error), _) => Outcome::Fail(Value::from(error.reason)),
+            (Err(error), _) => error.into_outcome(is_read_only),
         }
     }
 
-    fn last_node(&self) -> Option<&Name> {
+    fn node(&self) -> Option<&Name> {
         self.nodes.get(self.current).map(|server| &server.name)
     }
 }
@@ -416,6 +413,8 @@ impl Client for StoreClient {
 #[cfg(test)]
 mod tests {
     use std::sync::Mutex;
+
+    use workloads::{Client, Outcome};
 
     use super::*;
     use crate::types::NodeStatus;
@@ -474,7 +473,7 @@ mod tests {
         let asked = Arc::default();
         let protocol = Arc::new(FakeProtocol { answers, asked: Arc::clone(&asked) });
         let nodes = addresses.iter().map(|&address| (Name::from(address), address.to_owned()));
-        let mut client = StoreClient::new(protocol, nodes, 0, route, Duration::from_millis(200));
+        let mut client = StoreClient::with_protocol(protocol, nodes, 0, route, Duration::from_millis(200));
         let write = client.invoke(&Op::new("write", Value::pair("r", 1))).await;
         let read = client.invoke(&Op::new("read", Value::pair("r", Value::Nil))).await;
         let asked = asked.lock().unwrap().clone();
@@ -494,7 +493,8 @@ mod tests {
         ] {
             let protocol = Arc::new(FakeProtocol { answers, asked: Arc::default() });
             let nodes = [(Name::from(address), address.to_owned())];
-            let mut client = StoreClient::new(protocol, nodes, 0, Route::Home, Duration::from_secs(10));
+            let mut client =
+                StoreClient::with_protocol(protocol, nodes, 0, Route::Home, Duration::from_secs(10));
             assert_eq!(client.invoke(&Op::new(f, 1)).await, expected);
         }
     }

@@ -12,7 +12,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, Error as TlsError, InvalidMessage, RootCertStore};
 
-use super::definite::ClientError;
+use super::error::ClientError;
 use crate::io::transport::unix_path;
 use crate::io::user_file::{self, CONFIG_MIB};
 

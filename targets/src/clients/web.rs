@@ -10,7 +10,7 @@ use hyper::{Method, Request, Response, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::task::JoinHandle;
 
-use super::definite::ClientError;
+use super::error::ClientError;
 use super::socket;
 use super::stream::TlsConfig;
 
@@ -77,7 +77,7 @@ pub struct WebConnection {
     /// The task that performs the connection's I/O. It is aborted on drop.
     driver: JoinHandle<()>,
     host: HeaderValue,
-    authorization: Option<HeaderValue>,
+    pub(crate) authorization: Option<HeaderValue>,
 }
 
 impl Drop for WebConnection {
@@ -87,19 +87,11 @@ impl Drop for WebConnection {
 }
 
 impl WebConnection {
-    /// Connects to `address` (`host:port`).
-    ///
-    /// # Errors
-    /// Fails if no connection can be established.
-    pub async fn open(address: &str) -> Result<Self, ClientError> {
-        Self::open_with_tls(address, None).await
-    }
-
     /// Connects to `address`, using TLS if `security` is given.
     ///
     /// # Errors
     /// Fails if the connection or the TLS handshake fails.
-    pub async fn open_with_tls(address: &str, security: Option<&TlsConfig>) -> Result<Self, ClientError> {
+    pub(crate) async fn connect(address: &str, security: Option<&TlsConfig>) -> Result<Self, ClientError> {
         let host = HeaderValue::from_str(authority(address)).map_err(ClientError::unsent)?;
         let stream = socket::connect(address, security).await?;
         let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(ClientError::unsent)?;
@@ -108,15 +100,6 @@ impl WebConnection {
             let _ = connection.await;
         });
         Ok(WebConnection { sender, driver, host, authorization: None })
-    }
-
-    /// Sets the `Authorization` header of all later requests.
-    ///
-    /// # Errors
-    /// Fails if `token` is not a valid header value.
-    pub fn authorize(&mut self, token: &str) -> Result<(), ClientError> {
-        self.authorization = Some(HeaderValue::from_str(token).map_err(ClientError::unsent)?);
-        Ok(())
     }
 
     /// Returns whether the connection can take another request.
@@ -128,11 +111,11 @@ impl WebConnection {
     ///
     /// # Errors
     /// Fails if the request cannot be sent or the response is incomplete.
-    pub async fn ask(&mut self, ask: &HttpRequest) -> Result<HttpResponse, ClientError> {
+    pub(crate) async fn fetch(&mut self, ask: &HttpRequest) -> Result<HttpResponse, ClientError> {
         Ok(self.exchange(ask).await?.0)
     }
 
-    /// Like [`ask`](Self::ask), but also returns how the end of the body was recognized.
+    /// Like [`fetch`](Self::fetch), but also returns how the end of the body was recognized.
     pub(crate) async fn exchange(
         &mut self,
         ask: &HttpRequest,
@@ -151,7 +134,7 @@ impl WebConnection {
     ///
     /// # Errors
     /// Fails if the request cannot be sent or no response starts.
-    pub async fn listen(mut self, ask: &HttpRequest) -> Result<Lines, ClientError> {
+    pub(crate) async fn stream(mut self, ask: &HttpRequest) -> Result<Lines, ClientError> {
         let response = self.send(ask).await?;
         Ok(Lines {
             status: response.status().as_u16(),
@@ -206,7 +189,7 @@ impl Lines {
     ///
     /// # Errors
     /// Fails if the stream ends or a line is too long.
-    pub async fn next(&mut self) -> Result<String, ClientError> {
+    pub(crate) async fn next_line(&mut self) -> Result<String, ClientError> {
         loop {
             if let Some(end) = self.received.iter().position(|byte| *byte == b'\n') {
                 let line: Vec<u8> = self.received.drain(..=end).collect();

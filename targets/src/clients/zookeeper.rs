@@ -13,9 +13,11 @@ use checkers::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use workloads::Capability;
 
-use super::definite::{ClientError, ErrorClass};
+use super::definite::ErrorClass;
 use super::driver::Driver;
-use super::store::{Connection, Protocol, Request, from_text, to_text};
+use super::error::ClientError;
+use super::protocol::{Connection, Protocol};
+use super::store::{Request, from_text, to_text};
 use crate::clients::lock_service::LockService;
 use crate::types::{NodeStatus, ServerInfo};
 use lock::ZooKeeperLock;
@@ -134,7 +136,7 @@ impl Connection for ZooKeeperConnection {
                 Err(error) if Code::NoNode.is(&error) => Ok(Value::list([])),
                 Err(error) => Err(error),
             },
-            _ => Err(request.unsupported()),
+            _ => Err(request.refusal()),
         }
     }
 

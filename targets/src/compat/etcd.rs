@@ -2,11 +2,11 @@
 
 use async_trait::async_trait;
 
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::etcd::lock::EtcdLock;
 use crate::clients::etcd::{Etcd, EtcdClient, Modes};
 use crate::clients::lock_service::LockService;
-use crate::clients::store::{Connection, Protocol};
+use crate::clients::protocol::{Connection, Protocol};
 use crate::types::NodeStatus;
 
 impl Etcd {

@@ -5,9 +5,13 @@
 
 mod as_adapter;
 mod as_target;
+mod bridge;
+pub(crate) mod client_error;
 mod etcd;
 pub(crate) mod functions;
+pub(crate) mod lock_service;
 pub(crate) mod paths;
+pub(crate) mod protocol;
 pub(crate) mod released_trait;
 pub(crate) mod stream;
 
@@ -23,8 +27,7 @@ pub(crate) mod root {
 pub(crate) mod backoff {
     use workloads::action::INSUFFICIENT_FUNDS;
     use workloads::client::CAS_MISMATCH;
-
-    use crate::clients::error_cause::{LOCK_LOST, STALE_TOKEN};
+    use workloads::internal::{LOCK_LOST, STALE_TOKEN};
 
     /// Guesses from its text whether an error is a correct answer in view of what other clients do.
     pub fn is_contention(error: &str) -> bool {
@@ -85,9 +88,9 @@ pub(crate) mod in_repo_members {
 
 pub(crate) mod locks {
     #[deprecated(note = "use `lock_lost`")]
-    pub use crate::clients::lock_service::lock_lost as lost;
+    pub use super::client_error::lock_lost as lost;
     #[deprecated(note = "use `stale_token`")]
-    pub use crate::clients::lock_service::stale_token as too_old;
+    pub use super::client_error::stale_token as too_old;
 }
 
 pub(crate) mod store {

@@ -19,8 +19,10 @@ pub mod formation {
 
 /// The system-independent client for the lock workloads.
 pub mod locks {
-    pub use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
+    pub use crate::clients::lock_service::{Grant, ResourceWrite};
     pub use crate::clients::locks::{LockClient, MakeLock, StoreAndLock, register};
+    pub use crate::compat::client_error::{lock_lost, stale_token};
+    pub use crate::compat::lock_service::LockService;
 
     #[doc(hidden)]
     pub use crate::compat::locks::*;

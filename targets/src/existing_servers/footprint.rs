@@ -17,10 +17,10 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
-use checkers::Name;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
-use workloads::{Client, Op, Outcome};
+use workloads::internal::{Outcome, Perform};
+use workloads::{Client, Op};
 
 use crate::clients::redis::keys::keys;
 use crate::existing_servers::discovery::{System, Topology};
@@ -353,22 +353,22 @@ struct Tracked {
 }
 
 #[async_trait]
-impl Client for Tracked {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
+impl Perform for Tracked {
+    async fn perform(&mut self, op: &Op) -> Outcome {
         let names = keys(op);
         if !names.is_empty() {
             if let Err(error) = self.footprint.check_room(&names) {
                 return Outcome::mistake(error);
             }
             if let Err(error) = self.footprint.add(&names) {
-                return Outcome::Fail(error.into());
+                return Outcome::fail(error);
             }
             self.footprint.await_sent(|record| names.iter().all(|name| record.has(name))).await;
         }
-        self.client.invoke(op).await
+        self.client.invoke_with_cause(op).await
     }
 
-    fn last_node(&self) -> Option<&Name> {
-        self.client.last_node()
+    fn wrapped(&self) -> Option<&dyn Client> {
+        Some(&*self.client)
     }
 }

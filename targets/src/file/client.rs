@@ -10,7 +10,7 @@ use super::probes::Primary;
 use super::template::{Scope, Templates};
 use crate::clients::DRIVERS;
 use crate::clients::driver::{ANY_OR_PRIMARY, Driver, Settings};
-use crate::clients::store::Protocol;
+use crate::clients::protocol::Protocol;
 use crate::clients::store_client::Route;
 use crate::types::{Access, Kind};
 

@@ -10,7 +10,7 @@ use workloads::internal::{Field, FileError};
 
 use super::FileTarget;
 use super::client::Transport;
-use crate::clients::store::Protocol;
+use crate::clients::protocol::Protocol;
 use crate::types::fault_command::FaultCommand;
 use crate::types::{NodeAddress, TargetOptions};
 

@@ -5,18 +5,20 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use checkers::{Name, Value};
+use checkers::Value;
 use minijinja::value::{Serde, Value as Named};
 use serde::de::IgnoredAny;
 use workloads::client::MISTAKE;
 use workloads::internal::{Field, FileError, Text};
-use workloads::{Capability, Client, Op, Outcome};
+use workloads::internal::{Outcome, Perform};
+use workloads::{Capability, Client, Op};
 
 use super::probes::response_variables;
 use super::template::{Scope, Templates};
 use crate::client_program::Programs;
-use crate::clients::definite::ClientError;
-use crate::clients::store::{Connection, Protocol, Request, from_text};
+use crate::clients::error::ClientError;
+use crate::clients::protocol::{Connection, Protocol};
+use crate::clients::store::{Request, from_text};
 use crate::clients::web::{BodyEnd, HttpRequest, HttpResponse, WebConnection};
 use crate::types::NodeStatus;
 
@@ -297,7 +299,7 @@ pub struct Http {
 impl Protocol for Http {
     async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
         Ok(Box::new(HttpConnection {
-            web: WebConnection::open(address).await?,
+            web: WebConnection::connect(address, None).await?,
             address: address.to_owned(),
             rules: Arc::clone(&self.rules),
             templates: Arc::clone(&self.templates),
@@ -307,7 +309,7 @@ impl Protocol for Http {
 
     /// Only checks that the server accepts connections.
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
-        WebConnection::open(address).await?;
+        WebConnection::connect(address, None).await?;
         Ok(NodeStatus { primary: false, term: None, leader: None, applied: None })
     }
 }
@@ -332,7 +334,7 @@ async fn repeat_read(
     if !request.is_read_only() {
         return Err(cut());
     }
-    let mut web = WebConnection::open(address).await.map_err(|_| cut())?;
+    let mut web = WebConnection::connect(address, None).await.map_err(|_| cut())?;
     let (second, end) = web.exchange(ask).await.map_err(|_| cut())?;
     if end == BodyEnd::Marked || !may_be_cut(&second.body) || second == *first {
         Ok(second)
@@ -383,23 +385,24 @@ impl HttpClient {
 }
 
 #[async_trait]
-impl Client for HttpClient {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
+impl Perform for HttpClient {
+    async fn perform(&mut self, op: &Op) -> Outcome {
         let rules = &self.programs.rules;
         rules.argument(op);
-        let outcome = match self.store.invoke(op).await {
+        let outcome = match self.store.invoke_with_cause(op).await {
             Outcome::Ok(answer) => rules.of_success(op, Some(&answer), Duration::ZERO),
             other => other,
         };
-        let (Outcome::Fail(error) | Outcome::Info(error)) = &outcome else { return outcome };
-        let Some(problem) = error.as_str().and_then(|error| error.strip_prefix(MISTAKE)) else {
+        let Some(problem) =
+            outcome.error().and_then(Value::as_str).and_then(|error| error.strip_prefix(MISTAKE))
+        else {
             return outcome;
         };
         Outcome::mistake(format!("{problem}; correct `value` or `unknown` in the target file"))
     }
 
-    fn last_node(&self) -> Option<&Name> {
-        self.store.last_node()
+    fn wrapped(&self) -> Option<&dyn Client> {
+        Some(&*self.store)
     }
 }
 
@@ -417,21 +420,17 @@ mod tests {
         Rule::read(rule, "GET").unwrap().interpret(Request::Elements, &answer, &Templates::default(), &scope)
     }
 
-    #[tokio::test]
-    async fn only_the_file_says_which_rejections_are_contention() {
-        use crate::clients::error_cause::ErrorCause;
+    #[test]
+    fn only_the_file_says_which_rejections_are_contention() {
+        use workloads::internal::ErrorCause;
         let fields = "fail = [409, 429], done = 'json.done', contention = 'status == 409 or json.lost'";
         for (status, body, expected) in [
             (409, "", ErrorCause::Contention),
             (200, r#"{"done":false,"lost":true}"#, ErrorCause::Contention),
             (429, "conflict: too many concurrent requests", ErrorCause::Unserved),
         ] {
-            let cause = ErrorCause::scope(async {
-                let error = interpret(fields, status, body).unwrap_err();
-                assert_eq!(error.meaning, Refused);
-                ErrorCause::of(&Op::new("write", ()), &Outcome::Fail(error.reason.into()))
-            });
-            assert_eq!(cause.await, Some(expected), "{status} {body}");
+            let error = interpret(fields, status, body).unwrap_err();
+            assert_eq!((error.meaning, error.cause), (Refused, expected), "{status} {body}");
         }
     }
 

@@ -65,7 +65,8 @@ impl FileTarget {
         let nodes = nodes.into_iter().map(|(name, address, _)| (name, address));
         let command = match transport {
             Transport::Store(protocol) => {
-                let store = StoreClient::new(Arc::clone(&protocol), nodes, home, route, options.op_timeout);
+                let store =
+                    StoreClient::with_protocol(Arc::clone(&protocol), nodes, home, route, options.op_timeout);
                 let store =
                     StoreAndLock::with_protocol_locks(store, protocol, address, process, options.op_timeout);
                 // A built-in protocol decodes exactly what it encoded, so any other value is the server's.

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use checkers::{Name, Value};
+use checkers::Name;
 use tokio::time::{Instant, sleep, timeout};
-use workloads::{Client, Op, Outcome};
+use workloads::internal::{Outcome, Perform};
+use workloads::{Client, Op};
 
 use super::probes::Primary;
 use super::template::{Scope, Templates};
@@ -89,26 +90,30 @@ impl PrimaryClient {
 }
 
 #[async_trait]
-impl Client for PrimaryClient {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
+impl Perform for PrimaryClient {
+    async fn perform(&mut self, op: &Op) -> Outcome {
         // `final-read` and `leader` compare nodes, and a lock belongs to the program that acquired it.
         let stays_home = matches!(op.f.as_str(), "final-read" | "leader" | "acquire" | "renew" | "release")
             || op.value.get("token").is_some();
         if stays_home {
             (self.at, self.claimed) = (self.home, None);
         } else if !self.find().await {
-            return Outcome::Fail(Value::from("no node claims to be primary"));
+            return Outcome::fail("no node claims to be primary");
         }
-        let outcome = self.nodes[self.at].client.invoke(op).await;
+        let outcome = self.nodes[self.at].client.invoke_with_cause(op).await;
         let has_read =
             matches!(outcome, Outcome::Ok(_)) && !stays_home && self.programs.rules.is_read_only(op);
         if has_read && !self.confirm().await {
-            return Outcome::Fail(Value::from("the node was no longer primary after the read"));
+            return Outcome::fail("the node was no longer primary after the read");
         }
         outcome
     }
 
-    fn last_node(&self) -> Option<&Name> {
+    fn wrapped(&self) -> Option<&dyn Client> {
+        Some(&*self.nodes[self.at].client)
+    }
+
+    fn node(&self) -> Option<&Name> {
         let node = &self.nodes[self.at];
         node.client.last_node().or(Some(&node.name))
     }

@@ -361,7 +361,7 @@ pub async fn with_timeout<T, E: ToString>(answer: impl Future<Output = Result<T,
 }
 
 async fn get((address, path): &Url) -> Result<HttpResponse, String> {
-    let answer = async { WebConnection::open(address).await?.ask(&HttpRequest::get(path)).await };
+    let answer = async { WebConnection::connect(address, None).await?.fetch(&HttpRequest::get(path)).await };
     answer.await.map_err(|error| format!("http://{address}{path}: {error}"))
 }
 

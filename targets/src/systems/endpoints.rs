@@ -223,7 +223,7 @@ impl Adapter for Endpoints {
             let directory = Arc::clone(&directory);
             let store = move |timeout| {
                 let nodes = directory.servers().into_iter().map(|server| (server.name, server.address));
-                StoreClient::new(directory.protocol(), nodes, home, route, timeout)
+                StoreClient::with_protocol(directory.protocol(), nodes, home, route, timeout)
                     .with_directory(directory.clone())
             };
             Box::new(match redis.clone() {

@@ -12,7 +12,7 @@ use serving::failpoints::FailpointCommand;
 use workloads::{Capability, Client};
 
 use crate::adapter::{About, Adapter, Capabilities, HuntSettings, Hunting};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::store::from_text;
 use crate::clients::store_client::Route;
 use crate::systems::in_repo::kv::{self, KvApi};

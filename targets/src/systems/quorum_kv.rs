@@ -16,7 +16,7 @@ use workloads::{Capability, Client};
 use crate::adapter::{
     About, Adapter, Basis, Capabilities, Guarantees, HuntSettings, Hunting, WorkloadDefault,
 };
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::store::from_text;
 use crate::clients::store_client::Route;
 use crate::systems::in_repo::kv::{self, KvApi};

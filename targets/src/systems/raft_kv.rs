@@ -102,7 +102,7 @@ impl Adapter for RaftKv {
             // A lock operation takes up to two requests.
             let store = Box::new(RaftClient::new(&cluster, home, any_node, time_limit / 2));
             let lock = RegisterLock::new(store, name, process.to_string());
-            Some(LockClient::new(Box::new(lock), op_timeout))
+            Some(LockClient::with_service(Box::new(lock), op_timeout))
         };
         Ok(Box::new(StoreAndLock::new(store, Box::new(make))))
     }

@@ -28,9 +28,9 @@ use crate::adapter::{
     Lifecycle, UserPrograms, WorkloadDefault,
 };
 use crate::clients::locks::StoreAndLock;
+use crate::clients::protocol::Protocol;
 use crate::clients::redis::usage::{self, Usage};
 use crate::clients::redis::{DRIVER, RedisProtocol};
-use crate::clients::store::Protocol;
 use crate::clients::store_client::{Route, StoreClient};
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::fault_command::CommandContext;
@@ -192,7 +192,7 @@ impl Adapter for Redis {
             Ok(NodeStatus { term: Some(view.epoch), leader: Some(view.primary), ..status })
         };
         let status = timeout(STATUS_TIMEOUT, asked).await.map_err(|_| "no response".to_owned())?;
-        status.map_err(|error: crate::clients::ClientError| error.reason)
+        status.map_err(|error: crate::clients::error::ClientError| error.reason)
     }
 
     async fn open(
@@ -218,7 +218,7 @@ impl Adapter for Redis {
         let announced = (settings.topology == Topology::Cluster)
             .then(|| Arc::new(redirects::Announced(cluster.to_vec())));
         let store = move |timeout| {
-            let store = StoreClient::new(Arc::clone(&shared), nodes.clone(), home, route, timeout);
+            let store = StoreClient::with_protocol(Arc::clone(&shared), nodes.clone(), home, route, timeout);
             match announced.clone() {
                 Some(announced) => store.with_directory(announced),
                 None => store,

@@ -22,7 +22,7 @@ use workloads::{Capability, Client};
 use crate::adapter::{
     About, Adapter, Capabilities, Embedded, HuntSettings, Hunting, Inspection, Installation, UserPrograms,
 };
-use crate::clients::store::Protocol;
+use crate::clients::protocol::Protocol;
 use crate::systems::in_repo;
 use crate::systems::in_repo::servers::Servers;
 use crate::systems::redis::{binary, drills, login};

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use checkers::{Event, EventType, Process, Value};
 use targets::clients::external::Programs;
-use targets::internal::ErrorCause;
 use tokio::time::{Instant, sleep, timeout};
-use workloads::{Client, Op, Outcome};
+use workloads::internal::{ErrorCause, Outcome};
+use workloads::{Client, Op};
 
 use super::report::{BrokenRules, Exchange, defect, problem};
 use crate::engine::plan::Plan;
@@ -132,16 +132,13 @@ impl TrialClient<'_> {
         let (subject, process) = (self.subject, self.process);
         let event = |outcome, value: &Value| Event::new(0, process, outcome, op.f.clone(), value.clone());
         subject.record(event(EventType::Invoke, &op.value));
-        let asked = async {
-            let outcome = timeout(subject.plan.op_timeout, self.invoke(op)).await;
-            let outcome = outcome.unwrap_or_else(|_| Outcome::Info(NO_ANSWER.into()));
-            (ErrorCause::of(op, &outcome), outcome)
-        };
-        let (cause, outcome) = ErrorCause::scope(asked).await;
+        let outcome = timeout(subject.plan.op_timeout, self.invoke(op)).await;
+        let outcome = outcome.unwrap_or_else(|_| Outcome::info(NO_ANSWER));
+        let cause = outcome.cause(op);
         let (outcome, value, error) = match outcome {
             Outcome::Ok(value) => (EventType::Ok, value, None),
-            Outcome::Fail(error) => (EventType::Fail, op.value.clone(), Some(error)),
-            Outcome::Info(error) => (EventType::Info, op.value.clone(), Some(error)),
+            Outcome::Fail(error) => (EventType::Fail, op.value.clone(), Some(error.value)),
+            Outcome::Info(error) => (EventType::Info, op.value.clone(), Some(error.value)),
         };
         let used = self.open.as_ref().and_then(|client| client.last_node()).filter(|node| !node.is_empty());
         let node = used.map_or_else(|| subject.plan.nodes[self.home].clone(), ToString::to_string);
@@ -162,10 +159,10 @@ impl TrialClient<'_> {
             Some(client) => client,
             None => match programs.scope(opener.open(self.home, self.process)).await {
                 Ok(client) => client,
-                Err(reason) => return Outcome::Fail(reason.into()),
+                Err(reason) => return Outcome::fail(reason),
             },
         };
-        self.open.insert(client).invoke(op).await
+        self.open.insert(client).invoke_with_cause(op).await
     }
 
     /// Repeats an operation until it succeeds, shows a defect, or the time is up.

@@ -7,8 +7,8 @@ use checkers::EventType;
 use futures_util::future::{join_all, maybe_done, try_join_all};
 use machines::nodes::node::{Answer, Task};
 use machines::nodes::{Cluster, NodeError};
-use targets::internal::ErrorCause;
 use tokio::time::{Instant, sleep, timeout};
+use workloads::internal::ErrorCause;
 
 use super::client::{NO_ANSWER, RETRY_PAUSE};
 use super::probe::{Change, EFFECT_TIME, Prepared, Probe, Role};

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use checkers::Value;
 use serde_json::{Value as Json, json};
-use targets::internal::ErrorCause;
 use tokio::time::{Instant, sleep};
 use workloads::Op;
+use workloads::internal::ErrorCause;
 
 use super::client::{RETRY_PAUSE, Subject, TrialClient};
 use super::report::{Exchange, defect};

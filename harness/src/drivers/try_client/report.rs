@@ -11,8 +11,8 @@ use machines::output;
 use results::text::{shorten, visible};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
-use targets::internal::ErrorCause;
 use workloads::client::MISTAKE;
+use workloads::internal::ErrorCause;
 use workloads::internal::reference::Detection;
 
 use crate::engine::secrets::Secrets;

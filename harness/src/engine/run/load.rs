@@ -10,17 +10,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use checkers::{Event, EventType, Name, Process, Value};
+use checkers::{Event, EventType, Name, Process};
 use machines::interrupt::Interrupt;
 use rand_chacha::ChaCha8Rng;
 use results::internal::Awaited;
 use targets::clients::backoff;
 use targets::clients::external::Programs;
-use targets::internal::ErrorCause;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use workloads::client::CRASH;
-use workloads::{Client, Context, Generator, Next, Op, Outcome, Thread};
+use workloads::internal::Outcome;
+use workloads::{Client, Context, Generator, Next, Op, Thread};
 
 use crate::engine::patience::Patience;
 use crate::recorder::{Recorder, RecorderError};
@@ -367,11 +367,8 @@ impl Worker {
             }
             let f = call.op.f.clone();
             let began = serving::simulator::is_active().then(Instant::now);
-            let performed = async {
-                let outcome = self.perform(&call).await;
-                (ErrorCause::of(&call.op, &outcome), outcome)
-            };
-            let (cause, outcome) = ErrorCause::scope(performed).await;
+            let outcome = self.perform(&call).await;
+            let cause = outcome.cause(&call.op);
             // Without a rate limit, operations that take no virtual time would stop the clock.
             if began.is_some_and(|began| began.elapsed().is_zero()) {
                 tokio::time::sleep(Duration::from_millis(1)).await;
@@ -384,8 +381,8 @@ impl Worker {
                 .filter(|node| !node.as_str().is_empty());
             let (event_type, value, error) = match outcome {
                 Outcome::Ok(value) => (EventType::Ok, value, None),
-                Outcome::Fail(error) => (EventType::Fail, call.op.value, Some(error)),
-                Outcome::Info(error) => (EventType::Info, call.op.value, Some(error)),
+                Outcome::Fail(error) => (EventType::Fail, call.op.value, Some(error.value)),
+                Outcome::Info(error) => (EventType::Info, call.op.value, Some(error.value)),
             };
             if event_type == EventType::Info {
                 // The next process needs a new connection, because this one may still deliver a late
@@ -417,7 +414,7 @@ impl Worker {
 
     async fn perform(&mut self, call: &Call) -> Outcome {
         if call.op.f == *CRASH {
-            return Outcome::Info(Value::from("the workload crashed this client on purpose"));
+            return Outcome::info("the workload crashed this client on purpose");
         }
         let deadline = Instant::now() + call.timeout;
         let client = match &mut self.client {
@@ -436,15 +433,14 @@ impl Worker {
                     (None, Some(client)) => client,
                     (problem, _) => {
                         tokio::time::sleep(PAUSE_AFTER_FAILED_OPEN).await;
-                        return Outcome::Fail(Value::from(problem.unwrap_or_default()));
+                        return Outcome::fail(problem.unwrap_or_default());
                     }
                 }
             }
         };
-        match self.programs.within(call.process, deadline, call.timeout, client.invoke(&call.op)).await {
-            Some(outcome) => outcome,
-            None => Outcome::Info(Value::from("timeout")),
-        }
+        let pending = client.invoke_with_cause(&call.op);
+        let outcome = self.programs.within(call.process, deadline, call.timeout, pending).await;
+        outcome.unwrap_or_else(|| Outcome::Info(client.cause_of_timeout().error("timeout")))
     }
 }
 

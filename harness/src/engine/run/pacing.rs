@@ -10,7 +10,7 @@ use machines::interrupt::Interrupt;
 use results::nemesis::events::PacingEvent;
 use results::service::ProgressRules;
 use serde_json::json;
-use targets::internal::ErrorCause;
+use workloads::internal::ErrorCause;
 use workloads::{Context, Generator, Next, Thread};
 
 use super::jobs::JobReports;

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use checkers::{Name, Process};
+use checkers::Process;
 use targets::proxy::Proxy;
-use workloads::{Client, Op, Outcome};
+use workloads::internal::{Outcome, Perform};
+use workloads::{Client, Op};
 
 use super::load::OpenClient;
 
@@ -43,12 +44,12 @@ struct ProxiedClient {
 }
 
 #[async_trait]
-impl Client for ProxiedClient {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
-        self.proxy.scope(self.thread, self.inner.invoke(op)).await
+impl Perform for ProxiedClient {
+    async fn perform(&mut self, op: &Op) -> Outcome {
+        self.proxy.scope(self.thread, self.inner.invoke_with_cause(op)).await
     }
 
-    fn last_node(&self) -> Option<&Name> {
-        self.inner.last_node()
+    fn wrapped(&self) -> Option<&dyn Client> {
+        Some(&*self.inner)
     }
 }

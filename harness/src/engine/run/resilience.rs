@@ -7,14 +7,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use checkers::{Name, Process, Value};
+use checkers::{Name, Process};
 use futures_util::future::{Either, select};
 use results::nemesis::events::AttemptsEvent;
 use serving::simulator::Stream;
 use targets::clients::{backoff, request_number};
-use targets::internal::ErrorCause;
 use tokio::time::{Instant, sleep, timeout};
-use workloads::{Client, Op, Outcome};
+use workloads::internal::{ErrorCause, OpError, Outcome, Perform};
+use workloads::{Client, Op};
 
 use super::load::OpenClient;
 use crate::engine::flags::Resilience;
@@ -129,11 +129,11 @@ fn is_answer(op: &Op, outcome: &Outcome) -> bool {
     // The stored cases of earlier releases repeat only if a simulation retries as they did, by the words of the error.
     if let Outcome::Fail(error) = outcome
         && serving::simulator::is_active()
-        && error.as_str().is_some_and(backoff::is_contention)
+        && error.value.as_str().is_some_and(backoff::is_contention)
     {
         return true;
     }
-    ErrorCause::of(op, outcome).is_none_or(|cause| cause == ErrorCause::Contention)
+    outcome.cause(op).is_none_or(|cause| cause == ErrorCause::Contention)
 }
 
 /// The client of one node.
@@ -151,7 +151,7 @@ impl Lane {
             Ok(permit) => permit,
             Err(reason) => {
                 sleep(REJECTION).await;
-                return Outcome::Fail(reason.into());
+                return Outcome::fail(reason);
             }
         };
         let mut is_sent = false;
@@ -161,17 +161,17 @@ impl Lane {
                 None => shared.inner.open(self.node, self.process).await?,
             };
             is_sent = true;
-            let outcome = request_number::scope(number, client.invoke(op)).await;
+            let outcome = request_number::scope(number, client.invoke_with_cause(op)).await;
             self.last_node = client.last_node().cloned();
             self.client = Some(client).filter(|_| !matches!(outcome, Outcome::Info(_)));
             Ok::<_, String>(outcome)
         };
         let outcome = timeout(limit, attempt).await;
-        let late = || Value::from(format!("an attempt had no response within {} ms", limit.as_millis()));
+        let late = || format!("an attempt had no response within {} ms", limit.as_millis());
         let outcome = match outcome {
-            Ok(outcome) => outcome.unwrap_or_else(|reason| Outcome::Fail(reason.into())),
-            Err(_) if is_sent => Outcome::Info(late()),
-            Err(_) => Outcome::Fail(late()),
+            Ok(outcome) => outcome.unwrap_or_else(Outcome::fail),
+            Err(_) if is_sent => Outcome::info(late()),
+            Err(_) => Outcome::fail(late()),
         };
         permit.note(op, &outcome);
         outcome
@@ -196,7 +196,7 @@ impl ResilientClient {
         op: &Op,
         after: Option<Duration>,
         limit: Duration,
-        doubt: &mut Option<Value>,
+        doubt: &mut Option<OpError>,
     ) -> Outcome {
         let (shared, number, [home, next]) = (&*self.shared, self.last_number, &mut self.lanes);
         let mut first = Box::pin(home.attempt(shared, op, number, limit));
@@ -212,7 +212,7 @@ impl ResilientClient {
                 Either::Right((outcome, other)) => (outcome, 1, other),
             };
         if is_answer(op, &outcome) {
-            *doubt = Some("the other attempt was abandoned".into());
+            *doubt = Some(ErrorCause::Unserved.error("the other attempt was abandoned"));
             self.answered = lane;
             return outcome;
         }
@@ -225,8 +225,8 @@ impl ResilientClient {
 }
 
 #[async_trait]
-impl Client for ResilientClient {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
+impl Perform for ResilientClient {
+    async fn perform(&mut self, op: &Op) -> Outcome {
         let shared = Arc::clone(&self.shared);
         let (options, end) = (&shared.options, Instant::now() + shared.op_timeout.mul_f64(BUDGET));
         let (is_read_only, retries) = (shared.read_only.contains(&op.f), options.retries.unwrap_or(0));
@@ -257,7 +257,7 @@ impl Client for ResilientClient {
         }
     }
 
-    fn last_node(&self) -> Option<&Name> {
+    fn node(&self) -> Option<&Name> {
         self.lanes[self.answered].last_node.as_ref()
     }
 }
@@ -265,6 +265,9 @@ impl Client for ResilientClient {
 #[cfg(test)]
 mod tests {
     use std::collections::VecDeque;
+
+    use checkers::Value;
+    use workloads::Outcome;
 
     use super::*;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use checkers::{Name, Value};
 use workloads::action::Action;
-use workloads::internal::recorded_answer;
-use workloads::{Capability, Op, Outcome, Workload};
+use workloads::internal::{OpError, Outcome, recorded_answer};
+use workloads::{Capability, Op, Workload};
 
 use super::types::StoredTypes;
 use crate::clients::store::Request;
@@ -118,7 +118,7 @@ impl Rules {
     }
 
     /// Returns the outcome of an operation that the program answered with `fail`.
-    pub(crate) fn of_failure(&self, op: &Op, error: Value) -> Outcome {
+    pub(crate) fn of_failure(&self, op: &Op, error: OpError) -> Outcome {
         if self.knows(op) { super::of_failure(op, error) } else { Outcome::Fail(error) }
     }
 }
@@ -134,6 +134,8 @@ fn has_read_step(op: &Op) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use workloads::internal::ErrorCause::Unserved;
+
     use super::*;
 
     /// Checks lines of the form `f request answer recorded`, in which `-` is no value or a mistake.
@@ -145,7 +147,7 @@ mod tests {
             let op = Op::new(words[0], json(1).unwrap());
             assert_eq!(*rules.argument(&op), op.value);
             match (rules.of_success(&op, json(2).as_ref(), Duration::ZERO), json(3)) {
-                (Outcome::Info(reason), None) => assert!(reason.to_string().contains("client mistake")),
+                (Outcome::Info(reason), None) => assert!(reason.value.to_string().contains("client mistake")),
                 (outcome, recorded) => assert_eq!(Some(outcome), recorded.map(Outcome::Ok), "{line}"),
             }
         }
@@ -244,7 +246,7 @@ mod tests {
             txn [["r","k",null]] - -
             reset null - null"#;
         check(&rules, lines);
-        let failed = rules.of_failure(&Op::new("dequeue", Value::Nil), "empty".into());
-        assert_eq!(failed, Outcome::Fail("empty".into()));
+        let failed = rules.of_failure(&Op::new("dequeue", Value::Nil), Unserved.error("empty"));
+        assert_eq!(failed, Outcome::fail("empty"));
     }
 }

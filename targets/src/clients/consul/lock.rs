@@ -12,7 +12,8 @@ use serde_json::{Value as Json, json};
 
 use super::{Consul, ConsulConnection};
 use crate::clients::connect_limit;
-use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::definite::ErrorClass;
+use crate::clients::error::ClientError;
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 use crate::clients::store::plain;
 

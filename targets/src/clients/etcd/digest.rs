@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::EtcdClient;
 use super::api::{Method, RANGE, Range, STATUS};
 use super::transport::Message;
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 
 /// How long members may take to catch up with each other.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);

@@ -15,7 +15,8 @@ use super::api::{
 use super::errors::{self, COMPACTED, is_denied};
 use super::inspect::metric;
 use super::session::Session;
-use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::definite::ErrorClass;
+use crate::clients::error::ClientError;
 use crate::types::drill::DrillOutcome::{self, NotNow, Observed, Refused, Unknown};
 use crate::types::drill::{Drill, DrillRequest};
 

@@ -1,6 +1,6 @@
 //! Recognizes the etcd errors that the client acts on. `definite` says which errors are definite.
 
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 
 pub(super) const PERMISSION_DENIED: &str = "etcdserver: permission denied";
 pub(super) const WRONG_PASSWORD: &str = "etcdserver: authentication failed";

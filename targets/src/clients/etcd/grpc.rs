@@ -25,7 +25,7 @@ use tonic::{Code, Status, Streaming};
 
 use super::api::Rpc;
 use super::errors::{self, NO_GRPC};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::socket::{self, Socket};
 use crate::clients::stream::TlsConfig;
 use crate::clients::web::{MAX_BODY, authority};

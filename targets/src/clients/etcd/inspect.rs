@@ -8,7 +8,7 @@ use super::EtcdClient;
 use super::api::{ALARMS, DELETE, DeleteRange, MEMBERS, Put, RANGE, Range, RequestOp, STATUS, TXN, Txn};
 use super::encoding::ALARM_NAMES;
 use super::errors::{self, NO_SPACE, PERMISSION_DENIED, is_denied};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::web::{HttpRequest, WebConnection};
 
 /// The timeout for `/metrics` and `/version`, which are optional.
@@ -112,8 +112,8 @@ impl EtcdClient {
     /// Returns an HTTP page of the client port, or an empty string if it is unavailable.
     pub(super) async fn page(&self, address: &str, path: &str) -> String {
         let get = Box::pin(async {
-            let mut web = WebConnection::open_with_tls(address, self.0.settings.security.as_ref()).await?;
-            web.ask(&HttpRequest::get(path)).await
+            let mut web = WebConnection::connect(address, self.0.settings.security.as_ref()).await?;
+            web.fetch(&HttpRequest::get(path)).await
         });
         match timeout(PAGE_TIMEOUT, get).await {
             Ok(Ok(page)) if page.is_success() => page.body,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use super::api::{GRANT, KEEP_ALIVE, Lease, LeaseGrant, LeaseId, REVOKE};
 use super::errors::{self, LEASE_NOT_FOUND, unexpected};
 use super::session::Session;
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 
 /// etcd measures leases in whole seconds and may grant a longer lease than requested.
 const LEASE_SECONDS: i64 = 1;

@@ -15,7 +15,8 @@ use super::errors::{self, LEADER_CHANGED, LEASE_NOT_FOUND};
 use super::session::Session;
 use super::{EtcdClient, Locks, services};
 use crate::clients::connect_limit;
-use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::definite::ErrorClass;
+use crate::clients::error::ClientError;
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
 /// The key that stores the name of the elected client.

@@ -14,7 +14,7 @@ use super::EtcdClient;
 use super::api::{self, AUTHENTICATE, Credentials};
 use super::errors::{self, AUTH_DISABLED, WRONG_PASSWORD};
 use crate::clients::backoff;
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a client waits for a login at another member, which may be paused or isolated.

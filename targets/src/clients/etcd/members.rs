@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::EtcdClient;
 use super::api::{self, ADD_MEMBER, MEMBERS, MemberAdd, MemberId, PROMOTE_MEMBER, RANGE, REMOVE_MEMBER};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 
 #[doc(hidden)]
 pub use crate::compat::etcd_members::*;

@@ -10,8 +10,10 @@ use super::api::{Compare, PUT, RANGE, Range, Txn, WRITE_TXN};
 use super::session::Session;
 use super::watch::{self, Scope, Watcher};
 use super::{txn, value_of};
-use crate::clients::definite::{ClientError, ErrorClass};
-use crate::clients::store::{Connection, Request, to_text};
+use crate::clients::definite::ErrorClass;
+use crate::clients::error::ClientError;
+use crate::clients::protocol::Connection;
+use crate::clients::store::{Request, to_text};
 
 /// The key prefix of set elements.
 const SET_PREFIX: &str = "set/";
@@ -71,7 +73,7 @@ impl Connection for EtcdConnection {
             Request::Transact { steps } => txn::transact(&mut self.session, steps).await,
             Request::Publish { value } => watch::publish(&mut self.session, value).await.map(Value::Int),
             Request::Watch { from } => self.watcher.events(&mut self.session, from, Scope::Key).await,
-            Request::Enqueue { .. } | Request::Dequeue => Err(request.unsupported()),
+            Request::Enqueue { .. } | Request::Dequeue => Err(request.refusal()),
         };
         pause_if_unavailable(result).await
     }

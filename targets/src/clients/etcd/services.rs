@@ -11,7 +11,7 @@ use super::api::{CAMPAIGN, Candidate, KeyValue, LEADER, LOCK, Method, RANGE, Ran
 use super::errors::{self, NOT_ELECTED};
 use super::session::Session;
 use super::transport::Message;
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::lock_service::lock_lost;
 
 /// How long a client stays in the queue behind another. It is longer than a typical hold, so that the

@@ -8,7 +8,7 @@ use super::errors::needs_new_token;
 use super::login::Token;
 use super::transport::{Incoming, Message, Outgoing, Responses, Transport};
 use crate::clients::backoff;
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 
 /// How often one request is repeated with another token. The first may be a shared token that has
 /// expired too.

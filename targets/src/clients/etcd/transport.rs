@@ -8,7 +8,7 @@ use super::api::Rpc;
 use super::encoding::JsonMapping;
 use super::errors::{self, COMMON_NAME, NO_GATEWAY, unexpected};
 use super::grpc::{self, Channel};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::stream::TlsConfig;
 use crate::clients::web::{HttpRequest, Lines, WebConnection};
 
@@ -62,7 +62,7 @@ impl Transport {
     ) -> Result<Self, ClientError> {
         match interface {
             Interface::Grpc => Channel::open(address, tls).await.map(Transport::Grpc),
-            Interface::Json => WebConnection::open_with_tls(address, tls).await.map(Transport::Gateway),
+            Interface::Json => WebConnection::connect(address, tls).await.map(Transport::Gateway),
         }
     }
 
@@ -99,7 +99,7 @@ impl Transport {
                 Ok(Incoming::Protobuf(response))
             }
             Transport::Gateway(web) => {
-                let response = web.ask(&gateway_request(rpc, request, token)).await?;
+                let response = web.fetch(&gateway_request(rpc, request, token)).await?;
                 gateway_response(rpc, response.status, &response.body)
             }
         }
@@ -115,7 +115,7 @@ impl Transport {
         Ok(match self {
             Transport::Grpc(channel) => Responses::Grpc(channel.send(rpc, request.protobuf(), token).await?),
             Transport::Gateway(web) => {
-                Responses::Gateway(rpc, Box::new(web.listen(&gateway_request(rpc, request, token)).await?))
+                Responses::Gateway(rpc, Box::new(web.stream(&gateway_request(rpc, request, token)).await?))
             }
         })
     }
@@ -133,7 +133,7 @@ impl Responses {
         match self {
             Responses::Grpc(responses) => responses.next().await?.map(Incoming::Protobuf).ok_or_else(ended),
             Responses::Gateway(rpc, lines) => {
-                let line = lines.next().await?;
+                let line = lines.next_line().await?;
                 gateway_response(*rpc, lines.status, &line)
             }
         }

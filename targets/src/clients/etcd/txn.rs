@@ -11,7 +11,7 @@ use super::api::{Compare, RANGE, Range, RequestOp, TXN, Txn, WRITE_TXN};
 use super::errors::unexpected;
 use super::session::Session;
 use super::value_of;
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::store::{Step, with_read_results};
 
 /// The maximum number of attempts. Each conflict means that another client made progress.

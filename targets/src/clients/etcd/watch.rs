@@ -11,7 +11,7 @@ use super::api::{DeleteRange, KeyValue, PUT, Range, WATCH, WRITE_DELETE, Watch, 
 use super::session::Session;
 use super::transport::Responses;
 use super::{errors, value_of};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 
 /// The key that the `watch` workload uses.
 const WATCHED: &str = "watched";

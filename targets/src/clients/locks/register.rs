@@ -13,9 +13,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use checkers::{Name, Value};
 use tokio::time::Instant;
-use workloads::{Client, Op, Outcome};
+use workloads::{Client, Op};
 
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
 /// The register that the lock protects.
@@ -97,11 +97,8 @@ impl RegisterLock {
     }
 
     async fn ask(&mut self, f: &str, register: &str, value: Value) -> Result<Value, ClientError> {
-        match self.store.invoke(&Op::new(f, Value::pair(register, value))).await {
-            Outcome::Ok(answer) => Ok(answer),
-            Outcome::Fail(reason) => Err(ClientError::refused(text(&reason))),
-            Outcome::Info(reason) => Err(ClientError::unanswered(text(&reason))),
-        }
+        let outcome = self.store.invoke_with_cause(&Op::new(f, Value::pair(register, value))).await;
+        ClientError::result_of(outcome)
     }
 
     /// Returns whether this client has seen the record unchanged for longer than a lease.
@@ -127,10 +124,6 @@ impl RegisterLock {
         self.written = next;
         Ok(())
     }
-}
-
-fn text(error: &Value) -> String {
-    error.as_str().map_or_else(|| error.to_string(), str::to_owned)
 }
 
 #[async_trait]
@@ -182,6 +175,8 @@ impl LockService for RegisterLock {
 mod tests {
     use workloads::memory_kv::MemoryKv;
 
+    use workloads::Outcome;
+
     use super::*;
 
     fn contender(store: &MemoryKv, name: &str) -> RegisterLock {
@@ -207,7 +202,7 @@ mod tests {
             }
         }
         let lock = RegisterLock::new(Box::new(Redirected("n3".into())), "", "one".to_owned());
-        let client = crate::clients::locks::LockClient::new(Box::new(lock), LEASE);
+        let client = crate::clients::locks::LockClient::with_service(Box::new(lock), LEASE);
         assert_eq!(client.last_node().map(Name::as_str), Some("n3"));
     }
 

@@ -6,7 +6,8 @@ use checkers::Value;
 
 use super::Concerns;
 use super::wire::{checked, exchange, number};
-use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::definite::ErrorClass;
+use crate::clients::error::ClientError;
 use crate::clients::interactive::Session;
 use crate::clients::socket::Socket;
 use crate::clients::store::{Request, Step, from_text, to_text};
@@ -134,7 +135,7 @@ impl Session for MongoSession {
                 let matched = self.update(REGISTERS, update).await?;
                 (matched > 0).then_some(Value::Nil).ok_or_else(ClientError::cas_mismatch)
             }
-            _ => Err(request.unsupported()),
+            _ => Err(request.refusal()),
         }
     }
 

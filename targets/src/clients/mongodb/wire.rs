@@ -4,7 +4,8 @@ use bson::{Bson, Document};
 use bytes::{Buf, BufMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 
-use crate::clients::definite::{ClientError, MONGODB};
+use crate::clients::definite::MONGODB;
+use crate::clients::error::ClientError;
 use crate::clients::socket::Socket;
 use crate::clients::web::MAX_BODY;
 

@@ -15,7 +15,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{BUCKET, Nats, NatsConnection, STREAM, checked, unexpected};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 
 /// How long the replicas may take to catch up in one round.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);

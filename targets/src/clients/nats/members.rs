@@ -9,8 +9,8 @@ use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Nats, NatsConnection, checked, with_leader};
-use crate::clients::definite::ClientError;
 use crate::clients::driver::Settings;
+use crate::clients::error::ClientError;
 use crate::clients::etcd::members::MembershipGoal;
 
 const CHANGE_LIMIT: Duration = Duration::from_secs(20);

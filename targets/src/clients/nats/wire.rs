@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::socket::{self, Socket};
 use crate::clients::web::MAX_BODY;
 

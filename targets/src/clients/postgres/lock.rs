@@ -12,7 +12,8 @@ use tokio_postgres::types::{ToSql, Type};
 
 use super::{Postgres, PostgresConnection, client_error, is_concurrent_creation};
 use crate::clients::connect_limit;
-use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::definite::ErrorClass;
+use crate::clients::error::ClientError;
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 use crate::clients::locks::whole_ms;
 use crate::clients::sql::Sql;

@@ -3,7 +3,8 @@
 use bytes::{Buf, BufMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 
-use crate::clients::definite::{AMQP, ClientError};
+use crate::clients::definite::AMQP;
+use crate::clients::error::ClientError;
 use crate::clients::socket::{self, Socket};
 use crate::clients::web::MAX_BODY;
 

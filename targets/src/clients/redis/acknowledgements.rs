@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::{Dialer, Info, RespConnection, field, is_withheld, unexpected};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::resp::Reply;
 use crate::types::{OptionError, TargetOptions};
 

@@ -10,7 +10,7 @@ use super::data::{RedisConnection, value, values};
 use super::transactions::{Command, command};
 use super::usage::Transactions;
 use super::{field, keys, unexpected};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::resp::Reply;
 use crate::clients::store::{from_text, to_text};
 

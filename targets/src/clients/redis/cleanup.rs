@@ -2,7 +2,7 @@
 //! list their keys in a [`Footprint`](crate::endpoints::Footprint).
 
 use super::{RedisProtocol, RespConnection, unexpected};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::resp::Reply;
 
 pub(super) async fn is_untouched(redis: &RedisProtocol, address: &str) -> Result<bool, ClientError> {

@@ -3,7 +3,7 @@
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::clients::backoff;
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::resp::{self, Reply};
 use crate::clients::socket::{self, Socket};
 use crate::clients::stream::TlsConfig;

@@ -7,9 +7,10 @@ use workloads::{Action, Op};
 use super::consumer::Consumer;
 use super::usage::Usage;
 use super::{RedisProtocol, RespConnection, keys, unexpected};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
+use crate::clients::protocol::Connection;
 use crate::clients::resp::Reply;
-use crate::clients::store::{Connection, Request, from_text, to_text};
+use crate::clients::store::{Request, from_text, to_text};
 
 /// The custom operation that runs a script. Its value lists the arguments of `EVAL`. The script returns a
 /// number, which is zero if it wrote nothing.
@@ -101,7 +102,7 @@ impl RedisConnection {
             Request::CompareAndSet { key, from, to } => self.compare_and_set(&self.key(key), from, to).await,
             Request::Increment { key, by } => self.increment(&self.key(key), by).await,
             Request::Enqueue { element } => self.enqueue(&to_text(element)).await,
-            Request::Publish { .. } | Request::Watch { .. } => Err(request.unsupported()),
+            Request::Publish { .. } | Request::Watch { .. } => Err(request.refusal()),
         }
         .map(|()| Value::Nil)
     }

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::{Name, Process, Value};
-use workloads::{Client, Op, Outcome};
+use workloads::{Client, Op};
 
 use super::data::EVAL;
 use super::{RedisProtocol, keys};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 use crate::clients::store_client::StoreClient;
 
@@ -63,11 +63,10 @@ impl PrimaryLock {
 
 /// Runs a script and returns its result, or `None` if it wrote nothing.
 async fn eval(store: &mut StoreClient, args: &[&str]) -> Result<Option<i64>, ClientError> {
-    match store.invoke(&Op::new(EVAL, Value::list(args.iter().copied().map(Value::from)))).await {
-        Outcome::Ok(result) => Ok(result.as_int().filter(|result| *result != 0)),
-        Outcome::Fail(error) => Err(ClientError::refused(error.as_str().unwrap_or_default())),
-        Outcome::Info(error) => Err(ClientError::unanswered(error.as_str().unwrap_or_default())),
-    }
+    let outcome =
+        store.invoke_with_cause(&Op::new(EVAL, Value::list(args.iter().copied().map(Value::from)))).await;
+    let result = ClientError::result_of(outcome)?;
+    Ok(result.as_int().filter(|result| *result != 0))
 }
 
 #[async_trait]

@@ -10,7 +10,7 @@ use checkers::Value;
 use super::data::{RedisConnection, value};
 use super::usage::QueueType;
 use super::{field, keys, unexpected};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::resp::Reply;
 use crate::clients::store::from_text;
 

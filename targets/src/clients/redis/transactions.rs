@@ -7,7 +7,7 @@ use checkers::Value;
 use super::data::{RedisConnection, value, values};
 use super::usage::Transactions;
 use super::{keys, unexpected};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::resp::Reply;
 use crate::clients::store::{Step, to_text, with_read_results};
 

@@ -11,7 +11,8 @@ use tokio::time::{Instant, timeout};
 
 use super::wire::{ANY_VERSION, Code, CreateMode, Session};
 use crate::clients::connect_limit;
-use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::definite::ErrorClass;
+use crate::clients::error::ClientError;
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
 /// The znode that stores the name of the elected client.

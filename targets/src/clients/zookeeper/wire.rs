@@ -8,7 +8,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::definite::ErrorClass;
+use crate::clients::error::ClientError;
 use crate::io::transport::{Transport, connect_tcp};
 
 /// The version that matches every znode.
@@ -69,7 +70,7 @@ fn classify(code: i32) -> ClientError {
         -7 => (ErrorClass::Doubtful, "the operation timed out"),
         _ => return ClientError::unanswered(format!("unclassified: ZooKeeper error {code}")),
     };
-    ClientError { meaning, reason: format!("{text} ({code})") }.contention_if(code == Code::BadVersion as i32)
+    ClientError::new(meaning, format!("{text} ({code})")).contention_if(code == Code::BadVersion as i32)
 }
 
 /// A znode.

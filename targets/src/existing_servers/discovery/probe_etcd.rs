@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::report::{Peer, Problem, Report, Role, within};
 use crate::clients::address;
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::etcd::{EtcdClient, is_denied};
 
 pub(super) fn problem(error: ClientError) -> Problem {

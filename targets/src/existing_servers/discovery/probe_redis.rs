@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::report::{Peer, Problem, Report, Role, within};
 use crate::clients::address;
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::redis::{Dialer, Info, Redirect, RedisProtocol, RespConnection, field, is_withheld};
 use crate::clients::resp::Reply;
 

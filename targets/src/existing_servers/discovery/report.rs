@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 
 /// The role of a server. An etcd leader is a primary.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

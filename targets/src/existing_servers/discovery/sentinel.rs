@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::probe_redis::{Session, host_and_port, items, monitored};
 use super::report::{Peer, Problem};
 use crate::clients::address;
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::redis::{Dialer, field};
 use crate::clients::resp::Reply;
 

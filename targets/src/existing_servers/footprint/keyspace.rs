@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 
 use super::primaries::{Primaries, command, is_forbidden};
 use super::record::Record;
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::etcd::EtcdClient;
 use crate::clients::resp::Reply;
 use crate::existing_servers::discovery::{System, within};

@@ -6,8 +6,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use checkers::Name;
-use workloads::{Client, Op, Outcome};
+use checkers::Value;
+use workloads::internal::{Outcome, Perform};
+use workloads::{Client, Op};
 
 use crate::clients::store_client::Directory;
 use crate::existing_servers::discovery::System;
@@ -43,28 +44,28 @@ fn is_unanswered(error: &str) -> bool {
 }
 
 #[async_trait]
-impl<F: Fn(usize) -> Box<dyn Client> + Send> Client for Failover<F> {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
+impl<F: Fn(usize) -> Box<dyn Client> + Send> Perform for Failover<F> {
+    async fn perform(&mut self, op: &Op) -> Outcome {
         if self.unanswered || (self.current != self.home && self.held == 0) {
             let next = self.system.next_answering(self.home);
             if next != self.current {
                 (self.client, self.current, self.held) = ((self.open)(next), next, 0);
             }
         }
-        let outcome = self.client.invoke(op).await;
+        let outcome = self.client.invoke_with_cause(op).await;
         match op.f.as_str() {
             "acquire" if matches!(outcome, Outcome::Ok(_)) => self.held += 1,
             "release" => self.held = self.held.saturating_sub(1),
             _ => {}
         }
-        self.unanswered = matches!(&outcome, Outcome::Fail(error) | Outcome::Info(error) if error.as_str().is_some_and(is_unanswered));
+        self.unanswered = outcome.error().and_then(Value::as_str).is_some_and(is_unanswered);
         if self.unanswered || self.current != self.home {
             self.system.refresh();
         }
         outcome
     }
 
-    fn last_node(&self) -> Option<&Name> {
-        self.client.last_node()
+    fn wrapped(&self) -> Option<&dyn Client> {
+        Some(&*self.client)
     }
 }

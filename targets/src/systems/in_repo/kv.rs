@@ -11,8 +11,10 @@ use workloads::Client;
 
 use super::servers::ControlApi;
 use super::{CONNECT_LIMIT, client_address};
-use crate::clients::definite::{ClientError, ErrorClass};
-use crate::clients::store::{Connection, Protocol, Request, to_text};
+use crate::clients::definite::ErrorClass;
+use crate::clients::error::ClientError;
+use crate::clients::protocol::{Connection, Protocol};
+use crate::clients::store::{Request, to_text};
 use crate::clients::store_client::{Route, StoreClient};
 use crate::types::{NodeAddress, NodeStatus, TargetOptions};
 
@@ -30,13 +32,13 @@ pub(crate) trait KvApi: ControlApi {
 
 /// Returns the error for a server that cannot serve a request now, but another server may.
 pub(crate) fn unavailable(failure: &dyn Display) -> ClientError {
-    ClientError { meaning: ErrorClass::NotHere, reason: failure.to_string() }
+    ClientError::unsent(failure)
 }
 
 /// Returns the error for any other failure. `is_definite` says that the request had no effect.
 pub(crate) fn failed(failure: &dyn Display, is_definite: bool) -> ClientError {
     let meaning = if is_definite { ErrorClass::Refused } else { ErrorClass::Doubtful };
-    ClientError { meaning, reason: failure.to_string() }
+    ClientError::new(meaning, failure.to_string())
 }
 
 /// Returns the error of a `cas` that found another value. In a simulation it is not marked as contention,
@@ -54,7 +56,7 @@ pub(crate) fn client<C: KvApi>(
 ) -> Box<dyn Client> {
     let nodes = cluster.iter().map(|node| (node.name.clone(), client_address(node)));
     let protocol = Arc::new(KvProtocol::<C>(PhantomData));
-    Box::new(StoreClient::new(protocol, nodes, home, route, options.op_timeout))
+    Box::new(StoreClient::with_protocol(protocol, nodes, home, route, options.op_timeout))
 }
 
 struct KvProtocol<C>(PhantomData<fn() -> C>);
@@ -92,7 +94,7 @@ impl<C: KvApi> Connection for KvConnection<C> {
                 C::write_request(format!("{SET_PREFIX}{element}"), element)
             }
             Request::Elements => C::scan_request(SET_PREFIX.to_owned()),
-            other => return Err(other.unsupported()),
+            other => return Err(other.refusal()),
         };
         match self.0.request(request).await {
             Ok(response) => C::parse_result(response),

@@ -16,9 +16,11 @@ use workloads::{Client, Op};
 use super::kv::connect;
 use super::members::{ChangesMembers, MembershipReply};
 use super::{ask_status, client_address, unexpected};
-use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::definite::ErrorClass;
+use crate::clients::error::ClientError;
+use crate::clients::protocol::{Connection, Protocol};
 use crate::clients::request_number;
-use crate::clients::store::{Connection, Protocol, Request, from_text};
+use crate::clients::store::{Request, from_text};
 use crate::clients::store_client::{Route, StoreClient};
 use crate::types::{NodeAddress, NodeStatus, TargetOptions};
 pub(crate) use crowd::Crowd;
@@ -43,7 +45,7 @@ pub(crate) fn open(
     let nodes = cluster.iter().map(|node| (node.name.clone(), client_address(node)));
     let protocol =
         Sender { client: process.number().unwrap_or(0), last: Arc::default(), crowd: crowd.map(Arc::new) };
-    Box::new(StoreClient::new(Arc::new(protocol), nodes, home, route, options.op_timeout))
+    Box::new(StoreClient::with_protocol(Arc::new(protocol), nodes, home, route, options.op_timeout))
 }
 
 #[derive(Clone)]
@@ -93,7 +95,7 @@ impl Channel {
             Reply::Fail(reason) if reason == "mismatch" => Err(ClientError::cas_mismatch()),
             Reply::Fail(reason) => Err(ClientError::refused(reason)),
             Reply::Contention(reason) => Err(ClientError::contention(reason)),
-            Reply::Redirect(reason) => Err(ClientError { meaning: ErrorClass::NotHere, reason }),
+            Reply::Redirect(reason) => Err(ClientError::unsent(reason)),
             Reply::Info(reason) => Err(ClientError::unanswered(reason)),
             other => Err(ClientError::unanswered(unexpected(&other))),
         }
@@ -116,14 +118,14 @@ impl Connection for Channel {
             Request::Dequeue => {
                 return match self.ask(json!({"f": "dequeue"}).to_string()).await {
                     // As for a client program, this failure is an observation that the checker needs.
-                    Err(ClientError { meaning: ErrorClass::Refused, reason }) if reason == "empty" => {
+                    Err(ClientError { meaning: ErrorClass::Refused, reason, .. }) if reason == "empty" => {
                         Ok(Value::Nil)
                     }
                     result => Ok(result?.unwrap_or_default()),
                 };
             }
             Request::Transact { steps } => json!({"f": "txn", "value": steps}),
-            other => return Err(other.unsupported()),
+            other => return Err(other.refusal()),
         };
         Ok(self.ask(operation.to_string()).await?.unwrap_or_default())
     }

@@ -5,15 +5,14 @@ mod consumer;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use checkers::Value;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout_at};
-use workloads::{Client, Op, Outcome};
+use workloads::Op;
+use workloads::internal::{ErrorCause, Outcome, Perform};
 
 use super::line::{exact_body, quoted};
 use super::mistake::Mistake;
 use super::router::Router;
-use crate::clients::error_cause::ErrorCause;
 
 const NO_KEY: i64 = 20;
 /// The codes that mean that a request had no effect. Every other code leaves the outcome open.
@@ -155,7 +154,7 @@ impl RoutedClient {
     }
 
     /// Returns the result of an operation, or `None` if that is its argument.
-    async fn perform(&mut self, f: &str, value: &Json) -> Result<Option<Json>, Error> {
+    async fn answer(&mut self, f: &str, value: &Json) -> Result<Option<Json>, Error> {
         let workload = self.router.workload();
         let (is_broadcast, is_counter) = (workload == "broadcast", workload.ends_with("counter"));
         let (key, any, list) = (wire_key(&value[0]), |_: &Json| true, |it: &Json| is_list(it, |_| true));
@@ -246,23 +245,19 @@ fn log_name(request: &Json) -> String {
 }
 
 #[async_trait]
-impl Client for RoutedClient {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
+impl Perform for RoutedClient {
+    async fn perform(&mut self, op: &Op) -> Outcome {
         self.deadline = Instant::now() + self.limit;
-        match self.perform(op.f.as_str(), &json!(op.value)).await {
+        match self.answer(op.f.as_str(), &json!(op.value)).await {
             Ok(None) => Outcome::Ok(op.value.clone()),
             Ok(Some(result)) => Outcome::Ok(checkers::value::to_value(&result)),
             Err(Error { code: Some(code), text }) if CONTENTION.contains(&code) => {
-                Outcome::Fail(ErrorCause::Contention.declare(text))
+                Outcome::Fail(ErrorCause::Contention.error(text))
             }
             Err(Error { code, text }) => {
                 let is_definite = DEFINITE.iter().any(|(known, _)| Some(*known) == code);
                 let is_read = ["read", "poll"].contains(&op.f.as_str());
-                if is_definite || is_read {
-                    Outcome::Fail(Value::from(text))
-                } else {
-                    Outcome::Info(Value::from(text))
-                }
+                if is_definite || is_read { Outcome::fail(text) } else { Outcome::info(text) }
             }
         }
     }

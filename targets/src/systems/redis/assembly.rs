@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::config::{PRIMARY, Topology};
 use super::{PORT, SENTINEL_PORT, client_address, login};
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::redis::{RespConnection, unexpected};
 use crate::clients::resp::Reply;
 use crate::types::NodeAddress;

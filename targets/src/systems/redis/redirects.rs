@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use checkers::Name;
 
 use super::{PORT, client_address};
-use crate::clients::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::store_client::Directory;
 use crate::types::NodeAddress;
 

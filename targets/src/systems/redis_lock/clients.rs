@@ -34,6 +34,6 @@ impl RedlockClients {
         let rules = Settings::read(options).map_err(|error| error.reason)?.rules;
         let service =
             RedisLockService::new(servers, protocol, Arc::clone(&self.resource), rules, process.to_string());
-        Ok(Box::new(LockClient::new(Box::new(service), options.op_timeout)))
+        Ok(Box::new(LockClient::with_service(Box::new(service), options.op_timeout)))
     }
 }

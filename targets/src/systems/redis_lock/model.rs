@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serving::simple::{About, Call, Caller, Io, Node, Request, RequestId, Response, Server, Setting, Status};
 
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 use crate::clients::redis::lock::{RELEASE_OWN, RENEW_OWN};
 use crate::clients::resp::Reply;
 use crate::systems::in_repo::{CONNECT_LIMIT, unexpected};

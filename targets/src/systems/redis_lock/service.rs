@@ -12,7 +12,8 @@ use tokio::time::{Instant, timeout};
 
 use super::bugs::{Bugs, LockBug};
 use super::resource::Resource;
-use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::definite::ErrorClass;
+use crate::clients::error::ClientError;
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 use crate::clients::redis::lock::{RELEASE_OWN, RENEW_OWN};
 use crate::clients::redis::{Dialer, RedisProtocol, RespConnection, keys};

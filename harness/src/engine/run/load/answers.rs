@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use checkers::{Checker, Name, Process, answers};
-use workloads::{Client, Op, Outcome, Workload};
+use checkers::{Checker, Process, answers};
+use workloads::internal::{Outcome, Perform};
+use workloads::{Client, Op, Workload};
 
 use super::OpenClient;
 
@@ -30,9 +31,9 @@ impl<T: OpenClient> OpenClient for Compared<T> {
 }
 
 #[async_trait]
-impl Client for Compared<Box<dyn Client>> {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
-        let outcome = self.inner.invoke(op).await;
+impl Perform for Compared<Box<dyn Client>> {
+    async fn perform(&mut self, op: &Op) -> Outcome {
+        let outcome = self.inner.invoke_with_cause(op).await;
         if let Outcome::Ok(answer) = &outcome
             && let Err(mismatch) = answers::compare(&self.checkers, &op.f, &op.value, answer)
         {
@@ -41,8 +42,8 @@ impl Client for Compared<Box<dyn Client>> {
         outcome
     }
 
-    fn last_node(&self) -> Option<&Name> {
-        self.inner.last_node()
+    fn wrapped(&self) -> Option<&dyn Client> {
+        Some(&*self.inner)
     }
 }
 
@@ -50,6 +51,8 @@ impl Client for Compared<Box<dyn Client>> {
 mod tests {
     use checkers::Value;
     use workloads::register::Register;
+
+    use workloads::Outcome;
 
     use super::*;
 

@@ -9,6 +9,8 @@ use workloads::generator::per_second;
 use workloads::memory_kv::MemoryKv;
 use workloads::{GeneratorExt, Workload, WorkloadOptions};
 
+use workloads::Outcome;
+
 use super::*;
 
 const OP_TIMEOUT: Duration = Duration::from_millis(100);

@@ -9,12 +9,14 @@ use checkers::{Name, Process, Value};
 use futures_util::future::{BoxFuture, select_all};
 use serving::simple::{Call, Node, Reply, Request, RequestId, Response, Routing};
 use tokio::time::timeout;
-use workloads::{Client, Op, Outcome};
+use workloads::internal::{Outcome, Perform};
+use workloads::{Client, Op};
 
 use super::translate;
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
+use crate::clients::protocol::{Connection, Protocol};
 use crate::clients::request_number;
-use crate::clients::store::{self, Connection, Protocol};
+use crate::clients::store;
 use crate::clients::store_client::{Route, StoreClient};
 use crate::systems::in_repo::kv::connect;
 use crate::systems::in_repo::{client_address, unexpected};
@@ -41,7 +43,7 @@ pub(super) fn open(
         _ => Route::Home,
     };
     let protocol = Arc::new(SimpleProtocol { ids, voters });
-    let client = StoreClient::new(protocol, nodes, home, route, options.op_timeout);
+    let client = StoreClient::with_protocol(protocol, nodes, home, route, options.op_timeout);
     if routing == Routing::Vote {
         Box::new(Voting { client, no_node: Name::from("") })
     } else {
@@ -56,12 +58,12 @@ struct Voting {
 }
 
 #[async_trait]
-impl Client for Voting {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
-        self.client.invoke(op).await
+impl Perform for Voting {
+    async fn perform(&mut self, op: &Op) -> Outcome {
+        self.client.invoke_with_cause(op).await
     }
 
-    fn last_node(&self) -> Option<&Name> {
+    fn node(&self) -> Option<&Name> {
         Some(&self.no_node)
     }
 }

@@ -4,7 +4,7 @@ use checkers::Value;
 use serving::simple::{Request, Response};
 use workloads::{Action, Op};
 
-use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::error::ClientError;
 use crate::clients::store::{self, from_text, to_text};
 
 pub(super) fn store_request(request: store::Request<'_>) -> Result<Request, ClientError> {
@@ -20,7 +20,7 @@ pub(super) fn store_request(request: store::Request<'_>) -> Result<Request, Clie
         store::Request::Increment { key, by } => Request::Increment { key: key.to_owned(), by },
         store::Request::Add { element } => Request::Add { element: number(element)? },
         store::Request::Elements => Request::Elements,
-        other => return Err(other.unsupported()),
+        other => return Err(other.refusal()),
     })
 }
 
@@ -74,7 +74,7 @@ pub(super) fn result(response: Response, asked: &Value) -> Result<Value, ClientE
         }
         Response::Failed(reason) => return Err(ClientError::refused(reason)),
         Response::Contention(reason) => return Err(ClientError::contention(reason)),
-        Response::Elsewhere(reason) => return Err(ClientError { meaning: ErrorClass::NotHere, reason }),
+        Response::Elsewhere(reason) => return Err(ClientError::unsent(reason)),
         Response::Unknown(reason) => return Err(ClientError::unanswered(reason)),
         other => return Err(ClientError::unanswered(crate::systems::in_repo::unexpected(&other))),
     })

@@ -13,7 +13,7 @@ use std::time::Duration;
 use serving::stepped::Reply;
 use tokio::time::{Instant, sleep_until};
 
-use crate::clients::definite::ClientError;
+use crate::clients::error::ClientError;
 
 /// How many of the latest answers say how long one may take. A slow answer after a fault is thus soon forgotten.
 const RECENT_ANSWERS: usize = 32;

@@ -1,0 +1,118 @@
+//! The error of a request, as the built-in clients use it. `compat` converts it from and to the released type.
+
+use checkers::Value;
+use workloads::internal::{ErrorCause, OpError, Outcome};
+
+use super::definite::ErrorClass::{self, Doubtful, NotHere, Refused};
+use super::definite::{ETCD, ErrorTable, POSTGRES, REDIS, script_error};
+
+/// The SQLSTATE of a serialization failure, and of a deadlock.
+pub(crate) const POSTGRES_CONTENTION: [&str; 2] = ["40001", "40P01"];
+
+/// The error of a request to a server.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
+pub struct ClientError {
+    /// Whether the request may have taken effect.
+    pub meaning: ErrorClass,
+    /// The message to record in the history.
+    pub reason: String,
+    /// What the error says about the system.
+    pub cause: ErrorCause,
+}
+
+impl ClientError {
+    pub(crate) fn new(meaning: ErrorClass, reason: String) -> Self {
+        ClientError { meaning, reason, cause: ErrorCause::Unserved }
+    }
+
+    /// Creates a definite error for a request that was never sent.
+    pub(crate) fn unsent(reason: impl ToString) -> Self {
+        Self::new(NotHere, reason.to_string())
+    }
+
+    /// Creates an indeterminate error for a request that was sent but got no complete response.
+    pub(crate) fn unanswered(reason: impl ToString) -> Self {
+        Self::new(Doubtful, reason.to_string())
+    }
+
+    /// Creates a definite error for a request that the server rejected.
+    pub(crate) fn refused(reason: impl ToString) -> Self {
+        Self::new(Refused, reason.to_string())
+    }
+
+    /// Creates a definite error for a request that lost against another client.
+    pub(crate) fn contention(reason: impl ToString) -> Self {
+        Self::refused(reason).contention_if(true)
+    }
+
+    /// Declares that the error is contention, if it is.
+    pub(crate) fn contention_if(self, is_contention: bool) -> Self {
+        if is_contention { ClientError { cause: ErrorCause::Contention, ..self } } else { self }
+    }
+
+    /// Creates the error of a compare-and-set that did not find the expected value.
+    pub(crate) fn cas_mismatch() -> Self {
+        Self::refused(workloads::client::CAS_MISMATCH)
+    }
+
+    /// Classifies a Redis error reply, including its leading error code.
+    pub(crate) fn redis(text: &str) -> Self {
+        let text = script_error(text).unwrap_or(text);
+        Self::classify(REDIS, text, text.to_owned())
+    }
+
+    /// Classifies an etcd error by its message.
+    pub(crate) fn etcd(message: &str) -> Self {
+        Self::classify(ETCD, message, message.to_owned())
+    }
+
+    /// Classifies a PostgreSQL error by its SQLSTATE.
+    pub(crate) fn postgres(state: &str, message: &str) -> Self {
+        let is_contention = POSTGRES_CONTENTION.contains(&state);
+        Self::classify(POSTGRES, state, format!("{message} (SQLSTATE {state})")).contention_if(is_contention)
+    }
+
+    /// Classifies an error by its number. The entries of `table` end with a colon.
+    pub(super) fn numbered(table: ErrorTable, code: i64, message: &str) -> Self {
+        Self::classify(table, &format!("{code}:"), format!("{message} (error {code})"))
+    }
+
+    /// Classifies `error` by the first matching prefix in `table`.
+    pub(super) fn classify(table: ErrorTable, error: &str, reason: String) -> Self {
+        match table.iter().find(|(prefix, _)| error.starts_with(prefix)) {
+            Some((_, meaning)) => Self::new(*meaning, reason),
+            None => Self::new(Doubtful, format!("unclassified: {reason}")),
+        }
+    }
+
+    /// Returns the outcome of an operation that ended with this error. A read cannot have had an effect.
+    pub(crate) fn into_outcome(self, is_read_only: bool) -> Outcome {
+        let error = self.cause.error(self.reason);
+        if self.meaning == Doubtful && !is_read_only { Outcome::Info(error) } else { Outcome::Fail(error) }
+    }
+
+    /// Returns the result of an operation that is one request of another operation.
+    pub(crate) fn result_of(outcome: Outcome) -> Result<Value, Self> {
+        let (meaning, OpError { value, cause }) = match outcome {
+            Outcome::Ok(answer) => return Ok(answer),
+            Outcome::Fail(error) => (Refused, error),
+            Outcome::Info(error) => (Doubtful, error),
+        };
+        let reason = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        Err(ClientError { meaning, reason, cause })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn postgres_names_contention_by_its_code_in_any_language() {
+        use ErrorCause::{Contention, Unserved};
+        for (state, expected) in [("40001", Contention), ("40P01", Contention), ("53300", Unserved)] {
+            assert_eq!(ClientError::postgres(state, "Konflikt").cause, expected, "{state}");
+        }
+    }
+}
