@@ -6,6 +6,8 @@ use checkers::Evidence;
 use serde_json::Value as Json;
 
 use crate::record::early_end::CAUSE;
+use crate::record::evidence::PROGRAM;
+use crate::record::mentions::{is_of_users_checker, string_length};
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::{FromValue, ServerEvent};
 use crate::record::run_results::RunResults;
@@ -33,8 +35,31 @@ impl Addresses {
     }
 
     /// Replaces each word that is a node name. A name inside a host name, address, path or selector
-    /// stays, as in `n1.example.com`, `n1:6379`, `nodes/n1` and `kill@n1`.
+    /// stays, as in `n1.example.com`, `n1:6379`, `nodes/n1` and `kill@n1`. So does quoted text, which is a
+    /// user's value or message.
     pub fn replace(&self, text: &str) -> String {
+        let mut out = String::with_capacity(text.len());
+        let mut rest = text;
+        while let Some(start) = rest.find('"') {
+            // A shortened value lacks its last quote.
+            let end = string_length(&rest[start..]).map_or(rest.len(), |length| start + length);
+            out += &self.replace_words(&rest[..start]);
+            out += &rest[start..end];
+            rest = &rest[end..];
+        }
+        out + &self.replace_words(rest)
+    }
+
+    /// Replaces names before and after the longest of the `kept` texts that `text` repeats.
+    fn replace_around(&self, text: &str, kept: &[String]) -> String {
+        let repeated = kept.iter().filter(|it| text.contains(it.as_str())).max_by_key(|it| it.len());
+        match repeated.and_then(|it| Some((it, text.split_once(it.as_str())?))) {
+            Some((kept, (before, after))) => self.replace(before) + kept + &self.replace(after),
+            None => self.replace(text),
+        }
+    }
+
+    fn replace_words(&self, text: &str) -> String {
         let is_separator = |c: char| !c.is_alphanumeric() && !"._-/:@".contains(c);
         let mut out = String::with_capacity(text.len());
         for piece in text.split_inclusive(is_separator) {
@@ -61,21 +86,30 @@ impl Addresses {
         }
     }
 
-    /// Replaces names in sentences. Fields that programs compare with the history keep the names.
+    /// Replaces names in sentences, except those of users' checkers. Fields that programs compare with the history
+    /// keep the names.
     pub(crate) fn replace_in_results(&self, results: &mut RunResults) {
         if self.0.is_empty() {
             return;
         }
         let RunResults { reason, headline, checkers, coverage, stats, recovery, .. } = results;
-        let mut texts = vec![reason, &mut coverage.reason, &mut recovery.reason];
+        let mut summaries = vec![reason];
+        let mut users_sentences = Vec::new();
+        let mut texts = vec![&mut coverage.reason, &mut recovery.reason];
         texts.extend(coverage.faults.iter_mut().flat_map(|fault| &mut fault.reasons));
         texts.extend(stats.impacts.iter_mut().map(|impact| &mut impact.fault));
         texts.extend(stats.operations.errors.iter_mut().map(|group| &mut group.error));
         if let Some(headline) = headline {
-            texts.push(&mut headline.sentence);
+            summaries.push(&mut headline.sentence);
             texts.extend(&mut headline.faults);
         }
         for (_, result) in &mut checkers.0 {
+            if result.algorithm == PROGRAM || result.evidence.iter().any(|it| is_of_users_checker(result, it))
+            {
+                users_sentences.push(result.reason.clone());
+                users_sentences.extend(result.evidence.iter().map(|it| it.sentence().to_owned()));
+                continue;
+            }
             if let Some(cause) = result.details.get_mut(CAUSE) {
                 self.replace_in_json(cause);
             }
@@ -97,6 +131,52 @@ impl Addresses {
         }
         for text in texts {
             *text = self.replace(text);
+        }
+        for text in summaries {
+            *text = self.replace_around(text, &users_sentences);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use checkers::evidence::Finding;
+    use checkers::{CheckResult, History};
+
+    use super::*;
+    use crate::coverage::Requirements;
+    use crate::record::check_results::{CheckerResult, CheckerResults};
+    use crate::record::coverage::Coverage;
+    use crate::record::early_end::RunError;
+
+    fn addresses() -> Addresses {
+        [("n1".to_owned(), "db:6379".to_owned())].into_iter().collect()
+    }
+
+    #[test]
+    fn a_quoted_value_keeps_a_word_that_is_a_node_name() {
+        for (text, expected) in [
+            (r#"n1 returned "n1 \" n1" on n1"#, r#"db:6379 returned "n1 \" n1" on db:6379"#),
+            (r#"n1 returned "a n1 b…"#, r#"db:6379 returned "a n1 b…"#),
+        ] {
+            assert_eq!(addresses().replace(text), expected);
+        }
+    }
+
+    #[test]
+    fn a_users_checker_keeps_a_word_that_is_a_node_name() {
+        for (algorithm, expected) in [(PROGRAM, "n1 and n2 differ"), ("counting", "db:6379 and n2 differ")] {
+            let finding = Finding::new(&History::default(), "lost", "n1 and n2 differ".to_owned(), &[]);
+            let result = CheckResult::invalid(algorithm, vec![Evidence::Finding(finding)]);
+            let checked =
+                CheckerResults(vec![("own".to_owned(), CheckerResult::new(result, Duration::ZERO))]);
+            let coverage = Coverage::of(&History::default(), &Requirements::of_file());
+            let mut results = RunResults::new(checked, coverage, Default::default(), &RunError::None);
+            addresses().replace_in_results(&mut results);
+            assert_eq!(results.checkers.0[0].1.evidence[0].sentence(), expected);
+            assert!(results.reason.contains(expected), "{}", results.reason);
         }
     }
 }

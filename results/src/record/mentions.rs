@@ -46,6 +46,8 @@ pub(crate) struct Mentions<'e> {
     /// The users' strings in the evidence that look like a mention.
     lookalikes: Vec<String>,
     clients: Clients,
+    /// Whether a user's checker wrote the sentences.
+    pub(crate) is_users_checker: bool,
 }
 
 impl<'e> Mentions<'e> {
@@ -61,7 +63,8 @@ impl<'e> Mentions<'e> {
         for value in values.chain(key(evidence)).chain(element) {
             add_lookalikes(value, &mut lookalikes);
         }
-        Mentions { operations, lookalikes, clients }
+        let is_users_checker = result.is_some_and(|result| is_of_users_checker(result, evidence));
+        Mentions { operations, lookalikes, clients, is_users_checker }
     }
 
     /// Splits the sentence or a step of the evidence.
@@ -196,10 +199,16 @@ pub fn with_clients(text: &str, results: &RunResults, history: &History) -> Stri
     text.replacen(evidence.sentence(), &mentions.with_clients(evidence.sentence()), 1)
 }
 
-/// The failures that servers and clients report have their words, and a library's checker names its own anomalies.
+/// The failures that servers and clients report contain their words.
 fn is_built_in(result: &CheckerResult, evidence: &Evidence) -> bool {
-    let is_known = !matches!(evidence, Evidence::Finding(_)) || AnomalyFacts::of(anomaly(evidence)).is_some();
-    is_known && result.algorithm != PROGRAM && !result.details.contains_key(FAILURES)
+    !result.details.contains_key(FAILURES) && !is_of_users_checker(result, evidence)
+}
+
+/// Returns whether a user's checker wrote the sentence. One that uses the library names its own anomalies.
+pub(crate) fn is_of_users_checker(result: &CheckerResult, evidence: &Evidence) -> bool {
+    let has_own_name =
+        matches!(evidence, Evidence::Finding(_)) && AnomalyFacts::of(anomaly(evidence)).is_none();
+    result.algorithm == PROGRAM || has_own_name && !result.details.contains_key(FAILURES)
 }
 
 fn add_lookalikes(value: &Value, found: &mut Vec<String>) {
@@ -228,7 +237,7 @@ fn number(text: &str) -> Option<(usize, &str)> {
 }
 
 /// Returns the length of the JSON string that starts `text`, with its quotes.
-fn string_length(text: &str) -> Option<usize> {
+pub(super) fn string_length(text: &str) -> Option<usize> {
     let mut escaped = false;
     let end = text.strip_prefix('"')?.bytes().position(|byte| {
         let is_end = byte == b'"' && !escaped;

@@ -96,7 +96,12 @@ pub(crate) fn capitalized(text: &str) -> String {
 
 /// Turns untrusted text into a sentence.
 pub(crate) fn sentence(text: &str) -> String {
-    let text = capitalized(&clean(text.trim(), MAX_SENTENCE));
+    capitalized(&with_full_stop(text))
+}
+
+/// Ends untrusted text as a sentence, and changes none of its words.
+pub(crate) fn with_full_stop(text: &str) -> String {
+    let text = clean(text.trim(), MAX_SENTENCE);
     if text.is_empty() || text.ends_with(['.', '!', '?', '…']) { text } else { text + "." }
 }
 

@@ -9,7 +9,7 @@ use crate::program::{TestDir, finish, stormglass};
 
 #[test]
 fn a_checker_program_keeps_its_words() {
-    const WORDS: &str = "Worker process 4127 failed to process 25 orders at event 1";
+    const WORDS: &str = "worker process 4127 failed to process 25 orders at event 1";
     let dir = TestDir::new();
     let evidence = json!({"anomaly": "lost", "reason": WORDS, "operations": [0]});
     dir.file("answer.json", &json!({"verdict": "invalid", "evidence": [evidence]}).to_string());

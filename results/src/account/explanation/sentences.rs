@@ -9,7 +9,7 @@ use crate::account::wording::{fields, steps};
 use crate::judgement::headline::roles::{Roles, Shape, found, written};
 use crate::record::evidence::{anomaly, quoted};
 use crate::record::mentions::{Mentions, Part, Usage};
-use crate::text::words::{clean, counted, distinct, duration, moment, name, sentence, value};
+use crate::text::words::{clean, counted, distinct, duration, moment, name, sentence, value, with_full_stop};
 
 /// The longest cycle whose dependencies fit into a sentence.
 const MAX_STEPS: usize = 3;
@@ -164,7 +164,10 @@ pub(super) fn reported(
 ) -> String {
     let prefix = key.map(|key| format!("key {key}: ")).unwrap_or_default();
     let text = evidence.sentence();
-    let text = sentence(&written_out(record, mentions.parts(text.strip_prefix(&prefix).unwrap_or(text))));
+    let text = match mentions.is_users_checker {
+        true => with_full_stop(text),
+        false => sentence(&written_out(record, mentions.parts(text.strip_prefix(&prefix).unwrap_or(text)))),
+    };
     if let Some(addition) = contrast.and_then(|it| it.addition.as_ref()) {
         return format!("{text} {addition}");
     }
