@@ -48,7 +48,7 @@ pub use crate::record::stored_plan::{
     ChangedSetting, LogRules, Shrunk, SimulationSummary, StoredPlan, StoredRole, TimeoutScope,
 };
 pub use crate::text::stable::stable;
-pub use crate::text::stack_trace::last_with_traces;
+pub use crate::text::stack_trace::{has_trace, last_with_traces};
 pub use crate::text::words::{cause_line, moment, plain_count, rough_time};
 
 /// A run's figures and history in Maelstrom's formats.

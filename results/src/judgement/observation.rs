@@ -48,8 +48,8 @@ pub(crate) struct Excuse {
 pub(crate) enum ExcuseRule {
     /// A fault or the recovery from it explains it.
     Fault,
-    /// A process lost a connection while a fault or an exit kept its dependency away.
-    DependencyAway,
+    /// A process lost a connection while a fault or an exit kept its dependency unavailable.
+    LostDependency,
     /// A process exited without a panic, and its restart policy started it again.
     RestartPolicy,
     /// It belongs to an exit, which is judged in its place.

@@ -4,6 +4,13 @@
 
 /// The lines of a long trace that are quoted.
 const KEPT: usize = 3;
+/// A validation error has a few lines for each field.
+const MAX_MESSAGE_LINES: usize = 50;
+
+/// Recognizes the first frame of a Python exception that no function has caught.
+pub(crate) fn is_python_top_frame(line: &str) -> bool {
+    [", in <module>", ", in _run_module_as_main"].iter().any(|name| line.ends_with(name))
+}
 
 /// Recognizes `\t/src/main.go:9 +0x1d`, but not a log line such as `\tmain.go:9: disk full`.
 fn is_go_place(line: &str) -> bool {
@@ -50,13 +57,45 @@ pub(crate) fn python_frames(lines: &[&str]) -> Vec<bool> {
     lines.iter().map(is_frame).collect()
 }
 
-/// Returns the last `count` lines, and all stack traces among them.
-pub fn last_with_traces<'a, 'l>(lines: &'a [&'l str], count: usize) -> &'a [&'l str] {
+/// Returns a line of a Python `ExceptionGroup` without its margin, or `None` for any other line.
+pub(crate) fn in_group(line: &str) -> Option<&str> {
+    let text = line.strip_prefix("  ")?.trim_start().strip_prefix('|')?;
+    Some(text.strip_prefix(' ').unwrap_or(text))
+}
+
+/// Returns whether a line begins or ends a member of an `ExceptionGroup`.
+pub(crate) fn is_group_border(line: &str) -> bool {
+    line.starts_with("  ") && line.trim_start().starts_with("+-") && line.ends_with("--------")
+}
+
+/// Returns for each line whether it is part of a stack trace in any language.
+fn any_frames(lines: &[&str]) -> Vec<bool> {
     let bare: Vec<&str> = lines.iter().map(|line| without_process_name(line)).collect();
     let frames = frames(&bare);
     let python = python_frames(&bare);
-    let before = (0..lines.len()).rev().filter(|at| !frames[*at] && !python[*at]).nth(count);
-    &lines[before.map_or(0, |at| at + 1)..]
+    let is_group = |line: &str| in_group(line).is_some() || is_group_border(line);
+    (0..bare.len()).map(|at| frames[at] || python[at] || is_group(bare[at])).collect()
+}
+
+/// Returns whether a text has a stack trace.
+pub fn has_trace(text: &str) -> bool {
+    any_frames(&Vec::from_iter(text.lines())).contains(&true)
+}
+
+/// Returns the last `count` lines, and all stack traces among them. A Python exception that has reached the top of its
+/// program is included too, although its message may be longer than that.
+pub fn last_with_traces<'a, 'l>(lines: &'a [&'l str], count: usize) -> &'a [&'l str] {
+    let is_frame = any_frames(lines);
+    let start_of_last = |count: usize, end: usize| {
+        let before = (0..end).rev().filter(|at| !is_frame[*at]).nth(count);
+        before.map_or(0, |at| at + 1)
+    };
+    let start = start_of_last(count, lines.len());
+    let Some(last_frame) = is_frame.iter().rposition(|is_frame| *is_frame) else { return &lines[start..] };
+    let heading = start_of_last(1, last_frame);
+    let is_from_top = lines.get(heading + 1).is_some_and(|line| is_python_top_frame(line));
+    let is_near = lines.len() - last_frame <= MAX_MESSAGE_LINES;
+    if is_from_top && is_near { &lines[start.min(heading)..] } else { &lines[start..] }
 }
 
 /// Shortens each long stack trace to its start. The last line of the log stays. Of a chain of causes in Java, only
@@ -114,6 +153,17 @@ mod tests {
                 "{quoted:?}"
             );
             assert_eq!(quoted.last(), lines.last());
+        }
+    }
+
+    #[test]
+    fn a_long_message_pushes_out_only_a_python_exception_that_a_function_may_have_caught() {
+        for (function, expected) in [("<module>", "Traceback"), ("job", "field")] {
+            let fields = "field\n".repeat(20);
+            let log = format!(
+                "serving\nTraceback\n  File \"w.py\", line 1, in {function}\n    f()\nError\n{fields}"
+            );
+            assert_eq!(last_with_traces(&Vec::from_iter(log.lines()), 12)[0], expected);
         }
     }
 

@@ -542,16 +542,43 @@ pub(super) fn read_log(log: &Path, from: Option<u64>) -> std::io::Result<(String
 
 /// Returns the last lines of a log, or an empty string if it cannot be read.
 pub fn log_tail(log: &Path) -> String {
+    tail_until(log, u64::MAX)
+}
+
+/// Returns the last lines of a process whose successor was started when the log had `length` bytes.
+pub(crate) fn log_tail_before(log: &Path, length: u64) -> String {
+    let (later, _) = read_log(log, Some(length)).unwrap_or_default();
+    // The last lines can reach the log after the news of the next start.
+    if results::internal::has_trace(&later) { log_tail(log) } else { tail_until(log, length) }
+}
+
+fn tail_until(log: &Path, end: u64) -> String {
     let read = || -> std::io::Result<Vec<u8>> {
         let mut file = std::fs::File::open(log)?;
-        let length = file.metadata()?.len();
+        let length = file.metadata()?.len().min(end);
         file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES)))?;
         let mut tail = Vec::new();
-        file.take(TAIL_BYTES).read_to_end(&mut tail)?;
+        file.take(length.min(TAIL_BYTES)).read_to_end(&mut tail)?;
         Ok(tail)
     };
     let tail = read().unwrap_or_default();
     let text = String::from_utf8_lossy(&tail);
     let lines: Vec<&str> = text.lines().collect();
     results::internal::last_with_traces(&lines, TAIL_LINES).join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lines_of_the_next_start_hide_no_last_words() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let crash = "w.rb:3: no such job (RuntimeError)\n\tfrom w.rb:9";
+        std::fs::write(&log, format!("{crash}\n{}", "starting\n".repeat(20))).unwrap();
+        assert_eq!(log_tail_before(log.path(), crash.len() as u64 + 1), crash);
+
+        std::fs::write(&log, format!("ready\n{crash}\n")).unwrap();
+        assert!(log_tail_before(log.path(), "ready\n".len() as u64).ends_with(crash));
+    }
 }

@@ -86,8 +86,8 @@ fn a_panic_that_is_made_fatal_is_not_fixed() {
 #[test]
 fn a_worker_may_crash_on_a_lost_connection_but_not_on_a_mistake_in_its_handler() {
     for (handler, code, said) in [
-        ("raise", 0, "on a connection error while a dependency was away"),
-        ("sys.exit('the store is away')", 0, "VALID"),
+        ("raise", 0, "on a connection error while a dependency was unavailable"),
+        ("sys.exit('the store is down')", 0, "VALID"),
         ("link.close()", 2, "AttributeError"),
     ] {
         let project = supervised();
@@ -98,7 +98,7 @@ fn a_worker_may_crash_on_a_lost_connection_but_not_on_a_mistake_in_its_handler()
         let ended = project.execute(run).with_code(code);
         assert_says(&ended, said);
         let exits = excuses(&results(&project), "exit");
-        let expected = if code == 0 { "dependency-away" } else { "none" };
+        let expected = if code == 0 { "lost-dependency" } else { "none" };
         assert!(!exits.is_empty() && exits.iter().all(|rule| rule == expected), "{handler}: {exits:?}");
     }
 }

@@ -10,6 +10,7 @@ use checkers::{History, Verdict};
 use super::faults::{Faults, injected, label};
 use super::record::Record;
 use super::{Explanation, Outcome, outcomes, reported, violation, waits};
+use crate::judgement::exits::judged_log;
 use crate::judgement::failure::Failure;
 use crate::judgement::headline::{is_violation, ranked};
 use crate::judgement::kind::FailureKind;
@@ -42,7 +43,7 @@ pub struct Account {
 impl Account {
     /// Describes a `failure` of the run that has the explanation `of_run`.
     pub fn of(failure: &Failure, of_run: &Explanation, results: &RunResults, history: &History) -> Self {
-        let log = NemesisLog::of(history);
+        let log = judged_log(history, &results.plan());
         let record = Record::new(results, history, &log);
         let explanation = explain(&record, failure, of_run);
         let faults = Faults::of_listed(&record, &explanation.faults);
@@ -62,7 +63,7 @@ impl Account {
         history: &History,
         trigger: &dyn Fn(&Attempt) -> Option<String>,
     ) -> Vec<String> {
-        let log = NemesisLog::of(history);
+        let log = judged_log(history, &results.plan());
         let record = Record::new(results, history, &log);
         // An outage is dated from the last success, but it is a failure only once all faults are healed.
         let time = self.explanation.time.filter(|_| self.explanation.outcome != Outcome::NotRecovered);

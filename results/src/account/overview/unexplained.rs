@@ -43,15 +43,16 @@ fn is_without_fault(exit: &Observation) -> bool {
 pub(super) fn connection_panics(exits: &[Exit<'_>]) -> Vec<String> {
     let mut by_node: BTreeMap<&str, (u64, &str)> = BTreeMap::new();
     for exit in exits {
-        let is_away = exit.excuse.as_ref().is_some_and(|excuse| excuse.rule == ExcuseRule::DependencyAway);
-        if let Some(words) = exit.last_words.as_ref().filter(|_| is_away) {
+        let has_lost_dependency =
+            exit.excuse.as_ref().is_some_and(|excuse| excuse.rule == ExcuseRule::LostDependency);
+        if let Some(words) = exit.last_words.as_ref().filter(|_| has_lost_dependency) {
             by_node.entry(&exit.crash.node).or_insert((0, &words.message)).0 += 1;
         }
     }
     let warning = |(node, (count, message)): (&str, (u64, &str))| {
         let times = if count == 1 { "once".to_owned() } else { counted(count, "time") };
         format!(
-            "{} crashed {times} on a connection error while a dependency was away, and was restarted: {}",
+            "{} crashed {times} on a connection error while a dependency was unavailable, and was restarted: {}",
             clean(node, 60),
             clean(message, MAX_MESSAGE_BYTES)
         )

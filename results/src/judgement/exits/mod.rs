@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use checkers::History;
 
 use super::observation::{Excuse, ExcuseRule, Observation, ObservationKind};
-use super::rules::dependency_away::Dependencies;
 use super::rules::fault_exit::explaining_fault;
+use super::rules::lost_dependency::Dependencies;
 use super::rules::restart_policy::{self, Ending};
 use crate::record::crash_cause::CrashCause;
 use crate::record::nemesis::{Crash, NemesisLog};
@@ -59,8 +59,9 @@ pub(crate) fn all<'a>(history: &History, log: &'a NemesisLog, plan: &StoredPlan)
     for (index, exit) in exits.iter_mut().enumerate().filter(|(_, it)| it.is_restarted && it.excuse.is_none())
     {
         let last_words = exit.last_words.as_ref();
-        let is_away = dependencies.excuse(index, last_words);
-        exit.excuse = is_away.or_else(|| restart_policy::excuse(endings[index], last_words, &rules));
+        let has_lost_dependency = dependencies.excuse(index, last_words);
+        exit.excuse =
+            has_lost_dependency.or_else(|| restart_policy::excuse(endings[index], last_words, &rules));
     }
     exits
 }

@@ -66,13 +66,13 @@ fn a_restart_policy_excuses_the_exit_but_not_its_cause() {
 }
 
 #[test]
-fn a_lost_connection_is_excused_only_while_its_dependency_is_away() {
-    let away = Some(ExcuseRule::DependencyAway);
+fn a_lost_connection_is_excused_only_while_its_dependency_has_lost_dependency() {
+    let excused = Some(ExcuseRule::LostDependency);
     for (class, node, second, message, expected) in [
-        ("kill", "db-1", 11, REFUSED, away),
-        ("kill", "db-1", 16, REFUSED, away),
-        ("partition", "api-1", 11, RESET, away),
-        ("pause", "api-1", 13, RESET, away),
+        ("kill", "db-1", 11, REFUSED, excused),
+        ("kill", "db-1", 16, REFUSED, excused),
+        ("partition", "api-1", 11, RESET, excused),
+        ("pause", "api-1", 13, RESET, excused),
         ("kill", "db-1", 5, REFUSED, None),
         ("kill", "db-1", 18, REFUSED, None),
         ("kill", "cache-1", 11, REFUSED, None),
@@ -89,7 +89,7 @@ fn a_lost_connection_is_excused_only_while_its_dependency_is_away() {
 #[test]
 fn the_exit_of_a_dependency_explains_a_lost_connection_but_two_do_not_explain_each_other() {
     let recycled = vec![panic(1, "api-1", REFUSED), exit(2, "db-1", "exit code 0", "")];
-    assert_eq!(rules(recycled), [Some(ExcuseRule::DependencyAway), Some(ExcuseRule::RestartPolicy)]);
+    assert_eq!(rules(recycled), [Some(ExcuseRule::LostDependency), Some(ExcuseRule::RestartPolicy)]);
     assert_eq!(rules(vec![panic(1, "api-1", RESET), panic(1, "db-1", RESET)])[0], None);
 }
 

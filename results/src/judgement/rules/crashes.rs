@@ -118,6 +118,7 @@ fn fatal_error(exit: &Exit<'_>, reports: &ServerReports) -> Option<LogError> {
         let errors = reports.logs.get(&exit.crash.node)?.errors.iter().rev();
         return errors.filter(|it| words.may_begin_with(&it.line)).max_by_key(|it| it.count).cloned();
     };
+    let message = logs::without_recovery(message);
     let start: String = message.chars().take(MESSAGE_START).collect();
     let errors = logs::find(exit.new_lines.as_bytes(), &reports.rules);
     let same = errors.into_iter().rfind(|error| error.line.contains(&start));

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `replicas`, `availability`, `timeouts`, `invariants`, `assertions`, `broken_rules` | violations beside those of the checkers |
 //! | `crashes`, `log_errors`, `corrupt_answers`, `recovery`, `early_end` | the other failures |
-//! | `fault_exit`, `dependency_away`, `restart_policy`, `outages` | what is excused |
+//! | `fault_exit`, `lost_dependency`, `restart_policy`, `outages` | what is excused |
 //! | `lost_node`, `unfinished`, `late_data`, `interference` | which violations are not proven |
 //! | `coverage`, `progress`, `incomplete`, `unsettled`, `final_reads`, `fault_effect` | whether the run tested enough |
 //! | `gaps` | whether an `unknown` is harmless |
@@ -15,7 +15,6 @@ pub(crate) mod broken_rules;
 pub(crate) mod corrupt_answers;
 pub(crate) mod coverage;
 pub(crate) mod crashes;
-pub(crate) mod dependency_away;
 pub(crate) mod early_end;
 pub(crate) mod fault_effect;
 pub(crate) mod fault_exit;
@@ -26,6 +25,7 @@ pub(crate) mod interference;
 pub(crate) mod invariants;
 pub(crate) mod late_data;
 pub(crate) mod log_errors;
+pub(crate) mod lost_dependency;
 pub(crate) mod lost_node;
 pub(crate) mod outages;
 pub(crate) mod progress;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use checkers::History;
 
+use crate::judgement::exits;
 use crate::judgement::failure::Failure;
 use crate::judgement::kind::FailureKind;
 use crate::record::check_results::Recovery;
@@ -39,7 +40,7 @@ pub(crate) fn failure(results: &RunResults, history: &History, log: &NemesisLog)
         None => ("no answer".to_owned(), String::new()),
     };
     let reason = results.recovery.reason.trim_end_matches('.');
-    let hangs_from_start = !results.stayed_down() && hangs_after_fault_at_start(log);
+    let hangs_from_start = !results.stayed_down() && hangs_after_fault_at_start(results, history, log);
     let (kind, what) = match results.stayed_down() {
         true => (FailureKind::NotRecovered, "did not recover after all faults were healed"),
         false if hangs_from_start => {
@@ -57,10 +58,10 @@ pub(crate) fn failure(results: &RunResults, history: &History, log: &NemesisLog)
 
 /// A system that never served may only be misconfigured, unless a fault struck before it could. If it then exited,
 /// that exit is the failure.
-fn hangs_after_fault_at_start(log: &NemesisLog) -> bool {
+fn hangs_after_fault_at_start(results: &RunResults, history: &History, log: &NemesisLog) -> bool {
     let load = log.start_of(phase::LOAD).unwrap_or(0);
     let has_early_fault = log.attempts.iter().any(|it| it.outcome == Outcome::Installed && it.time < load);
-    has_early_fault && log.crashes.iter().all(|crash| crash.excuse.is_some())
+    has_early_fault && exits::all(history, log, &results.plan()).iter().all(|exit| exit.excuse.is_some())
 }
 
 /// Returns the clients' most frequent error after healing.

@@ -8,7 +8,7 @@ use super::simulated_line::SimulatedLine;
 use crate::record::stored_plan::LogRules;
 use crate::text::shorten;
 use crate::text::stable::{source_position, stable};
-use crate::text::stack_trace::without_process_name as bare;
+use crate::text::stack_trace::{in_group, without_process_name};
 
 /// A log of any length is read in blocks of this size.
 const BLOCK_BYTES: usize = 1 << 20;
@@ -39,7 +39,9 @@ const ANYWHERE: [&str; 9] = [
     ": runtime error: ",
 ];
 /// Servers often leave these uncaught in the thread of one connection, and faults cause them.
-const CAUSED_BY_FAULTS: [&str; 14] = [
+const CAUSED_BY_FAULTS: [&str; 15] = [
+    // Each of its members is a report of its own.
+    "ExceptionGroup",
     // A kill has cut the traceback off before its exception.
     PYTHON,
     "ConnectionError",
@@ -67,7 +69,7 @@ const UNCAUGHT: [&str; 7] = [
     "ncaught exception",
 ];
 /// Both texts that join the tracebacks of a chain have this.
-const CHAINED: &str = "above exception";
+pub(super) const CHAINED: &str = "above exception";
 /// The lines that may stand between such a text and its traceback.
 const HEADING_LINES: usize = 3;
 /// Python's exceptions that show a mistake in the code, caught or not.
@@ -83,7 +85,7 @@ pub(super) const MISTAKES: [&str; 9] = [
     "ZeroDivisionError",
 ];
 /// Frames that are not in the server's own code.
-const RUNTIMES: [&str; 5] = ["/runtime/", "/rustc/", "sanitizer", "java.base/", "/asan/"];
+const RUNTIMES: [&str; 6] = ["/stormglass/job/", "/runtime/", "/rustc/", "sanitizer", "java.base/", "/asan/"];
 
 #[derive(Clone)]
 pub(crate) struct LogError {
@@ -164,6 +166,12 @@ struct Scanner<'a> {
     since_heading: usize,
     /// Whether the last report had such a heading.
     is_uncaught: bool,
+}
+
+/// Removes the name of a process, and the margin of a Python `ExceptionGroup`.
+fn bare(line: &str) -> &str {
+    let line = without_process_name(line);
+    in_group(line).unwrap_or(line)
 }
 
 fn has_any(line: &str, texts: &[String]) -> bool {
@@ -273,6 +281,11 @@ pub(super) fn names_exception(line: &str) -> bool {
         && name.starts_with(char::is_alphabetic)
 }
 
+/// The Go helper for jobs recovers from a panic and repeats it, which the runtime notes after the message.
+pub(crate) fn without_recovery(line: &str) -> &str {
+    line.rsplit_once(" [recovered").map_or(line, |(message, _)| message)
+}
+
 fn describe(first: &str, rest: &[&str], has_trace: bool) -> LogError {
     let (line, length) = if first.contains(PYTHON) {
         let exception = rest.iter().position(|line| names_exception(line));
@@ -282,7 +295,7 @@ fn describe(first: &str, rest: &[&str], has_trace: bool) -> LogError {
         let message = rest.first().filter(|_| first.ends_with(':')).unwrap_or(&"");
         (format!("{} {message}", &first[at + 1..]), rest.len() / 3)
     } else {
-        (first.to_owned(), rest.len() / 3)
+        (without_recovery(first).to_owned(), rest.len() / 3)
     };
     let line = shorten(line.trim(), MAX_LINE_CHARS);
     // Java quotes the name of the thread.
@@ -363,6 +376,14 @@ mod tests {
     #[test]
     fn recognizes_the_reports_of_each_runtime() {
         for (log, expected) in [
+            (
+                "panic: nil map [recovered]\n\tpanic: nil map\n\ngoroutine 7:\n\t/s/stormglass/job/job.go:6 +0x1\n\t/s/raft.go:44 +0x2\n",
+                "panic: nil map at raft.go:44",
+            ),
+            (
+                "    | Traceback (most recent call last):\n    |   File \"w.py\", line 2, in a\n    | KeyError: 1\n",
+                "KeyError: # at w.py:2",
+            ),
             (
                 "thread 'w-3' panicked at src/log.rs:9:1:\nindex 7 is gone\n",
                 "panicked at log.rs:9 index # is gone",

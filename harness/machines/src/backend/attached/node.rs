@@ -1,6 +1,7 @@
 //! A node that is a container or a pod. Its platform stops and starts it, and its agents do the rest.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -26,7 +27,7 @@ use crate::backend::docker::AGENT_LOG;
 use crate::nodes::cluster::futures_all;
 use crate::nodes::local::{NO_SERVER, log_answer};
 use crate::nodes::node::{LOG, MemberTask, ProcessAction, ProcessState, Survey};
-use crate::nodes::process::log_tail;
+use crate::nodes::process::{log_tail, log_tail_before};
 use crate::nodes::{Answer, Crashed, Node, NodeError, NodeLoss, OnCrash, ServerState, Task};
 
 /// How long a task waits for an agent that is being attached. The host of a pod may have to pull the image.
@@ -118,13 +119,17 @@ impl AttachedNode {
     async fn follow(&self, on_crash: &OnCrash, changed: &Notify) {
         let mut members = self.member.clone();
         let mut reports = JoinSet::new();
+        // The length of the log at the latest restart.
+        let restart_offset = Arc::new(AtomicU64::new(0));
         loop {
+            let own_offset = restart_offset.load(Relaxed);
             let member = members.borrow_and_update().clone();
             let mut unexpected = None;
             self.life.send_modify(|life| {
                 let starts = life.starts;
                 unexpected = life.update(member, self.restart).filter(|_| life.is_under_test);
                 if life.starts > starts.max(1) {
+                    restart_offset.store(self.log().metadata().map_or(0, |log| log.len()), Relaxed);
                     append(
                         &self.log(),
                         format!("stormglass: start {} of {}\n", life.starts, self.name).as_bytes(),
@@ -136,13 +141,14 @@ impl AttachedNode {
                 let name = self.name.clone();
                 let log = self.log();
                 let on_crash = Arc::clone(on_crash);
+                let restart_offset = Arc::clone(&restart_offset);
                 reports.spawn(async move {
                     sleep(LOG_DELAY).await;
-                    on_crash(
-                        &name,
-                        &Crashed { pid: end.start, process: None, cause: end.cause },
-                        &log_tail(&log),
-                    );
+                    let tail = match restart_offset.load(Relaxed) {
+                        offset if offset > own_offset => log_tail_before(&log, offset),
+                        _ => log_tail(&log),
+                    };
+                    on_crash(&name, &Crashed { pid: end.start, process: None, cause: end.cause }, &tail);
                 });
             }
             while reports.try_join_next().is_some() {}

@@ -1,11 +1,17 @@
 //! Reads the panic, uncaught exception or sanitizer report with which a process ended.
 //!
-//! The log of a container may go on with the first lines of the next start. So a report that a runtime prints only
-//! when it ends the process counts anywhere in the given lines, and any other stack trace only at their end.
+//! Other threads, or the next start of a container, may write to the log after it. So a report that a runtime prints
+//! only when it ends the process counts anywhere in the given lines, and any other stack trace only at their end.
 
-use super::logs::{MISTAKES, PYTHON, RUST, names_exception};
+mod connection_errors;
+
+use connection_errors::{names_lost_connection, names_mistake};
+
+use super::logs::{CHAINED, PYTHON, RUST, names_exception};
 use crate::record::crash_cause::CrashCause;
-use crate::text::stack_trace::{frames, python_frames, without_process_name};
+use crate::text::stack_trace::{
+    frames, in_group, is_group_border, is_python_top_frame, python_frames, without_process_name,
+};
 
 /// These stand for a message that the stack trace has pushed out of the given lines.
 const CUT_PANIC: &str = "a panic";
@@ -20,73 +26,6 @@ const UNCAUGHT: [&str; 5] = [
     "Fatal error: Uncaught ",
     "Fatal error:  Uncaught ",
     "terminate called after throwing",
-];
-/// The first frame of a Python exception that no function has caught.
-const PYTHON_TOP_FRAMES: [&str; 2] = [", in <module>", ", in _run_module_as_main"];
-/// Both texts that join the tracebacks of a chain have this.
-const CHAINED: &str = "above exception";
-/// Errors that show a mistake in the code, beside those of Python.
-const MISTAKES_OF_OTHERS: [&str; 15] = [
-    "runtime error: ",
-    "fatal error: ",
-    "nil map",
-    "interface conversion",
-    "on a `None` value",
-    "index out of bounds",
-    "assertion failed",
-    "assertion `",
-    "NullPointerException",
-    "OutOfBoundsException",
-    "ClassCastException",
-    "NullReferenceException",
-    "NoMethodError",
-    "() on null",
-    "ReferenceError",
-];
-/// The `fetch` of Node.js reports a lost connection with these.
-const NO_MISTAKES: [&str; 2] = ["TypeError: fetch failed", "TypeError: terminated"];
-/// How runtimes and common client libraries say that a peer is unavailable, in lower case and without separators.
-const CONNECTION_ERRORS: [&str; 39] = [
-    "connect",
-    "econn",
-    "etimedout",
-    "ehostunreach",
-    "enetunreach",
-    "enotfound",
-    "eaiagain",
-    "epipe",
-    "brokenpipe",
-    "timeout",
-    "timedout",
-    "deadlineexceeded",
-    "unreachable",
-    "unavailable",
-    "noroutetohost",
-    "nosuchhost",
-    "unknownhost",
-    "gaierror",
-    "nameresolution",
-    "nameorservicenotknown",
-    "socket",
-    "dialtcp",
-    "unexpectedeof",
-    "eoferror",
-    "eofexception",
-    "eofdetected",
-    "incompleteread",
-    "othersideclosed",
-    "hasgoneaway",
-    "communicationslink",
-    "nobrokers",
-    "noservers",
-    "streamlost",
-    "maxretriesperrequest",
-    "serverselection",
-    "masternotfound",
-    // The server listens, but is stopping or starting.
-    "isloadingthedataset",
-    "shuttingdown",
-    "isstartingup",
 ];
 
 /// The report with which a process ended.
@@ -105,7 +44,7 @@ impl LastWords {
         let prefix = process.map(|name| format!("[{name}] "));
         let is_own = |line: &&str| prefix.as_ref().is_none_or(|prefix| line.starts_with(prefix));
         let lines: Vec<&str> = log.lines().filter(is_own).map(without_process_name).collect();
-        let log = Lines { is_frame: frames(&lines), is_python_frame: python_frames(&lines), lines };
+        let log = Lines::new(lines);
         let has_code = |code: i32| *cause == CrashCause::Exit { code };
         let has_aborted = cause.signal_name() == Some("SIGABRT");
         let of_runtime = if has_code(CrashCause::PANIC_CODE) {
@@ -115,10 +54,11 @@ impl LastWords {
         } else if has_code(GO_PANIC_CODE) {
             log.go()
         } else {
-            None
+            log.final_panic()
         };
         let of_marker = || log.uncaught().or_else(|| log.node());
-        let of_trace = || log.python().or_else(|| log.final_trace()).filter(|_| has_code(1));
+        let of_python = || log.python_group().or_else(|| log.python());
+        let of_trace = || of_python().or_else(|| log.final_trace()).filter(|_| has_code(1));
         log.sanitizer().or(of_runtime).or_else(of_marker).or_else(of_trace)
     }
 
@@ -138,17 +78,7 @@ impl LastWords {
 
     /// Returns whether the error says that a peer was unavailable. A mistake in handling such an error is none.
     pub(crate) fn is_connection_error(&self) -> bool {
-        let names_mistake = MISTAKES.iter().chain(&MISTAKES_OF_OTHERS).any(|it| self.message.contains(it));
-        if names_mistake && !NO_MISTAKES.iter().any(|it| self.message.contains(it)) {
-            return false;
-        }
-        // Rust names the source file, which may be `connection.rs`.
-        let words = self.text.split_whitespace().filter(|word| !word.contains(".rs:"));
-        let letters: String = words.flat_map(str::chars).filter(char::is_ascii_alphabetic).collect();
-        let letters = letters.to_lowercase();
-        // Go says no more than this about a closed connection.
-        let is_eof = self.text.split(|c: char| !c.is_ascii_alphabetic()).any(|word| word == "EOF");
-        is_eof || CONNECTION_ERRORS.iter().any(|text| letters.contains(text))
+        !names_mistake(&self.message) && names_lost_connection(&self.text)
     }
 
     /// Returns the host names in the addresses to which a connection was refused.
@@ -173,7 +103,11 @@ struct Lines<'a> {
     is_python_frame: Vec<bool>,
 }
 
-impl Lines<'_> {
+impl<'a> Lines<'a> {
+    fn new(lines: Vec<&'a str>) -> Self {
+        Lines { is_frame: frames(&lines), is_python_frame: python_frames(&lines), lines }
+    }
+
     fn last(&self, is_wanted: impl Fn(&str) -> bool) -> Option<usize> {
         self.lines.iter().rposition(|line| is_wanted(line))
     }
@@ -222,6 +156,23 @@ impl Lines<'_> {
         }
     }
 
+    /// `go run`, a shell script or a panic hook can turn the exit code of a panic into another.
+    fn final_panic(&self) -> Option<LastWords> {
+        let is_epilogue = |at: &usize| {
+            let line = self.lines[*at];
+            let starts = [" ", "\t", "note: ", "[signal ", "exit status "];
+            self.is_frame[*at] || line.is_empty() || starts.iter().any(|start| line.starts_with(start))
+        };
+        let last = (0..self.lines.len()).rfind(|at| !is_epilogue(at))?;
+        let follows_rust_heading =
+            last > 0 && self.lines[last - 1].contains(RUST) && self.lines[last - 1].ends_with(':');
+        if self.lines[last].contains(RUST) || follows_rust_heading {
+            return self.rust();
+        }
+        let has_stack = self.is_frame[last..].contains(&true);
+        self.go().filter(|words| has_stack && words.message == self.lines[last].trim())
+    }
+
     fn uncaught(&self) -> Option<LastWords> {
         let at = self.last(|line| UNCAUGHT.iter().any(|text| line.contains(text)))?;
         Some(self.report(at, at..self.end_of(at)))
@@ -240,10 +191,29 @@ impl Lines<'_> {
         let message = (last_frame + 1..self.lines.len()).find(|at| names_exception(self.lines[*at]))?;
         let heading = self.lines[..last_frame].iter().rposition(|line| line.contains(PYTHON));
         let first_frame = heading.map(|at| self.lines[at + 1]).unwrap_or_default();
-        let is_from_top = PYTHON_TOP_FRAMES.iter().any(|name| first_frame.ends_with(name));
+        let is_from_top = is_python_top_frame(first_frame);
         let end = self.end_of(message);
         let is_last = self.lines[end..].iter().all(|line| line.trim().is_empty());
         (is_from_top || is_last).then(|| self.report(message, self.start_of_chain(heading)..end))
+    }
+
+    /// Reads an `ExceptionGroup` at the end of the log. One mistake among its exceptions outweighs lost connections.
+    fn python_group(&self) -> Option<LastWords> {
+        let last = self.last(|line| !line.trim().is_empty())?;
+        if !is_group_border(self.lines[last]) {
+            return None;
+        }
+        let is_part = |line: &&&str| is_group_border(line) || in_group(line).is_some();
+        let length = self.lines[..=last].iter().rev().take_while(is_part).count();
+        let sections = self.lines[last + 1 - length..].split(|line| is_group_border(line));
+        let read = |section: &[&'a str]| {
+            let lines = Lines::new(section.iter().filter_map(|line| in_group(line)).collect());
+            lines.python()
+        };
+        let all: Vec<LastWords> = sections.filter_map(read).collect();
+        let members = || all.iter().filter(|words| !words.message.contains("ExceptionGroup"));
+        let telling = members().find(|words| !words.is_connection_error()).or_else(|| members().next());
+        telling.or(all.first()).cloned()
     }
 
     /// Returns the first line of the tracebacks that led to the one at `heading`.

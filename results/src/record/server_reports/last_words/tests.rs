@@ -22,7 +22,30 @@ fn reports() -> Vec<(i32, String, &'static str, bool)> {
         )
     };
     let java = |first: &str, cause: &str| format!("{first}\n\tat a.W.main(W.java:5)\n{cause}\n\t... 3 more");
+    let group = |members: &[&str]| {
+        let margin = |text: &str, indent: &str| -> String {
+            text.lines().map(|line| format!("{indent}| {line}\n")).collect()
+        };
+        let member = |last: &&str| {
+            format!(
+                "    +---------------- 1 ----------------\n{}",
+                margin(&format!("{PYTHON_INNER}{last}"), "    ")
+            )
+        };
+        format!(
+            "  + Exception Group Traceback (most recent call last):\n{}{}    +------------------------------------",
+            margin(
+                "  File \"w.py\", line 7, in <module>\nExceptionGroup: unhandled errors in a TaskGroup",
+                "  "
+            ),
+            members.iter().map(member).collect::<String>()
+        )
+    };
     vec![
+        (1, group(&["ConnectionResetError: by peer"]), "ConnectionResetError", true),
+        (1, group(&["ConnectionResetError: by peer", "KeyError: 'x'"]), "KeyError", false),
+        (1, format!("panic: no such job{GO_STACK}\nexit status 2"), "panic: no such", false),
+        (1, rust("slot out of range"), "slot out of range", false),
         (101, rust("slot out of range"), "slot out of range", false),
         (
             101,
@@ -49,7 +72,7 @@ fn reports() -> Vec<(i32, String, &'static str, bool)> {
         ),
         (
             2,
-            format!("panic: no such job{GO_STACK}\nstormglass: start 2 of w-1\nconnecting"),
+            format!("panic: no such job{GO_STACK}\nflushing events"),
             "panic: no such",
             false,
         ),
@@ -144,11 +167,13 @@ fn each_runtime_gives_its_message_and_tells_a_lost_connection_from_a_mistake() {
 #[test]
 fn a_deliberate_exit_has_no_last_words() {
     for (code, log) in [
-        (1, "the broker is away".to_owned()),
+        (1, "the broker is down".to_owned()),
         (1, "Error: Os { code: 111, kind: ConnectionRefused }".to_owned()),
-        (1, format!("{PYTHON_INNER}ValueError: a bad job\nthe broker is away")),
+        (1, format!("{PYTHON_INNER}ValueError: a bad job\nthe broker is down")),
         (1, "FATAL leader election lost\nmain.main\n\t/app/main.go:12".to_owned()),
-        (1, "Error: a bad job\n    at f (/app/w.js:3:3)\nthe broker is away".to_owned()),
+        (1, "Error: a bad job\n    at f (/app/w.js:3:3)\nthe broker is down".to_owned()),
+        (1, "thread 'job' panicked at a.rs:1:1:\na bad job\nthe broker is down".to_owned()),
+        (1, format!("panic: a bad job{GO_STACK}\nthe broker is down")),
         (2, "usage: worker ADDRESS".to_owned()),
         (3, format!("{PYTHON_INNER}ValueError: a bad job")),
     ] {

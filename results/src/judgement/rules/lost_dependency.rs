@@ -1,4 +1,4 @@
-//! Many services exit when a dependency is away, and leave the rest to their restart policy. That is no failure,
+//! Many services exit when a dependency is unavailable, and leave the rest to their restart policy. That is no failure,
 //! even as a panic, if it is a connection error in a fault on that dependency or in the recovery from it.
 
 use super::recovery;
@@ -45,15 +45,15 @@ impl<'a> Dependencies<'a> {
         let is_dependency =
             |node: &String| *node != crash.node && (named.is_empty() || named.contains(&node));
         if let Some(fault) = self.fault(crash, is_dependency) {
-            let reason = format!("a dependency was away during or after {}", fault.label());
-            return Some(ExcuseRule::DependencyAway.because(reason));
+            let reason = format!("a dependency was unavailable during or after {}", fault.label());
+            return Some(ExcuseRule::LostDependency.because(reason));
         }
         // Workers that give up in turn do not explain each other.
         if ending == Ending::GaveUp {
             return None;
         }
         let other = self.exit(index, is_dependency)?;
-        Some(ExcuseRule::DependencyAway.because(format!("{} had exited", other.node)))
+        Some(ExcuseRule::LostDependency.because(format!("{} had exited", other.node)))
     }
 
     /// Returns the nodes that have these host names. A role is a name for all its nodes.
