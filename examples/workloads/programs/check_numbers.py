@@ -11,7 +11,7 @@ for event in map(json.loads, sys.stdin):
         client, key, number = event["process"], event["value"][0], event["value"][1] or 0
         earlier, index = last.get((client, key), (0, None))
         if number < earlier:
-            reason = f"client {client} read {earlier} and then {number}"
+            reason = f"Client {client} read {earlier} and then {number}"
             operations = [index, event["index"]]
             evidence.append({"anomaly": "number-decreased", "reason": reason, "key": key, "operations": operations})
         last[client, key] = number, event["index"]

@@ -80,6 +80,7 @@ fn every_version_runs_every_workload_in_every_topology() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn every_workload_runs_on_existing_servers_and_leaves_no_keys() {
     for servers in [Redis::replicated(OLD, 1, &[]), Redis::cluster(NEW, 2, 2, &[])].into_iter().flatten() {
         let endpoint = servers[0].address();

@@ -65,6 +65,7 @@ fn a_hang_that_the_budget_cuts_off_is_watched_to_the_end() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_hang_after_a_crash_at_the_first_start_counts() {
     if fs::OpenOptions::new().read(true).write(true).open("/dev/fuse").is_err() {
         return println!("skipped: /dev/fuse is not available");

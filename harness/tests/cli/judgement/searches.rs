@@ -89,6 +89,7 @@ fn a_hunt_does_not_pass_without_a_class_that_the_machine_lacks() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_hunt_draws_no_network_fault_for_servers_without_traffic_between_them() {
     let hunt = format!("hunt redis-lock --backend simulated -t 4s -r 50 {HUNT} --runs 24 --json");
     let hunt = Project::new().execute(&hunt).with_code(0).json();
@@ -97,6 +98,7 @@ fn a_hunt_draws_no_network_fault_for_servers_without_traffic_between_them() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_hunt_does_not_pass_if_a_class_never_had_an_effect() {
     let project = Project::new();
     project

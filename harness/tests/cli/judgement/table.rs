@@ -22,7 +22,12 @@ const EXPLORE: usize = 6;
 const KILLED: &str = "-c 2 -r 60 -t 3s --min-operations 60 -f kill@all --fault-interval 700ms --op-timeout 1s --recovery-limit 4s";
 const UNDISTURBED: &str = "-c 1 -r 200 -t 200ms --min-operations 40 -f none --op-timeout 20s";
 /// What `ci/test` takes of the rows that are not plain.
-const SAMPLE: [(&str, Setting); 4] = [
+const SAMPLE: [(&str, Setting); 9] = [
+    ("often-unsure", Setting::Plain),
+    ("forgets", Setting::Plain),
+    ("crashes", Setting::Plain),
+    ("hangs", Setting::Plain),
+    ("panics", Setting::Plain),
     ("recycles", Setting::Plain),
     ("fatal-panic", Setting::Role),
     ("races", Setting::Policy),
@@ -233,15 +238,6 @@ fn hold(rows: Vec<Row>) {
     assert!(differences.is_empty(), "{}", differences.join("\n\n"));
 }
 
-fn is_quick(row: &Row) -> bool {
-    row.setting == Setting::Plain && !row.has_policy()
-}
-
-#[test]
-fn every_command_judges_every_server_as_the_table_says() {
-    hold(rows().into_iter().filter(is_quick).collect());
-}
-
 #[test]
 fn a_sample_of_the_table_holds_under_a_restart_policy_as_a_role_and_in_rare_runs() {
     let sample: Vec<Row> =
@@ -255,5 +251,5 @@ fn a_sample_of_the_table_holds_under_a_restart_policy_as_a_role_and_in_rare_runs
 #[ignore = "starts about a thousand clusters"]
 fn the_whole_table_holds_under_a_restart_policy_as_a_role_and_in_rare_runs() {
     let wanted = std::env::var("STORMGLASS_ROWS").unwrap_or_default();
-    hold(rows().into_iter().filter(|row| !is_quick(row) && row.behavior.contains(&wanted)).collect());
+    hold(rows().into_iter().filter(|row| row.behavior.contains(&wanted)).collect());
 }
