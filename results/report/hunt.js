@@ -9,7 +9,7 @@ import {banner, card, commandBox, knownEntries, linkButton} from "./widgets.js";
 /** @typedef {{fingerprint: string, sentence: string, remark: ?string, sign: string, caveat: ?string, entries: ?string, frequency: string, shrunk: ?string, rerun: string, folder: ?string, also: Weaker[]}} Finding */
 /** @typedef {{runs: number, faults: number, operations: number, failed: number}} Cell */
 /**
- * @typedef {{title: string, exit_code: number, command: string, seed: string, effort: string, speed: ?string, points: ?string, late: ?string, doubt: ?string, findings: Finding[],
+ * @typedef {{title: string, exit_code: number, command: string, seed: string, effort: string, speed: ?string, points: ?string, remarks: string[], doubt: ?string, findings: Finding[],
  *   workloads: string[], varieties: string[], cells: Record<string, Record<string, Cell>>, gaps: [string, string[]][]}} Hunt
  */
 
@@ -63,7 +63,7 @@ function showHunt() {
     el("main", {},
       banner(data.exit_code === 0 ? "valid" : data.exit_code === 1 ? "invalid" : "unknown",
         {context: [data.command, "seed " + data.seed, "exit code " + data.exit_code], title: data.title},
-        [data.effort + ".", data.speed && `Measured: ${data.speed}.`, data.points, data.late, data.doubt].map(text => text && el("p", {}, text))),
+        [data.effort + ".", data.speed && `Measured: ${data.speed}.`, data.points, ...data.remarks, data.doubt].map(text => text && el("p", {}, text))),
       sections));
   document.documentElement.dataset.ready = String(data.findings.length);
 }

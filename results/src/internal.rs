@@ -3,7 +3,9 @@
 pub use crate::account::explanation::account::Account;
 pub use crate::account::explanation::titles::is_built_in_anomaly;
 pub use crate::account::promise::{DEFAULT_LEVEL, line as promise};
-pub use crate::collections::hunt::{Cell, ClassAttempts, CutOffRun, Finding, HUNT, Hunt, Measured, Point};
+pub use crate::collections::hunt::{
+    Cell, ClassAttempts, CutOffRun, Finding, HUNT, Hunt, Measured, Point, WarnedRun,
+};
 pub use crate::collections::suite::handover::Handover;
 pub use crate::judgement::anomalies::reported_anomalies;
 pub use crate::judgement::exits::judged_log;
@@ -16,6 +18,7 @@ pub use crate::judgement::known::acceptance::Acceptance;
 pub use crate::judgement::known::wanted::TO_ACCEPT;
 pub use crate::judgement::known::{Known, KnownName, NO_FAULTS, Seen};
 pub use crate::judgement::refutation::Refutation;
+pub use crate::judgement::rules::broken_rules::excused_assertion;
 pub use crate::judgement::rules::corrupt_answers::MISTAKE;
 pub use crate::judgement::rules::fault_effect::has_fault_name;
 pub use crate::judgement::rules::fault_exit::explaining_fault;

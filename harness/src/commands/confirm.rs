@@ -163,6 +163,7 @@ fn confirm_case(
     let sampler =
         Sampler { stop_at: &wanted, scratch: &args.out, interrupt, is_cancelled: &|| decided.is_raised() };
     let mut uncounted = 0;
+    let mut has_warned = false;
     let work = |scenario: &Scenario| sampler.take(scenario);
     // No run starts that a success would not wait for, because its failure would be lost.
     let to_start = Cell::new(needed_with_listed);
@@ -176,6 +177,10 @@ fn confirm_case(
         let has_failed = !sample.failures.is_empty();
         let is_clean = !has_failed && sample.tested.counts_for(Purpose::Proof);
         operations.add(&sample.tested.operations);
+        if let Some(warning) = sample.excused_assertion.as_ref().filter(|_| !has_warned) {
+            say("warning", &format!("{name}, seed {}: {warning}.", scenario.seed()));
+            has_warned = true;
+        }
         to_start.set(to_start.get() + u32::from(!is_clean));
         if !is_clean && !has_failed {
             uncounted += 1;

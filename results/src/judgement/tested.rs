@@ -133,6 +133,29 @@ impl Operations {
         }
     }
 
+    /// Returns the kinds that never succeeded. A suite keeps only these, because it holds all its runs in memory.
+    pub(crate) fn unsuccessful(&self) -> Operations {
+        let kinds = self.0.iter().filter(|(f, tries)| *f != CRASH && tries.ok == 0);
+        Operations(kinds.map(|(f, tries)| (f.clone(), *tries)).collect())
+    }
+
+    /// Adds up the kinds that each of several runs has among its [`unsuccessful`](Self::unsuccessful) ones.
+    pub(crate) fn common_to<'a>(mut runs: impl Iterator<Item = &'a Operations>) -> Operations {
+        let mut sum = runs.next().cloned().unwrap_or_default();
+        for run in runs {
+            sum.0.retain(|f, tries| {
+                let more = run.0.get(f);
+                tries.all = tries.all.saturating_add(more.map_or(0, |more| more.all));
+                more.is_some()
+            });
+        }
+        sum
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Names a kind that was tried often, and never succeeded.
     pub fn without_success(&self) -> Option<String> {
         let (f, tries) = self.0.iter().find(|(f, it)| *f != CRASH && it.ok == 0 && it.all >= MIN_TRIES)?;
@@ -175,5 +198,9 @@ mod tests {
         assert!(all.without_success().unwrap().contains("20 `cas`"));
         all.add(&run("cas", 1));
         assert_eq!(all.without_success(), None);
+
+        let [failed, served] = [0, 1].map(|ok| run("cas", ok).unsuccessful());
+        assert!(Operations::common_to([&failed, &failed].into_iter()).without_success().is_some());
+        assert!(Operations::common_to([&failed, &served, &failed].into_iter()).is_empty());
     }
 }

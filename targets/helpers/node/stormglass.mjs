@@ -402,9 +402,14 @@ function answerOf(f, value, result, onlyReads) {
 
 /** Returns the place that threw the error, as `file:line`. @param {any} error */
 function origin(error) {
+  return places(error)[0] ?? "";
+}
+
+/** Returns the `file:line` of each frame. @param {any} error */
+function places(error) {
   // The message may quote another stack.
   const frames = String(error?.stack).replace(error?.message, "");
-  return /^ +at (?:async )?(?:.*? \()?(.+:\d+):\d+\)?$/m.exec(frames)?.[1] ?? "";
+  return [...frames.matchAll(/^ +at (?:async )?(?:.*? \()?(.+:\d+):\d+\)?$/gm)].map((frame) => frame[1]);
 }
 
 /** @param {string} place */
@@ -438,10 +443,13 @@ function sourceAt(place) {
 /** Returns the notice for an assertion that has failed in your own file. @param {any} error */
 function assertionOf(error) {
   while (error instanceof NoEffect) error = error.cause;
-  if (error?.name !== "AssertionError" || isLibrary(origin(error))) return undefined;
+  if (error?.name !== "AssertionError") return undefined;
+  // `assert.rejects` throws from a task of Node.js, and its caller is the next frame.
+  const place = places(error).find((it) => !it.startsWith("node:internal/process/task_queues")) ?? "";
+  if (isLibrary(place)) return undefined;
   // The first line names the failure, and that of a generated message is the same for all assertions.
-  const source = error.generatedMessage ? sourceAt(origin(error)) : "";
-  return noticeOf("assertion", `${source}\n${error.message}`.trim(), origin(error));
+  const source = error.generatedMessage ? sourceAt(place) : "";
+  return noticeOf("assertion", `${source}\n${error.message}`.trim(), place);
 }
 
 /**

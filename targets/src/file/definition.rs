@@ -113,7 +113,11 @@ impl Definition {
         if let Some(roles) = top.get("role") {
             return Err(roles.at.error("only the `stormglass` program reads a file with roles"));
         }
-        let node = top.required("node", "add a [node] table with command = \"…\"")?;
+        let remedy = match top.get("hunt").and_then(Field::as_text) {
+            Some(_) => "this is the file of a hunt, so run it with `stormglass suite`",
+            None => "add a [node] table with command = \"…\"",
+        };
+        let node = top.required("node", remedy)?;
         let client = top.required("client", "add a [client] table, for example with protocol = \"redis\"")?;
         let client = ClientDefinition::read(client)?;
         let (sizes, sizes_location) = sizes(top)?;

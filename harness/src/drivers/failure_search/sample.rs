@@ -13,7 +13,8 @@ use machines::interrupt::Interrupt;
 use nix::sys::signal::Signal;
 use results::compose::exit_code;
 use results::internal::{
-    Awaited, Failure, FailureKind, Judgement, LongerWaitEvent, Tested, stable, with_clients,
+    Awaited, Failure, FailureKind, Judgement, LongerWaitEvent, Tested, excused_assertion, stable,
+    with_clients,
 };
 use results::nemesis::NemesisLog;
 use results::run_results::RunResults;
@@ -51,6 +52,8 @@ pub(crate) struct Sample {
     /// Every name that fits a violation.
     pub(crate) anomalies: Vec<String>,
     pub(crate) tested: Tested,
+    /// The warning of a failed assertion that was excused.
+    pub(crate) excused_assertion: Option<String>,
     /// What the run has waited for past its limits.
     pub(crate) longer_waits: Vec<Awaited>,
     /// The duration of the run on its own clock.
@@ -90,6 +93,7 @@ impl Sample {
             reason: if anomalies.is_empty() { reason } else { with_clients(&reason, results, history) },
             anomalies,
             tested: Tested::of(results, &log, &judgement),
+            excused_assertion: excused_assertion(results),
             longer_waits: LongerWaitEvent::all(&log).map(|wait| wait.awaited).collect(),
             duration: Duration::from_nanos(
                 history.get(history.len().saturating_sub(1)).map_or(0, |it| it.time),

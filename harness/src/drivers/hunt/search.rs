@@ -1,13 +1,14 @@
 //! Performs the runs of a hunt, and enters each in its results.
 
 use std::ops::ControlFlow;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
 use machines::exit::Exit;
 use machines::interrupt::Interrupt;
-use results::internal::{CutOffRun, FailureKind, FollowUp, Hunt, Measured, Purpose as TestedFor};
+use results::internal::{CutOffRun, FailureKind, FollowUp, Hunt, Measured, Purpose as TestedFor, WarnedRun};
 use results::text::visible;
 
 use super::appeal::Appeal;
@@ -39,6 +40,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A run that is cut off is kept if it had no success for this many seconds.
 const MIN_OUTAGE: f64 = 5.0;
 const MAX_CUT_OFF_RUNS: usize = 100;
+/// The folder of the first run with an excused assertion.
+const EXCUSED: &str = "excused-assertion";
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Purpose {
@@ -225,6 +228,7 @@ impl Search for Searcher<'_, '_> {
         self.hunter.points.note(&drawn.scenario, sample, &mut self.hunter.hunt);
         match ended {
             Some(ended) => {
+                self.note_remarks(&drawn, &ended.sample);
                 let has_failure = !ended.sample.failures.is_empty();
                 if ended.is_overdue || ended.is_cut_off && !has_failure {
                     self.note_cut_off(&drawn, &ended);
@@ -291,9 +295,6 @@ impl Searcher<'_, '_> {
         }
         note_speed(hunt, purpose, drawn, ended);
         count(hunt, drawn, sample);
-        if sample.was_late() {
-            hunt.note_late_run(drawn.workload(), drawn.scenario.seed());
-        }
         let is_repeat = findings::enter(self.hunter, drawn, sample, &ended.look.follow_up)?;
         if let Some((scenario, again)) = ended.look.further.as_deref() {
             let further = Drawn { scenario: scenario.clone(), classes: drawn.classes.clone(), ..*drawn };
@@ -311,6 +312,22 @@ impl Searcher<'_, '_> {
         let cost = if drawn.scenario.repeats_exactly() { sample.trace.events as f64 } else { ended.seconds };
         self.appeal.note(drawn.workload(), &drawn.classes, cost, is_repeat);
         self.hunter.show(purpose != Purpose::Search)
+    }
+
+    /// Notes what a run has excused, also if it was cut off.
+    fn note_remarks(&mut self, drawn: &Drawn, sample: &Sample) {
+        let Hunter { hunt, dir, .. } = &mut *self.hunter;
+        if sample.was_late() && sample.has_verdict() {
+            hunt.note_late_run(drawn.workload(), drawn.scenario.seed());
+        }
+        let Some(text) = sample.excused_assertion.clone().filter(|_| hunt.excused_assertion.is_none()) else {
+            return;
+        };
+        let keep = |(files, _): &(PathBuf, _)| {
+            copy_without_data(files, &dir.join(EXCUSED), KeptData::Withheld).is_ok()
+        };
+        let folder = sample.files.as_ref().is_some_and(keep).then(|| EXCUSED.to_owned());
+        hunt.excused_assertion = Some(WarnedRun { text, rerun: drawn.scenario.command(), folder });
     }
 
     /// Names a run that did not end in time, and keeps it if the system was in an outage.

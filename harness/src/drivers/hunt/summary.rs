@@ -73,7 +73,7 @@ fn summary(hunt: &Hunt, dir: &Path) -> String {
             hunt.varieties.len()
         ));
     }
-    lines.extend(hunt.lateness().map(|line| text("", 2, &line)));
+    lines.extend(hunt.remarks().iter().map(|line| text("", 2, &visible(line))));
     lines.extend(hunt.point_coverage().map(|line| text("", 2, &line)));
     for (label, names) in hunt.gaps() {
         let more = names

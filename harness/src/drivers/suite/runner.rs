@@ -256,7 +256,8 @@ impl Runner<'_> {
                 RunFiles::new(dir, false, None).settle();
             }
         };
-        let is_notable = record.details.stopped || record.has_further_failure();
+        let has_warning = record.details.excused_assertion.is_some();
+        let is_notable = record.details.stopped || record.has_further_failure() || has_warning;
         let run = &mut record.run;
         run.harness_failures = failures;
         let keep = match self.keep {

@@ -121,6 +121,38 @@ fn a_fault_excuses_a_plain_assertion_but_no_violation() {
 }
 
 #[test]
+fn suites_and_hunts_repeat_the_warning_of_an_excused_assertion_and_keep_its_run() {
+    let Some(shop) = Shop::new() else { return };
+    let suite =
+        format!("title = 't'\n[[case]]\nname = 'c'\nrun = '{LOAD} --schedule kill.json'\nexpect = 'valid'");
+    fs::write(shop.path.join("suite.toml"), suite).unwrap();
+    let ended = shop.execute("suite suite.toml --out suite").without_violation();
+    assert!(unwrapped(&ended).contains("violation("), "{}", ended.stdout);
+
+    let flags = "-f kill --fault-interval 300ms --runs 3 --budget 1h --jobs 1 --no-shrink --json";
+    let hunt = shop.execute(&format!("hunt {LOAD} {flags}")).without_violation().json();
+    let warned = &hunt["excused_assertion"];
+    assert!(warned["text"].as_str().unwrap().contains("the request failed"), "{hunt:#}");
+    let folder = format!("{}/{}", hunt["directory"].as_str().unwrap(), warned["folder"].as_str().unwrap());
+    assert!(shop.read(&format!("{folder}/history.jsonl")).contains("the request failed"));
+}
+
+#[test]
+fn a_rejection_that_does_not_come_is_a_failed_assertion_in_node() {
+    let Some(dir) = (have("python3") && have("node")).then(TestDir::new) else { return };
+    let path = project(&dir, "node");
+    let client = "import assert from 'node:assert';
+        import { Client, serve } from './stormglass.mjs';
+        serve(class extends Client {
+          async add() { await assert.rejects(new Promise(setImmediate)); }
+          readAll() { return []; }
+        });";
+    fs::write(path.join("client.mjs"), client).unwrap();
+    let ended = execute(&path, &format!("stormglass run {LOAD} -f none --recovery-limit 1s")).with_code(1);
+    assert!(unwrapped(&ended).contains("client.mjs:4"), "{}", ended.stdout);
+}
+
+#[test]
 fn a_flood_of_long_messages_leaves_a_small_record_without_secrets() {
     let Some(shop) = Shop::new() else { return };
     let ended = shop.execute(&format!("run {LOAD} -f none --opt rule=flood")).with_code(1);

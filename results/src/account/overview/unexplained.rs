@@ -22,8 +22,9 @@ pub(super) fn count(observations: &[Observation], outages: &[Outage], log: &Neme
         parts.push(format!("{} of {}", counted(exits.len() as u64, "restart"), clean(&place, 100)));
     }
     // The lines of a log have no times, so any fault may explain them.
-    let is_logged =
-        |it: &&Observation| it.is_excused_by(ExcuseRule::IoError) || it.is_excused_by(ExcuseRule::Handled);
+    // The end of the run causes one I/O error in a part whose dependency it stops first.
+    let is_repeated_io = |it: &Observation| it.is_excused_by(ExcuseRule::IoError) && it.count > 1;
+    let is_logged = |it: &&Observation| is_repeated_io(it) || it.is_excused_by(ExcuseRule::Handled);
     let errors: u64 = observations.iter().filter(is_logged).map(|it| it.count).sum();
     if errors > 0 && log.attempts.is_empty() {
         parts.push(counted(errors, "logged exception"));

@@ -16,7 +16,7 @@ impl Hunt {
         let name =
             self.shard.map_or("all runs".to_owned(), |shard| format!("all runs, shard {}", shard.index));
         let line = format!("{}: {}", self.verdict(), self.effort());
-        let doubt = Vec::from_iter(self.doubt().iter().chain(&self.lateness()).map(|text| sanitize(text)));
+        let doubt = Vec::from_iter(self.doubt().iter().chain(&self.remarks()).map(|text| sanitize(text)));
         add(
             &mut suite,
             TestCase::new(name, described(status_of(self.exit_code), "hunt", &line, &doubt)),

@@ -51,7 +51,7 @@ impl Hunt {
             });
         }
         blocks.push(table);
-        blocks.extend(self.lateness().map(|line| text(&line) + "."));
+        blocks.extend(self.remarks().iter().map(|line| text(line) + "."));
         blocks.extend(self.point_coverage().map(|line| upper_first(&line) + "."));
         let gap = |(label, names): (String, Vec<String>)| {
             format!("- {}: {}\n", text(&upper_first(&label)), text(&names.join(", ")))

@@ -1,6 +1,6 @@
 //! Joins the results of the shards of a hunt.
 
-use super::Hunt;
+use super::{Hunt, WarnedRun};
 use crate::collections::suite::campaign::{Plan, PlannedCase};
 use crate::record::expectation::Expectation;
 
@@ -34,6 +34,9 @@ impl Hunt {
         self.cut_off_runs.extend(other.cut_off_runs);
         self.late = self.late.saturating_add(other.late);
         self.late_runs.extend(other.late_runs);
+        // A merge copies only the folders of findings.
+        let warned = other.excused_assertion.map(|run| WarnedRun { folder: None, ..run });
+        self.excused_assertion = self.excused_assertion.take().or(warned);
         self.absent_known.retain(|issue| other.absent_known.contains(issue));
         for (workload, operations) in other.operations {
             self.operations.entry(workload).or_default().add(&operations);

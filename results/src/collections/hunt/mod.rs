@@ -75,6 +75,8 @@ pub struct Hunt {
     pub late: u64,
     /// The workload and the seed of the first of them.
     pub late_runs: Vec<(String, u64)>,
+    /// The first run in which a failed assertion was excused.
+    pub excused_assertion: Option<WarnedRun>,
     /// The operations of the runs without a failure, by workload.
     pub operations: BTreeMap<String, Operations>,
     /// The known issues with `always` that no run has shown.
@@ -124,6 +126,18 @@ pub struct CutOffRun {
     /// Whether it was stopped before it had shown that the system recovers, although it had the time.
     pub exceeds_recovery_limit: bool,
     /// Its files if it was in an outage, relative to the hunt's directory.
+    pub folder: Option<String>,
+}
+
+/// A run that has passed with a warning.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WarnedRun {
+    /// The warning.
+    pub text: String,
+    /// The command of the run.
+    pub rerun: String,
+    /// Its files, relative to the hunt's directory.
     pub folder: Option<String>,
 }
 
@@ -272,8 +286,16 @@ impl Hunt {
         self.late_runs.truncate(MAX_LATE_RUNS);
     }
 
-    /// Names these runs.
-    pub fn lateness(&self) -> Option<String> {
+    /// Returns what the reader should know about runs that have passed.
+    pub fn remarks(&self) -> Vec<String> {
+        let warning = self.excused_assertion.as_ref().map(|WarnedRun { text, folder, .. }| {
+            let files = folder.as_ref().map(|folder| format!(" (kept in {folder})"));
+            format!("In a run{}, {text}", files.unwrap_or_default())
+        });
+        self.lateness().into_iter().chain(warning).collect()
+    }
+
+    fn lateness(&self) -> Option<String> {
         let names = self.late_runs.iter().map(|(workload, seed)| format!("{workload} with seed {seed}"));
         let names = Vec::from_iter(names.take(MAX_LATE_RUNS)).join(", ");
         let runs = counted(self.late, "run");

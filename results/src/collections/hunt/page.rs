@@ -40,7 +40,7 @@ impl Hunt {
             "effort": effort,
             "speed": self.speed(),
             "points": self.point_coverage().map(|line| crate::text::words::upper_first(&line) + "."),
-            "late": self.lateness().map(|line| format!("{}.", visible(&line))),
+            "remarks": Vec::from_iter(self.remarks().iter().map(|line| format!("{}.", visible(line)))),
             "doubt": self.doubt().as_deref().map(visible),
             "findings": self.listed().into_iter().map(finding).collect::<Vec<Value>>(),
             "workloads": self.workloads,

@@ -234,6 +234,10 @@ impl<'a> CaseView<'a> {
         );
         let expired = self.case.known.iter().filter(|known| known.expired);
         notes.extend(expired.map(|known| about(known, &format!("expired after {}", known.until))));
+        let excused = |view: &RunView<'_>| {
+            Some(format!("in {}, {}", view.run.name(), view.details?.excused_assertion.as_ref()?))
+        };
+        notes.extend(self.runs.iter().find_map(excused));
         notes
     }
 

@@ -21,6 +21,8 @@ use issue::KnownIssue;
 /// The variety of a run without faults.
 pub const NO_FAULTS: &str = "none";
 
+const LITERAL_STAR: &str = "\\*";
+
 /// The field in which a table names its failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -128,9 +130,12 @@ fn has_name(fingerprint: &str, name: &str) -> bool {
     fingerprint.match_indices(": ").any(|(end, _)| anomaly_matches(name, &fingerprint[..end]))
 }
 
-/// Returns whether the pattern is the fingerprint or its name. A `*` stands for any text.
+/// Returns whether the pattern is the fingerprint or its name. A `*` stands for any text, and `\*` for a star.
 fn matches(pattern: &str, fingerprint: &str) -> bool {
-    fingerprint.split(':').next() == Some(pattern) || has_parts(pattern, fingerprint).is_some()
+    // Version 0.4 had no escape, so its reading of the pattern counts too.
+    let escaped = || has_parts(&pattern.replace(LITERAL_STAR, "\0"), &fingerprint.replace('*', "\0"));
+    fingerprint.split(':').next() == Some(pattern)
+        || has_parts(pattern, fingerprint).or_else(escaped).is_some()
 }
 
 /// Takes each part between two stars at its first place, which leaves the most room for the others.
@@ -162,5 +167,12 @@ mod tests {
         ] {
             assert_eq!(matches(pattern, fingerprint), is_accepted, "{pattern}");
         }
+    }
+
+    #[test]
+    fn an_escaped_star_matches_only_a_star() {
+        assert!(matches(r"assertion: a \* b in *", "assertion: a * b in c.py"));
+        assert!(!matches(r"assertion: a \* b in *", "assertion: a == b in c.py"));
+        assert!(matches(r"log-error: C:\*", r"log-error: C:\data"));
     }
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use super::KnownName;
+use super::{KnownName, LITERAL_STAR};
 use crate::record::store::day;
 use crate::text::visible;
 
@@ -29,11 +29,10 @@ impl WantedEntry {
     fn toml(&self) -> String {
         let mut lines = vec!["[[known]]".to_owned()];
         lines.extend(self.case.iter().map(|case| format!("case = {}", quoted(&literal_glob(case)))));
-        let field = match self.field {
-            KnownName::Anomaly => "anomaly",
-            KnownName::Finding => "finding",
-        };
-        lines.push(format!("{field} = {}", quoted(&self.name)));
+        lines.push(match self.field {
+            KnownName::Anomaly => format!("anomaly = {}", quoted(&self.name)),
+            KnownName::Finding => format!("finding = {}", quoted(&self.name.replace('*', LITERAL_STAR))),
+        });
         if !self.faults.is_empty() {
             let faults = Vec::from_iter(self.faults.iter().map(|fault| quoted(fault)));
             lines.push(format!("faults = [{}]", faults.join(", ")));

@@ -11,6 +11,7 @@ use super::verdict::NO_RUN;
 use super::{Absence, Attempt, Campaign, CampaignResults, CaseVerdict, MissingRun, PlannedCase, RunRecord};
 use crate::collections::suite::{CaseResult, KnownIssue, RunOutcome, Shard, Skipped, SuiteResults, worst};
 use crate::judgement::kind::FailureKind;
+use crate::judgement::tested::Operations;
 use crate::record::exit_code;
 use crate::record::expectation::Expectation;
 use crate::record::run_results::FORMAT;
@@ -140,6 +141,10 @@ fn untolerated(result: &CaseResult, verdict: &CaseVerdict, planned: usize) -> Ve
     {
         problems
             .push(format!("no run has tested the system, which `at_least` does not excuse: {}", run.reason));
+    } else if is_whole && result.runs.iter().all(|run| run.exit_code == exit_code::VALID) {
+        // A short run is valid although its few `cas` failed.
+        let unsuccessful = verdict.runs.iter().map(|details| &details.without_success);
+        problems.extend(Operations::common_to(unsuccessful).without_success());
     }
     problems
 }

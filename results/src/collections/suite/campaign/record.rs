@@ -14,8 +14,9 @@ use crate::judgement::failures::Judgement;
 use crate::judgement::kind::FailureKind;
 use crate::judgement::known::acceptance::Acceptance;
 use crate::judgement::known::issue::KnownIssue;
+use crate::judgement::rules::broken_rules::excused_assertion;
 use crate::judgement::service_level::ServiceLevel;
-use crate::judgement::tested::{Purpose, Tested};
+use crate::judgement::tested::{Operations, Purpose, Tested};
 use crate::judgement::verdict::sentence;
 use crate::record::context::Pipeline;
 use crate::record::exit_code;
@@ -91,6 +92,13 @@ pub struct RunDetails {
     /// Whether it has tested too little even for `at_least`. Versions before 0.5.0 did not say.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) untested: bool,
+    /// The kinds of operation that it has tried without any success.
+    #[serde(skip_serializing_if = "Operations::is_empty")]
+    pub(crate) without_success: Operations,
+    /// The warning of a failed assertion that was excused.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub excused_assertion: Option<String>,
     /// What the `[[known]]` tables accept of a run that should have been valid.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -166,6 +174,8 @@ impl RunRecord {
         record.details.failures.dedup();
         let tested = Tested::of(results, &NemesisLog::default(), &judgement);
         record.details.untested = !tested.counts_for(Purpose::Tolerance);
+        record.details.without_success = tested.operations.unsuccessful();
+        record.details.excused_assertion = excused_assertion(results);
         if record.run.exit_code != exit_code::VALID
             || service == ServiceLevel::Low
             || record.has_further_failure()
