@@ -3,13 +3,13 @@
 use async_trait::async_trait;
 use checkers::{Name, Value};
 
-use crate::outcome::{ErrorCause, Pending};
+use crate::outcome::{self, ErrorCause, Pending};
 
 /// The operation by which a generator crashes a client. The runner drops the client instead of passing
 /// the operation on, and records `info`.
 pub const CRASH: &str = "crash";
 /// The prefix of the error in an [`Outcome::mistake`].
-pub const MISTAKE: &str = "client mistake: ";
+pub const MISTAKE: &str = outcome::MISTAKE;
 /// The error of a `cas` that found another value.
 #[doc(hidden)]
 pub const CAS_MISMATCH: &str = "the register does not hold the expected value";
@@ -49,6 +49,16 @@ impl Outcome {
     /// the request.
     pub fn mistake(problem: impl std::fmt::Display) -> Self {
         Outcome::Info(format!("{MISTAKE}{problem}").into())
+    }
+}
+
+impl From<Outcome> for outcome::Outcome {
+    fn from(released: Outcome) -> Self {
+        match released {
+            Outcome::Ok(value) => Self::Ok(value),
+            Outcome::Fail(error) => Self::fail(error),
+            Outcome::Info(error) => Self::info(error),
+        }
     }
 }
 

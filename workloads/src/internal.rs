@@ -10,7 +10,9 @@ use crate::workload::Workload;
 pub use crate::document::{Field, FileError, Location, Parsed, Text, plain};
 pub use crate::file::field::MAX_MIB;
 pub use crate::jobs::{FIRST_FINAL_JOB, job_duration};
-pub use crate::outcome::{ErrorCause, LOCK_LOST, OpError, Outcome, Perform, STALE_TOKEN};
+pub use crate::outcome::{ErrorCause, OpError, Outcome};
+pub use crate::perform::Perform;
+pub use crate::refusal::{LOCK_LOST, STALE_TOKEN};
 
 /// A store with broken and awkward behaviors, against which workloads are tested.
 pub mod reference {

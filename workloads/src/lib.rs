@@ -20,7 +20,7 @@
 //! | [`file`](mod@file), [`checks`], [`nearest`] | workload files, checkers by name, and suggestions for misspelled names |
 //! | `document` | the reader of all TOML files that users write |
 //! | [`client`] | the trait that a target implements |
-//! | `outcome` | the engine's outcome of an operation, whose errors have a cause |
+//! | `outcome`, `refusal`, `perform` | the engine's outcome of an operation, which errors are contention, and the trait for clients that know |
 //! | `reference` | a store with broken and awkward behaviors, against which workloads are tested |
 //! | [`memory_kv`], [`noop`] | clients without a target, for tests and measurements |
 //!
@@ -76,8 +76,10 @@ pub mod nearest;
 pub mod noop;
 mod operation;
 mod outcome;
+mod perform;
 pub mod queue;
 mod reference;
+mod refusal;
 pub mod register;
 pub mod registry;
 mod rw_register;

@@ -37,8 +37,10 @@ impl Judgement {
     pub fn of(results: &RunResults, history: &History, log: &NemesisLog) -> Self {
         let mut failures = anomalies(results, history);
         failures.extend(attached(results));
-        if let Some(outage) = recovery::failure(results, history, log) {
-            add_outage(&mut failures, outage, &exits::all(history, log, &results.plan()), log);
+        let exits = exits::all(history, log, &results.plan());
+        let has_crashed = exits.iter().any(|exit| exit.excuse.is_none());
+        if let Some(outage) = recovery::failure(results, history, log, has_crashed) {
+            add_outage(&mut failures, outage, &exits, log);
         }
         if failures.iter().all(|it| it.kind != FailureKind::FailedStart) {
             failures.extend(early_end::failure(results));

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use checkers::History;
 
-use crate::judgement::exits;
 use crate::judgement::failure::Failure;
 use crate::judgement::kind::FailureKind;
 use crate::record::check_results::Recovery;
@@ -26,8 +25,13 @@ pub(crate) fn recorded(log: &NemesisLog) -> Recovery {
     })
 }
 
-/// Returns the failure of a system that did not serve after healing.
-pub(crate) fn failure(results: &RunResults, history: &History, log: &NemesisLog) -> Option<Failure> {
+/// Returns the failure of a system that did not serve after healing. `has_crashed` says that an exit has no excuse.
+pub(crate) fn failure(
+    results: &RunResults,
+    history: &History,
+    log: &NemesisLog,
+    has_crashed: bool,
+) -> Option<Failure> {
     // A failure of the harness can take the servers with it.
     if results.recovery.recovered != Some(false) || results.harness_failure().is_some() {
         return None;
@@ -40,7 +44,7 @@ pub(crate) fn failure(results: &RunResults, history: &History, log: &NemesisLog)
         None => ("no answer".to_owned(), String::new()),
     };
     let reason = results.recovery.reason.trim_end_matches('.');
-    let hangs_from_start = !results.stayed_down() && hangs_after_fault_at_start(results, history, log);
+    let hangs_from_start = !results.stayed_down() && has_fault_at_start(log) && !has_crashed;
     let (kind, what) = match results.stayed_down() {
         true => (FailureKind::NotRecovered, "did not recover after all faults were healed"),
         false if hangs_from_start => {
@@ -58,10 +62,9 @@ pub(crate) fn failure(results: &RunResults, history: &History, log: &NemesisLog)
 
 /// A system that never served may only be misconfigured, unless a fault struck before it could. If it then exited,
 /// that exit is the failure.
-fn hangs_after_fault_at_start(results: &RunResults, history: &History, log: &NemesisLog) -> bool {
+fn has_fault_at_start(log: &NemesisLog) -> bool {
     let load = log.start_of(phase::LOAD).unwrap_or(0);
-    let has_early_fault = log.attempts.iter().any(|it| it.outcome == Outcome::Installed && it.time < load);
-    has_early_fault && exits::all(history, log, &results.plan()).iter().all(|exit| exit.excuse.is_some())
+    log.attempts.iter().any(|it| it.outcome == Outcome::Installed && it.time < load)
 }
 
 /// Returns the clients' most frequent error after healing.
