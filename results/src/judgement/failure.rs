@@ -21,6 +21,9 @@ pub struct Failure {
     /// The fingerprints that earlier versions gave it, which users' files may have.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<String>,
+    /// The fingerprints of the strongest anomaly in its run, if it is a weaker one.
+    #[serde(skip)]
+    pub follows: Vec<String>,
     /// What happened.
     pub sentence: String,
     /// The nodes that showed it.
@@ -61,6 +64,7 @@ impl Failure {
             name: name.to_owned(),
             fingerprint: format!("{name}: {detail}"),
             aliases: Vec::new(),
+            follows: Vec::new(),
             sentence,
             nodes: Vec::new(),
             subject: None,

@@ -109,7 +109,12 @@ fn anomalies(results: &RunResults, history: &History) -> Vec<Failure> {
         }
         failure
     };
-    names.iter().enumerate().map(describe).collect()
+    let mut failures = Vec::from_iter(names.iter().enumerate().map(describe));
+    if let Some((strongest, weaker)) = failures.split_first_mut() {
+        let fingerprints = [std::slice::from_ref(&strongest.fingerprint), &strongest.aliases].concat();
+        weaker.iter_mut().for_each(|failure| failure.follows.clone_from(&fingerprints));
+    }
+    failures
 }
 
 /// Returns the less exact names that version 0.3 gave this anomaly of the run.

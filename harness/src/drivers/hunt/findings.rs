@@ -66,6 +66,7 @@ fn describe(
     let mut finding = Finding {
         fingerprint: sighting.fingerprint.clone(),
         aliases: sighting.aliases.clone(),
+        follows: sighting.follows.clone(),
         faults: sighting.moment.faults.clone(),
         workload: drawn.workload().to_owned(),
         anomalies: if sighting.is_anomaly() { sample.anomalies.clone() } else { Vec::new() },

@@ -268,6 +268,7 @@ impl<'a> Hunter<'a> {
         let seen = Seen {
             fingerprint: &finding.fingerprint,
             aliases: &finding.aliases,
+            follows: &finding.follows,
             faults: &finding.faults,
             case: &self.hunt.case_of(&finding.workload),
         };

@@ -67,6 +67,12 @@ fn an_entry_accepts_a_failure_only_after_the_faults_that_it_names() {
 }
 
 #[test]
+fn an_entry_for_a_loss_accepts_the_weaker_anomalies_of_its_runs_but_not_the_reverse() {
+    assert!(new_findings(&with("forgets"), &entry("lost: set")).is_empty());
+    assert!(new_findings(&with("forgets"), &entry("overtaken: set")).contains(&"lost: set".to_owned()));
+}
+
+#[test]
 fn a_hunt_passes_once_all_its_fingerprints_are_known() {
     let flags = "primary-backup --bug backup.async-failover --backend simulated -n 3 -r 50 -t 6s -f partition:primaries";
     let all = new_findings(flags, "");

@@ -17,6 +17,8 @@ pub struct Finding {
     pub fingerprint: String,
     /// Other fingerprints by which a `[[known]]` table can name it.
     pub aliases: Vec<String>,
+    /// The fingerprints of the strongest anomaly in its run, whose `finding` entry accepts it too.
+    pub follows: Vec<String>,
     /// The fingerprint of the known finding from which only its faults set it apart.
     pub apart_from: Option<String>,
     /// The fingerprint of a stronger anomaly in its run. Only that one is shrunk.

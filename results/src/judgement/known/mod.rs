@@ -53,6 +53,8 @@ pub struct Seen<'a> {
     pub fingerprint: &'a str,
     /// Those of earlier versions.
     pub aliases: &'a [String],
+    /// Those of the strongest anomaly in its run, if it is a weaker one.
+    pub follows: &'a [String],
     /// The varieties that took effect before it.
     pub faults: &'a [String],
     /// The name of its case.
@@ -77,10 +79,14 @@ impl Known {
     fn names(&self, seen: &Seen<'_>) -> bool {
         let text = self.issue.anomaly.as_str();
         let mut fingerprints = seen.aliases.iter().map(String::as_str).chain([seen.fingerprint]);
-        fingerprints.any(|fingerprint| match self.name {
-            KnownName::Anomaly => has_name(fingerprint, text),
-            KnownName::Finding => matches(text, fingerprint),
-        })
+        match self.name {
+            KnownName::Anomaly => fingerprints.any(|fingerprint| has_name(fingerprint, text)),
+            // One defect causes several anomalies, and the files of version 0.3 name only the strongest.
+            KnownName::Finding => {
+                let of_run = seen.follows.iter().map(String::as_str);
+                fingerprints.chain(of_run).any(|fingerprint| matches(text, fingerprint))
+            }
+        }
     }
 
     /// Returns whether it applies in the case with this name.
@@ -100,7 +106,13 @@ impl Known {
 impl<'a> Seen<'a> {
     /// Describes a failure of a run.
     pub fn of(failure: &'a Failure, faults: &'a [String], case: &'a str) -> Self {
-        Seen { fingerprint: &failure.fingerprint, aliases: &failure.aliases, faults, case }
+        Seen {
+            fingerprint: &failure.fingerprint,
+            aliases: &failure.aliases,
+            follows: &failure.follows,
+            faults,
+            case,
+        }
     }
 
     /// Returns the table that covers it, preferably one that has not expired.
@@ -167,6 +179,31 @@ mod tests {
         ] {
             assert_eq!(matches(pattern, fingerprint), is_accepted, "{pattern}");
         }
+    }
+
+    #[test]
+    fn a_finding_covers_a_weaker_anomaly_only_in_its_own_run() {
+        let issue = KnownIssue {
+            anomaly: "lost".to_owned(),
+            link: String::new(),
+            until: String::new(),
+            always: false,
+            expired: false,
+        };
+        let covers = |name, follows: &[String]| {
+            let known = Known { name, cases: None, faults: Vec::new(), issue: issue.clone() };
+            known.covers(&Seen {
+                fingerprint: "overtaken: set",
+                aliases: &[],
+                follows,
+                faults: &[],
+                case: "",
+            })
+        };
+        let loss = ["lost: set".to_owned()];
+        assert!(covers(KnownName::Finding, &loss));
+        assert!(!covers(KnownName::Finding, &[]));
+        assert!(!covers(KnownName::Anomaly, &loss));
     }
 
     #[test]
