@@ -17,7 +17,7 @@ pub const HARNESS: &str = "harness";
 pub const OUT_OF_TIME: &str = "out_of_time";
 /// The detail of the result `run` if the run ended because a violation was proven.
 pub const ENDED_AT_PROOF: &str = "ended_at_proof";
-/// The name of the check of [service](crate::judgement::rules::progress) among the checkers of a run.
+/// The name of the check of service, in the rule `progress`, among the checkers of a run.
 pub const SERVICE: &str = "service";
 /// The detail of that check that counts the operations of the load that made progress.
 pub(crate) const PROGRESS: &str = "progress";

@@ -83,7 +83,7 @@ pub(crate) fn own_client_defaults(workload: &str) -> &'static [(&'static str, &'
     if workload == "watch" { &[("watched-keys", "4"), ("deletes", "true"), ("jumps", "true")] } else { &[] }
 }
 
-/// The configuration of an etcd client. As a [`Protocol`], it uses the JSON gateway.
+/// The configuration of an etcd client. As a [`Protocol`](super::Protocol), it uses the JSON gateway.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Etcd {
     /// The prefix of every key.

@@ -56,7 +56,7 @@ pub(crate) trait Directory: Send + Sync {
     async fn appointed_primary(&self) -> Result<Option<String>, ClientError>;
 }
 
-/// The client of one process, on top of a [`Protocol`].
+/// The client of one process, on top of a [`Protocol`](super::Protocol).
 pub struct StoreClient {
     protocol: Arc<dyn Protocol>,
     nodes: Vec<Server>,
