@@ -17,6 +17,9 @@ use crate::engine::backend::BackendKind;
 use crate::faults::profile::Profile;
 use crate::faults::{Schedule, Trigger};
 
+/// The rate of a run without `--rate`.
+pub(crate) const DEFAULT_RATE: f64 = 1000.0;
+
 fn timeout_scope() -> impl TypedValueParser<Value = TimeoutScope> {
     let names = [TimeoutScope::WithoutFault, TimeoutScope::Any].map(TimeoutScope::name);
     PossibleValuesParser::new(names).try_map(|name| serde_json::from_value(name.into()))
@@ -54,10 +57,12 @@ pub(crate) struct RunArgs {
     #[arg(short, long, default_value = "2n", value_name = "N", help_heading = "Workload")]
     pub(crate) concurrency: Concurrency,
     /// Operations per second across all clients; 0 means unlimited
+    ///
+    /// At the default rate, clients slow down while the workers of a service have a backlog.
     #[arg(
         short,
         long,
-        default_value_t = 1000.0,
+        default_value_t = DEFAULT_RATE,
         value_name = "OPS",
         allow_negative_numbers = true,
         help_heading = "Workload"
