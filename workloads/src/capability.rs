@@ -42,7 +42,7 @@ pub enum Capability {
     Ids,
     /// `send` and `poll` on named logs.
     Logs,
-    /// `submit` and optionally `pending` on a job queue, whose workers report their attempts.
+    /// `submit` and optionally `pending` and `effects` on a job queue, whose workers report their attempts.
     Jobs,
 }
 
@@ -130,7 +130,11 @@ impl Capability {
             ],
             Capability::Rows => vec![change("add", "null"), read("read", r#""rows""#)],
             Capability::Ids => vec![change("generate", "null")],
-            Capability::Jobs => vec![change("submit", "1"), read("pending", "null").optional()],
+            Capability::Jobs => vec![
+                change("submit", "1"),
+                read("pending", "null").optional(),
+                read("effects", "null").optional(),
+            ],
             Capability::Logs => {
                 vec![change("send", r#"{"key":"k0","message":1}"#), read("poll", r#"{"key":"k0","from":0}"#)]
             }

@@ -1,7 +1,7 @@
 //! The `jobs` workload, which detects lost, stuck, late and repeated jobs.
 //!
 //! `submit` takes the id of a job, which is also its idempotency key. Workers report their attempts to the harness,
-//! which also waits for the unfinished jobs at the end, and then sends `pending`.
+//! which also waits for the unfinished jobs at the end, and then sends `pending` and `effects`.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,27 +1,30 @@
 //! Checks a job queue against its promise, from the submissions of clients and the reports of workers.
 //!
 //! `submit` takes the id of a job, which is also its idempotency key. `pending` returns the ids that the broker
-//! still holds. The reports are [`JobEvent`]s. A job is finished once an attempt is `done` or `skipped`.
+//! still holds, and `effects` one id for each real effect. The reports are [`JobEvent`]s.
 //!
 //! | anomaly | meaning | promises |
 //! |---|---|---|
 //! | `lost-job` | acknowledged and unfinished, with no open attempt, and not in the last `pending` | not at-most-once |
 //! | `stuck-job` | acknowledged and unfinished, with an open attempt or in the last `pending` | not at-most-once |
 //! | `late-job` | finished later than the deadline after its first acknowledgement | all |
-//! | `job-ran-twice` | two starts, or under one-effect two `done` | not at-least-once |
-//! | `concurrent-job` | an attempt started between the start and the reported end of another | at-most-once, or if exclusive |
+//! | `job-ran-twice` | two effects, or under at-most-once two starts | not at-least-once |
+//! | `concurrent-job` | two attempts did their work at once | at-most-once, or if exclusive |
 //! | `unexpected-job` | an attempt started before any submission that did not fail | all |
 //!
 //! At-most-once allows every unfinished job. Even one that is listed and never started may be in a dead-letter list,
 //! because its worker died between fetching it and reporting the start.
 //!
-//! Under one-effect, a `skipped` finishes a job only if an attempt that failed or died had started before it. Only
-//! such an attempt can have had the effect without saying so.
+//! The last `effects` says whether a job is finished. Without it, a `done` does. A `skipped` alone finishes nothing.
+//! After an attempt that failed or died, it leaves the job unproven, because that attempt may have stored only its
+//! idempotency key.
 
 pub(crate) mod event;
 mod ledger;
 mod life;
 mod problem;
+mod totals;
+pub(crate) mod untimed;
 
 use std::time::Duration;
 
@@ -38,12 +41,14 @@ use crate::record::history::History;
 use crate::verdicts::verdict::CheckResult;
 use event::JobState;
 use ledger::{Attempt, Job, Ledger};
-use life::Life;
+use life::{Fate, Life};
 use problem::{Case, Problem};
+use totals::Totals;
 
 const NAME: &str = "jobs";
 const SUBMIT: &str = "submit";
 const PENDING: &str = "pending";
+const EFFECTS: &str = "effects";
 
 const NO_REPORTS: &str = "no worker reported a job; check that the workers start in time, and that the job \
                           function calls the helper, as in `with stormglass.job(id):`";
@@ -83,11 +88,15 @@ impl Checker for Jobs {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        validate_operations(self, history, "a job queue", &[SUBMIT, PENDING])
+        validate_operations(self, history, "a job queue", &[SUBMIT, PENDING, EFFECTS])
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
-        if f == PENDING { super::answers::job_ids(f, answer) } else { repeated(f, request, answer) }
+        if f == PENDING || f == EFFECTS {
+            super::answers::job_ids(f, answer)
+        } else {
+            repeated(f, request, answer)
+        }
     }
 
     fn knows_processes(&self) -> bool {
@@ -113,14 +122,15 @@ impl Jobs {
             attempts.clear();
             attempts.extend(ledger.attempts_at(job));
             meter.scanned(attempts.len() + 1)?;
-            let life = Life::of(&attempts, self.promise);
-            let taken = time_taken(history, job, &life);
-            totals.add(job, &life, taken);
+            let life = Life::of(&attempts, ledger.effects_of(job), self.promise);
+            let finish = life.finish.filter(|_| life.fate != Fate::Unfinished);
+            let taken = finish.and_then(|finish| ledger.time_taken(job, finish));
+            totals.add(id, job, &life, taken);
             // Without any report, the likely cause is a job function that does not call the helper.
             if !has_reports {
                 continue;
             }
-            let case = Case { history, id, job, listing: ledger.listing };
+            let case = Case { history, id, job, listing: ledger.listing, effects: ledger.effect_list };
             let problems = [
                 unexpected(job, &life),
                 self.repeated(&life),
@@ -133,24 +143,22 @@ impl Jobs {
             }
         }
         let result = findings.conclude(NAME, || {
-            let reason = match totals.finished {
-                _ if !has_reports => Some(NO_REPORTS),
-                0 => Some("no job finished, so there is nothing to check"),
-                _ => None,
-            };
-            valid_unless(NAME, reason.map(str::to_owned))
+            let reason = if has_reports { totals.doubt(self.promise) } else { Some(NO_REPORTS.to_owned()) };
+            valid_unless(NAME, reason)
         });
         let result = result.with(JobPromise::DETAIL, self.promise);
         Ok(totals.describe(result).with("attempt_count", ledger.attempt_count()))
     }
 
     fn repeated(&self, life: &Life) -> Option<Problem> {
+        let listed =
+            life.effects.filter(|it| it.count > 1).map(|it| Problem::ListedTwice(it.count, life.repeat));
         match self.promise {
             JobPromise::AtLeastOnce => None,
             // The overlap is the more exact name.
             JobPromise::AtMostOnce if life.overlap.is_some() => None,
-            JobPromise::AtMostOnce => life.repeat.map(Problem::StartedTwice),
-            JobPromise::OneEffect => life.two_effects.map(Problem::TwoEffects),
+            JobPromise::AtMostOnce => life.repeat.map(Problem::StartedTwice).or(listed),
+            JobPromise::OneEffect => life.two_effects.map(Problem::TwoEffects).or(listed),
         }
     }
 
@@ -160,7 +168,8 @@ impl Jobs {
     }
 
     fn unfinished(&self, job: &Job, life: &Life, attempts: &[Attempt]) -> Option<Problem> {
-        if self.promise == JobPromise::AtMostOnce || job.acknowledged == NONE || life.finish.is_some() {
+        if self.promise == JobPromise::AtMostOnce || job.acknowledged == NONE || life.fate != Fate::Unfinished
+        {
             return None;
         }
         let is_only_skipped =
@@ -171,7 +180,7 @@ impl Jobs {
             (None, Some(last)) if is_only_skipped && last.state == JobState::Skipped => {
                 Problem::OnlySkipped(last)
             }
-            (None, last) => Problem::Lost(last),
+            (None, last) => life.finish.map_or(Problem::Lost(last), Problem::WithoutEffect),
         })
     }
 
@@ -184,62 +193,4 @@ impl Jobs {
 
 fn unexpected(job: &Job, life: &Life) -> Option<Problem> {
     life.first.filter(|first| first.start < job.submitted).map(Problem::Unexpected)
-}
-
-/// Returns the time from the acknowledgement of a job until it was finished. A worker can be faster than the answer.
-fn time_taken(history: &History, job: &Job, life: &Life) -> Option<Duration> {
-    let acknowledged = history.get(job.acknowledged as usize)?.time;
-    let finished = history.event(life.finish?.end as usize).time;
-    Some(Duration::from_nanos(finished.saturating_sub(acknowledged)))
-}
-
-/// Numbers of jobs, whether or not the promise allows what they count.
-#[derive(Default)]
-struct Totals {
-    submitted: usize,
-    acknowledged: usize,
-    finished: usize,
-    unfinished: usize,
-    pending: usize,
-    repeated: usize,
-    repeated_effect: usize,
-    overlapping: usize,
-    interrupted: usize,
-    slowest: Option<Duration>,
-}
-
-impl Totals {
-    fn add(&mut self, job: &Job, life: &Life, taken: Option<Duration>) {
-        let is_acknowledged = job.acknowledged != NONE;
-        let is_unfinished = is_acknowledged && life.finish.is_none();
-        self.submitted += usize::from(job.submitted != NONE);
-        self.acknowledged += usize::from(is_acknowledged);
-        self.finished += usize::from(life.finish.is_some());
-        self.unfinished += usize::from(is_unfinished);
-        self.pending += usize::from(is_unfinished && job.is_listed);
-        self.repeated += usize::from(life.repeat.is_some());
-        self.repeated_effect += usize::from(life.two_effects.is_some());
-        self.overlapping += usize::from(life.overlap.is_some());
-        self.interrupted += usize::from(life.interrupted.is_some());
-        self.slowest = self.slowest.max(taken);
-    }
-
-    fn describe(&self, result: CheckResult) -> CheckResult {
-        let result = result
-            .with("submitted_count", self.submitted)
-            .with("acknowledged_count", self.acknowledged)
-            .with("finished_count", self.finished)
-            .with("unfinished_count", self.unfinished)
-            .with("pending_count", self.pending)
-            .with("repeated_count", self.repeated)
-            .with("repeated_effect_count", self.repeated_effect)
-            .with("overlapping_count", self.overlapping)
-            .with("interrupted_count", self.interrupted);
-        match self.slowest {
-            Some(slowest) => {
-                result.with("slowest_ms", u64::try_from(slowest.as_millis()).unwrap_or(u64::MAX))
-            }
-            None => result,
-        }
-    }
 }

@@ -36,7 +36,9 @@ fn argument(op: &Op) -> Cow<'_, Value> {
 fn of_success(op: &Op, answer: Option<&Value>, startup: Duration) -> Outcome {
     let value = match op.f.as_str() {
         "release" | "submit" => Ok(op.value.clone()),
-        "pending" => require(answer, |ids| is_list_of(ids, |id| id.as_int().is_some()), "a list of integers"),
+        "pending" | "effects" => {
+            require(answer, |ids| is_list_of(ids, |id| id.as_int().is_some()), "a list of integers")
+        }
         "write" if op.value.get("token").is_some() => Ok(op.value.clone()),
         "acquire" | "renew" => of_lock(op, answer.unwrap_or(&Value::Nil), startup),
         "leader" => require(answer, is_leader_report, r#"{"leader": name or null, "term": integer}"#),

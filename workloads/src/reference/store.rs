@@ -157,6 +157,7 @@ impl Store {
             }
             "echo" => Answer::ok(request.op.value.clone()),
             "leader" => Answer::ok(self.leader(request)),
+            "effects" => Answer::ok(self.workers.effects(request.now).map(Value::Int).collect()),
             "pending" => Answer::ok(self.workers.pending(request.now).map(Value::Int).collect()),
             _ => match self.decide(request) {
                 Ok((answer, changes)) if changes.is_empty() => Answer::ok(self.present(request.op, answer)),

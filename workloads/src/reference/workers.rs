@@ -32,6 +32,8 @@ pub(super) struct Workers {
     attempts: u64,
     /// When the last planned attempt at each job ends. A job in here has its effect by then.
     busy_until: BTreeMap<i64, Duration>,
+    /// Each effect of a job, with its time.
+    effects: Vec<(Duration, i64)>,
     planned: BTreeMap<Duration, Vec<JobEvent>>,
     reported: Vec<(Duration, JobEvent)>,
 }
@@ -42,6 +44,7 @@ impl Workers {
             nodes: nodes as u64,
             attempts: 0,
             busy_until: BTreeMap::new(),
+            effects: Vec::new(),
             planned: BTreeMap::new(),
             reported: Vec::new(),
         }
@@ -88,6 +91,11 @@ impl Workers {
         self.busy_until.iter().filter(move |(_, end)| **end > now).map(|(job, _)| *job)
     }
 
+    /// Returns a job for each effect up to `now`.
+    pub(super) fn effects(&self, now: Duration) -> impl Iterator<Item = i64> {
+        self.effects.iter().filter(move |(time, _)| *time <= now).map(|(_, job)| *job)
+    }
+
     /// Returns all reports up to `now`, each with its time.
     pub(super) fn reports(&mut self, now: Duration) -> &[(Duration, JobEvent)] {
         while let Some(due) = self.planned.first_entry().filter(|due| *due.key() <= now) {
@@ -101,6 +109,11 @@ impl Workers {
     fn run(&mut self, job: i64, start: Duration, end: JobState) -> Duration {
         let started = self.start(job, start);
         self.planned.entry(start + WORK).or_default().push(JobEvent { state: end, ..started });
+        // A worker dies only after the effect, unless the job had it already.
+        let is_first = !self.busy_until.contains_key(&job);
+        if end == JobState::Done || end == JobState::Died && is_first {
+            self.effects.push((start + WORK, job));
+        }
         start + WORK
     }
 

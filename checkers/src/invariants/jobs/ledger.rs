@@ -2,9 +2,11 @@
 //! attempt takes about 60 bytes.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use super::event::{JOB_EVENT, JobEvent, JobState};
-use super::{PENDING, SUBMIT};
+use super::untimed::Untimed;
+use super::{EFFECTS, PENDING, SUBMIT};
 use crate::basics::hash::FastHash;
 use crate::basics::meter::BudgetMeter;
 use crate::checking::checker::Budget;
@@ -26,6 +28,9 @@ pub(super) struct Job {
     pub(super) acknowledged: u32,
     /// Whether the last `pending` lists it.
     pub(super) is_listed: bool,
+    /// How often the last `effects` lists it, and how often one before the first submission does.
+    effects: u32,
+    earlier_effects: u32,
     /// The ends of its list in [`Ledger::attempts`].
     first_attempt: u32,
     last_attempt: u32,
@@ -37,6 +42,8 @@ impl Job {
         refused: NONE,
         acknowledged: NONE,
         is_listed: false,
+        effects: 0,
+        earlier_effects: 0,
         first_attempt: NONE,
         last_attempt: NONE,
     };
@@ -53,11 +60,6 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    /// Returns whether the worker itself reported the end, and therefore ran until then.
-    pub(super) fn has_reported_end(&self) -> bool {
-        matches!(self.state, JobState::Done | JobState::Skipped | JobState::Failed)
-    }
-
     /// Returns whether it ended without saying whether it had its effect.
     pub(super) fn is_in_doubt(&self) -> bool {
         matches!(self.state, JobState::Failed | JobState::Died)
@@ -66,6 +68,17 @@ impl Attempt {
     pub(super) fn is_interrupted(&self) -> bool {
         self.is_in_doubt() || self.state == JobState::Aborted
     }
+}
+
+/// What the last list of effects says about a job.
+#[derive(Clone, Copy)]
+pub(super) struct Effects {
+    /// The position of the list's invocation.
+    pub(super) asked_at: u32,
+    /// The number of its effects in this run.
+    pub(super) count: u32,
+    /// Whether an earlier run has left an effect under the same id.
+    pub(super) had_one_before: bool,
 }
 
 pub(super) struct Ledger<'h> {
@@ -77,6 +90,10 @@ pub(super) struct Ledger<'h> {
     open: HashMap<u64, (usize, i64), FastHash>,
     /// The invocation of the last `pending` that was answered.
     pub(super) listing: Option<usize>,
+    /// The same for `effects`, after the first submission and before it.
+    pub(super) effect_list: Option<usize>,
+    earlier_effect_list: Option<usize>,
+    untimed: Untimed,
 }
 
 impl<'h> Ledger<'h> {
@@ -88,23 +105,35 @@ impl<'h> Ledger<'h> {
             attempts: Vec::new(),
             open: HashMap::default(),
             listing: None,
+            effect_list: None,
+            earlier_effect_list: None,
+            untimed: Untimed::default(),
         };
         let mut meter = BudgetMeter::for_scan(budget);
-        let [submit, pending, report] = [SUBMIT, PENDING, JOB_EVENT].map(|f| history.f_number(f));
+        let [submit, pending, effects, report] =
+            [SUBMIT, PENDING, EFFECTS, JOB_EVENT].map(|f| history.f_number(f));
         for (position, event) in history.events().enumerate() {
             meter.scanned(1)?;
             let f = Some(event.f_number);
             if event.process.is_nemesis() {
                 if f == report {
                     ledger.add_report(position, &event)?;
+                } else {
+                    ledger.untimed.note(&event);
                 }
             } else if event.is_invoke() && f == submit {
                 ledger.add_submission(position, event.value)?;
             } else if event.event_type == EventType::Ok && f == pending {
                 ledger.listing = ledger.listing.max(history.partner(position));
+            } else if event.event_type == EventType::Ok && f == effects && ledger.jobs.is_empty() {
+                ledger.earlier_effect_list = history.partner(position);
+            } else if event.event_type == EventType::Ok && f == effects {
+                ledger.effect_list = ledger.effect_list.max(history.partner(position));
             }
         }
-        ledger.mark_listed()?;
+        ledger.mark_each(ledger.listing, |job| job.is_listed = true)?;
+        ledger.mark_each(ledger.effect_list, |job| job.effects += 1)?;
+        ledger.mark_each(ledger.earlier_effect_list, |job| job.earlier_effects += 1)?;
         Ok(ledger)
     }
 
@@ -117,6 +146,23 @@ impl<'h> Ledger<'h> {
     pub(super) fn attempts_at(&self, job: &Job) -> impl Iterator<Item = Attempt> {
         let at = |index: u32| self.attempts.get(index as usize).copied();
         std::iter::successors(at(job.first_attempt), move |attempt| at(attempt.next))
+    }
+
+    /// Returns `None` if no client has listed the effects.
+    pub(super) fn effects_of(&self, job: &Job) -> Option<Effects> {
+        Some(Effects {
+            asked_at: self.effect_list? as u32,
+            count: job.effects.saturating_sub(job.earlier_effects),
+            had_one_before: job.earlier_effects > 0,
+        })
+    }
+
+    /// Returns the time from the acknowledgement of a job until it was finished. A worker can be faster than the
+    /// answer.
+    pub(super) fn time_taken(&self, job: &Job, finish: Attempt) -> Option<Duration> {
+        let acknowledged = self.history.get(job.acknowledged as usize)?.time;
+        let finished = self.history.event(finish.end as usize).time;
+        Some(Duration::from_nanos(self.untimed.timed_part(acknowledged..finished)))
     }
 
     pub(super) fn attempt_count(&self) -> usize {
@@ -186,11 +232,12 @@ impl<'h> Ledger<'h> {
         });
     }
 
-    fn mark_listed(&mut self) -> Result<(), Undecided> {
-        let Some(answer) = self.listing.and_then(|call| self.history.partner(call)) else { return Ok(()) };
+    /// Calls `mark` for each entry in the answer to the operation at `call`.
+    fn mark_each(&mut self, call: Option<usize>, mark: fn(&mut Job)) -> Result<(), Undecided> {
+        let Some(answer) = call.and_then(|call| self.history.partner(call)) else { return Ok(()) };
         for id in elements(self.history, answer)? {
             if let Some(number) = self.ids.find(id) {
-                self.jobs[number].is_listed = true;
+                mark(&mut self.jobs[number]);
             }
         }
         Ok(())

@@ -18,6 +18,8 @@ pub(super) enum Problem {
     Lost(Option<Attempt>),
     /// Every attempt skipped the job, or was aborted before its work. It has the last one.
     OnlySkipped(Attempt),
+    /// The list of effects lacks the job, although this attempt has reported it as finished.
+    WithoutEffect(Attempt),
     /// The broker still has the job. It has the last attempt, if there was one.
     Held(Option<Attempt>),
     NeverEnded(Attempt),
@@ -28,6 +30,8 @@ pub(super) enum Problem {
     },
     StartedTwice(Pair),
     TwoEffects(Pair),
+    /// The list has this many effects, which the reports do not show. It has the first two attempts, if there were.
+    ListedTwice(u32, Option<Pair>),
     Concurrent(Pair),
     Unexpected(Attempt),
 }
@@ -35,10 +39,10 @@ pub(super) enum Problem {
 impl Problem {
     fn name(self) -> &'static str {
         match self {
-            Problem::Lost(_) | Problem::OnlySkipped(_) => "lost-job",
+            Problem::Lost(_) | Problem::OnlySkipped(_) | Problem::WithoutEffect(_) => "lost-job",
             Problem::Held(_) | Problem::NeverEnded(_) => "stuck-job",
             Problem::Late { .. } => "late-job",
-            Problem::StartedTwice(_) | Problem::TwoEffects(_) => "job-ran-twice",
+            Problem::StartedTwice(_) | Problem::TwoEffects(_) | Problem::ListedTwice(..) => "job-ran-twice",
             Problem::Concurrent(_) => "concurrent-job",
             Problem::Unexpected(_) => "unexpected-job",
         }
@@ -49,11 +53,14 @@ impl Problem {
         let both = |attempt: Attempt| [attempt.start, attempt.end];
         let mut positions = match self {
             Problem::Lost(last) | Problem::Held(last) => last.into_iter().flat_map(both).collect(),
-            Problem::OnlySkipped(attempt) | Problem::Late { finish: attempt, .. } => both(attempt).to_vec(),
+            Problem::OnlySkipped(attempt)
+            | Problem::WithoutEffect(attempt)
+            | Problem::Late { finish: attempt, .. } => both(attempt).to_vec(),
             Problem::NeverEnded(attempt) | Problem::Unexpected(attempt) => vec![attempt.start],
             Problem::StartedTwice([first, second]) => vec![first.start, second.start],
             Problem::Concurrent([first, second]) => vec![first.start, second.start, first.end],
             Problem::TwoEffects(pair) => pair.into_iter().flat_map(both).collect(),
+            Problem::ListedTwice(_, pair) => pair.into_iter().flatten().flat_map(both).collect(),
         };
         positions.retain(|position| *position != NONE);
         positions.sort_unstable();
@@ -68,6 +75,8 @@ pub(super) struct Case<'a> {
     pub(super) job: &'a Job,
     /// The invocation of the last `pending` that was answered.
     pub(super) listing: Option<usize>,
+    /// The same for `effects`.
+    pub(super) effects: Option<usize>,
 }
 
 impl Case<'_> {
@@ -98,6 +107,7 @@ impl Case<'_> {
     fn quoted_listing(&self, problem: Problem) -> Option<usize> {
         match problem {
             Problem::Held(_) => self.listing,
+            Problem::WithoutEffect(_) | Problem::ListedTwice(..) => self.effects,
             // An earlier list says nothing about this job.
             Problem::Lost(_) => self.listing.filter(|call| *call > self.job.acknowledged as usize),
             _ => None,
@@ -118,6 +128,19 @@ impl Case<'_> {
                 acknowledged(),
                 self.worker(last),
                 self.moment(last.end)
+            ),
+            Problem::WithoutEffect(finish) => format!(
+                "{}, but `effects` does not list it, although an attempt started {} and {}",
+                acknowledged(),
+                self.start(finish),
+                self.end(finish)
+            ),
+            Problem::ListedTwice(count, None) => format!("`effects` lists {job} {count} times"),
+            Problem::ListedTwice(count, Some([first, second])) => format!(
+                "`effects` lists {job} {count} times: it started {} and again {}; the first attempt {}",
+                self.start(first),
+                self.start(second),
+                self.end(first)
             ),
             Problem::Held(last) => {
                 format!("{}, but {}; the broker still has it", acknowledged(), self.unfinished(last))

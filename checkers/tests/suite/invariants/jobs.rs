@@ -19,9 +19,12 @@ fn history(steps: &str) -> History {
     let mut lines = Vec::new();
     for (process, step) in steps.split_terminator("; ").enumerate() {
         match step.split(' ').collect::<Vec<_>>()[..] {
-            ["pending", ids] => {
-                lines.push(format!("{process} invoke pending"));
-                lines.push(format!("{process} ok pending {ids}"));
+            [f @ ("pending" | "effects"), ids] => {
+                lines.push(format!("{process} invoke {f}"));
+                lines.push(format!("{process} ok {f} {ids}"));
+            }
+            ["test-over", is_over] => {
+                lines.push(format!(r#"nemesis info worker-test {{"is_over":{is_over}}}"#))
             }
             [outcome, job] => {
                 lines.push(format!("{process} invoke submit {job}"));
@@ -71,6 +74,20 @@ fn each_sentence_names_the_job_the_workers_and_the_times() {
         ),
         (
             under(OneEffect),
+            "ok 1; started 1 1; died 1 1; started 1 2; skipped 1 2; effects []".to_owned(),
+            "lost-job",
+            "job 1 was acknowledged at 0.100 s, but `effects` does not list it, although an attempt started on w2 at \
+             0.400 s and skipped it at 0.500 s",
+        ),
+        (
+            under(OneEffect),
+            "ok 1; started 1 1; died 1 1; started 1 2; done 1 2; effects [1,1]".to_owned(),
+            "job-ran-twice",
+            "`effects` lists job 1 2 times: it started on w1 at 0.200 s and again on w2 at 0.400 s; the first attempt \
+             had died by 0.300 s",
+        ),
+        (
+            under(AtLeastOnce),
             "ok 1; started 1 1; skipped 1 1".to_owned(),
             "lost-job",
             "job 1 was acknowledged at 0.100 s, but never had its effect: every attempt that got to its work skipped \
@@ -117,7 +134,7 @@ fn each_sentence_names_the_job_the_workers_and_the_times() {
         ),
         (
             under(AtMostOnce),
-            "ok 1; started 1 1; started 1 2; done 1 1".to_owned(),
+            "ok 1; started 1 1; started 1 2; done 1 1; done 1 2".to_owned(),
             "concurrent-job",
             "job 1 started on w2 at 0.300 s while w1 was running it, from 0.200 s to 0.400 s",
         ),
@@ -145,10 +162,21 @@ fn each_sentence_names_the_job_the_workers_and_the_times() {
 #[test]
 fn awkward_histories_are_valid() {
     let exclusive = Jobs { exclusive: true, ..Jobs::default() };
+    let timed = Jobs { deadline: Some(Duration::from_millis(150)), ..Jobs::default() };
     for (checker, steps) in [
         // A death is recorded late, so it proves no overlap and can follow the skip that it explains.
         (exclusive, "ok 1; started 1 1; started 1 2; done 1 2; died 1 1"),
-        (under(OneEffect), "ok 1; started 1 1; started 1 2; skipped 1 2; died 1 1"),
+        (under(OneEffect), "ok 1; started 1 1; started 1 2; skipped 1 2; died 1 1; effects [1]"),
+        (exclusive, "ok 1; started 1 1; started 1 2; skipped 1 2; done 1 1"),
+        (under(OneEffect), "ok 1; started 1 1; died 1 1; effects [1]"),
+        (under(OneEffect), "ok 1; started 1 1; done 1 1; started 1 2; done 1 2; effects [1]"),
+        // An earlier run has left the effects of both jobs.
+        (
+            under(OneEffect),
+            "effects [1,2]; ok 1; ok 2; started 1 1; done 1 1; started 2 2; skipped 2 2; effects [1,1,2]",
+        ),
+        (under(AtLeastOnce), "ok 1; started 1 1; effects []; done 1 1"),
+        (timed, "test-over false; ok 1; started 1 1; done 1 1; test-over true"),
         (under(AtLeastOnce), "info 1; info 2; started 2 1; done 2 1; started 2 2; done 2 2; pending [2]"),
         (under(AtMostOnce), "ok 1; ok 2; ok 3; ok 4; started 1 1; done 1 1; started 2 2; pending [3]"),
     ] {
@@ -161,6 +189,7 @@ fn a_history_without_usable_reports_is_unknown() {
     for (steps, reason) in [
         ("ok 1; pending []", "no worker reported a job"),
         ("info 1; started 1 1; died 1 1", "no job finished"),
+        ("ok 1; started 1 1; died 1 1; started 1 2; skipped 1 2", "job 1 may have had no effect"),
         ("ok 1; done 1 1", "ends, but is not running"),
         ("ok 1; started 1 1; started 1 1", "still running"),
         ("ok 1; begun 1 1", "`job` needs"),
@@ -194,6 +223,15 @@ fn the_details_count_what_the_promise_allows() {
 }
 
 #[test]
+fn a_job_that_repeats_for_ever_is_named() {
+    let repeats: String =
+        (1..=12).map(|attempt| format!("; started 3 {attempt}; done 3 {attempt}")).collect();
+    let result = check(Jobs::default(), &format!("ok 3{repeats}"));
+    result.assert_valid();
+    assert!(result.details["warning"].as_str().unwrap().starts_with("job 3 ran 12 times"));
+}
+
+#[test]
 fn a_written_event_is_read_back() {
     for state in [Started, Done, Skipped, Failed, Died, Aborted] {
         let written = JobEvent { job: 17, attempt: 5, node: "worker-1", state };
@@ -211,7 +249,7 @@ fn random_lines(random: &mut Random) -> Vec<String> {
     let mut running: Vec<(u64, u64)> = Vec::new();
     let mut submitted = Vec::new();
     for number in 0..4 + random.below(24) {
-        match random.below(11) {
+        match random.below(12) {
             0 | 1 => {
                 let job = 1 + random.below(JOBS);
                 lines.push(format!("{number} invoke submit {job}"));
@@ -222,6 +260,11 @@ fn random_lines(random: &mut Random) -> Vec<String> {
                 let listed: Vec<u64> = (1..=JOBS).filter(|_| random.percent(40)).collect();
                 lines.push(format!("{number} invoke pending"));
                 calls.push((number, "pending", format!("{listed:?}")));
+            }
+            11 if !submitted.is_empty() => {
+                let listed: Vec<u64> = (0..random.below(4)).map(|_| 1 + random.below(JOBS)).collect();
+                lines.push(format!("{number} invoke effects"));
+                calls.push((number, "effects", format!("{listed:?}")));
             }
             3..=5 if !calls.is_empty() => {
                 let (process, f, answer) = calls.swap_remove(random.below(calls.len() as u64) as usize);
@@ -262,8 +305,14 @@ fn attempts_at(history: &History, job: i64) -> Vec<Attempt> {
     starts.map(attempt).collect()
 }
 
-/// Returns the anomalies of one job by their definitions, and whether it finished.
-fn by_definition(checker: Jobs, history: &History, job: i64) -> (Vec<&'static str>, bool) {
+struct Defined {
+    anomalies: Vec<&'static str>,
+    is_finished: bool,
+    is_unproven: bool,
+}
+
+/// Judges one job by the definitions.
+fn by_definition(checker: Jobs, history: &History, job: i64) -> Defined {
     let ops = operations(history);
     let all = attempts_at(history, job);
     let submissions: Vec<&Op> =
@@ -272,15 +321,18 @@ fn by_definition(checker: Jobs, history: &History, job: i64) -> (Vec<&'static st
     let is_listed = ops.iter().rfind(|op| op.ok("pending")).is_some_and(|op| op.list().contains(&job.into()));
     let is_explained =
         |skip: &Attempt| all.iter().any(|it| matches!(it.state, Failed | Died) && it.start < skip.end);
-    let finishes = |it: &&Attempt| {
-        it.state == Done || it.state == Skipped && (checker.promise != OneEffect || is_explained(it))
-    };
-    let finished = all.iter().filter(finishes).map(|it| it.end).min();
-    let overlaps = all.iter().any(|first| {
-        matches!(first.state, Done | Skipped | Failed)
-            && all.iter().any(|second| first.start < second.start && second.start < first.end)
-    });
-    let is_missing = checker.promise != AtMostOnce && acknowledged.is_some() && finished.is_none();
+    let list = ops.iter().rfind(|op| op.ok("effects"));
+    let effects = list.map(|op| op.list().iter().filter(|id| **id == Value::Int(job)).count());
+    let claims = || all.iter().filter(|it| it.state == Done || it.state == Skipped && is_explained(it));
+    let unlisted = || claims().filter(|it| list.is_none_or(|op| op.call < it.end));
+    let is_finished = effects > Some(0) || unlisted().any(|it| it.state == Done);
+    let is_unfinished = !is_finished && unlisted().next().is_none();
+    let finished = claims().map(|it| it.end).min().filter(|_| !is_unfinished);
+    let working =
+        || all.iter().filter(|it| it.state == Done || it.state == Failed && checker.promise != OneEffect);
+    let overlaps =
+        working().any(|first| working().any(|second| first.start < second.start && second.start < first.end));
+    let is_missing = checker.promise != AtMostOnce && acknowledged.is_some() && is_unfinished;
     let is_held = is_listed || all.iter().any(|it| it.state == Started);
     let time = |position: usize| Duration::from_nanos(history.event(position).time);
     let is_late = match (acknowledged, finished, checker.deadline) {
@@ -291,8 +343,8 @@ fn by_definition(checker: Jobs, history: &History, job: i64) -> (Vec<&'static st
     };
     let ran_twice = match checker.promise {
         AtLeastOnce => false,
-        AtMostOnce => all.len() > 1 && !overlaps,
-        OneEffect => all.iter().filter(|it| it.state == Done).count() > 1,
+        AtMostOnce => (all.len() > 1 || effects > Some(1)) && !overlaps,
+        OneEffect => effects.unwrap_or(all.iter().filter(|it| it.state == Done).count()) > 1,
     };
     let rules = [
         ("lost-job", is_missing && !is_held),
@@ -302,7 +354,11 @@ fn by_definition(checker: Jobs, history: &History, job: i64) -> (Vec<&'static st
         ("concurrent-job", overlaps && (checker.exclusive || checker.promise == AtMostOnce)),
         ("unexpected-job", all.iter().any(|it| submissions.iter().all(|op| op.call > it.start))),
     ];
-    (rules.into_iter().filter(|(_, holds)| *holds).map(|(name, _)| name).collect(), finished.is_some())
+    Defined {
+        anomalies: rules.into_iter().filter(|(_, holds)| *holds).map(|(name, _)| name).collect(),
+        is_finished,
+        is_unproven: acknowledged.is_some() && !is_finished && !is_unfinished,
+    }
 }
 
 /// Returns the anomaly and the job of each finding.
@@ -326,12 +382,15 @@ fn the_checker_agrees_with_the_definitions() {
         let history = timed(&lines);
         let mut expected = BTreeSet::new();
         let mut has_finished = false;
+        let mut has_unproven = false;
         for job in (1..=JOBS as i64).filter(|_| history.nemesis().next().is_some()) {
-            let (anomalies, is_finished) = by_definition(checker, &history, job);
+            let Defined { anomalies, is_finished, is_unproven } = by_definition(checker, &history, job);
             expected.extend(anomalies.into_iter().map(|name| (name.to_owned(), job)));
             has_finished |= is_finished;
+            has_unproven |= is_unproven;
         }
-        let verdict = match (expected.is_empty(), has_finished) {
+        let is_proven = if has_unproven { checker.promise == AtMostOnce } else { has_finished };
+        let verdict = match (expected.is_empty(), is_proven) {
             (false, _) => Verdict::Invalid,
             (true, true) => Verdict::Valid,
             (true, false) => Verdict::Unknown,

@@ -312,14 +312,20 @@ impl<'a> Driver<'a> {
         ops
     }
 
-    /// Sends the `pending` that a run sends after its final wait. It is optional, so a plain failure is no finding.
+    /// Asks for the lists that a run gets after its final wait.
     async fn list_jobs(&mut self) -> Option<()> {
-        let pending = Op::new("pending", checkers::Value::Nil);
+        self.list("pending").await?;
+        self.list("effects").await
+    }
+
+    /// Each list is optional, so a plain failure is no finding.
+    async fn list(&mut self, f: &str) -> Option<()> {
+        let list = Op::new(f, checkers::Value::Nil);
         let has_jobs = self.subject.plan.workload.requires().contains(&Capability::Jobs);
-        if !has_jobs || !self.subject.programs.supports(pending.f.as_str()) {
+        if !has_jobs || !self.subject.programs.lists(f) {
             return Some(());
         }
-        let exchange = self.clients[0].ask(&pending).await;
+        let exchange = self.clients[0].ask(&list).await;
         if !exchange.is_ok() && defect(&exchange).is_none() {
             return Some(());
         }

@@ -210,8 +210,10 @@ impl FullSummary<'_> {
     fn jobs_line(&self) -> Option<String> {
         let details = &self.results.checker("jobs")?.details;
         let count = |name: &str| details.get(&format!("{name}_count"))?.as_u64();
+        let unproven = count("unproven").filter(|count| *count > 0);
+        let unproven = unproven.map(|count| format!(", {count} unproven")).unwrap_or_default();
         Some(format!(
-            "{} finished, {} unfinished, {} started more than once",
+            "{} finished, {} unfinished{unproven}, {} started more than once",
             count("finished")?,
             count("unfinished")?,
             count("repeated")?

@@ -38,7 +38,7 @@ fn owners(op: &Op) -> &'static [Capability] {
         ("acquire" | "renew" | "release", _) => &[Lock, NamedLocks],
         ("write", _) if op.value.get("token").is_some() => &[Lock],
         ("leader", _) => &[Election],
-        ("submit" | "pending", _) => &[Jobs],
+        ("submit" | "pending" | "effects", _) => &[Jobs],
         (_, Some(Request::Read { .. })) => &[Registers, Counters, ReplicaReads],
         (_, Some(Request::Write { .. } | Request::CompareAndSet { .. })) => &[Registers, ReplicaReads],
         (_, Some(Request::Add { .. } | Request::Elements)) => &[Set],

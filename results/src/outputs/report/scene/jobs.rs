@@ -103,13 +103,13 @@ impl<'h> Life<'h> {
     }
 }
 
-/// Of a `pending`, only whether it lists this job matters.
+/// Of a `pending` or an `effects`, only whether it lists this job matters.
 fn drawn(source: &Source<'_>, operation: &QuotedOperation, job: i64) -> Json {
     let mut drawn = source.drawn(operation, "context");
     let answer = operation.ret.and_then(|ret| source.history.get(ret)?.value.as_list());
-    if let Some(mut ids) = answer.filter(|_| operation.f == "pending") {
+    if let Some(mut ids) = answer.filter(|_| matches!(operation.f.as_str(), "pending" | "effects")) {
         let verb = if ids.any(|id| id.as_int() == Some(job)) { "has" } else { "lacks" };
-        drawn["text"] = format!("pending {verb} {job}").into();
+        drawn["text"] = format!("{} {verb} {job}", operation.f).into();
     }
     drawn
 }
