@@ -6,6 +6,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `pacer`, `uptime`, `dispatch` | when each step begins, given how fast the system recovers |
+//! | `parts` | makes each client and worker work again before the next fault |
 //! | `turns` | one fault at a time on containers that have other users |
 //! | `load` | what the load and the nemesis report to each other |
 //! | `step` | injects, holds and heals the fault of one step |
@@ -54,6 +55,7 @@ mod node_faults;
 mod outcome;
 mod pacer;
 mod partitions;
+pub(crate) mod parts;
 mod processes;
 mod restarts;
 mod rolling;
@@ -111,6 +113,7 @@ use node_faults::NodeFaults;
 use outcome::{Healing, Injection, failure};
 pub(crate) use pacer::{MAX_EXTENSION, Pacing};
 use partitions::Partitions;
+use parts::Parts;
 use processes::Processes;
 use restarts::Restarts;
 use rolling::Upgrades;
@@ -145,6 +148,7 @@ pub struct FaultRunner {
     processes: Arc<Processes>,
     pub(crate) restarts: Restarts,
     pub(crate) jobs: JobGate,
+    pub(crate) parts: Arc<Parts>,
     named_processes: NamedProcesses,
     node_faults: NodeFaults,
     members: Members,
@@ -185,6 +189,7 @@ impl FaultRunner {
             own_connections: None,
             restarts: Restarts::new(Arc::clone(&cluster), Arc::clone(&processes)),
             jobs: JobGate::default(),
+            parts: Arc::default(),
             link_faults: LinkFaults::new(links, cluster.adapter().about().has_independent_servers),
             node_faults: NodeFaults::new(
                 Arc::clone(&cluster),
@@ -231,6 +236,11 @@ impl FaultRunner {
         FaultRunner { turns: takes_turns.then(Turns::default), ..self }
     }
 
+    /// Sets what must work again after each fault.
+    pub(crate) fn with_parts(self, parts: Parts) -> Self {
+        FaultRunner { parts: Arc::new(parts), ..self }
+    }
+
     /// Sets the client programs that client faults affect.
     pub(crate) fn with_programs(mut self, programs: Arc<targets::clients::external::Programs>) -> Self {
         self.clients.programs = programs;
@@ -269,6 +279,11 @@ impl FaultRunner {
         self.connections.as_ref().or(self.own_connections.as_ref().filter(|_| fault.acts_on_connections()))
     }
 
+    /// Returns whether clients keep their library objects after errors.
+    pub(crate) fn keeps_clients(&self) -> bool {
+        self.clients.programs.keeps_clients()
+    }
+
     /// Returns a label for each active fault.
     pub fn active_faults(&self) -> Vec<String> {
         self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
@@ -282,6 +297,14 @@ impl FaultRunner {
             changing.into_iter().map(|(id, Change { fault, doing })| (id, format!("{fault} ({doing})"))),
         );
         states.into_values().collect()
+    }
+
+    /// Returns whether the fault of another step is in force, or is starting or healing.
+    fn has_other_fault(&self, step: u64) -> bool {
+        let is_other = |id: &u64| *id != step;
+        let is_active =
+            self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).keys().any(is_other);
+        is_active || self.changing_faults.lock().unwrap_or_else(PoisonError::into_inner).keys().any(is_other)
     }
 
     /// Names the faults whose injection or healing is in progress. An interrupted run must wait for them.

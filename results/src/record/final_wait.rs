@@ -17,9 +17,11 @@ pub struct FinalWaitEvent {
     pub quiet_seconds: f64,
     /// Whether the wait reached its bound while data was still arriving.
     pub still_progressing: bool,
-    /// Whether a queue that had worked delivered no element that was sent after healing.
+    /// Whether a queue or a service that had worked delivered no element that was sent after healing.
     pub delivery_stopped: bool,
-    /// The nodes on which a process was not running, although no fault had damaged their files.
+    /// Whether no new element passed through a service before the load, or none after healing.
+    pub lacks_delivery: bool,
+    /// The nodes on which a process was not running or a worker was stuck, although no fault had damaged their files.
     pub down: Vec<String>,
     /// The checkers that ignore all final reads but the last. Their names alone do not show that.
     pub settling_checkers: Vec<String>,
@@ -42,8 +44,10 @@ impl FinalWaitEvent {
             Some(Unproven::ProcessDown)
         } else if self.delivery_stopped {
             Some(Unproven::DeliveryStopped)
+        } else if self.still_progressing {
+            Some(Unproven::StillProgressing)
         } else {
-            self.still_progressing.then_some(Unproven::StillProgressing)
+            self.lacks_delivery.then_some(Unproven::NoDelivery)
         }
     }
 
@@ -56,6 +60,10 @@ impl FinalWaitEvent {
             Unproven::DeliveryStopped => {
                 "elements are missing, but they may still be queued, because delivery stopped".to_owned()
             }
+            Unproven::NoDelivery => "elements are missing, but the service delivered no new one before the load, or \
+                                     none after healing; check that its workers run, or raise --recovery-limit if \
+                                     they start slowly"
+                .to_owned(),
             Unproven::StillProgressing => format!(
                 "missing data was still arriving when the wait reached its bound after {:.1} s; raise --recovery-limit",
                 self.seconds
@@ -74,6 +82,8 @@ pub enum Unproven {
     DeliveryStopped,
     /// Data was still arriving at the bound of the wait.
     StillProgressing,
+    /// Nothing shows that the whole service worked.
+    NoDelivery,
 }
 
 impl Unproven {

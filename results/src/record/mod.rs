@@ -37,6 +37,7 @@ pub(crate) mod longer_wait;
 pub(crate) mod mentions;
 pub(crate) mod messages;
 pub mod nemesis;
+pub(crate) mod parts;
 pub(crate) mod run_results;
 pub(crate) mod server_reports;
 pub mod start_failure;

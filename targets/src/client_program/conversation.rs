@@ -42,6 +42,9 @@ struct Request<'a, V> {
     id: u64,
     f: &'a str,
     value: V,
+    /// The process of a client that is kept.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    process: Option<u32>,
 }
 
 /// A line that a program may write at any time, like a [`BrokenRule`].
@@ -116,7 +119,7 @@ impl ClientProcess {
             handshake_done: false,
             last_id: 0,
         };
-        running.send(&encode(&Request { id: 0, f: "hello", value: &greeting.value })?).await?;
+        running.send(&encode(&Request { id: 0, f: "hello", value: &greeting.value, process: None })?).await?;
         Ok(running)
     }
 
@@ -133,10 +136,10 @@ impl ClientProcess {
     }
 
     /// Sends a request and reads its answer. A stall or a fault may stop the program in between.
-    pub(super) async fn ask(&mut self, op: &Op) -> Result<Answer, String> {
+    pub(super) async fn ask(&mut self, op: &Op, process: Option<u32>) -> Result<Answer, String> {
         self.last_id += 1;
-        let line =
-            encode(&Request { id: self.last_id, f: op.f.as_str(), value: self.programs.rules.argument(op) })?;
+        let value = self.programs.rules.argument(op);
+        let line = encode(&Request { id: self.last_id, f: op.f.as_str(), value, process })?;
         self.handle.begin(op);
         if self.handle.is_stopped() {
             self.send(&line).await?;

@@ -4,6 +4,7 @@
 //! the mutex that also guards the start of a request.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -27,7 +28,7 @@ pub(super) enum Cause {
 /// The process group of a client program.
 pub struct ProgramHandle {
     /// The number of the client process in the history.
-    pub(super) process: u32,
+    process: AtomicU32,
     events: EventSink,
     state: Mutex<State>,
 }
@@ -68,7 +69,20 @@ fn lock_of(op: &Op) -> &Value {
 impl ProgramHandle {
     pub(super) fn new(process: u32, pid: Option<u32>, events: EventSink) -> Self {
         let group = pid.and_then(|pid| i32::try_from(pid).ok()).map(Pid::from_raw);
-        ProgramHandle { process, events, state: Mutex::new(State { group, ..State::default() }) }
+        ProgramHandle {
+            process: AtomicU32::new(process),
+            events,
+            state: Mutex::new(State { group, ..State::default() }),
+        }
+    }
+
+    pub(super) fn process(&self) -> u32 {
+        self.process.load(Relaxed)
+    }
+
+    /// A client that is kept continues as another process.
+    pub(super) fn continue_as(&self, process: u32) {
+        self.process.store(process, Relaxed);
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -77,7 +91,7 @@ impl ProgramHandle {
 
     fn record(&self, change: &str, state: &State, mut locks: BTreeSet<&Value>) {
         let Some(record) = &self.events else { return };
-        let mut event = json!({"process": self.process, "state": change});
+        let mut event = json!({"process": self.process(), "state": change});
         if let Some(operation) = &state.operation {
             event["operation"] = json!(operation.as_str());
         }

@@ -12,6 +12,7 @@ mod conversation;
 mod greeting;
 mod handle;
 pub mod helpers;
+pub(crate) mod kept;
 mod offer;
 mod programs;
 mod shared;
@@ -39,6 +40,7 @@ use conversation::ClientProcess;
 use greeting::Greeting;
 use handle::Cause;
 pub use handle::ProgramHandle;
+use kept::{Parked, WITNESS};
 use offer::Offer;
 pub use programs::{Hit, ProgramFault, Programs};
 use shared::Session;
@@ -47,6 +49,9 @@ use shared::Session;
 pub const PROTOCOL: u32 = 1;
 /// The error of an operation that was not sent, because the program has not answered `hello` yet.
 pub const STILL_STARTING: &str = "the client is still starting";
+/// The error of an operation that was not sent to a client that is kept.
+const STILL_BUSY: &str = "the client has not answered an earlier operation";
+
 /// Reports count an error that takes nearly three quarters of the timeout as a call that hangs.
 const HANGING_SHARE: f64 = 0.74;
 /// The pause after a failed start, which prevents a tight restart loop.
@@ -111,7 +116,19 @@ pub struct ExternalClient {
     has_state: bool,
     /// Whether the start of the program took so much of the last call that its timeout says nothing.
     started_late: bool,
+    /// Whether the caller has given up on a request that the program has not answered yet.
+    owes_answer: bool,
+    uses: Uses,
     node: Option<Name>,
+}
+
+/// What a client has been used for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Uses {
+    Nothing,
+    Data,
+    /// After an `info`, the checkers take its locks as given up, so its program must end.
+    Locks,
 }
 
 enum Running {
@@ -143,6 +160,9 @@ impl ExternalClient {
         greeting.extend(&programs.greeting);
         let may_share = programs.pool.is_some();
         greeting.value["shared"] = may_share.into();
+        if greeting.process == WITNESS {
+            greeting.value["keep"] = true.into();
+        }
         greeting.secrets = programs.secrets.clone();
         ExternalClient {
             program,
@@ -154,6 +174,8 @@ impl ExternalClient {
             may_share,
             has_state: false,
             started_late: false,
+            owes_answer: false,
+            uses: Uses::Nothing,
             node: None,
         }
     }
@@ -197,6 +219,37 @@ impl ExternalClient {
                 return Err(reason);
             }
         }
+    }
+
+    fn home(&self) -> &str {
+        self.greeting.value["home"].as_str().unwrap_or_default()
+    }
+
+    fn is_kept(&self) -> bool {
+        self.uses == Uses::Data && self.greeting.process != WITNESS && self.programs.keeps_clients()
+    }
+
+    /// Takes over the conversation that the thread's previous process has left, if there is one.
+    fn take_over(&mut self) {
+        let Some(parked) = self.programs.kept.take(self.greeting.process, self.home()) else { return };
+        if let Running::Alone(process) = &parked.running {
+            process.handle.continue_as(self.greeting.process);
+        }
+        self.running = Some(parked.running);
+        self.owes_answer = parked.owes_answer;
+        self.has_state = parked.has_state;
+    }
+
+    /// Waits for the answer to a request that has timed out, because a client gets one request at a time.
+    async fn discard_late_answer(&mut self, patience: Duration) -> Result<(), ClientError> {
+        let Some(running) = self.running.as_mut().filter(|_| self.owes_answer) else { return Ok(()) };
+        let late = timeout(patience, running.answer()).await;
+        let answer = late.map_err(|_| ClientError::unsent(STILL_BUSY))?;
+        self.owes_answer = false;
+        if answer.is_err() {
+            self.running = None;
+        }
+        Ok(())
     }
 
     /// Starts the program if needed and completes the handshake. Errors are definite, because no
@@ -247,6 +300,7 @@ impl ExternalClient {
         if let Some(operations) = offer.operations {
             programs.operations.get_or_init(|| operations);
         }
+        programs.reconnects.get_or_init(|| offer.reconnects);
         let Running::Alone(mut process) = running else { return Ok(running) };
         if let Some(pool) = pool.filter(|_| offer.concurrency > 1) {
             return Ok(Running::Shared(pool.adopt(program, *process, offer.concurrency, *op_timeout)));
@@ -257,9 +311,24 @@ impl ExternalClient {
     }
 }
 
+impl Drop for ExternalClient {
+    fn drop(&mut self) {
+        let is_kept = self.is_kept();
+        if let Some(running) = self.running.take_if(|_| is_kept) {
+            let conversation = Parked { running, owes_answer: self.owes_answer, has_state: self.has_state };
+            self.programs.kept.park(self.greeting.process, self.home(), conversation);
+        }
+    }
+}
+
 /// Asks a program that has one client, and keeps track of its locks.
-async fn ask_alone(process: &mut ClientProcess, programs: &Programs, op: &Op) -> Result<Answer, String> {
-    let answer = process.ask(op).await?;
+async fn ask_alone(
+    process: &mut ClientProcess,
+    programs: &Programs,
+    op: &Op,
+    kept_as: Option<u32>,
+) -> Result<Answer, String> {
+    let answer = process.ask(op, kept_as).await?;
     process.handle.complete(op, answer.kind == Kind::Ok);
     if answer.kind == Kind::Ok && op.f == *"acquire" {
         let has_lease = answer.value.as_ref().is_some_and(|grant| !grant["lease_ms"].is_nil());
@@ -277,17 +346,31 @@ impl Perform for ExternalClient {
         // Without an answer, the node of the previous operation must not be recorded.
         self.node = None;
         self.started_late = false;
+        if self.uses == Uses::Nothing {
+            self.uses = Uses::Data;
+            if self.is_kept() && self.running.is_none() {
+                self.take_over();
+            }
+        }
+        if op.f == *"acquire" {
+            self.uses = Uses::Locks;
+        }
         // Stalls and loss reports concern a whole process. A generator program may use locks unannounced.
         if op.f == *"acquire" && std::mem::take(&mut self.may_share) {
             self.greeting.value["shared"] = false.into();
             self.running.take_if(|running| matches!(running, Running::Shared(_)));
         }
-        let starting = self.running.as_ref().is_none_or(|running| !running.is_ready()).then(Instant::now);
+        let is_ready = !self.owes_answer && self.running.as_ref().is_some_and(Running::is_ready);
+        let starting = (!is_ready).then(Instant::now);
         let programs = Arc::clone(&self.programs);
         let (op_timeout, patience) = (self.op_timeout, self.op_timeout.mul_f64(HANGING_SHARE));
+        if let Err(error) = self.discard_late_answer(patience).await {
+            return error.into_outcome(false);
+        }
         if let Err(error) = self.ready().await {
             return error.into_outcome(false);
         }
+        let kept_as = self.is_kept().then_some(self.greeting.process);
         let running = self.running.as_mut().expect("the program is ready");
         let startup = starting.map_or(Duration::ZERO, |since| since.elapsed());
         if !programs.supports(&op.f) {
@@ -299,16 +382,18 @@ impl Perform for ExternalClient {
         // A call that has only the rest of a timeout after a slow start must not count as one that hangs.
         self.started_late = startup > op_timeout.saturating_sub(patience);
         let sent = Instant::now();
+        if matches!(running, Running::Alone(process) if process.handle.has_lost(op)) {
+            return lock_lost().into_outcome(false);
+        }
+        self.owes_answer = true;
         let answer = match running {
-            Running::Alone(process) if process.handle.has_lost(op) => {
-                return lock_lost().into_outcome(false);
-            }
-            Running::Alone(process) => ask_alone(process, &programs, op).await,
+            Running::Alone(process) => ask_alone(process, &programs, op, kept_as).await,
             Running::Shared(session) => {
-                session.send(&op.f, programs.rules.argument(op));
+                session.send(&op.f, programs.rules.argument(op), kept_as);
                 session.answer().await
             }
         };
+        self.owes_answer = false;
         let answer = match answer {
             Ok(answer) => answer,
             Err(reason) => {

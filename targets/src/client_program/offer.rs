@@ -11,6 +11,8 @@ pub(super) struct Offer {
     pub(super) operations: Option<Vec<String>>,
     /// The number of clients that one process can serve at once.
     pub(super) concurrency: usize,
+    /// Whether its library reconnects by itself, if it says so.
+    pub(super) reconnects: Option<bool>,
 }
 
 impl Offer {
@@ -23,7 +25,13 @@ impl Offer {
             Value::Nil => Some(1),
             given => given.as_int().and_then(|count| usize::try_from(count).ok()).filter(|count| *count > 0),
         };
+        let reconnects = match value["reconnects"] {
+            Value::Nil => None,
+            Value::Bool(declared) => Some(declared),
+            _ => return Err("`reconnects` in the answer to `hello` must be true or false".to_owned()),
+        };
         Ok(Offer {
+            reconnects,
             concurrency: concurrency
                 .ok_or("`concurrency` in the answer to `hello` must be a positive integer")?,
             operations: strings(&value, "operations")?,

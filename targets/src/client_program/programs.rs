@@ -15,6 +15,7 @@ use super::broken_rule::BrokenRule;
 use super::completion::Rules;
 use super::greeting::Secrets;
 use super::handle::{Cause, EventSink, ProgramHandle};
+use super::kept::Kept;
 use super::shared::Pool;
 
 /// The number of recent latencies from which the duration of an operation is estimated.
@@ -61,7 +62,7 @@ impl Hit {
     fn of(program: &Arc<ProgramHandle>) -> Option<Self> {
         Some(Hit {
             program: Arc::clone(program),
-            process: program.process,
+            process: program.process(),
             pid: program.pid()?,
             operation: program.operation().map(|f| f.to_string()),
             holds_lock: program.holds_lock(),
@@ -105,6 +106,9 @@ pub struct Programs {
     /// `None` if each client needs a process of its own.
     pub(super) pool: Option<Pool>,
     pub(super) operations: OnceLock<Vec<String>>,
+    /// What the first answer to `hello` has declared, if anything.
+    pub(super) reconnects: OnceLock<Option<bool>>,
+    pub(super) kept: Kept,
     pub(super) secrets: Secrets,
     pub(crate) rules: Rules,
     seed: u64,
@@ -315,7 +319,7 @@ impl Programs {
 
     fn last_stopped(&self, process: Process) -> Option<Instant> {
         let state = self.state();
-        let own = state.ready.iter().filter(|program| Some(program.process) == process.number());
+        let own = state.ready.iter().filter(|program| Some(program.process()) == process.number());
         own.filter_map(|program| program.last_stopped()).max()
     }
 

@@ -32,6 +32,9 @@ struct Request<'a, V> {
     client: u64,
     f: &'a str,
     value: V,
+    /// The process of a client that is kept.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    process: Option<u32>,
 }
 
 /// The shared processes of a run, by command and working directory.
@@ -76,12 +79,18 @@ struct Waiter {
 }
 
 impl State {
-    fn push(&mut self, client: u64, f: &str, value: impl Serialize) -> Result<u64, String> {
+    fn push(
+        &mut self,
+        client: u64,
+        f: &str,
+        value: impl Serialize,
+        process: Option<u32>,
+    ) -> Result<u64, String> {
         if let Some(reason) = &self.closed {
             return Err(reason.clone());
         }
         self.last_id += 1;
-        let line = serde_json::to_vec(&Request { id: self.last_id, client, f, value });
+        let line = serde_json::to_vec(&Request { id: self.last_id, client, f, value, process });
         self.unsent.append(&mut line.map_err(|error| error.to_string())?);
         self.unsent.push(b'\n');
         Ok(self.last_id)
@@ -171,9 +180,10 @@ impl Session {
     }
 
     /// Queues a request. If that fails, so does [`Session::answer`].
-    pub(super) fn send(&mut self, f: &str, value: impl Serialize) {
+    pub(super) fn send(&mut self, f: &str, value: impl Serialize, process: Option<u32>) {
         let mut state = lock(&self.shared.state);
-        self.asked = state.push(self.client, f, value).ok().map(|id| (id, state.expect(id, f != "hello")));
+        self.asked =
+            state.push(self.client, f, value, process).ok().map(|id| (id, state.expect(id, f != "hello")));
         self.shared.has_requests.notify_one();
     }
 
@@ -199,7 +209,7 @@ impl Drop for Session {
         {
             state.abandoned.insert(*id);
         }
-        if let Ok(id) = state.push(self.client, "goodbye", ()) {
+        if let Ok(id) = state.push(self.client, "goodbye", (), None) {
             state.leaving.insert(id, Instant::now());
             self.shared.has_requests.notify_one();
         }

@@ -19,6 +19,6 @@ pub(crate) mod shell;
 mod values;
 
 pub use args::LoginArgs;
-pub(crate) use args::RunArgs;
+pub(crate) use args::{DEFAULT_RATE, RunArgs};
 pub use quantities::{Concurrency, duration};
 pub use resilience::Resilience;

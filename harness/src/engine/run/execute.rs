@@ -1,11 +1,11 @@
 //! Executes the phases of a run, from deployment to teardown.
 
+mod before_load;
 mod settling;
 mod start;
 
 use std::cell::{Cell, OnceCell};
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::OptionFuture;
 use machines::backend::{Environment, Links, TeardownError};
@@ -27,6 +27,7 @@ use tokio::task::{JoinSet, LocalSet};
 use workloads::generator::per_second;
 use workloads::{Generator, GeneratorExt};
 
+use super::backlog::HeldBack;
 use super::cpu_usage::Stopwatch;
 pub use super::failure::ExecuteError;
 use super::final_reads::FinalPhase;
@@ -44,9 +45,9 @@ use super::releases::{SharedLoad, UntilReleased};
 use super::resilience::Resilient;
 use super::servers::ServerLog;
 use super::settle::Settled;
-use super::setup::SetUp;
 use super::shared::SharedServers;
-use super::{monitor, proxied, support};
+use super::witness::Witness;
+use super::{monitor, parts, proxied, support};
 use crate::engine::patience::{Controls, Patience};
 use crate::engine::plan::Plan;
 use crate::engine::workload_file::Generators;
@@ -97,6 +98,7 @@ pub(crate) fn execute(
     };
     let programs = program::registry(plan, recorder, jobs.as_deref());
     let runner = runner.with_programs(Arc::clone(&programs)).taking_turns(plan.takes_turns);
+    let runner = runner.with_parts(parts::of(plan, &patience, recorder));
     let runner = Arc::new(runner.with_partitioned_clients(plan.partitioned_clients));
     progress.watch(Arc::clone(recorder), Arc::clone(&runner));
 
@@ -124,10 +126,12 @@ pub(crate) fn execute(
     let monitor = fault_runtime.spawn(monitor::watch(Arc::clone(&cluster), Arc::clone(recorder)));
     let versions = fault_runtime.spawn(Arc::clone(&servers).watch());
     let result = load_runtime.map_err(ExecuteError::from).and_then(|load| {
-        LocalSet::new().block_on(
-            load.as_ref().unwrap_or(fault_runtime),
-            phases.supervise(fault_runtime.handle(), interrupt),
-        )
+        let supervised = async {
+            let result = phases.supervise(fault_runtime.handle(), interrupt).await;
+            phases.programs.stop_keeping();
+            result
+        };
+        LocalSet::new().block_on(load.as_ref().unwrap_or(fault_runtime), supervised)
     });
     monitor.abort();
     if plan.backend.kind().capabilities().is_attached() {
@@ -350,13 +354,15 @@ impl Phases<'_> {
 
         let mut load = self.start_load();
         load.wake = Arc::clone(&generators.answered);
+        load.parts = self.runner.parts.settings.is_some().then(|| Arc::clone(&self.runner.parts));
         let workload = &self.plan.workload;
 
-        if let Some(operations) = generators.setup(workload.setup_generator(&workload_options)) {
-            self.set_up(&mut load, operations).await?;
-            if self.interrupt.is_raised() {
-                return Ok(());
-            }
+        let direct = proxied::through(self.proxy, self.plan.concurrency, Arc::new(self.clients()));
+        let mut witness = Witness::start(self.plan, &self.programs, direct, Arc::clone(&load.failures));
+        let set_up = generators.setup(workload.setup_generator(&workload_options));
+        let first_delivery = self.prepare_load(&mut load, set_up).await?;
+        if self.interrupt.is_raised() {
+            return Ok(());
         }
 
         generators.verify().await.map_err(ExecuteError::Generator)?;
@@ -401,6 +407,7 @@ impl Phases<'_> {
 
         generators.verify().await.map_err(ExecuteError::Generator)?;
         self.phase(phase::RECOVERY);
+        let healed_at = self.recorder.now();
         generators.begin_recovery();
         let healed = Healed {
             plan: self.plan,
@@ -417,6 +424,9 @@ impl Phases<'_> {
                 && self.runner.are_all_down().await,
         };
         let recovered = healed.recover(&mut load, generator, blocking, &unhealed).await?;
+        if let Some(witness) = witness.as_mut().filter(|_| recovered) {
+            witness.note_recovery();
+        }
         if recovered && workload.stores_data() {
             self.settle(&settled, &unhealed.lost).await;
         }
@@ -442,10 +452,18 @@ impl Phases<'_> {
                 programs: &self.programs,
                 jobs: self.jobs.map(Arc::as_ref),
                 nodes: serving.iter().chain(others).map(|node| (node.as_str(), is_damaged(node))).collect(),
+                healed_at,
                 is_recovered: recovered,
+                first_delivery,
+                fault_runtime,
                 is_shared: self.shared.is_some(),
             };
             finals.run(&mut load, reads).await?;
+        }
+        if let Some(witness) = witness.filter(|_| !self.interrupt.is_raised())
+            && let Some(warning) = witness.warning().await
+        {
+            self.progress.warn(self.recorder, warning);
         }
         if !self.interrupt.is_raised() {
             let is_healthy = recovered && unhealed.lost.is_empty();
@@ -477,14 +495,6 @@ impl Phases<'_> {
         Ok(())
     }
 
-    async fn set_up(&self, load: &mut Load, operations: Box<dyn Generator>) -> Result<(), ExecuteError> {
-        self.phase(phase::SETUP);
-        let mut setup = SetUp::new(operations, self.plan.workload.operations(), self.plan.recovery_limit);
-        let interval = if self.plan.rate > 0.0 { per_second(self.plan.rate) } else { Duration::ZERO };
-        load.run(&mut (&mut setup).delay(interval), None, self.interrupt).await?;
-        setup.finish().map_err(ExecuteError::Setup)
-    }
-
     async fn load_under_faults(
         &self,
         load: &mut Load,
@@ -494,13 +504,14 @@ impl Phases<'_> {
     ) -> Result<(), ExecuteError> {
         let stopwatch = (!self.plan.backend.kind().has_virtual_time()).then(Stopwatch::start);
         let began = self.recorder.now();
-        let status = Arc::new(LoadStatus::new(pacing::of(self.plan), began));
+        let status = Arc::new(LoadStatus::new(pacing::of(self.plan, &self.runner.parts), began));
         let (stop, stopped) = watch::channel(false);
         let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
         let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
         let end = began + self.plan.time_limit.as_nanos() as u64;
-        let mut generator =
-            UnderFaults::new(generator, status, end, self.plan, self.jobs.cloned(), self.patience);
+        let parts = Arc::clone(&self.runner.parts);
+        let generator = HeldBack::new(generator, self.plan, &parts);
+        let mut generator = UnderFaults::new(generator, status, end, self.plan, parts, self.patience);
         let mut until_released = UntilReleased::new(&mut generator, &*self.plan.workload, blocking);
         let loaded =
             load.run(&mut until_released, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;

@@ -6,11 +6,14 @@
 
 mod arrivals;
 mod deliveries;
+mod fresh;
 mod jobs;
 mod queue;
 mod round;
+mod workers;
 
 use std::cell::LazyCell;
+use std::sync::Arc;
 use std::time::Duration;
 
 use checkers::internal::{Facts, Stake, Standing, UndoneBy};
@@ -21,10 +24,13 @@ use results::headline::anomaly;
 use results::internal::{Awaited, FinalWaitEvent};
 use results::nemesis::events::{SettleEvent, StrictString};
 use targets::clients::external::Programs;
+use tokio::runtime::Handle;
 use workloads::{Capability, Generator};
 
+use super::first_delivery::BeforeLoad;
 use super::jobs::JobReports;
 use super::load::{Load, LoadError};
+use super::parts;
 use super::progress::Progress;
 use super::rate::Rate;
 use crate::engine::patience::Patience;
@@ -32,6 +38,7 @@ use crate::engine::plan::Plan;
 use crate::faults::FaultRunner;
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
+use fresh::FreshElements;
 use round::Readers;
 
 /// The time limit for the workload's final phase, and for each repetition of its reads.
@@ -54,13 +61,18 @@ pub(super) struct FinalPhase<'a> {
     pub(super) interrupt: &'a Interrupt,
     pub(super) patience: &'a Patience,
     pub(super) rate: Rate,
-    pub(super) runner: &'a FaultRunner,
+    pub(super) runner: &'a Arc<FaultRunner>,
+    pub(super) fault_runtime: &'a Handle,
     pub(super) programs: &'a Programs,
     pub(super) jobs: Option<&'a JobReports>,
     /// The name of each node, and whether a fault damaged its files. Such a node need not answer. Those that serve
     /// clients come first.
     pub(super) nodes: Vec<(&'a str, bool)>,
+    /// When all faults were healed.
+    pub(super) healed_at: u64,
     pub(super) is_recovered: bool,
+    /// `None` unless the system delivers later.
+    pub(super) first_delivery: Option<BeforeLoad>,
     /// Whether the servers existed before the run. One that no client uses may be down.
     pub(super) is_shared: bool,
 }
@@ -74,7 +86,10 @@ impl FinalPhase<'_> {
             Some(reports) => self.await_jobs(load, reports, &checkers).await?,
             None => self.await_deliveries(load).await?,
         };
-        let wait = of_work.or(of_reads);
+        let mut wait = of_work.or(of_reads);
+        if let Some(wait) = &mut wait {
+            wait.lacks_delivery |= self.first_delivery.is_some_and(|before| !before.has_delivered);
+        }
         if self.interrupt.is_raised() {
             return Ok(());
         }
@@ -104,6 +119,10 @@ impl FinalPhase<'_> {
             self.perform(load, operations).await?;
             return Ok(None);
         }
+        let mut fresh = FreshElements::of(self);
+        if let Some(fresh) = &mut fresh {
+            fresh.send_if_due(self, load).await?;
+        }
         let mut readers = Readers::default();
         self.perform(load, readers.observe(operations, self.plan.serving_nodes())).await?;
         if readers.is_empty() {
@@ -113,7 +132,10 @@ impl FinalPhase<'_> {
             readers.add_other_nodes(self.plan.serving_nodes(), self.plan.concurrency);
             self.read(load, &mut readers).await?;
         }
-        let wait = self.repeat(load, &mut readers, checkers).await?;
+        let mut wait = self.repeat(load, &mut readers, checkers, &mut fresh).await?;
+        if let Some((wait, fresh)) = wait.as_mut().zip(fresh) {
+            fresh.judge(self, wait);
+        }
         if self.is_recovered && !self.interrupt.is_raised() {
             self.report_silent(&readers);
         }
@@ -138,9 +160,10 @@ impl FinalPhase<'_> {
         Ok((waited >= bound).then_some(wait))
     }
 
-    /// Returns the nodes on which a process is not running, or keeps failing. The system must do without those with damaged files.
+    /// Returns the nodes on which a process is not running, keeps failing or is stuck. The system must do without those with damaged files.
     async fn down(&self) -> Vec<String> {
-        let failing = self.runner.restarts.failing();
+        let mut failing = self.runner.restarts.failing();
+        failing.extend(parts::stuck_workers(self.runner));
         let mut down = Vec::new();
         for &(node, _) in self.nodes.iter().filter(|(_, is_damaged)| !is_damaged && !self.is_shared) {
             let is_stopped = self.cluster.server_state(node).await.is_ok_and(|state| !state.running);
@@ -171,12 +194,15 @@ impl FinalPhase<'_> {
         load: &mut Load,
         readers: &mut Readers,
         checkers: &[Box<dyn Checker>],
+        fresh: &mut Option<FreshElements>,
     ) -> Result<Option<FinalWaitEvent>, LoadError> {
         let began = self.recorder.now();
         let waited = || Duration::from_nanos(self.recorder.now() - began);
         let reach = LazyCell::new(|| self.recorder.history().map_or(u64::MAX, |it| arrivals::reach(&it)));
+        // The reads of a service do not show its workers, of which one may still be starting.
+        let divisor = if parts::has_several_parts(self.plan) { 1 } else { AGREEMENT_DIVISOR };
         let agreement_limit =
-            (self.plan.recovery_limit / AGREEMENT_DIVISOR).saturating_add(self.plan.redelivers_within);
+            (self.plan.recovery_limit / divisor).saturating_add(self.plan.redelivers_within);
         // The times at which the latest round began, the latest with other answers, and the latest with progress.
         let mut read_at = Duration::ZERO;
         let mut changed_at = Duration::ZERO;
@@ -200,8 +226,10 @@ impl FinalPhase<'_> {
                 Some(_) => limit.min(changed_at.saturating_add(agreement_limit)),
             };
             let mut end = quiet_end.min(self.plan.longest_final_wait());
-            if is_silent && read_at >= end && longer_end.is_none() {
-                let more = load.longer_wait(self.patience, Awaited::FinalReads, self.interrupt).await;
+            let has_stopped = self.is_recovered && fresh.as_ref().is_some_and(|it| !it.has_arrived(self));
+            if (is_silent || has_stopped) && read_at >= end && longer_end.is_none() {
+                let awaited = if is_silent { Awaited::FinalReads } else { Awaited::Delivery };
+                let more = load.longer_wait(self.patience, awaited, self.interrupt).await;
                 longer_end = more.map(|more| waited().saturating_add(more));
             }
             end = end.max(longer_end.unwrap_or_default());
@@ -225,6 +253,9 @@ impl FinalPhase<'_> {
                 biased;
                 () = self.interrupt.raised() => break,
                 () = tokio::time::sleep(sleep) => {}
+            }
+            if let Some(fresh) = fresh {
+                fresh.send_if_due(self, load).await?;
             }
             record_event(self.recorder, &SettleEvent { seconds: sleep.as_secs_f64(), missing: None });
             (read_at, pause) = (waited(), MAX_PAUSE.min(pause * 2));

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use machines::interrupt::Interrupt;
 use machines::nodes::Cluster;
-use results::internal::Awaited;
+use results::internal::{Awaited, StuckPart, StuckPartEvent};
 use results::run_results::Recovery;
 use workloads::Generator;
 
 use super::failure::ExecuteError;
 use super::load::Load;
+use super::parts;
 use super::progress::Progress;
 use super::rate::Rate;
 use super::recovery::{UntilServing, WithHolders, is_excused};
@@ -23,6 +24,9 @@ use crate::recorder::Recorder;
 
 /// Enough for the clients to record their errors.
 const WAIT_WITHOUT_SERVERS: Duration = Duration::from_secs(1);
+
+/// New clients get this long, and two timeouts, to show that only the old ones are broken.
+const WAIT_FOR_NEW_CLIENTS: Duration = Duration::from_secs(2);
 
 /// A run whose faults are healed.
 pub(super) struct Healed<'a> {
@@ -40,7 +44,8 @@ pub(super) struct Healed<'a> {
 }
 
 impl Healed<'_> {
-    /// Records and returns whether clients are served again and every part of the system stays up.
+    /// Records and returns whether clients are served again and every part of the system stays up. A worker
+    /// or a library object that is stuck is recorded too, but the final phase can do without it.
     pub(super) async fn recover(
         &self,
         load: &mut Load,
@@ -55,6 +60,10 @@ impl Healed<'_> {
             () = self.interrupt.raised() => return Ok(is_serving),
             unstable = self.lastingly_unstable_node(unhealed, is_serving) => unstable,
         };
+        if self.runner.parts.failure().is_some() {
+            parts::record_failure(self.runner, self.recorder);
+            return Ok(is_serving && unstable.is_none());
+        }
         let failed_upgrade = self.runner.failed_upgrade().await;
         if let Some(event) = &failed_upgrade {
             record_event(self.recorder, event);
@@ -62,7 +71,6 @@ impl Healed<'_> {
         let Some(reason) = failed_upgrade.map(|event| event.reason()).or(unstable) else {
             return Ok(is_serving);
         };
-        // The last `recovery` event counts.
         let seconds = Some(self.recorder.now().saturating_sub(began) as f64 / 1e9);
         record_event(self.recorder, &Recovery { recovered: Some(false), seconds, reason });
         Ok(false)
@@ -136,7 +144,7 @@ impl Healed<'_> {
                 && !self.is_excused(unhealed)
                 && let Some(limit) = load.longer_wait(self.patience, Awaited::Recovery, self.interrupt).await
             {
-                self.run_for(limit, load, &mut until_serving, blocking).await?;
+                self.run_for(limit, load, &mut until_serving, blocking.clone()).await?;
                 is_read_only = self.end_wait(&mut until_serving, began);
             }
         }
@@ -144,6 +152,18 @@ impl Healed<'_> {
             return Ok(false);
         }
         let now = self.recorder.now();
+        let stuck = until_serving.refused();
+        if stuck > 0 && !self.is_dead && !self.is_excused(unhealed) && self.runner.keeps_clients() {
+            load.replace_clients()?;
+            let limit = WAIT_FOR_NEW_CLIENTS + 2 * self.plan.op_timeout;
+            self.run_for(limit, load, &mut until_serving, blocking).await?;
+            if until_serving.served_at().is_some() {
+                let seconds = now.saturating_sub(began) as f64 / 1e9;
+                let part = StuckPart::Clients { stuck, all: clients };
+                parts::record_stuck(&StuckPartEvent { part, since: began, seconds }, self.recorder);
+                return Ok(true);
+            }
+        }
         let down = self.describe_damaged(lost).await;
         let served_at = until_serving.served_at().map(|_| began + until_serving.unavailable_for());
         let (recovered, at, reason) = match served_at.filter(|_| !is_read_only) {

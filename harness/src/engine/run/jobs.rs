@@ -5,13 +5,14 @@
 
 pub(super) mod reference;
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use checkers::Value;
 use checkers::internal::{JobEvent, JobState};
 use machines::nodes::Cluster;
 use results::nemesis::events::{BrokenRuleEvent, WarningEvent};
@@ -22,7 +23,8 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use workloads::Capability;
+use workloads::generator::repeat;
+use workloads::{Capability, Generator, GeneratorExt, Op, Thread};
 
 use super::broken_rules::{BrokenRules, event_of};
 use crate::engine::plan::Plan;
@@ -41,8 +43,21 @@ const MAX_LINE_BYTES: u64 = 1 << 20;
 const MAX_QUOTED_CHARS: usize = 64;
 /// The pause after a failed `accept`, which usually means that the process is out of files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// A job that has ended more often than this repeats for ever, which is no progress.
+const MAX_REPEATS: u32 = 5;
 /// Any port will do to ask the kernel for a route.
 const DISCARD_PORT: u16 = 9;
+
+/// The optional operations that list jobs.
+pub(super) const PENDING: &str = "pending";
+pub(super) const EFFECTS: &str = "effects";
+const LISTING_TRIES: u64 = 3;
+
+/// Returns the tries at one of these operations.
+pub(super) fn listing(f: &'static str) -> impl Generator {
+    let tries = repeat(Op::new(f, Value::Nil)).on_threads(|thread| thread == Thread::Client(0));
+    tries.limit(LISTING_TRIES).until_ok()
+}
 
 /// Where the workers of one node report.
 struct Inbox {
@@ -68,10 +83,11 @@ pub(super) struct JobReports {
 struct State {
     open: usize,
     started: HashSet<i64>,
-    skipped: HashSet<i64>,
+    /// How often each job was done or skipped.
+    endings: HashMap<i64, u32>,
     /// The jobs whose latest report is that of an interrupted attempt.
     interrupted: HashSet<i64>,
-    /// When a job was last done, or first started or skipped. A job that fails again and again is no progress.
+    /// When a job was last ended, or first started. A job that fails again and again is no progress.
     progress_at: u64,
     has_warned: bool,
 }
@@ -169,11 +185,13 @@ impl JobReports {
         let event = |state| JobEvent { job, attempt, node: node.clone(), state };
         let began = self.recorder.now();
         self.record(&event(JobState::Started));
+        runner.parts.work().begin_attempt(&node, began);
         // A library may acknowledge a job a moment after its start, so a fault waits for the middle of the job.
         sleep(self.duration).await;
         let was_held = runner.jobs.pass(JobPoint::Start, &node, job).await;
         let closing = timeout(if was_held { CLOSING_TIME } else { Duration::ZERO }, worker.fill_buf());
         if closing.await.is_ok_and(|read| !read.is_ok_and(|bytes| !bytes.is_empty())) {
+            runner.parts.work().end_attempt(&node);
             return self.record(&event(JobState::Aborted));
         }
         let _ = worker.write_all(b"ok\n").await;
@@ -190,6 +208,10 @@ impl JobReports {
             }
         };
         self.record(&event(state));
+        runner.parts.work().end_attempt(&node);
+        if matches!(state, JobState::Done | JobState::Skipped) {
+            runner.parts.work().finish_job(&node, job, began, self.recorder.now());
+        }
         if state == JobState::Done {
             runner.restarts.note_work(&node);
         }
@@ -222,8 +244,11 @@ impl JobReports {
         let is_progress = match event.state {
             JobState::Started => state.started.insert(event.job),
             // A repeat shows that the workers have a backlog.
-            JobState::Done => true,
-            JobState::Skipped => state.skipped.insert(event.job),
+            JobState::Done | JobState::Skipped => {
+                let endings = state.endings.entry(event.job).or_default();
+                *endings = endings.saturating_add(1);
+                *endings <= MAX_REPEATS
+            }
             JobState::Failed | JobState::Died | JobState::Aborted => false,
         };
         match event.state {

@@ -23,6 +23,7 @@ use workloads::internal::Outcome;
 use workloads::{Client, Context, Generator, Next, Op, Thread};
 
 use crate::engine::patience::Patience;
+use crate::faults::runner::parts::Parts;
 use crate::recorder::{Recorder, RecorderError};
 pub(crate) use answers::compared;
 
@@ -89,12 +90,19 @@ pub struct Load {
     outstanding: usize,
     /// Makes the loop poll its generator again.
     pub(super) wake: Arc<Notify>,
+    /// Gets the events of all phases.
+    pub(super) parts: Option<Arc<Parts>>,
+    /// Signals each operation that the system did not serve.
+    pub(super) failures: Arc<Notify>,
+    /// Counts how often all clients were replaced.
+    generation: u32,
 }
 
 struct Call {
     process: Process,
     /// The index of the node that the thread's client belongs to.
     home: usize,
+    generation: u32,
     op: Op,
     timeout: Duration,
 }
@@ -147,6 +155,7 @@ impl Load {
                 recorder: Arc::clone(&recorder),
                 programs: Arc::clone(&programs),
                 client: None,
+                generation: 0,
                 refusals: 0,
             };
             let serve = worker.serve(inbox, done.clone());
@@ -164,6 +173,9 @@ impl Load {
             paused: BTreeSet::new(),
             outstanding: 0,
             wake: Arc::default(),
+            parts: None,
+            failures: Arc::default(),
+            generation: 0,
             threads,
             options,
             recorder,
@@ -248,10 +260,12 @@ impl Load {
         let process = self.processes[t as usize];
         let event = Event::new(0, process, EventType::Invoke, op.f.clone(), op.value.clone());
         let event = self.recorder.record(event);
+        self.note_work(t, &event);
         generator.update(thread, &event);
         self.outstanding += 1;
+        let home = self.homes[t as usize];
         self.workers[t as usize]
-            .send(Call { process, home: self.homes[t as usize], op, timeout: self.options.op_timeout })
+            .send(Call { process, home, generation: self.generation, op, timeout: self.options.op_timeout })
             .map_err(|_| LoadError::WorkerLost)
     }
 
@@ -289,6 +303,10 @@ impl Load {
         let Completion { thread, event, pause } = completion;
         self.outstanding -= 1;
         let id = Thread::Client(thread);
+        self.note_work(thread, &event);
+        if backoff::is_refusal(&event) {
+            self.failures.notify_one();
+        }
         generator.update(id, &event);
         if event.event_type == EventType::Info {
             // The operation may still take effect, so the thread continues as a new process.
@@ -299,6 +317,19 @@ impl Load {
             None => self.free.push_back(id),
         }
         Ok(())
+    }
+
+    fn note_work(&self, thread: u32, event: &Event) {
+        if let Some(parts) = &self.parts {
+            parts.work().note(thread, event);
+        }
+    }
+
+    /// Gives each idle thread a new client, also of a program that reconnects.
+    pub(super) fn replace_clients(&mut self) -> Result<(), LoadError> {
+        self.programs.stop_keeping();
+        self.generation += 1;
+        (0..self.options.concurrency).try_for_each(|thread| self.replace_process(thread))
     }
 
     fn replace_process(&mut self, thread: u32) -> Result<(), LoadError> {
@@ -351,6 +382,7 @@ struct Worker {
     recorder: Arc<Recorder>,
     programs: Arc<Programs>,
     client: Option<Box<dyn Client>>,
+    generation: u32,
     /// The number of operations in a row whose connection was refused.
     refusals: u32,
 }
@@ -362,8 +394,10 @@ impl Worker {
         done: mpsc::UnboundedSender<Completion>,
     ) {
         while let Some(call) = calls.recv().await {
-            if call.home != self.home {
-                (self.home, self.client) = (call.home, None);
+            if call.home != self.home || call.generation != self.generation {
+                self.home = call.home;
+                self.generation = call.generation;
+                self.client = None;
             }
             let f = call.op.f.clone();
             let began = serving::simulator::is_active().then(Instant::now);
@@ -386,7 +420,7 @@ impl Worker {
             };
             if event_type == EventType::Info {
                 // The next process needs a new connection, because this one may still deliver a late
-                // answer.
+                // answer. A program whose library reconnects hands its client on to that process.
                 self.client = None;
             }
             let extra = cause.zip(error).map(|(cause, error)| cause.with_error(error));

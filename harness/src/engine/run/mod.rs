@@ -8,8 +8,12 @@
 //! | `support` | adapts the workload to the operations of a client program |
 //! | `resilience` | retries, hedging and load shedding around the clients |
 //! | `setup` | the operations before the load |
+//! | `first_delivery` | waits until a service has delivered an element before the load |
 //! | `deploy` | reports how the cluster started |
 //! | `pacing` | reports progress to the nemesis and ends the load |
+//! | `backlog` | holds the load back for workers |
+//! | `parts` | says which parts must work again after each fault |
+//! | `witness` | notices a library object that stays broken |
 //! | `proof` | ends the run when a violation is proven |
 //! | [`cpu_usage`] | measures the CPU time of the harness |
 //! | `rate` | applies `--rate` after the load |
@@ -27,6 +31,7 @@
 //! | `context` | collects the commit, pipeline and suite |
 //! | [`progress`] | the progress display |
 
+mod backlog;
 pub(crate) mod broken_rules;
 pub(crate) mod context;
 pub mod cpu_usage;
@@ -34,12 +39,14 @@ mod deploy;
 pub mod execute;
 mod failure;
 mod final_reads;
+mod first_delivery;
 mod healed;
 mod jobs;
 pub mod load;
 pub mod monitor;
 pub(crate) mod opener;
 mod pacing;
+mod parts;
 pub(crate) mod program;
 pub mod progress;
 pub(crate) mod proof;
@@ -54,6 +61,7 @@ pub(crate) mod setup;
 pub(crate) mod shared;
 pub(crate) mod stop;
 pub(crate) mod support;
+mod witness;
 
 pub use execute::ExecuteError;
 pub(crate) use execute::execute;

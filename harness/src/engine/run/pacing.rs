@@ -13,9 +13,10 @@ use serde_json::json;
 use workloads::internal::ErrorCause;
 use workloads::{Context, Generator, Next, Thread};
 
-use super::jobs::JobReports;
+use super::backlog;
 use crate::engine::patience::Patience;
 use crate::engine::plan::Plan;
+use crate::faults::runner::parts::Parts;
 use crate::faults::runner::{self, Delays, LoadStatus, Pacing};
 use crate::faults::{FaultRunner, Schedule};
 use crate::recorder::Recorder;
@@ -24,20 +25,16 @@ use crate::recorder::Recorder;
 pub(crate) const ACTUAL_SCHEDULE: &str = "schedule-actual.json";
 /// How often an idle load checks whether it may end after the time limit, in nanoseconds.
 const POLL_INTERVAL: u64 = 20_000_000;
-/// The load lasts at least this many nanoseconds past the first job, in which the nemesis can ask for more.
-const AFTER_FIRST_JOB: u64 = 1_000_000_000;
-/// The longest extension of a load whose workers are still starting.
-const MAX_JOB_WAIT: Duration = Duration::from_secs(20);
 /// The shortest wait or extension that is reported, in seconds.
 const MIN_REPORTED_SECONDS: f64 = 0.5;
 
 /// Returns the pacing settings for a plan.
-pub(super) fn of(plan: &Plan) -> Pacing {
+pub(super) fn of(plan: &Plan, parts: &Parts) -> Pacing {
     let classes = plan.fault_classes.iter().map(ToString::to_string);
     Pacing {
         time_limit: plan.time_limit,
         recovery_limit: plan.recovery_limit,
-        rate: plan.rate,
+        rate: if backlog::is_followed(plan, parts) { backlog::SLOW_RATE } else { plan.rate },
         required: classes.chain(plan.fault_kinds.iter().cloned()).collect(),
         requires_every_step: plan.fault_timing.interval.is_none(),
         limits_downtime: plan.fault_timing.limits_downtime,
@@ -61,10 +58,7 @@ pub(super) struct UnderFaults<G> {
     invoked_at: BTreeMap<Thread, u64>,
     rules: ProgressRules,
     may_block: bool,
-    /// How far the wait for the first job may move `end`.
-    latest_end: u64,
-    /// No success counts before the first job has started, because workers may still be starting.
-    jobs: Option<Arc<JobReports>>,
+    parts: Arc<Parts>,
     /// Raised when a hunt has no time for more load.
     early_end: Interrupt,
 }
@@ -75,7 +69,7 @@ impl<G: Generator> UnderFaults<G> {
         status: Arc<LoadStatus>,
         end: u64,
         plan: &Plan,
-        jobs: Option<Arc<JobReports>>,
+        parts: Arc<Parts>,
         patience: &Patience,
     ) -> Self {
         UnderFaults {
@@ -89,9 +83,8 @@ impl<G: Generator> UnderFaults<G> {
             invoked_at: BTreeMap::new(),
             rules: plan.progress(),
             may_block: plan.has_client_program() && plan.workload.takes_turns(),
-            jobs: jobs.filter(|_| !plan.schedule.steps.is_empty()),
+            parts,
             early_end: patience.load_end.clone(),
-            latest_end: end.saturating_add(plan.recovery_limit.min(MAX_JOB_WAIT).as_nanos() as u64),
         }
     }
 
@@ -132,14 +125,14 @@ impl<G: Generator> Generator for UnderFaults<G> {
                 self.invoked_at.insert(thread, event.time);
                 self.rules.observe(event.f.as_str());
             }
-            EventType::Ok if self.jobs.as_ref().is_some_and(|jobs| !jobs.has_any()) => {
-                self.end = self.end.max(event.time + AFTER_FIRST_JOB).min(self.latest_end);
-            }
             EventType::Ok if self.rules.is_progress(event.f.as_str(), || &event.value) => {
                 // An acquire that waits in a queue is granted long after it was sent.
                 let has_waited = self.may_block && event.f == *"acquire";
                 let invoked = self.invoked_at.get(&thread).copied().unwrap_or_default();
                 self.status.note_success(if has_waited { event.time } else { invoked });
+                if let Some(node) = &event.node {
+                    self.parts.work().note_change(node.as_str(), invoked);
+                }
             }
             EventType::Fail if event.f == *"acquire" && ErrorCause::is_contention(event) => {
                 self.status.note_refusal()

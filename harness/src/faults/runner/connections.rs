@@ -25,9 +25,6 @@ use rules::{Cut, Degradation};
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// A fault waits at least this long for traffic, because clients pause after the errors of earlier faults.
 const MIN_WAIT: Duration = Duration::from_secs(2);
-const NO_TRAFFIC: &str =
-    "it affected no client traffic; select servers that clients use, or raise --rate or --fault-interval";
-
 pub(super) struct ConnectionFaults {
     proxy: Arc<Proxy>,
     links: Arc<dyn Links>,
@@ -103,7 +100,7 @@ impl ConnectionFaults {
                 return Injection::Installed(self.evidence(&effects, &between_roles));
             }
             if is_over {
-                return Injection::Skipped(NO_TRAFFIC.to_owned());
+                return Injection::MetNoTraffic;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

@@ -11,8 +11,9 @@ use tokio::task::{JoinError, JoinSet};
 use super::FaultRunner;
 use super::events::record_event;
 use super::load::{Delays, LoadStatus};
-use super::outcome::Injection;
+use super::outcome::{Injection, StepEnd};
 use super::pacer::Pacer;
+use super::parts::BetweenFaults;
 use crate::faults::schedule::Step;
 
 /// How often the pacer is updated with the clients' progress.
@@ -40,7 +41,9 @@ impl FaultRunner {
         let mut delays = Delays { steps_planned: steps.len(), ..Delays::default() };
         let mut pacer = Pacer::new(steps, load.map(|load| load.pacing.clone()));
         let mut running = RunningSteps::default();
+        let mut parts = BetweenFaults::default();
         while !*stop.borrow() && stop.has_changed().is_ok() {
+            pacer.observe_parts(parts.poll(self, pacer.calm(elapsed()), stop).await);
             let now = elapsed();
             pacer.observe(now, load.and_then(LoadStatus::served));
             if load.is_some_and(|load| load.has_refused.swap(false, Relaxed)) {
@@ -48,6 +51,7 @@ impl FaultRunner {
             }
             while let Some((step, waited)) = pacer.start_next(now) {
                 delays.steps_begun += 1;
+                parts.note_start(self, &step);
                 self.begun().push(Step { at_ms: now.as_millis() as u64, optional: false, ..step.clone() });
                 running.start(self, step, waited);
             }
@@ -67,7 +71,10 @@ impl FaultRunner {
             let until_due = pacer.next_due().filter(|due| *due > now).map(|due| due - now);
             tokio::select! {
                 biased;
-                Some((id, took_effect)) = running.next_ended(self) => pacer.ended(id, elapsed(), took_effect),
+                Some((id, end)) = running.next_ended(self) => {
+                    pacer.ended(id, elapsed(), end);
+                    parts.note_healing(self.recorder.now());
+                }
                 () = tokio::time::sleep(until_due.map_or(TICK, |time| time.min(TICK))) => {}
             }
         }
@@ -75,9 +82,11 @@ impl FaultRunner {
         delays.slowest_recovery_seconds = pacer.slowest_recovery().as_secs_f64();
         let waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
         running.stop(|_| true);
-        while let Some((id, took_effect)) = running.next_ended(self).await {
-            pacer.ended(id, elapsed(), took_effect);
+        while let Some((id, end)) = running.next_ended(self).await {
+            pacer.ended(id, elapsed(), end);
         }
+        parts.finish().await;
+        delays.steps_planned += pacer.redrawn();
         if let Some(wait) = waiting {
             for step in pacer.never_begun() {
                 let reason = format!("the load ended while it waited for {wait}");
@@ -91,7 +100,7 @@ impl FaultRunner {
 /// The tasks of the steps that have begun.
 #[derive(Default)]
 struct RunningSteps {
-    tasks: JoinSet<bool>,
+    tasks: JoinSet<StepEnd>,
     /// For each task, the id of its step and the signal to heal now.
     steps: Vec<(tokio::task::Id, u64, watch::Sender<bool>)>,
     panic: Option<JoinError>,
@@ -104,8 +113,8 @@ impl RunningSteps {
         let task = self.tasks.spawn(async move {
             tokio::select! {
                 biased;
-                () = runner.frozen.raised() => false,
-                took_effect = runner.run_step(step, waited, stopped) => took_effect,
+                () = runner.frozen.raised() => StepEnd::WithoutEffect,
+                end = runner.run_step(step, waited, stopped) => end,
             }
         });
         self.steps.push((task.id(), id, stop));
@@ -117,16 +126,16 @@ impl RunningSteps {
         }
     }
 
-    /// Waits for a step to end and returns its id and whether it took effect. Returns `None` if no step
+    /// Waits for a step to end and returns its id and how it ended. Returns `None` if no step
     /// is running.
-    async fn next_ended(&mut self, runner: &FaultRunner) -> Option<(u64, bool)> {
-        let (task, took_effect) = self.tasks.join_next_with_id().await?.unwrap_or_else(|error| {
+    async fn next_ended(&mut self, runner: &FaultRunner) -> Option<(u64, StepEnd)> {
+        let (task, end) = self.tasks.join_next_with_id().await?.unwrap_or_else(|error| {
             tracing::error!(%error, "a step of the schedule failed");
             record_event(&runner.recorder, &StepPanicEvent { error: error.to_string() });
             let task = error.id();
             self.panic.get_or_insert(error);
-            (task, false)
+            (task, StepEnd::WithoutEffect)
         });
-        self.steps.extract_if(.., |(of, ..)| *of == task).next().map(|(_, id, _)| (id, took_effect))
+        self.steps.extract_if(.., |(of, ..)| *of == task).next().map(|(_, id, _)| (id, end))
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::FaultRunner;
+use super::outcome::StepEnd;
 use crate::faults::schedule::Step;
 
 /// The state in which the step has left the server.
@@ -26,7 +27,7 @@ impl FaultRunner {
         let fault = step.fault.clone().on(self.cluster.names().to_vec());
         let step = Step { at_ms: 0, optional: false, fault, ..step };
         self.begun().push(step.clone());
-        if !self.run_step(step, Duration::ZERO, stop).await {
+        if self.run_step(step, Duration::ZERO, stop).await != StepEnd::TookEffect {
             return FirstStart::Untouched;
         }
         if self.are_all_down().await {

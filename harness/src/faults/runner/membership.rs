@@ -96,6 +96,7 @@ impl Members {
                 Injection::Skipped(reason) | Injection::Refused(reason) => {
                     Healing::done(json!({"nothing_to_heal": reason}))
                 }
+                Injection::MetNoTraffic => Healing::done(json!({"nothing_to_heal": true})),
                 Injection::Indeterminate(reason, found) => Healing::indeterminate(&reason, found),
             };
         }

@@ -5,6 +5,17 @@ use results::internal::NotStarted;
 use results::nemesis::events::{EventOutcome, FailureEvidence, StrictString};
 use serde_json::{Value as Json, json};
 
+const NO_TRAFFIC: &str =
+    "it affected no client traffic; select servers that clients use, or raise --rate or --fault-interval";
+
+/// How a step has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum StepEnd {
+    TookEffect,
+    MetNoTraffic,
+    WithoutEffect,
+}
+
 /// The outcome of an injection: installed with evidence, skipped with a reason, or indeterminate with
 /// both.
 #[derive(Clone, Debug, PartialEq)]
@@ -13,12 +24,14 @@ pub(super) enum Injection {
     Skipped(String),
     /// Like `Skipped`, but another attempt would not help.
     Refused(String),
+    /// Like `Skipped`, for a fault on connections that had nothing to act on.
+    MetNoTraffic,
     Indeterminate(String, Json),
 }
 
 impl Injection {
     pub(super) fn is_skipped(&self) -> bool {
-        matches!(self, Injection::Skipped(_) | Injection::Refused(_))
+        matches!(self, Injection::Skipped(_) | Injection::Refused(_) | Injection::MetNoTraffic)
     }
 
     /// Returns the outcome and the evidence to record.
@@ -28,6 +41,7 @@ impl Injection {
             Injection::Skipped(reason) | Injection::Refused(reason) => {
                 (EventOutcome::Skipped, failure(reason, None))
             }
+            Injection::MetNoTraffic => (EventOutcome::Skipped, failure(NO_TRAFFIC.to_owned(), None)),
             Injection::Indeterminate(reason, found) => {
                 (EventOutcome::Indeterminate, failure(reason, Some(found)))
             }

@@ -13,11 +13,14 @@ use std::fmt;
 use std::time::Duration;
 
 use super::failover::{Failover, MIN_PATIENCE};
+use super::outcome::StepEnd;
+use super::parts::Readiness;
 use super::uptime::Uptime;
 use crate::faults::class::FaultClass;
 use crate::faults::fault::Fault;
 use crate::faults::schedule::Step;
 use crate::faults::selector::NodeSelector;
+use crate::faults::trigger::Trigger;
 
 /// The load never lasts more than this beyond its time limit.
 pub(crate) const MAX_EXTENSION: Duration = Duration::from_secs(60);
@@ -53,6 +56,7 @@ pub(super) enum Wait {
     FirstSuccess,
     Healing(FaultClass),
     Service,
+    Parts,
     Uptime,
 }
 
@@ -62,6 +66,7 @@ impl fmt::Display for Wait {
             Wait::FirstSuccess => f.write_str("the first successful write"),
             Wait::Healing(class) => write!(f, "`{class}` to be healed"),
             Wait::Service => f.write_str("the system to become available"),
+            Wait::Parts => f.write_str("every client and worker to work again"),
             Wait::Uptime => f.write_str("uptime to exceed downtime"),
         }
     }
@@ -96,6 +101,10 @@ pub(super) struct Pacer {
     failover: Failover,
     /// When the last required fault was healed for the first time.
     required_healed_at: Option<Duration>,
+    parts: Readiness,
+    /// An id that no step has.
+    unused_id: u64,
+    redrawn: usize,
 }
 
 impl Pacer {
@@ -104,6 +113,7 @@ impl Pacer {
         let pacing = pacing.unwrap_or(Pacing { time_limit: Duration::MAX, ..Pacing::default() });
         steps.retain(|step| Duration::from_millis(step.at_ms) < pacing.time_limit);
         steps.sort_by_key(|step| step.at_ms);
+        let unused_id = steps.iter().map(|step| step.id.saturating_add(1)).max().unwrap_or(0);
         Pacer {
             pacing,
             uptime,
@@ -118,6 +128,9 @@ impl Pacer {
             slowest_recovery: Duration::ZERO,
             failover: Failover::default(),
             required_healed_at: None,
+            parts: Readiness::default(),
+            unused_id,
+            redrawn: 0,
         }
     }
 
@@ -140,6 +153,21 @@ impl Pacer {
     /// Notes a correct rejection. It shows that the system is up, but faults still wait for a success.
     pub(super) fn observe_refusal(&mut self) {
         self.uptime.iter_mut().for_each(Uptime::end_outage);
+    }
+
+    pub(super) fn observe_parts(&mut self, parts: Readiness) {
+        self.parts = parts;
+    }
+
+    /// Returns for how long the next fault can wait, or `None` if a fault is in force. After the last one, the end of
+    /// the run checks the parts.
+    pub(super) fn calm(&self, now: Duration) -> Option<Duration> {
+        let until_due = match self.next_due() {
+            None => Duration::ZERO,
+            Some(due) if self.pacing.requires_every_step => due.saturating_sub(now),
+            Some(_) => Duration::MAX,
+        };
+        self.running.is_empty().then_some(until_due)
     }
 
     /// Returns the step to begin now, if any, and how long it has waited.
@@ -174,7 +202,8 @@ impl Pacer {
         self.pending.front().map(|step| Duration::from_millis(step.at_ms) + self.delay)
     }
 
-    pub(super) fn ended(&mut self, id: u64, now: Duration, took_effect: bool) {
+    pub(super) fn ended(&mut self, id: u64, now: Duration, end: StepEnd) {
+        let took_effect = end == StepEnd::TookEffect;
         let Some(position) = self.running.iter().position(|step| step.id == id) else { return };
         let step = self.running.swap_remove(position);
         let class = step.fault.class();
@@ -187,6 +216,30 @@ impl Pacer {
         } else if !took_effect && now >= self.pacing.time_limit {
             *self.retries.entry(class).or_default() += 1;
         }
+        if end == StepEnd::MetNoTraffic {
+            self.redraw(step);
+        }
+    }
+
+    /// Plans a required fault once more, unless the schedule is explicit or has another step for it. The new id
+    /// gives it other random choices.
+    fn redraw(&mut self, step: Step) {
+        let mut names = self.pacing.required.iter().filter(|name| step.is_named(name));
+        let is_planned = |name: &String| self.pending.iter().chain(&self.running).any(|it| it.is_named(name));
+        if self.pacing.requires_every_step || self.redrawn >= MAX_RETRIES || names.all(is_planned) {
+            return;
+        }
+        // It begins after the others, because one of them may have stopped the traffic.
+        let last_end = self.pending.iter().chain(&self.running).chain([&step]).map(end_ms).max();
+        let at_ms = last_end.unwrap_or_default().saturating_add(1);
+        self.pending.push_back(Step { id: self.unused_id, at_ms, ..step });
+        self.unused_id = self.unused_id.saturating_add(1);
+        self.redrawn += 1;
+    }
+
+    /// Returns the number of steps that were added to the schedule.
+    pub(super) fn redrawn(&self) -> usize {
+        self.redrawn
     }
 
     /// Returns the steps to heal early, because the run's downtime budget is used up or no failover will come.
@@ -211,13 +264,20 @@ impl Pacer {
         else {
             return false;
         };
+        match self.parts {
+            Readiness::Testing => return true,
+            Readiness::Overdue | Readiness::Failed => return false,
+            Readiness::Working | Readiness::Awaited => {}
+        }
         let last_healed = self.healed.values().map(|healed| healed.at).max().unwrap_or_default();
         let unavailable = now.saturating_sub(last_healed.max(uptime.last_success()));
         if self.running.is_empty() && unavailable >= self.pacing.recovery_limit {
             return false;
         }
         // A step that is scheduled to outlast the load is healed when the load ends.
-        let outlasts = |step: &Step| Duration::from_millis(end_ms(step)) > self.pacing.time_limit;
+        let is_redrawn = |step: &Step| step.id >= self.unused_id - self.redrawn as u64;
+        let outlasts =
+            |step: &Step| Duration::from_millis(end_ms(step)) > self.pacing.time_limit && !is_redrawn(step);
         if self.running.iter().any(outlasts) {
             return false;
         }
@@ -290,6 +350,19 @@ impl Pacer {
         self.pacing.limits_downtime && self.uptime.as_ref().is_some_and(|uptime| uptime.is_used_up(load))
     }
 
+    /// Returns whether the step could cure a part that has not been seen to work since the last fault.
+    fn awaits_parts(&self, step: &Step) -> bool {
+        match self.parts {
+            Readiness::Working => false,
+            Readiness::Overdue | Readiness::Testing | Readiness::Failed => true,
+            Readiness::Awaited => {
+                let aims_at_recovery = awaits_event(step) && !matches!(step.after, Some(Trigger::Job(_)));
+                let could_cure = self.running.is_empty() || step.fault.brings_down();
+                !self.pacing.requires_every_step && !aims_at_recovery && could_cure
+            }
+        }
+    }
+
     fn wait_reason(&self, step: &Step, now: Duration) -> Option<Wait> {
         let class = step.fault.class();
         // A membership change needs a quorum, and a cluster that lacks a member tolerates one fault
@@ -307,6 +380,9 @@ impl Pacer {
         let uptime = self.uptime.as_ref()?;
         if !uptime.has_served_since(Duration::ZERO) {
             return Some(Wait::FirstSuccess);
+        }
+        if self.awaits_parts(step) {
+            return Some(Wait::Parts);
         }
         if awaits_event(step) {
             let is_limited = self.pacing.limits_downtime && !self.is_required(step);

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::FaultRunner;
 use super::outcome::Injection;
+use super::parts::upgrade::Upgraded;
 use crate::faults::class::FaultClass;
 use crate::faults::kinds::rolling::{Roll, RollingFault};
 use crate::faults::schedule::Step;
@@ -64,6 +65,12 @@ impl FaultRunner {
             }
         }
         None
+    }
+
+    /// Returns the failed upgrade of a node that is stuck, if it has not worked since one.
+    pub(crate) fn upgrade_of(&self, node: &str) -> Option<FailedUpgradeEvent> {
+        let options = self.upgrades.unconfirmed().get(node)?.clone();
+        Some(FailedUpgradeEvent { node: node.to_owned(), options })
     }
 
     /// Makes a node's next start use the options of an upgrade.
@@ -141,6 +148,7 @@ impl FaultRunner {
         }
         let began = self.recorder.now();
         let stopped = self.processes.bring_down(id, &nodes, &Task::Terminate { grace_ms: GRACE_MS }).await;
+        let stopped_at = self.recorder.now();
         // If it is skipped, another fault has just stopped the server and will start it.
         let is_skipped = stopped.is_skipped();
         note(Action::Install, began, stopped.into_record());
@@ -153,6 +161,10 @@ impl FaultRunner {
             error.map_or(Ok(()), Err)?;
         }
         self.wait_until_healthy(stop).await?;
+        let changed = self.upgrades.unconfirmed().get(node).cloned();
+        if let Some(options) = changed {
+            self.await_real_work(Upgraded { step: id, node, stopped_at, options }, stop).await?;
+        }
         let after = self.identify(node).await;
         if after["pid"].is_null() || after["pid"] == before["pid"] {
             return Err(format!("{node} has no new server process"));

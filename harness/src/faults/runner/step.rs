@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::events::{describe, narrow_to_affected, record_event};
-use super::outcome::Injection;
+use super::outcome::{Injection, StepEnd};
 use super::{FaultRunner, disk_evidence, selection, triggers};
 use crate::faults::fault::Fault;
 use crate::faults::mechanism::Mechanism;
@@ -26,18 +26,18 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const WORKER_START: Duration = Duration::from_secs(10);
 
 impl FaultRunner {
-    /// Injects a fault, holds it for its duration and heals it. Returns whether it took effect.
+    /// Injects a fault, holds it for its duration and heals it.
     pub(super) async fn run_step(
         &self,
         mut step: Step,
         waited: Duration,
         mut stop: watch::Receiver<bool>,
-    ) -> bool {
+    ) -> StepEnd {
         let turn =
             OptionFuture::from(self.turns.as_ref().map(|turns| turns.take(&self.cluster, &mut stop))).await;
         if let Some(Err(obstacle)) = &turn {
             self.report_install(&step, &step.fault, Injection::Skipped(obstacle.clone()), None);
-            return false;
+            return StepEnd::WithoutEffect;
         }
         // Waiting for most triggers does not move the end, so that the next step of the class begins on time.
         let mut end = Instant::now() + Duration::from_millis(step.for_ms);
@@ -48,7 +48,7 @@ impl FaultRunner {
                 Ok(server) => caught = Some(server),
                 Err(reason) => {
                     self.report_install(&step, &step.fault, Injection::Skipped(reason), None);
-                    return false;
+                    return StepEnd::WithoutEffect;
                 }
             }
             // The pacer makes the next step wait for this one.
@@ -74,7 +74,7 @@ impl FaultRunner {
             if !seen {
                 let reason = format!("the trigger `{trigger}` did not occur during this step");
                 self.report_install(&step, &step.fault, Injection::Skipped(reason), None);
-                return false;
+                return StepEnd::WithoutEffect;
             }
             if awaits_job {
                 end = Instant::now() + Duration::from_millis(step.for_ms);
@@ -114,14 +114,18 @@ impl FaultRunner {
         let is_installed = matches!(injection, Injection::Installed(_));
         let mut again = 0;
         let is_skipped = injection.is_skipped();
+        let met_no_traffic = injection == Injection::MetNoTraffic;
         if !is_skipped {
             let label = format!("{} {}", fault.class(), fault.kind());
             self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).insert(step.id, label);
         }
         self.show_change(&step, None);
         self.report_install(&step, &fault, injection, began);
+        if met_no_traffic {
+            return StepEnd::MetNoTraffic;
+        }
         if is_skipped {
-            return false;
+            return StepEnd::WithoutEffect;
         }
         if step.keep_data {
             self.keep_data(step.id).await;
@@ -155,7 +159,7 @@ impl FaultRunner {
         let (outcome, evidence) = healing.into_record();
         let event = FaultEvent { began: Some(healing_began), ..describe(step.id, Action::Heal, &fault) };
         self.note(fault.class().name(), &event, outcome, evidence);
-        took_effect
+        if took_effect { StepEnd::TookEffect } else { StepEnd::WithoutEffect }
     }
 
     fn show_change(&self, Step { id, fault, .. }: &Step, change: Option<&'static str>) {
@@ -179,7 +183,10 @@ impl FaultRunner {
         loop {
             let (mut fault, mut began) = (step.fault.clone(), None);
             let injection = self.resolve_and_inject(step, &mut fault, &mut began, deadline, stop).await;
-            if !matches!(injection, Injection::Skipped(_)) || *stop.borrow() || Instant::now() >= deadline {
+            if !matches!(injection, Injection::Skipped(_) | Injection::MetNoTraffic)
+                || *stop.borrow()
+                || Instant::now() >= deadline
+            {
                 return (fault, injection, began);
             }
             tokio::time::sleep(RETRY_INTERVAL).await;

@@ -3,6 +3,7 @@
 mod connections;
 mod jobs;
 mod locks;
+mod parts;
 mod roles;
 mod upgrades;
 

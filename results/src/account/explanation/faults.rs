@@ -48,6 +48,16 @@ impl<'a> Faults<'a> {
         Faults(if active.is_empty() { before } else { active })
     }
 
+    /// Returns the faults that were healed last before `time`, however long ago that was.
+    pub(super) fn latest(record: &Record<'a>, time: u64) -> Self {
+        let healed = injected(record).filter_map(healed_at).filter(|healed| *healed <= time).max();
+        healed.map(|healed| Self::around(record, healed, healed, time)).unwrap_or_default().before()
+    }
+
+    fn before(self) -> Self {
+        Faults(self.0.into_iter().map(|(attempt, _)| (attempt, Relation::Before)).collect())
+    }
+
     /// Returns the faults that an explanation lists.
     pub(super) fn of_listed(record: &Record<'a>, listed: &[RelatedFault]) -> Self {
         let attempt = |fault: &RelatedFault| injected(record).find(|it| it.position == fault.position);

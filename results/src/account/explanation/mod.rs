@@ -10,6 +10,7 @@ mod groups;
 mod leaders;
 mod next_step;
 mod outcomes;
+mod parts;
 mod record;
 mod reported;
 mod sentences;

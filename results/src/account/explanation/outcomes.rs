@@ -5,7 +5,7 @@ use checkers::{EventType, Verdict};
 
 use super::faults::{Faults, healed_at, injected};
 use super::record::Record;
-use super::{Explanation, Outcome};
+use super::{Explanation, Outcome, parts};
 use crate::account::log_step::LogStep;
 use crate::judgement::low_service::LowService;
 use crate::judgement::rules::coverage::succeeded;
@@ -55,6 +55,8 @@ pub(super) fn explain(record: &Record<'_>) -> Explanation {
         )
     } else if let Some(upgrade) = record.log.first().filter(|_| results.stayed_down()) {
         failed_upgrade(record, &upgrade)
+    } else if let Some(part) = record.log.first().filter(|_| results.stayed_down()) {
+        parts::name_stuck(record, &part, not_recovered(record))
     } else if results.stayed_down() {
         not_recovered(record)
     } else if let Some(low) = LowService::of(results) {
@@ -120,6 +122,7 @@ pub(super) fn notes(record: &Record<'_>, outcome: Outcome) -> Vec<String> {
             }
         }));
     }
+    notes.extend(parts::note_on_tests(record, outcome));
     notes.iter().map(|note| sentence(note)).collect()
 }
 
@@ -187,7 +190,7 @@ fn not_started(record: &Record<'_>, failure: &StartFailure) -> Explanation {
 fn failed_upgrade(record: &Record<'_>, upgrade: &FailedUpgradeEvent) -> Explanation {
     let node = record.shown(&upgrade.node);
     let title = format!("Failed upgrade: {node} does not run with {}", upgrade.options.join(" and "));
-    let text = "It did not serve again after its restart, also not when all faults were healed";
+    let text = "It did not work again after its restart, also not when all other faults were healed";
     let crash = record.log.crashes.iter().rfind(|crash| crash.node == upgrade.node);
     let log: Vec<String> = crash.iter().flat_map(|crash| crash.log_tail.lines()).map(str::to_owned).collect();
     let then = "check whether the new version or setting accepts the data and the peers of the old one";

@@ -3,6 +3,7 @@
 use super::record::Record;
 use super::{Explanation, Outcome};
 use crate::record::final_wait::{FinalWaitEvent, Unproven};
+use crate::record::parts::StuckPartEvent;
 use crate::text::words::sentence;
 
 const LONGER_WAIT: &str = "If the system only needs more time, such as for a redelivery timeout, raise \
@@ -14,6 +15,7 @@ pub(super) fn amend(record: &Record<'_>, explanation: &mut Explanation) {
     let withdrawn = record.results.checkers.0.iter().find_map(|(_, result)| Unproven::of_result(result));
     let has_crash = record.log.crashes.iter().any(|crash| crash.excuse.is_none());
     let has_jobs = record.results.checker("jobs").is_some();
+    let names_part = record.log.first::<StuckPartEvent>().is_some();
     match explanation.outcome {
         Outcome::Violation if rests_on(&wait, record, explanation) => explanation.notes.push(format!(
             "Data that arrives later would change this result: the run {} for {:.1} s, and nothing arrived in \
@@ -22,12 +24,12 @@ pub(super) fn amend(record: &Record<'_>, explanation: &mut Explanation) {
             wait.seconds,
             wait.quiet_seconds
         )),
-        Outcome::NotRecovered if wait.delivery_stopped => {
+        Outcome::NotRecovered if wait.delivery_stopped && !names_part => {
             "Delivery stopped".clone_into(&mut explanation.title);
             let stop = match has_jobs {
                 true => "The system accepted jobs after healing, but no worker started any of them",
                 false => {
-                    "The queue answered its clients, but delivered no element that was sent after healing"
+                    "The system answered its clients, but delivered no element that was sent after healing"
                 }
             };
             explanation.sentence =
@@ -40,6 +42,11 @@ pub(super) fn amend(record: &Record<'_>, explanation: &mut Explanation) {
             "No verdict: the system was still catching up".clone_into(&mut explanation.title);
             explanation.sentence = sentence(&wait.reason(Unproven::StillProgressing));
             explanation.advise("Run again with a longer --recovery-limit, or with a lower --rate.");
+        }
+        Outcome::Unknown if withdrawn == Some(Unproven::NoDelivery) && !has_crash => {
+            "No verdict: the service did not deliver in time".clone_into(&mut explanation.title);
+            explanation.sentence = sentence(&wait.reason(Unproven::NoDelivery));
+            explanation.advise("Read the logs of the workers.");
         }
         _ => explanation.notes.extend(withdrawn.map(|why| sentence(&wait.reason(why)))),
     }

@@ -9,20 +9,23 @@ use crate::judgement::kind::FailureKind;
 use crate::record::check_results::Recovery;
 use crate::record::final_wait::FinalWaitEvent;
 use crate::record::nemesis::events::phase;
-use crate::record::nemesis::{NemesisLog, Outcome};
+use crate::record::nemesis::{Mark, NemesisLog, Outcome};
+use crate::record::parts::{StuckPart, StuckPartEvent};
 use crate::record::run_results::RunResults;
 use crate::text::stable::stable;
 
-/// Reads the result of the recovery phase from the history.
+/// Reads the result of the recovery phase from the history. A later event has the result for a further part, and
+/// cannot undo a failure.
 pub(crate) fn recorded(log: &NemesisLog) -> Recovery {
-    let Some(mark) = log.marks_of::<Recovery>().next_back() else {
-        return Recovery::default();
+    let read = |mark: &Mark| {
+        // Stormglass always records the event in this shape.
+        serde_json::to_value(&mark.value).and_then(serde_json::from_value).unwrap_or_else(|_| Recovery {
+            reason: "the recovery event is unreadable".to_owned(),
+            ..Recovery::default()
+        })
     };
-    // Stormglass always records the event in this shape.
-    serde_json::to_value(&mark.value).and_then(serde_json::from_value).unwrap_or_else(|_| Recovery {
-        reason: "the recovery event is unreadable".to_owned(),
-        ..Recovery::default()
-    })
+    let all = log.marks_of::<Recovery>().map(read);
+    all.max_by_key(|recovery| recovery.recovered == Some(false)).unwrap_or_default()
 }
 
 /// Returns the failure of a system that did not serve after healing. `has_crashed` says that an exit has no excuse.
@@ -36,7 +39,12 @@ pub(crate) fn failure(
     if results.recovery.recovered != Some(false) || results.harness_failure().is_some() {
         return None;
     }
+    let stuck = log.first::<StuckPartEvent>().map(|event| event.part);
     let (detail, error) = match main_error(history, log) {
+        _ if matches!(stuck, Some(StuckPart::Workers(_))) => {
+            ("a worker takes no jobs".to_owned(), String::new())
+        }
+        _ if stuck.is_some() => ("a client stays broken".to_owned(), String::new()),
         _ if FinalWaitEvent::of(log).is_some_and(|wait| wait.delivery_stopped) => {
             ("delivery stopped".to_owned(), String::new())
         }
@@ -56,6 +64,9 @@ pub(crate) fn failure(
     if hangs_from_start {
         // Version 0.4 gave it this name.
         failure.add_alias(FailureKind::NotJudged.name(), &detail);
+    }
+    if let Some(StuckPart::Workers(nodes)) = stuck {
+        failure.nodes = nodes;
     }
     Some(Failure { rests_on_wait: true, ..failure })
 }

@@ -50,7 +50,7 @@ impl Pool {
         let Group { concurrency, processes } = groups.get_mut(&key(program))?;
         processes.retain(|shared| lock(&shared.state).closed.is_none());
         if let Some(mut session) = processes.iter().find_map(|shared| shared.admit(*concurrency)) {
-            session.send("hello", &greeting.value);
+            session.send("hello", &greeting.value, None);
             return Some(session);
         }
         // This keeps the number of processes below the number of clients.

@@ -20,6 +20,8 @@ pub(crate) struct FaultDefinitions {
     pub(crate) commands: Vec<FaultCommand>,
     /// The options of a server after each step of `rolling:upgrade`.
     pub(crate) upgrades: Vec<TargetOptions>,
+    /// The roles and nodes after `--spare`.
+    pub(crate) spared: Vec<String>,
 }
 
 impl FaultDefinitions {
@@ -35,7 +37,11 @@ impl FaultDefinitions {
             commands.retain(|earlier| found.iter().all(|later| later.name != earlier.name));
             commands.extend(found);
         }
-        Ok(FaultDefinitions { commands, upgrades: super::upgrade::options(cluster)? })
+        Ok(FaultDefinitions {
+            commands,
+            upgrades: super::upgrade::options(cluster)?,
+            spared: args.spare.clone(),
+        })
     }
 
     /// Like [`Self::complete`], and also notes whether a drill needs an isolated primary.

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use machines::interrupt::Interrupt;
-use machines::nodes::cluster::LongerWait;
 use results::internal::Awaited;
 use results::nemesis::events::phase;
 use results::run_results::Recovery;
@@ -11,7 +9,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::{ExecuteError, Phases};
-use crate::engine::run::deploy;
+use crate::engine::run::{deploy, parts};
 use crate::faults::runner::{FirstStart, record_event};
 
 impl Phases<'_> {
@@ -21,7 +19,7 @@ impl Phases<'_> {
         if first_start == FirstStart::Down {
             return Ok(Some("the server exits when it starts".to_owned()));
         }
-        self.cluster.set_longer_wait(Some(self.longer_start()));
+        self.cluster.set_longer_wait(Some(parts::longer_wait(Awaited::Start, self.patience, self.recorder)));
         let deployed = self.deploy(fault_runtime).await;
         self.cluster.set_longer_wait(None);
         match deployed {
@@ -37,19 +35,6 @@ impl Phases<'_> {
             self.runner.count_first_calls().await;
         }
         Ok(None)
-    }
-
-    fn longer_start(&self) -> LongerWait {
-        let patience = Arc::clone(self.patience);
-        let recorder = Arc::clone(self.recorder);
-        Arc::new(move || {
-            let patience = Arc::clone(&patience);
-            let recorder = Arc::clone(&recorder);
-            // An interrupt aborts the whole deployment.
-            Box::pin(
-                async move { patience.longer_wait(Awaited::Start, &recorder, &Interrupt::default()).await },
-            )
-        })
     }
 
     /// Returns whether a run that a hunt has no more time for can end at once. It cannot if it has an outage to watch.

@@ -1,17 +1,18 @@
 //! Waits for the jobs that are unfinished at the end, and tests that workers still get new ones.
 
+use std::cell::Cell;
 use std::time::Duration;
 
-use checkers::{Checker, EventType, History, Operation, Value};
+use checkers::{Checker, EventType, History, Operation};
 use results::internal::{Awaited, FinalWaitEvent};
 use results::nemesis::NemesisLog;
 use results::nemesis::events::phase;
 use results::run_results::Recovery;
-use workloads::generator::{ops, repeat};
-use workloads::{GeneratorExt, Op, Thread};
+use workloads::Op;
+use workloads::generator::ops;
 
 use super::{ANNOUNCE_AFTER, FIRST_PAUSE, FinalPhase};
-use crate::engine::run::jobs::JobReports;
+use crate::engine::run::jobs::{EFFECTS, JobReports, PENDING, listing};
 use crate::engine::run::load::{Load, LoadError};
 use crate::faults::runner::record_event;
 
@@ -20,8 +21,6 @@ const IDLE_TIME: Duration = Duration::from_millis(1500);
 /// The most jobs that are added while no new one starts. A single one may be lost although delivery goes on.
 const MAX_PROBES: usize = 8;
 const SUBMIT: &str = "submit";
-const PENDING: &str = "pending";
-const PENDING_TRIES: u64 = 3;
 
 /// What the history says about the time after the faults.
 struct AfterHealing {
@@ -80,7 +79,8 @@ impl FinalPhase<'_> {
         };
         let began = self.recorder.now();
         let since = |time: u64| Duration::from_nanos(self.recorder.now().saturating_sub(time));
-        let quiet = || since(reports.progress_at().max(began));
+        let checked_at = Cell::new(began);
+        let quiet = || since(reports.progress_at().max(checked_at.get()));
         let mut quiet_limit = self.plan.quiet_limit().max(2 * IDLE_TIME).saturating_add(reports.duration());
         let mut probes = 0..MAX_PROBES;
         let mut is_announced = false;
@@ -88,6 +88,7 @@ impl FinalPhase<'_> {
         let mut checked: Option<(u64, bool)> = None;
         let mut bound = self.plan.longest_final_wait().max(quiet_limit);
         let mut may_wait_longer = self.is_recovered;
+        let mut has_unchecked_workers = self.is_recovered;
         loop {
             let has_stopped = quiet() >= quiet_limit && reports.has_any() && !after.is_delivered(reports);
             if has_stopped
@@ -107,8 +108,17 @@ impl FinalPhase<'_> {
                 if quiet() >= IDLE_TIME && probes.next().is_some() {
                     self.perform(load, ops([after.next_probe()])).await?;
                 }
+            } else if std::mem::take(&mut has_unchecked_workers) {
+                let check_began = self.recorder.now();
+                self.check_workers(load, &mut after.unused_id).await?;
+                // The test may have stopped a worker that holds a job, so the wait for that job begins only now.
+                bound = bound.saturating_add(since(check_began));
+                checked_at.set(self.recorder.now());
             } else if has_rested && reports.is_idle() && self.recorder.now() >= after.redeliveries_end {
                 checked.take_if(|(at, _)| *at != progress_at);
+                if checked.is_none() {
+                    self.list(load, EFFECTS).await?;
+                }
                 let (_, lags) = checked.get_or_insert_with(|| (progress_at, self.lag(checkers).is_some()));
                 if !*lags {
                     return Ok(None);
@@ -132,6 +142,8 @@ impl FinalPhase<'_> {
             quiet_seconds: quiet().as_secs_f64(),
             still_progressing,
             delivery_stopped: is_undelivered && !still_progressing,
+            lacks_delivery: self.first_delivery.is_some()
+                && !after.fresh.iter().any(|job| reports.has_started(*job)),
             ..FinalWaitEvent::default()
         };
         if is_undelivered {
@@ -149,10 +161,16 @@ impl FinalPhase<'_> {
                 &Recovery { recovered, seconds: Some(wait.seconds), reason: reason.to_owned() },
             );
         }
-        if !self.plan.has_client_program() || self.programs.lists(PENDING) {
-            let tries = repeat(Op::new(PENDING, Value::Nil)).on_threads(|thread| thread == Thread::Client(0));
-            self.perform(load, tries.limit(PENDING_TRIES).until_ok()).await?;
-        }
+        self.list(load, PENDING).await?;
+        self.list(load, EFFECTS).await?;
         Ok(Some(wait))
+    }
+
+    /// Asks for a list of jobs, if the client has it.
+    async fn list(&self, load: &mut Load, f: &'static str) -> Result<(), LoadError> {
+        if self.plan.has_client_program() && !self.programs.lists(f) {
+            return Ok(());
+        }
+        self.perform(load, listing(f)).await
     }
 }

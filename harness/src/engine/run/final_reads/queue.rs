@@ -31,8 +31,10 @@ impl FinalPhase<'_> {
         {
             ended = self.dequeue_until_quiet(load, more).await?;
         }
-        let Some((deliveries, wait)) = ended else { return Ok(None) };
-        // The last `recovery` event counts. The first only showed that clients get answers.
+        let Some((deliveries, mut wait)) = ended else { return Ok(None) };
+        wait.lacks_delivery =
+            self.first_delivery.is_some() && (!self.is_recovered || deliveries.awaits_fresh());
+        // The first `recovery` event only showed that clients get answers.
         let seconds = Some(wait.seconds);
         if wait.delivery_stopped {
             let reason = "delivery stopped: no element that was sent after healing was delivered".to_owned();

@@ -37,7 +37,7 @@ fn simulate(steps: Vec<Step>, seconds: u64, limits_downtime: bool, system: Syste
         let now = Duration::from_millis(ms);
         run.load_ms = ms;
         for (step, ..) in run.steps.iter().filter(|(_, _, healed)| *healed <= ms) {
-            run.pacer.ended(step.id, now, true);
+            run.pacer.ended(step.id, now, StepEnd::TookEffect);
         }
         let is_down =
             run.steps.iter().any(|(step, _, healed)| stops(step) && ms < healed + system.election_ms);
@@ -176,4 +176,66 @@ fn keeps_kill_that_a_required_fault_depends_on() {
     let steps =
         [kills(&[(1000, 800), (3000, 800)]), vec![pause(3500, NodeSelector::Recovering, None)]].concat();
     assert_eq!(simulate(steps, 5, false, System { restart_ms: 7000, ..INSTANT }).steps.len(), 3);
+}
+
+/// Returns a pacer whose load of 10 s has been served, with its first step begun.
+fn with_first_step_begun(steps: Vec<Step>, requires_every_step: bool) -> (Pacer, Step) {
+    let required = steps.iter().map(|step| step.fault.class().to_string()).collect();
+    let time_limit = Duration::from_secs(10);
+    let recovery_limit = Duration::from_secs(20);
+    let pacing = Pacing { time_limit, recovery_limit, required, requires_every_step, ..Pacing::default() };
+    let mut pacer = Pacer::new(steps, Some(pacing));
+    let due = pacer.next_due().unwrap();
+    pacer.observe(due, Some(due));
+    let (first, _) = pacer.start_next(due).unwrap();
+    (pacer, first)
+}
+
+fn kills(count: usize) -> Vec<Step> {
+    let mut steps = drawn(vec!["kill".parse().unwrap()], 10, Duration::from_secs(1), 1);
+    steps.truncate(count);
+    steps
+}
+
+/// Serves clients until `end`, and returns the first step that begins meanwhile.
+fn next_step(pacer: &mut Pacer, from: Duration, end: Duration) -> Option<Step> {
+    (from.as_millis() as u64..end.as_millis() as u64).step_by(TICK_MS as usize).find_map(|ms| {
+        let now = Duration::from_millis(ms);
+        pacer.observe(now, Some(now));
+        pacer.start_next(now).map(|(step, _)| step)
+    })
+}
+
+#[test]
+fn fault_that_met_no_traffic_is_drawn_again_a_few_times_unless_the_schedule_is_explicit() {
+    for (is_explicit, expected) in [(false, MAX_RETRIES), (true, 0)] {
+        let (mut pacer, mut step) = with_first_step_begun(kills(1), is_explicit);
+        let mut ids = BTreeSet::from([step.id]);
+        for seconds in 9..30 {
+            let now = Duration::from_secs(seconds);
+            pacer.ended(step.id, now, StepEnd::MetNoTraffic);
+            let Some(again) = next_step(&mut pacer, now, now + Duration::from_secs(1)) else { continue };
+            assert!(pacer.needs_load(now));
+            ids.insert(again.id);
+            step = again;
+        }
+        assert_eq!(ids.len() - 1, expected);
+    }
+}
+
+#[test]
+fn only_a_drawn_fault_waits_for_the_parts_while_they_have_time_left() {
+    for (parts, is_explicit, begins) in [
+        (Readiness::Working, false, true),
+        (Readiness::Awaited, false, false),
+        (Readiness::Awaited, true, true),
+        (Readiness::Overdue, true, false),
+        (Readiness::Failed, true, false),
+    ] {
+        let (mut pacer, first) = with_first_step_begun(kills(2), is_explicit);
+        let healed = Duration::from_millis(end_ms(&first));
+        pacer.ended(first.id, healed, StepEnd::TookEffect);
+        pacer.observe_parts(parts);
+        assert_eq!(next_step(&mut pacer, healed, Duration::from_secs(9)).is_some(), begins, "{parts:?}");
+    }
 }

@@ -1,0 +1,57 @@
+//! The phase before the load: the workload's set-up, and the first element that passes through a service.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use results::nemesis::events::phase;
+use workloads::generator::per_second;
+use workloads::{Generator, GeneratorExt};
+
+use super::{ExecuteError, Phases};
+use crate::engine::run::first_delivery::{BeforeLoad, FirstDelivery};
+use crate::engine::run::jobs::{self, EFFECTS};
+use crate::engine::run::load::Load;
+use crate::engine::run::setup::SetUp;
+use crate::faults::runner::parts::Delivery;
+
+/// A short `--recovery-limit` is no limit for the first start.
+const MIN_START_LIMIT: Duration = Duration::from_secs(20);
+
+impl Phases<'_> {
+    /// Returns `None` unless the system delivers later.
+    pub(super) async fn prepare_load(
+        &self,
+        load: &mut Load,
+        set_up: Option<Box<dyn Generator>>,
+    ) -> Result<Option<BeforeLoad>, ExecuteError> {
+        let delivery = self.runner.parts.delivery();
+        if set_up.is_some() || delivery.is_some() {
+            self.phase(phase::SETUP);
+        }
+        if let Some(operations) = set_up {
+            self.set_up(load, operations).await?;
+        }
+        let Some(delivery) = delivery else { return Ok(None) };
+        let limit = self.plan.quiet_limit().max(MIN_START_LIMIT);
+        if delivery == Delivery::Jobs && self.programs.lists(EFFECTS) {
+            // The effects of an earlier run must not count twice.
+            load.run(
+                &mut self.rate().apply(jobs::listing(EFFECTS), self.recorder.now(), limit),
+                None,
+                self.interrupt,
+            )
+            .await?;
+        }
+        let mut probes = FirstDelivery::new(delivery, Arc::clone(&self.runner.parts));
+        load.run(&mut self.rate().apply(&mut probes, self.recorder.now(), limit), None, self.interrupt)
+            .await?;
+        Ok(Some(probes.outcome()))
+    }
+
+    async fn set_up(&self, load: &mut Load, operations: Box<dyn Generator>) -> Result<(), ExecuteError> {
+        let mut setup = SetUp::new(operations, self.plan.workload.operations(), self.plan.recovery_limit);
+        let interval = if self.plan.rate > 0.0 { per_second(self.plan.rate) } else { Duration::ZERO };
+        load.run(&mut (&mut setup).delay(interval), None, self.interrupt).await?;
+        setup.finish().map_err(ExecuteError::Setup)
+    }
+}

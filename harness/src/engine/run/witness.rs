@@ -1,0 +1,137 @@
+//! Watches one library object through all faults, for a client program that does not say whether it reconnects.
+//!
+//! The run replaces such a program's clients after an error, which hides an object that stays broken. The witness is
+//! one more client. It only reads, and is not in the history, so it changes no verdict.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use checkers::Process;
+use targets::clients::external::Programs;
+use targets::internal::WITNESS;
+use tokio::sync::{Notify, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+use workloads::internal::Outcome;
+use workloads::{Capability, Client, Op};
+
+use super::load::OpenClient;
+use crate::engine::plan::Plan;
+
+/// The least time between two reads during the load.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// At the end, the object gets this long and this many tries.
+const PATIENCE: Duration = Duration::from_secs(3);
+const TRIES: u32 = 3;
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+const WARNING: &str = "a client that kept its library object through the faults stayed broken, and only new clients \
+                       were served; declare `reconnects` in the client: true to test the library, or false if the \
+                       application replaces the object";
+
+pub(super) struct Witness {
+    recovered: Option<oneshot::Sender<()>>,
+    /// The task returns whether the object stayed broken.
+    task: JoinSet<bool>,
+}
+
+struct Reader {
+    opener: Arc<dyn OpenClient>,
+    programs: Arc<Programs>,
+    read: Op,
+    op_timeout: Duration,
+}
+
+impl Witness {
+    /// Returns `None` if the run needs none, or has no harmless read. `failures` signals the errors of the load.
+    pub(super) fn start(
+        plan: &Plan,
+        programs: &Arc<Programs>,
+        opener: Arc<dyn OpenClient>,
+        failures: Arc<Notify>,
+    ) -> Option<Self> {
+        if !programs.needs_witness() || plan.schedule.steps.is_empty() || plan.custom.is_some() {
+            return None;
+        }
+        let is_plain = |need: &Capability| {
+            matches!(need, Capability::Registers | Capability::Set | Capability::Counters | Capability::Jobs)
+        };
+        if !plan.workload.requires().iter().all(is_plain) {
+            return None;
+        }
+        let mut reads = plan.workload.operations().into_iter().filter(|it| it.read_only);
+        let read = reads.find(|it| programs.lists(it.name()) || !it.optional)?.example;
+        let reader = Reader { opener, programs: Arc::clone(programs), read, op_timeout: plan.op_timeout };
+        let (recovered, recovery) = oneshot::channel();
+        let mut task = JoinSet::new();
+        task.spawn_local(async move { reader.watch(&failures, recovery).await.unwrap_or(false) });
+        Some(Witness { recovered: Some(recovered), task })
+    }
+
+    /// Begins the last reads, which run beside the final phase.
+    pub(super) fn note_recovery(&mut self) {
+        if let Some(recovered) = self.recovered.take() {
+            // A task that has ended has nothing to find.
+            let _ = recovered.send(());
+        }
+    }
+
+    pub(super) async fn warning(mut self) -> Option<&'static str> {
+        if self.recovered.is_some() {
+            return None;
+        }
+        self.task.join_next().await?.ok()?.then_some(WARNING)
+    }
+}
+
+impl Reader {
+    async fn watch(&self, failures: &Notify, mut recovery: oneshot::Receiver<()>) -> Option<bool> {
+        let mut old = self.open().await?;
+        let mut was_served = false;
+        let mut has_seen_failure = false;
+        let during_load = async {
+            while !self.is_served(&mut old).await {
+                sleep(RETRY_PAUSE).await;
+            }
+            was_served = true;
+            loop {
+                failures.notified().await;
+                has_seen_failure = true;
+                self.is_served(&mut old).await;
+                sleep(INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            recovered = &mut recovery => recovered.ok()?,
+            () = during_load => {}
+        }
+        if !was_served || !has_seen_failure || self.is_served_soon(&mut old).await {
+            return Some(false);
+        }
+        let mut new = self.open().await?;
+        Some(self.is_served_soon(&mut new).await)
+    }
+
+    async fn open(&self) -> Option<Box<dyn Client>> {
+        let process = Process::client(WITNESS.into())?;
+        self.programs.scope(self.opener.open(0, process)).await.ok()
+    }
+
+    async fn is_served(&self, client: &mut Box<dyn Client>) -> bool {
+        matches!(timeout(self.op_timeout, client.invoke_with_cause(&self.read)).await, Ok(Outcome::Ok(_)))
+    }
+
+    async fn is_served_soon(&self, client: &mut Box<dyn Client>) -> bool {
+        let deadline = Instant::now() + PATIENCE;
+        let mut tries = 0;
+        while tries < TRIES || Instant::now() < deadline {
+            if self.is_served(client).await {
+                return true;
+            }
+            tries += 1;
+            sleep(RETRY_PAUSE).await;
+        }
+        false
+    }
+}

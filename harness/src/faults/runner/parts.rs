@@ -1,0 +1,112 @@
+//! Makes each part of a service work again after a fault, before a later fault can cure it unseen.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `work` | **start here**: what each client and worker has done lately |
+//! | `between_faults` | whether the next fault may begin |
+//! | `worker_test` | stops the workers that work, to tell a standby from a worker that is stuck |
+//! | `upgrade` | waits until a new version has done real work |
+
+mod between_faults;
+pub(super) mod upgrade;
+mod work;
+mod worker_test;
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use machines::nodes::cluster::LongerWait;
+use results::internal::{FailedUpgradeEvent, StuckPartEvent};
+
+pub(super) use between_faults::{BetweenFaults, Readiness};
+pub(crate) use work::{Delivery, Since, Work};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// A worker gets `--recovery-limit` divided by this to show by itself that it works, which saves most tests.
+const GRACE_DIVISOR: u32 = 4;
+
+/// How a run checks its parts.
+pub(crate) struct PartSettings {
+    /// How the service delivers its work, if it does that later.
+    pub(crate) delivery: Option<Delivery>,
+    /// Whether each client must be served. Some systems serve only on one node.
+    pub(crate) needs_every_client: bool,
+    /// The time that a part has to work again.
+    pub(crate) limit: Duration,
+    /// For how long the harness holds each job.
+    pub(crate) job_time: Duration,
+    /// The nodes that a test may stop.
+    pub(crate) stoppable: BTreeSet<String>,
+    /// Asks a hunt for more time.
+    pub(crate) longer_wait: LongerWait,
+}
+
+/// What the test of a worker needs from the load.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Demand {
+    /// No test is running.
+    #[default]
+    Usual,
+    /// No jobs, because a worker is stopped only while it is idle.
+    Nothing,
+    /// A few jobs, which leave no backlog.
+    Trickle,
+}
+
+/// A failure that ends the faults of a run.
+#[derive(Clone, Debug)]
+pub(crate) enum PartFailure {
+    Stuck(StuckPartEvent),
+    Upgrade(FailedUpgradeEvent),
+}
+
+/// What the load, the workers' reports and the nemesis share about the parts.
+#[derive(Default)]
+pub(crate) struct Parts {
+    /// A simulation has none, so that its seeds keep their runs.
+    pub(crate) settings: Option<PartSettings>,
+    work: Mutex<Work>,
+    demand: Mutex<Demand>,
+    failure: OnceLock<PartFailure>,
+}
+
+impl Parts {
+    pub(crate) fn new(settings: PartSettings) -> Self {
+        Parts { work: Mutex::new(Work::of(settings.delivery)), settings: Some(settings), ..Parts::default() }
+    }
+
+    pub(crate) fn work(&self) -> MutexGuard<'_, Work> {
+        self.work.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn delivery(&self) -> Option<Delivery> {
+        self.settings.as_ref()?.delivery
+    }
+
+    pub(crate) fn demand(&self) -> Demand {
+        *self.demand.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set_demand(&self, demand: Demand) {
+        *self.demand.lock().unwrap_or_else(PoisonError::into_inner) = demand;
+    }
+
+    pub(crate) fn failure(&self) -> Option<&PartFailure> {
+        self.failure.get()
+    }
+
+    fn fail(&self, failure: PartFailure) {
+        self.failure.get_or_init(|| failure);
+    }
+
+    /// Returns for how long the run only watches a worker. One that has just been restarted needs its time to start.
+    fn grace(&self, settings: &PartSettings) -> Duration {
+        let start = self.work().first_delivery_took().saturating_mul(2).min(settings.limit);
+        settings.limit / GRACE_DIVISOR + start + settings.job_time
+    }
+}
+
+fn nanoseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
+}

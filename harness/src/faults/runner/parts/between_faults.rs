@@ -1,0 +1,127 @@
+//! Says whether every part has worked since the last fault, and starts the test of a worker that has not.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use results::nemesis::events::WarningEvent;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::worker_test::{Subjects, TEST_OVERHEAD};
+use super::{Delivery, Demand, PartSettings, Since, nanoseconds};
+use crate::faults::runner::{FaultRunner, record_event};
+use crate::faults::schedule::Step;
+
+/// A worker that has lost its broker can still run the jobs that it has prefetched, for about this long and for
+/// [`PREFETCHED_JOBS`] more.
+const PREFETCH_TIME: Duration = Duration::from_secs(1);
+const PREFETCHED_JOBS: u32 = 20;
+
+/// What the parts allow the next fault.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::faults::runner) enum Readiness {
+    #[default]
+    Working,
+    /// A part has not worked since the last fault, and has time left.
+    Awaited,
+    /// That time is over. The end of the run judges the part, unless it comes back.
+    Overdue,
+    /// A test has stopped workers.
+    Testing,
+    /// A part has failed for good.
+    Failed,
+}
+
+/// The check that follows the latest fault.
+#[derive(Default)]
+pub(in crate::faults::runner) struct BetweenFaults {
+    /// When that fault ended, until every part has worked.
+    healed_at: Option<u64>,
+    /// The workers that are silent for longer than is usual.
+    late_workers: Vec<String>,
+    test: JoinSet<()>,
+}
+
+impl BetweenFaults {
+    pub(in crate::faults::runner) fn note_healing(&mut self, now: u64) {
+        self.healed_at = Some(now);
+    }
+
+    /// `calm` is the time for which no fault will be in force, or `None` if one is.
+    pub(in crate::faults::runner) async fn poll(
+        &mut self,
+        runner: &Arc<FaultRunner>,
+        calm: Option<Duration>,
+        stop: &watch::Receiver<bool>,
+    ) -> Readiness {
+        let parts = &runner.parts;
+        self.late_workers.clear();
+        if self.test.try_join_next().is_some() {
+            self.healed_at = None;
+        }
+        if !self.test.is_empty() || parts.demand() != Demand::Usual {
+            return Readiness::Testing;
+        }
+        if parts.failure().is_some() {
+            return Readiness::Failed;
+        }
+        let Some((settings, healed_at)) = parts.settings.as_ref().zip(self.healed_at) else {
+            return Readiness::Working;
+        };
+        let now = runner.recorder.now();
+        let waited = Duration::from_nanos(now.saturating_sub(healed_at));
+        let prefetch = PREFETCH_TIME + settings.job_time * PREFETCHED_JOBS;
+        let since = Since { sent: healed_at, begun: healed_at.saturating_add(nanoseconds(prefetch)) };
+        if runner.is_service_late(settings, since, now) {
+            let is_overdue = calm.is_some() && waited >= settings.limit;
+            return if is_overdue { Readiness::Overdue } else { Readiness::Awaited };
+        }
+        let silent = runner.silent_workers(&Subjects::All, since).await;
+        if silent.is_empty() {
+            self.healed_at = None;
+            return Readiness::Working;
+        }
+        let Some(calm) = calm.filter(|_| waited >= parts.grace(settings)) else { return Readiness::Awaited };
+        if calm < settings.limit + TEST_OVERHEAD {
+            self.late_workers = silent;
+            return Readiness::Awaited;
+        }
+        let runner = Arc::clone(runner);
+        let stop = stop.clone();
+        self.test.spawn(async move { runner.judge_workers(since, &stop).await });
+        Readiness::Testing
+    }
+
+    /// Warns if a step of an explicit schedule may restart a worker that there was no time to test.
+    pub(in crate::faults::runner) fn note_start(&mut self, runner: &FaultRunner, step: &Step) {
+        let late = std::mem::take(&mut self.late_workers);
+        if !late.is_empty() && step.fault.brings_down() {
+            let warning = format!(
+                "{} finished no job between two faults, and the schedule left no time to test whether that is a \
+                 standby; make the gap longer than --recovery-limit",
+                late.join(" and ")
+            );
+            record_event(&runner.recorder, &WarningEvent::new(warning));
+        }
+    }
+
+    /// Waits until a test has restarted its workers. It ends with the load.
+    pub(in crate::faults::runner) async fn finish(&mut self) {
+        self.test.join_next().await;
+    }
+}
+
+impl FaultRunner {
+    /// Returns whether a client that is kept has not been served, or the service as a whole has delivered nothing.
+    fn is_service_late(&self, settings: &PartSettings, since: Since, now: u64) -> bool {
+        let is_damaged = |node: &String| self.expected_crashes.damage_reason(node).is_some();
+        let checks_clients = settings.needs_every_client
+            && self.keeps_clients()
+            && !self.cluster.names().iter().any(is_damaged);
+        // The load keeps a queue filled, so a new element would take long to come out.
+        let checks_delivery = matches!(settings.delivery, Some(Delivery::Jobs | Delivery::Set));
+        let work = self.parts.work();
+        checks_clients && work.has_unserved_client(since.sent, now)
+            || checks_delivery && work.has_ever_delivered() && !work.has_delivered(since)
+    }
+}

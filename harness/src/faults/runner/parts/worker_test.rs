@@ -1,0 +1,188 @@
+//! Tells a standby from a worker that is stuck: stops the workers that take jobs, and waits for the others.
+//!
+//! A pause would not do, because a paused worker keeps its locks and its prefetched jobs. A silent worker is never
+//! stopped, because its restart would cure it.
+
+use std::time::Duration;
+
+use machines::nodes::Task;
+use results::internal::{StuckPart, StuckPartEvent, WorkerTestEvent};
+use results::nemesis::events::WarningEvent;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use super::{Demand, POLL_INTERVAL, PartFailure, PartSettings, Since, nanoseconds};
+use crate::faults::runner::{FaultRunner, record_event};
+
+/// The time that a test usually needs besides the recovery limit.
+pub(super) const TEST_OVERHEAD: Duration = Duration::from_secs(2);
+/// Workers that have finished nothing for this long have no backlog.
+const IDLE_TIME: Duration = Duration::from_millis(500);
+/// The time that an idle worker has to exit before it receives SIGKILL.
+const GRACE_MS: u64 = 5_000;
+/// With fewer accepted jobs, the worker may have had none to take.
+const MIN_JOBS: u64 = 3;
+/// The id under which the test holds workers down. No step has it.
+const TEST_STEP: u64 = u64::MAX - 1;
+
+/// The workers that must work.
+pub(super) enum Subjects {
+    /// All that have ever finished a job.
+    All,
+    One(String),
+}
+
+pub(super) enum TestResult {
+    Working,
+    /// These finished no job in this time.
+    Stuck(Vec<String>, Duration),
+    /// The test could not be made, or the load ended first.
+    Undecided,
+}
+
+/// The state of one test.
+struct Test<'a> {
+    settings: &'a PartSettings,
+    subjects: &'a Subjects,
+    since: Since,
+    stop: &'a watch::Receiver<bool>,
+    stopped: Vec<String>,
+}
+
+impl FaultRunner {
+    /// Returns the subjects that have not worked. One that has exited for good, or whose files a fault has damaged,
+    /// is judged by other rules.
+    pub(super) async fn silent_workers(&self, subjects: &Subjects, since: Since) -> Vec<String> {
+        let candidates = match subjects {
+            Subjects::All => self.parts.work().workers(),
+            Subjects::One(node) => vec![node.clone()],
+        };
+        let mut silent = Vec::new();
+        for node in candidates {
+            let has_worked = self.parts.work().has_worked(&node, since);
+            if has_worked || self.expected_crashes.damage_reason(&node).is_some() {
+                continue;
+            }
+            let can_exit_for_good = matches!(subjects, Subjects::All)
+                && self.cluster.names().contains(&node)
+                && !self.restarts.has_policy(&node);
+            if !can_exit_for_good || self.cluster.server_state(&node).await.is_ok_and(|state| state.running) {
+                silent.push(node);
+            }
+        }
+        silent
+    }
+
+    /// After the last fault, waits until each worker has finished a job that was submitted at `healed_at` or later.
+    pub(crate) async fn check_workers(&self, healed_at: u64, stop: &watch::Receiver<bool>) {
+        let Some(settings) = &self.parts.settings else { return };
+        let since = Since::sent(healed_at);
+        let deadline = Instant::now() + self.parts.grace(settings);
+        while !*stop.borrow() && !self.silent_workers(&Subjects::All, since).await.is_empty() {
+            if Instant::now() >= deadline {
+                return self.judge_workers(since, stop).await;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Tests all silent workers, and notes those that are stuck.
+    pub(super) async fn judge_workers(&self, since: Since, stop: &watch::Receiver<bool>) {
+        if let TestResult::Stuck(nodes, time) = self.test_workers(&Subjects::All, since, stop).await {
+            let part = StuckPart::Workers(nodes);
+            let event = StuckPartEvent { part, since: since.sent, seconds: time.as_secs_f64() };
+            self.parts.fail(PartFailure::Stuck(event));
+        }
+    }
+
+    pub(super) async fn test_workers(
+        &self,
+        subjects: &Subjects,
+        since: Since,
+        stop: &watch::Receiver<bool>,
+    ) -> TestResult {
+        let Some(settings) = &self.parts.settings else { return TestResult::Undecided };
+        self.parts.set_demand(Demand::Nothing);
+        let tested = self.silent_workers(subjects, since).await;
+        let mut event = WorkerTestEvent { tested, ..WorkerTestEvent::default() };
+        record_event(&self.recorder, &event);
+        let mut test = Test { settings, subjects, since, stop, stopped: Vec::new() };
+        let result = self.stop_others_in_turn(&mut test).await;
+        // The final healing reports a worker that does not start again.
+        self.processes.restart(TEST_STEP).await;
+        event.is_over = true;
+        event.stopped = test.stopped;
+        record_event(&self.recorder, &event);
+        self.parts.set_demand(Demand::Usual);
+        result
+    }
+
+    /// A standby that takes over hides the next one, so it is stopped too.
+    async fn stop_others_in_turn(&self, test: &mut Test<'_>) -> TestResult {
+        let mut limit = test.settings.limit + test.settings.job_time;
+        let mut may_wait_longer = true;
+        let mut began = Instant::now();
+        let mut accepted_before = self.parts.work().acknowledged();
+        while !*test.stop.borrow() {
+            let silent = self.silent_workers(test.subjects, test.since).await;
+            if silent.is_empty() {
+                return TestResult::Working;
+            }
+            let mut others = self.parts.work().active_since(test.since.sent);
+            others.retain(|node| !silent.contains(node) && !test.stopped.contains(node));
+            if let Some(other) = others.iter().find(|node| !test.settings.stoppable.contains(*node)) {
+                self.warn_of_untested(&silent, other);
+                return TestResult::Undecided;
+            }
+            if !others.is_empty() {
+                self.stop_when_idle(test, others).await;
+                began = Instant::now();
+                accepted_before = self.parts.work().acknowledged();
+                continue;
+            }
+            self.parts.set_demand(Demand::Trickle);
+            if began.elapsed() >= limit {
+                let accepted = self.parts.work().acknowledged() - accepted_before;
+                if accepted < MIN_JOBS {
+                    return TestResult::Undecided;
+                }
+                let more = if may_wait_longer { (test.settings.longer_wait)().await } else { None };
+                let Some(more) = more else { return TestResult::Stuck(silent, began.elapsed()) };
+                may_wait_longer = false;
+                limit = began.elapsed() + more;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        TestResult::Undecided
+    }
+
+    /// Stops the workers once they have no job, so that the test loses none.
+    async fn stop_when_idle(&self, test: &mut Test<'_>, nodes: Vec<String>) {
+        self.parts.set_demand(Demand::Nothing);
+        let held_at = self.recorder.now();
+        loop {
+            if *test.stop.borrow() || self.silent_workers(test.subjects, test.since).await.is_empty() {
+                return;
+            }
+            let is_in_job = nodes.iter().any(|node| self.parts.work().is_in_job(node));
+            let last_activity = self.parts.work().last_arrival_at().max(held_at);
+            // A job that hangs, or that repeats for ever, must not hold the test up.
+            let needed = if is_in_job { test.settings.limit + test.settings.job_time } else { IDLE_TIME };
+            if self.recorder.now().saturating_sub(last_activity) >= nanoseconds(needed) {
+                break;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        self.processes.bring_down(TEST_STEP, &nodes, &Task::Terminate { grace_ms: GRACE_MS }).await;
+        test.stopped.extend(nodes);
+    }
+
+    fn warn_of_untested(&self, silent: &[String], other: &str) {
+        let warning = format!(
+            "{} took jobs earlier, and then no more. The run may not stop {other}, so it cannot tell a standby from a \
+             worker that is stuck",
+            silent.join(" and ")
+        );
+        record_event(&self.recorder, &WarningEvent::new(warning));
+    }
+}

@@ -1,0 +1,59 @@
+//! Explains a single part that has not recovered, and the tests that a run has made of its workers.
+
+use super::faults::Faults;
+use super::record::Record;
+use super::{Explanation, Outcome};
+use crate::account::log_step::LogStep;
+use crate::record::nemesis::events::FromValue;
+use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
+use crate::text::words::{clean, distinct, list, moment, sentence};
+
+const MORE_TIME: &str = "If it only needs more time, raise --recovery-limit";
+
+/// Puts the part into an explanation of a system that has not recovered.
+pub(super) fn name_stuck(record: &Record<'_>, event: &StuckPartEvent, general: Explanation) -> Explanation {
+    let faults = Faults::latest(record, event.since);
+    let after = faults.phrase_after(record).map(|phrase| format!(" {phrase}")).unwrap_or_default();
+    let mut explanation = Explanation {
+        sentence: sentence(&record.shown(&event.reason())),
+        extent: None,
+        time: Some(event.since),
+        fault_sentence: faults.sentence(record, Some(event.since)),
+        faults: faults.listed(record),
+        ..general
+    };
+    match &event.part {
+        StuckPart::Workers(nodes) => {
+            let nodes: Vec<String> = nodes.iter().map(|node| record.shown(node)).collect();
+            explanation.title = clean(&format!("The worker on {} did not recover{after}", list(&nodes)), 300);
+            explanation.node = nodes.first().cloned();
+            let then = Some(format!("check that the worker reconnects. {MORE_TIME}"));
+            explanation.advise_reading(LogStep { nodes, part: String::new(), then });
+        }
+        StuckPart::Clients { .. } => {
+            explanation.title = clean(&format!("The client library did not recover{after}"), 300);
+            explanation.advise(&format!(
+                "Look at the errors, and check how the library reconnects. {MORE_TIME}. If the application must \
+                 replace the object, do not declare `reconnects`."
+            ));
+        }
+    }
+    explanation
+}
+
+/// Says that the run has stopped workers, which the user has not asked for.
+pub(super) fn note_on_tests(record: &Record<'_>, outcome: Outcome) -> Option<String> {
+    let marks = record.log.marks_of::<WorkerTestEvent>();
+    let ends = marks.map(|mark| (mark.time, WorkerTestEvent::read(&mark.value)));
+    let tests: Vec<_> = ends.filter(|(_, test)| !test.stopped.is_empty()).collect();
+    let (first_end, _) = tests.first().filter(|_| outcome != Outcome::NotRecovered)?;
+    let tested = distinct(tests.iter().flat_map(|(_, test)| test.tested.clone()));
+    let stopped = distinct(tests.iter().flat_map(|(_, test)| test.stopped.clone()));
+    let when = match tests.len() {
+        1 => format!("until {}", moment(*first_end)),
+        count => format!("in {count} tests"),
+    };
+    let note =
+        format!("To see whether {} still worked, the run stopped {} {when}", list(&tested), list(&stopped));
+    Some(record.shown(&note))
+}

@@ -1,0 +1,78 @@
+//! Keeps the clients of a program whose library reconnects by itself, as an application keeps its library object.
+//!
+//! The run drops a client after an `info`, and opens one for the next process. That one takes over the conversation.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use checkers::Process;
+
+use super::{Programs, Running};
+
+/// The process number of a client that its program must keep, whatever it has declared. It is in no history.
+pub const WITNESS: u32 = Process::MAX_CLIENT - 1;
+
+/// A conversation between two of its processes.
+pub(super) struct Parked {
+    pub(super) running: Running,
+    pub(super) owes_answer: bool,
+    pub(super) has_state: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Kept(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// The number of client threads, or 0 if clients are replaced.
+    threads: u32,
+    /// By thread and home node.
+    parked: BTreeMap<(u32, String), Parked>,
+}
+
+impl Kept {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn park(&self, process: u32, home: &str, conversation: Parked) {
+        let mut state = self.state();
+        if let Some(thread) = process.checked_rem(state.threads) {
+            state.parked.insert((thread, home.to_owned()), conversation);
+        }
+    }
+
+    pub(super) fn take(&self, process: u32, home: &str) -> Option<Parked> {
+        let mut state = self.state();
+        let thread = process.checked_rem(state.threads)?;
+        state.parked.remove(&(thread, home.to_owned()))
+    }
+}
+
+impl Programs {
+    /// Keeps one client for each of `threads`, if the program declares that it reconnects.
+    #[doc(hidden)]
+    pub fn keep_clients(&self, threads: u32) {
+        self.kept.state().threads = threads;
+    }
+
+    /// Ends the clients that wait for their next process, and replaces clients from now on. Each of them holds this
+    /// registry, so a run must call this at its end.
+    #[doc(hidden)]
+    pub fn stop_keeping(&self) {
+        let ended = std::mem::take(&mut *self.kept.state());
+        drop(ended);
+    }
+
+    /// Returns whether clients outlast their errors.
+    #[doc(hidden)]
+    pub fn keeps_clients(&self) -> bool {
+        self.reconnects.get() == Some(&Some(true)) && self.kept.state().threads > 0
+    }
+
+    /// Returns whether the program has not said if it reconnects, and no fault could hit a further client.
+    #[doc(hidden)]
+    pub fn needs_witness(&self) -> bool {
+        self.reconnects.get() == Some(&None) && self.pool.is_some()
+    }
+}
