@@ -55,15 +55,15 @@ impl Healed<'_> {
     ) -> Result<bool, ExecuteError> {
         let began = self.recorder.now();
         let is_serving = self.await_clients(load, generator, blocking, unhealed).await?;
+        if self.runner.parts.failure().is_some() {
+            parts::record_failure(self.runner, self.recorder);
+            return Ok(is_serving);
+        }
         let unstable = tokio::select! {
             biased;
             () = self.interrupt.raised() => return Ok(is_serving),
             unstable = self.lastingly_unstable_node(unhealed, is_serving) => unstable,
         };
-        if self.runner.parts.failure().is_some() {
-            parts::record_failure(self.runner, self.recorder);
-            return Ok(is_serving && unstable.is_none());
-        }
         let failed_upgrade = self.runner.failed_upgrade().await;
         if let Some(event) = &failed_upgrade {
             record_event(self.recorder, event);

@@ -13,7 +13,10 @@ stored, held, added, delivered, asked = [], [], 0, 0, 0
 for request in map(json.loads, sys.stdin):
     f, value = request["f"], request["value"]
     asked += 1
-    if f in ("add", "enqueue"):
+    if f in ("add", "enqueue") and value > 10**9 and (f == "add" or not added):
+        asked -= 1
+        stored.append(value)
+    elif f in ("add", "enqueue"):
         added, asked = added + 1, 0
         (held if added == 1 and {"loses", "holds"} & set(modes) else stored).append(value)
     elif f == "dequeue" and stored and not ("stalls" in modes and delivered == 5):

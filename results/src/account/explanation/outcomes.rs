@@ -9,7 +9,7 @@ use super::{Explanation, Outcome, parts};
 use crate::account::log_step::LogStep;
 use crate::judgement::low_service::LowService;
 use crate::judgement::rules::coverage::succeeded;
-use crate::record::check_results::{MAIN_ERROR, OUT_OF_TIME, SERVICE};
+use crate::record::check_results::{CheckerResult, MAIN_ERROR, OUT_OF_TIME, SERVICE};
 use crate::record::coverage::CoverageVerdict;
 use crate::record::crash_cause::{CrashCause, ProtocolMistake};
 use crate::record::early_end::EarlyEnd;
@@ -278,6 +278,10 @@ fn doubt(results: &RunResults) -> Option<(&str, &str)> {
     Some((name, &result.reason))
 }
 
+fn has_unproven_jobs(result: &CheckerResult) -> bool {
+    result.details.get("unproven_count").is_some_and(|count| *count != 0)
+}
+
 fn unknown(record: &Record<'_>) -> Explanation {
     const MORE_LOAD: &str =
         "Look at the coverage and the errors, and run again with a longer --time-limit or other --faults";
@@ -334,6 +338,9 @@ fn unknown(record: &Record<'_>) -> Explanation {
             "No verdict: an answer was corrupt or malformed",
             Some("If the server sent this, check where its data was damaged. Otherwise correct the client"),
         ),
+        Some(name) if results.checker(name).is_some_and(has_unproven_jobs) => {
+            ("No verdict: the reports of the workers leave jobs in doubt", None)
+        }
         Some("service") => ("No verdict: too few operations succeeded", Some(MORE_LOAD)),
         Some("run") => (
             "No verdict: the test was incomplete",

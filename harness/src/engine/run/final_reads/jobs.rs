@@ -99,6 +99,10 @@ impl FinalPhase<'_> {
                 bound = bound.saturating_add(quiet_limit);
                 probes = 0..MAX_PROBES;
             }
+            // A worker that is stuck may hold any missing job, so waiting for that job proves nothing.
+            if self.runner.parts.failure().is_some() && after.is_delivered(reports) {
+                quiet_limit = quiet_limit.min(2 * IDLE_TIME + reports.duration());
+            }
             if quiet() >= quiet_limit || since(began) >= bound {
                 break;
             }
