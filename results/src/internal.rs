@@ -41,11 +41,13 @@ pub use crate::record::failure_events::{BrokenInvariantEvent, FailedUpgradeEvent
 pub use crate::record::fault_classes::Effect as FaultEffect;
 pub use crate::record::final_wait::{FinalWaitEvent, Unproven};
 pub use crate::record::late_steps::LateStepsEvent;
+pub use crate::record::limits::Limit;
 pub use crate::record::longer_wait::{Awaited, LongerWaitEvent};
 pub use crate::record::mentions::with_clients;
 pub use crate::record::messages::{CLIENT, Claim, Entry, Kind, MESSAGES};
 pub use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
 pub use crate::record::server_reports::{FailedAssertion, ServerReports};
+pub use crate::record::stalls::StallEvent;
 pub use crate::record::start_failure::NotStarted;
 pub use crate::record::store::time::stamp;
 pub use crate::record::stored_plan::{

@@ -51,6 +51,7 @@ const ELSEWHERE: &[(&str, Guarantee)] = &[
     ("committed-offsets", Guarantee::Of("lost offsets of consumers")),
     ("replicas", Guarantee::Of("equal replicas")),
     ("timeouts", Guarantee::Of("operations that hang")),
+    ("limits", Guarantee::Nothing),
     ("server-invariants", Guarantee::Nothing),
     ("server-assertions", Guarantee::Nothing),
     ("server-logs", Guarantee::Nothing),

@@ -9,6 +9,7 @@ pub(crate) mod endpoints;
 mod faults;
 mod host_names;
 pub(crate) mod initial;
+mod limits;
 mod options;
 mod proxy;
 mod record;
@@ -23,11 +24,12 @@ use std::time::Duration;
 
 use checkers::initial::Initial;
 use machines::nodes::kept::Keeping;
-use results::internal::{LogRules, TimeoutScope};
+use results::internal::{Limit, LogRules, TimeoutScope};
 use targets::TargetOptions;
 use targets::adapter::Adapter;
 use targets::adapter::secrets::{self, Referred};
 use targets::endpoints::redact;
+use targets::internal::Availability;
 use targets::target::Contact;
 use workloads::{Capability, Workload, WorkloadOptions};
 
@@ -99,6 +101,8 @@ pub(crate) struct Plan {
     pub(crate) redelivers_within: Duration,
     /// The timeouts that are a violation.
     fail_on_timeout: Option<TimeoutScope>,
+    /// The limits on outages and latency, and the optional roles.
+    pub(crate) limits: Vec<Limit>,
     /// The time limit for checking.
     pub(crate) check_limit: Duration,
     /// The directory in which runs are stored.
@@ -160,7 +164,8 @@ impl Plan {
         servers: Servers,
     ) -> Result<Self, PlanError> {
         let target = target_by_name(&typed_args.target)?;
-        let args = &with_opt_file(typed_args, target.as_ref())?;
+        let (args, limits_of_options) = &with_opt_file(typed_args, target.as_ref())?;
+        let limits_of_target = target.about().availability.cloned().unwrap_or_default();
         let bad = |message: String| Err(PlanError::Bad(message));
         let seed = args.seed.unwrap_or(drawn_seed);
         let redelivers_within = target.about().redelivers_within;
@@ -204,6 +209,9 @@ impl Plan {
         let capabilities = backend_kind.capabilities();
         let nodes = backend::node_names(args, backend_kind, target.as_ref(), &options)?;
         let serving_nodes = target.serving_nodes(node_count);
+        let serving = &nodes[..serving_nodes.min(nodes.len())];
+        let limits =
+            limits::stated(&args.limits, [limits_of_options, &limits_of_target], target.as_ref(), serving)?;
         let concurrency = match args.concurrency {
             Concurrency::Clients(count) => u64::from(count),
             Concurrency::PerNode(count) => u64::from(count) * serving_nodes as u64,
@@ -309,6 +317,7 @@ impl Plan {
             recovery_limit: args.recovery_limit.saturating_add(backoff),
             redelivers_within,
             fail_on_timeout: args.fail_on_timeout,
+            limits,
             check_limit: args.check_limit,
             out: args.out.clone(),
             rerun,
@@ -377,10 +386,10 @@ impl Plan {
     }
 }
 
-/// Returns the arguments with the contents of `--opt-file` added.
-fn with_opt_file(args: &RunArgs, target: &dyn Adapter) -> Result<RunArgs, PlanError> {
+/// Returns the arguments with the contents of `--opt-file` added, and the limits that it states.
+fn with_opt_file(args: &RunArgs, target: &dyn Adapter) -> Result<(RunArgs, Availability), PlanError> {
     let mut args = args.clone();
-    let Some(path) = args.opt_file.clone() else { return Ok(args) };
+    let Some(path) = args.opt_file.clone() else { return Ok((args, Availability::default())) };
     let file = OptFile::read_for(&path, &target.options()).map_err(PlanError::Bad)?;
     file.apply(&mut args.endpoint, &mut args.opt);
     if file.has_faults && !args.fault_file.contains(&path) {
@@ -392,7 +401,7 @@ fn with_opt_file(args: &RunArgs, target: &dyn Adapter) -> Result<RunArgs, PlanEr
         let cause = error.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
         return Err(PlanError::Bad(format!("--opt-file {}: {cause}", path.display())));
     }
-    Ok(args)
+    Ok((args, file.availability))
 }
 
 fn target_options(

@@ -18,6 +18,7 @@
 //! | `shrinking` | `shrink`, `confirm`, and runs that end at a proof |
 //! | `nodes` | several processes on a node, `init`, host names and the environment |
 //! | `services` | roles, restart policies, jobs, connection faults, blocking locks and rolling changes |
+//! | `availability` | limits on outages and latency, and optional roles |
 //! | `setup_secrets` | steps after every start, and secrets from the setup |
 //! | `secret_options` | secret options from `env:NAME` and `file:PATH` |
 //! | `fault_effects` | syncs that the kernel hides, faults that touch nothing, and crashes during commands |
@@ -56,6 +57,7 @@
 
 mod answers;
 mod arguments;
+mod availability;
 mod campaigns;
 mod check;
 mod check_limits;

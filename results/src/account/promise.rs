@@ -9,6 +9,7 @@ use serde::Deserialize;
 
 use crate::judgement::rules::broken_rules;
 use crate::record::check_results::CheckerResult;
+use crate::record::limits::{LimitStatus, Measurement};
 use crate::record::run_results::RunResults;
 use crate::record::stored_plan::StoredPlan;
 use crate::text::words::{capitalized, clean, list};
@@ -39,6 +40,12 @@ pub(crate) fn sentence(results: &RunResults) -> Option<String> {
     checked.sort_unstable();
     undecided.sort_unstable();
     checked.retain(|name| !undecided.contains(name));
+    for Measurement { limit, status, .. } in Measurement::all(results) {
+        match status {
+            LimitStatus::Kept | LimitStatus::Broken => checked.push(limit.to_string()),
+            LimitStatus::Stalled | LimitStatus::Untested => undecided.push(limit.to_string()),
+        }
+    }
     let level = plan.client_isolation.as_deref().or_else(|| plan.option("isolation"));
     let level = level.filter(|_| has_operations && plan.workload_option("isolation").is_some());
     let clauses = [

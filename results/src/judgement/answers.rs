@@ -72,12 +72,33 @@ pub(crate) fn is_from_server(error: &str) -> bool {
         || error.contains("SQLSTATE")
 }
 
-fn is_served(completion: &EventRef<'_>) -> bool {
+pub(crate) fn is_served(completion: &EventRef<'_>) -> bool {
     completion.event_type == EventType::Ok || is_contention(completion)
 }
 
+/// Returns whether a successful `f` may have waited for other clients.
+pub(crate) fn may_wait(f: &str) -> bool {
+    matches!(f, "acquire" | "watch" | "dequeue" | "leader")
+}
+
+/// When the harness paused, resumed or killed the program of each process.
+pub(crate) struct ClientSignals(BTreeSet<(Option<i64>, u64)>);
+
+impl ClientSignals {
+    pub(crate) fn of(log: &NemesisLog) -> Self {
+        let signals = log.marks.iter().filter(|mark| mark.f == "client");
+        ClientSignals(signals.map(|mark| (mark.value["process"].as_int(), mark.time)).collect())
+    }
+
+    /// Returns whether the client got a signal between this invocation and `to`.
+    pub(crate) fn hit(&self, call: &EventRef<'_>, to: u64) -> bool {
+        let process = call.process.number().map(i64::from);
+        self.0.range((process, call.time)..=(process, to)).next().is_some()
+    }
+}
+
 /// Returns each invocation with its position and completion, except operations that say nothing about the servers.
-fn completed(
+pub(crate) fn completed(
     history: &History,
     measure: ProgressMeasure,
 ) -> impl Iterator<Item = (usize, EventRef<'_>, EventRef<'_>)> {
@@ -127,20 +148,17 @@ fn problems<'h>(history: &'h History, log: &NemesisLog, rules: &ProgressRules) -
     // The first operations include the start of a client program.
     let first_answer =
         history.events().find(|it| !it.process.is_nemesis() && is_served(it)).map_or(0, |it| it.time);
-    let signals = log.marks.iter().filter(|mark| mark.f == "client");
-    let signals: BTreeSet<_> = signals.map(|mark| (mark.value["process"].as_int(), mark.time)).collect();
+    let signals = ClientSignals::of(log);
     let (mut problems, mut conditional) = (Vec::new(), Vec::new());
     for (position, call, end) in completed(history, measure) {
         let (f, from, to) = (call.f.as_str(), call.time, end.time.max(call.time));
-        let may_take_long = !(first_answer..final_reads).contains(&from)
-            || matches!(f, "acquire" | "watch" | "dequeue" | "leader");
+        let may_take_long = !(first_answer..final_reads).contains(&from) || may_wait(f);
         let is_served = is_served(&end);
         if is_served && (to - from < DELAYED || may_take_long) {
             continue;
         }
         // The server is not to blame if the client was starting, paused or killed.
-        let process = call.process.number().map(i64::from);
-        if is_client_down(&end) || signals.range((process, from)..=(process, to)).next().is_some() {
+        if is_client_down(&end) || signals.hit(&call, to) {
             continue;
         }
         let is_write = measure != ProgressMeasure::Changes || rules.is_attempt(f, || call.value.to_value());

@@ -18,6 +18,7 @@ use super::rules::{distinct_failures, early_end, gaps, recovery};
 use crate::record::evidence::{NOT_LINEARIZABLE, anomaly};
 use crate::record::exit_code;
 use crate::record::headline::IMPLIED;
+use crate::record::limits::Limit;
 use crate::record::mentions::with_clients;
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::phase;
@@ -112,7 +113,10 @@ fn anomalies(results: &RunResults, history: &History) -> Vec<Failure> {
     let mut failures = Vec::from_iter(names.iter().enumerate().map(describe));
     if let Some((strongest, weaker)) = failures.split_first_mut() {
         let fingerprints = [std::slice::from_ref(&strongest.fingerprint), &strongest.aliases].concat();
-        weaker.iter_mut().for_each(|failure| failure.follows.clone_from(&fingerprints));
+        // A known loss of data must not accept a broken limit.
+        let is_limit = Limit::is_anomaly(&strongest.name);
+        let related = weaker.iter_mut().filter(|failure| Limit::is_anomaly(&failure.name) == is_limit);
+        related.for_each(|failure| failure.follows.clone_from(&fingerprints));
     }
     failures
 }

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::types::{Kind, OwnWorkloads, READY_WITHIN};
+use crate::types::{Availability, Kind, OwnWorkloads, READY_WITHIN};
 
 /// The name of a target and the facts that hold for every run. Start with [`About::new`].
 #[derive(Clone, Debug)]
@@ -26,6 +26,9 @@ pub struct About<'a> {
     /// How long the system may keep accepted work before it tries that again. The final reads wait that much longer.
     #[doc(hidden)]
     pub redelivers_within: Duration,
+    /// The limits that its file states.
+    #[doc(hidden)]
+    pub availability: Option<&'a Availability>,
     /// Whether the system has a primary. If not, the cluster is ready once every node responds, and faults cannot
     /// select the primary.
     pub elects_primary: bool,
@@ -77,6 +80,7 @@ impl<'a> About<'a> {
             default_nodes: None,
             ready_within: READY_WITHIN,
             redelivers_within: Duration::ZERO,
+            availability: None,
             elects_primary: true,
             may_have_primary: false,
             may_serve_on_one_node: false,

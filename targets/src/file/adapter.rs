@@ -94,6 +94,7 @@ impl Adapter for FileTarget {
                 .fold(common_wait, Duration::max),
             elects_primary: file.primary.is_some() || file.client.reports_primary(),
             redelivers_within: file.redelivers_within,
+            availability: Some(&file.availability),
             tells_leaders: false,
             has_independent_servers: file.independent_servers,
             uses_host_names: file.uses_host_names,

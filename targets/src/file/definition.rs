@@ -20,7 +20,7 @@ use super::probes::Primary;
 use super::template::Peers;
 use super::workload_defaults::WorkloadDefaults;
 use crate::adapter::HuntSettings;
-use crate::types::OwnWorkloads;
+use crate::types::{Availability, OwnWorkloads};
 
 const MAX_NODES: usize = 1000;
 const MAX_NAME_BYTES: usize = 40;
@@ -51,6 +51,7 @@ const FIELDS: &[&str] = &[
     "fault",
     "version",
     "hunt",
+    "availability",
 ];
 
 /// A parsed target file whose templates have not been rendered yet.
@@ -69,6 +70,7 @@ pub struct Definition {
     /// Whether the servers never communicate with each other.
     pub independent_servers: bool,
     pub redelivers_within: Duration,
+    pub availability: Availability,
     pub uses_host_names: bool,
     pub ports: BTreeMap<String, u16>,
     pub options: Vec<OptionDefinition>,
@@ -156,6 +158,7 @@ impl Definition {
             nodes_location,
             independent_servers: independent_servers(source, top, &client)?,
             redelivers_within: redelivers_within(top)?,
+            availability: Availability::read(top)?,
             uses_host_names: host_names::are_used(source),
             packages: top.each_of("packages", |name, field| Ok((name.to_owned(), field.text()?)))?,
             ports: top.each_of("ports", port)?.into_iter().collect_map(),

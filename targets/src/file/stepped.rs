@@ -26,7 +26,8 @@ use crate::clients::store_client::Route;
 use crate::systems::in_repo::members::Reconfigurable;
 use crate::systems::in_repo::{self, stepped};
 use crate::types::{
-    NodeAddress, NodeStatus, OptionError, OwnWorkloads, ProcessSpec, TargetOption, TargetOptions,
+    Availability, NodeAddress, NodeStatus, OptionError, OwnWorkloads, ProcessSpec, TargetOption,
+    TargetOptions,
 };
 
 pub(super) const TABLE: &str = "simulation";
@@ -43,6 +44,7 @@ const FIELDS: &[&str] = &[
     "redelivers_within",
     "options",
     "hunt",
+    "availability",
     TABLE,
 ];
 const SETTINGS: &[&str] = &[
@@ -76,6 +78,7 @@ pub(super) struct SteppedTarget {
     nodes: RangeInclusive<usize>,
     default_nodes: Option<usize>,
     redelivers_within: Duration,
+    availability: Availability,
     options: Vec<OptionDefinition>,
     hunt: HuntSettings,
     program: Arc<Program>,
@@ -138,6 +141,7 @@ impl SteppedTarget {
             default_nodes: definition::default_nodes(top, &nodes)?,
             nodes,
             redelivers_within: definition::redelivers_within(top)?,
+            availability: Availability::read(top)?,
             hunt: super::hunt::read(top, &options)?,
             options,
             program: Arc::new(program),
@@ -188,6 +192,7 @@ impl Adapter for SteppedTarget {
             nodes: self.nodes.clone(),
             default_nodes: self.default_nodes,
             redelivers_within: self.redelivers_within,
+            availability: Some(&self.availability),
             elects_primary: self.has_leader,
             tells_leaders: false,
             is_stepped: true,

@@ -8,11 +8,13 @@
 //! | `catalogue` | seeded bugs and failpoints |
 //! | `drill`, `fault_command` | what a system offers for drills and command faults |
 //! | `access` | what a client program needs to connect |
+//! | `availability` | the limits on outages and latency |
 //! | `own_workloads` | the workloads of a target file |
 //! | `installed` | finding programs on this machine |
 
 mod access;
 pub(crate) mod assertions;
+mod availability;
 mod catalogue;
 mod changed_setting;
 pub mod drill;
@@ -28,6 +30,7 @@ mod stage;
 
 pub use access::{Access, Announcements};
 pub(crate) use access::{SentinelAccess, TlsFiles};
+pub use availability::{Availability, LatencyLimit};
 pub use catalogue::{Bug, Failpoint};
 pub use changed_setting::ChangedSetting;
 pub use installed::{is_installed, resolve_program};

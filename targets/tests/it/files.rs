@@ -61,7 +61,7 @@ fn errors_name_the_line_and_the_remedy() {
             "max_nods = 5",
             "my-store.toml:2: max_nods: unknown field `max_nods` (did you mean `max_nodes`?); expected one of: name, summary, workloads, workload, \
              workload_defaults, changed_settings, min_nodes, max_nodes, default_nodes, independent_servers, redelivers_within, ports, options, peers, node, nodes, role, cluster, client, \
-             primary, membership, packages, fault, version, hunt",
+             primary, membership, packages, fault, version, hunt, availability",
         ),
         (
             "command = \"./",

@@ -11,6 +11,7 @@ use network::Partition;
 use results::internal::TimeoutScope;
 
 use super::containers::ContainerArgs;
+use super::limits::LimitArgs;
 use super::quantities::{Concurrency, duration, duration_or_auto};
 use super::resilience::Resilience;
 use crate::engine::backend::BackendKind;
@@ -215,6 +216,10 @@ pub(crate) struct RunArgs {
     /// End early only at this anomaly (repeatable)
     #[arg(long, value_name = "ANOMALY", hide = true)]
     pub(crate) stop_at: Vec<String>,
+
+    /// The limits on outages and latency.
+    #[command(flatten)]
+    pub(crate) limits: LimitArgs,
 
     /// Directory in which to store the run
     #[arg(long, default_value = "runs", value_name = "DIR", help_heading = "Output")]

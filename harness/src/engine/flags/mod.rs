@@ -2,7 +2,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `args`, `resilience`, `containers` | the flags, with their help |
+//! | `args`, `resilience`, `containers`, `limits` | the flags, with their help |
 //! | `quantities` | durations and numbers of clients |
 //! | `defaults` | the number of nodes and the backend, if no flag names them |
 //! | `rerun`, `values`, `shell` | parses the flags of one run, and turns them back into a command line |
@@ -11,6 +11,7 @@
 mod args;
 pub(crate) mod containers;
 pub(crate) mod defaults;
+mod limits;
 pub(crate) mod opt_file;
 pub(crate) mod quantities;
 pub(crate) mod rerun;
@@ -20,5 +21,6 @@ mod values;
 
 pub use args::LoginArgs;
 pub(crate) use args::{DEFAULT_RATE, RunArgs};
+pub(crate) use limits::LimitArgs;
 pub use quantities::{Concurrency, duration};
 pub use resilience::Resilience;

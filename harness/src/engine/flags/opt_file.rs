@@ -4,6 +4,7 @@ use std::path::Path;
 
 use targets::TargetOption;
 use targets::adapter::secrets::Reference;
+use targets::internal::Availability;
 use targets::user_file::{self, CONFIG_MIB};
 use workloads::internal::{Field, FileError, Location, Parsed, plain};
 
@@ -18,6 +19,7 @@ pub(crate) struct OptFile {
     options: Vec<String>,
     /// Whether the file also defines faults.
     pub(crate) has_faults: bool,
+    pub(crate) availability: Availability,
 }
 
 impl OptFile {
@@ -47,6 +49,7 @@ impl OptFile {
         for (name, field) in top.entries()? {
             match name.as_str() {
                 "fault" if field.is_table() => file.has_faults = true,
+                Availability::TABLE if field.is_table() => file.availability = Availability::read(&top)?,
                 "endpoint" | "endpoints" if !field.items().is_empty() => {
                     file.endpoints.extend(field.items().iter().map(scalar).collect::<Parsed<Vec<_>>>()?);
                 }

@@ -107,8 +107,17 @@ mod tests {
 
     #[test]
     fn every_flag_round_trips() {
-        let samples =
-            ["1400", "-7", "3n", "1.5ms", "7m", "n1:n2,clients", "log:a b", "u@h:2222,peer=10.0.0.1"];
+        let samples = [
+            "1400",
+            "-7",
+            "3n",
+            "1.5ms",
+            "7m",
+            "n1:n2,clients",
+            "log:a b",
+            "p99.9=1.5ms",
+            "u@h:2222,peer=10.0.0.1",
+        ];
         for arg in DEFINITIONS.iter() {
             let Some(flag) = arg.get_long() else { continue };
             let choices = arg.get_possible_values();

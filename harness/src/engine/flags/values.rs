@@ -8,10 +8,12 @@ use machines::backend::attached::Allowance;
 use machines::backend::ssh::SshHost;
 use network::Partition;
 use results::internal::TimeoutScope;
+use targets::internal::LatencyLimit;
 use targets::internal::attached::NamedService;
 
 use super::args::{LoginArgs, RunArgs};
 use super::containers::ContainerArgs;
+use super::limits::LimitArgs;
 use super::quantities::Concurrency;
 use super::resilience::Resilience;
 use crate::engine::backend::BackendKind;
@@ -37,7 +39,7 @@ pub(super) fn of_run(args: &RunArgs) -> FieldValues {
         require_faults, fault_interval, grudge, when, at_elections, schedule, seed, bug, opt, backend,
         hosts, login, allow_host_clock, image, mtu, op_timeout, recovery_limit, check_limit, out, pcap,
         client, min_operations, opt_file, fresh, connect_timeout, fault_file, no_proxy, initial, resilience,
-        keep_going, fail_on_timeout, fail_on_log_errors, spare, containers,
+        keep_going, fail_on_timeout, fail_on_log_errors, spare, containers, limits,
     } skip { json, verbose, quiet, metrics_file, junit, stop_at, replayed })
 }
 
@@ -82,6 +84,12 @@ impl ToFields for Resilience {
     }
 }
 
+impl ToFields for LimitArgs {
+    fn to_fields(&self, _: &'static str) -> FieldValues {
+        field_values!(self, LimitArgs { max_outage, max_latency, serves_without })
+    }
+}
+
 /// A pasted command must ask for consent again.
 impl ToFields for ContainerArgs {
     fn to_fields(&self, _: &'static str) -> FieldValues {
@@ -120,7 +128,7 @@ macro_rules! single_value {
     )*};
 }
 
-single_value!(String, bool, u32, u64, usize, f64, Partition, Trigger, NamedService => |value| value);
+single_value!(String, bool, u32, u64, usize, f64, Partition, Trigger, NamedService, LatencyLimit => |value| value);
 single_value!(Allowance, BackendKind, HostClockUse, Profile, TimeoutScope => |value| value.name());
 single_value!(PathBuf => |path| path.display());
 single_value!(SshHost => |host| host.typed());

@@ -63,6 +63,7 @@ impl Plan {
             initial: initial::record(&self.initial),
             diskless: !self.target.about().uses_disk,
             fail_on_timeout: self.fail_on_timeout,
+            limits: self.limits.clone(),
             log_rules: Some(self.log_rules.clone()).filter(|rules| *rules != LogRules::default()),
             ..StoredPlan::default()
         };

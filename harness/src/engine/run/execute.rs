@@ -293,6 +293,7 @@ impl Phases<'_> {
         }
         // These tasks end with the phases.
         let mut background = JoinSet::new();
+        super::stalls::watch(self.plan, self.recorder, &mut background);
         if let Some(jobs) = self.jobs {
             background.spawn_on(Arc::clone(jobs).receive(Arc::clone(self.runner)), fault_runtime);
             if self.plan.target.name() == "reference" {

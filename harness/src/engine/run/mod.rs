@@ -16,6 +16,7 @@
 //! | `witness` | notices a library object that stays broken |
 //! | `proof` | ends the run when a violation is proven |
 //! | [`cpu_usage`] | measures the CPU time of the harness |
+//! | `stalls` | records when the harness itself did not run |
 //! | `rate` | applies `--rate` after the load |
 //! | `releases` | lets the holders of a lock finish while others wait for it |
 //! | `jobs` | records what workers report about their jobs |
@@ -59,6 +60,7 @@ mod servers;
 mod settle;
 pub(crate) mod setup;
 pub(crate) mod shared;
+mod stalls;
 pub(crate) mod stop;
 pub(crate) mod support;
 mod witness;

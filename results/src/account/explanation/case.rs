@@ -12,6 +12,7 @@ use crate::judgement::headline::job::JobCase;
 use crate::judgement::headline::roles::{Roles, Shape, roles};
 use crate::record::check_results::CheckerResult;
 use crate::record::evidence::{NOT_LINEARIZABLE, anomaly, quoted};
+use crate::record::limits::{LIMITS, Measurement};
 use crate::record::mentions::Mentions;
 use crate::text::words::{capitalized, clean, moment};
 
@@ -40,6 +41,10 @@ pub(super) fn place<'a>(
     let particulars = result.map(|result| result.particulars_at(index)).unwrap_or_default();
     if particulars.job.is_some() {
         return place_job(record, EvidenceRef { checker: checker.to_owned(), index }, evidence, &particulars);
+    }
+    let measurement = result.filter(|_| checker == LIMITS).and_then(|it| Measurement::of_evidence(it, index));
+    if let Some(span) = measurement.and_then(|it| it.span) {
+        return place_limit(record, EvidenceRef { checker: checker.to_owned(), index }, evidence, span);
     }
     let roles = roles(evidence, &particulars).with_culprit(evidence, contrast.as_ref());
     let key = crate::record::evidence::key(evidence).or(particulars.set.as_ref()).cloned();
@@ -114,6 +119,26 @@ fn place_job<'a>(
         faults: interval.map(|(from, to)| Faults::around(record, from, to, to)).unwrap_or_default(),
         interval,
         workers: job.iter().flat_map(|job| &job.workers).map(|node| record.shown(node)).collect(),
+    }
+}
+
+/// A broken limit is about an interval, and its operations are only examples. The faults at its start matter most.
+fn place_limit<'a>(
+    record: &Record<'a>,
+    shown: EvidenceRef,
+    evidence: &Evidence,
+    span: (u64, u64),
+) -> Placed<'a> {
+    let (from, to) = span;
+    let time = record.time(Some(from));
+    let sentence = crate::text::words::sentence(evidence.sentence());
+    Placed {
+        case: Case { evidence: shown, key: None, sentence, time, gap: None },
+        roles: Roles::default(),
+        contrast: None,
+        faults: time.map(|_| Faults::around(record, from, to, from)).unwrap_or_default(),
+        interval: time.map(|_| span),
+        workers: Vec::new(),
     }
 }
 

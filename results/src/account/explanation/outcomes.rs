@@ -16,6 +16,7 @@ use crate::record::early_end::EarlyEnd;
 use crate::record::evidence::PROGRAM;
 use crate::record::exit_code;
 use crate::record::failure_events::FailedUpgradeEvent;
+use crate::record::limits::LIMITS;
 use crate::record::nemesis::Crash;
 use crate::record::nemesis::events::{ProofEvent, phase};
 use crate::record::run_results::RunResults;
@@ -342,6 +343,10 @@ fn unknown(record: &Record<'_>) -> Explanation {
             ("No verdict: the reports of the workers leave jobs in doubt", None)
         }
         Some("service") => ("No verdict: too few operations succeeded", Some(MORE_LOAD)),
+        Some(LIMITS) => (
+            "No verdict: the harness was stalled while a limit was exceeded",
+            Some("Run again on a machine with less other load, or with a lower --rate"),
+        ),
         Some("run") => (
             "No verdict: the test was incomplete",
             Some(if lacks_fault { more_load } else { "Look at the coverage and the errors, and run again" }),

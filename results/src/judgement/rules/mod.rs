@@ -2,7 +2,7 @@
 //!
 //! | rules | decide |
 //! |---|---|
-//! | `replicas`, `availability`, `timeouts`, `invariants`, `assertions`, `broken_rules` | violations beside those of the checkers |
+//! | `replicas`, `availability`, `timeouts`, `limits`, `invariants`, `assertions`, `broken_rules` | violations beside those of the checkers |
 //! | `crashes`, `log_errors`, `corrupt_answers`, `recovery`, `early_end` | the other failures |
 //! | `fault_exit`, `lost_dependency`, `restart_policy`, `outages` | what is excused |
 //! | `lost_node`, `unfinished`, `late_data`, `interference` | which violations are not proven |
@@ -24,6 +24,7 @@ pub(crate) mod incomplete;
 pub(crate) mod interference;
 pub(crate) mod invariants;
 pub(crate) mod late_data;
+pub(crate) mod limits;
 pub(crate) mod log_errors;
 pub(crate) mod lost_dependency;
 pub(crate) mod lost_node;

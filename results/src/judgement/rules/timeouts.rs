@@ -18,7 +18,7 @@ const ALGORITHM: &str = "counting";
 /// Built-in clients give up at 75 % of `--op-timeout`, and their timers are not exact.
 const TIMEOUT_PERCENT: u64 = 74;
 /// These operations wait for other clients by design.
-const BLOCKING: [&str; 3] = ["acquire", "watch", "leader"];
+pub(super) const BLOCKING: [&str; 3] = ["acquire", "watch", "leader"];
 
 /// The operations of a run that timed out.
 pub(crate) struct Timeouts {

@@ -21,6 +21,7 @@ use crate::record::nemesis::events::{
 };
 use crate::record::nemesis::{Attempt, LeadersEvent, NemesisLog};
 use crate::record::run_results::RunResults;
+use crate::record::stalls::StallEvent;
 use crate::record::stats::Stats;
 use crate::text::visible;
 
@@ -33,8 +34,9 @@ const FAULTS_WITH_EVIDENCE: usize = 400;
 /// The maximum number of nemesis events of each type.
 const MARKS_SHOWN: usize = 5000;
 /// Events that have their own section, or are too frequent for a line across the timeline.
-const UNDRAWN_MARKS: [&str; 8] = [
+const UNDRAWN_MARKS: [&str; 9] = [
     BrokenRuleEvent::NAME,
+    StallEvent::NAME,
     OperationsEvent::NAME,
     WallClockEvent::NAME,
     ServerEvent::NAME,

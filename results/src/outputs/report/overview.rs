@@ -7,6 +7,7 @@ use super::trim::{Limits, trimmed};
 use crate::account::overview::Overview;
 use crate::account::promise;
 use crate::judgement::observation::ObservationKind;
+use crate::record::limits::Measurement;
 use crate::record::run_results::RunResults;
 
 const LIMITS: Limits = Limits { characters: 1000, elements: 1000 };
@@ -46,6 +47,7 @@ pub(super) fn json(results: &RunResults, overview: &Overview, nodes: &Nodes<'_>)
     let data = json!({
         "promise": promise::sentence(results),
         "settings": settings.collect::<Vec<_>>(),
+        "limits": Measurement::all(results),
         "stopped_at_proof": results.stopped_at_proof(),
         "success_rate": results.success_rate(),
         "is_run": overview.is_run,

@@ -54,6 +54,7 @@ impl FullSummary<'_> {
             self.write_tables(&mut out);
             item(&mut out, "Operations", [self.operations_line()]);
         }
+        item(&mut out, "Limit", self.limit_lines());
         item(&mut out, "Recovery", self.recovery_line());
         item(&mut out, "No fault", self.unexplained_line());
         item(&mut out, "Error", self.error_lines());

@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 
 use crate::account::overview::Overview;
 use crate::record::exit_code;
+use crate::record::limits::{LimitStatus, Measurement};
 use crate::record::run_results::RunResults;
 use crate::text::{shorten, visible};
 
@@ -90,6 +91,16 @@ impl FullSummary<'_> {
             let _ = write!(line, "; {f} p50 {:.1} ms, p99 {:.1} ms", latency.p50_ms, latency.p99_ms);
         }
         line
+    }
+
+    /// Returns what the run measured for each of its limits.
+    fn limit_lines(&self) -> Vec<String> {
+        let line = |Measurement { status, text, .. }| match status {
+            LimitStatus::Kept => format!("✓ {text}"),
+            LimitStatus::Broken => format!("✕ {text}"),
+            LimitStatus::Stalled | LimitStatus::Untested => format!("? {text}"),
+        };
+        Measurement::all(self.results).into_iter().map(line).collect()
     }
 
     fn recovery_line(&self) -> Option<String> {

@@ -13,6 +13,7 @@ use crate::judgement::rules::progress::Served;
 use crate::record::check_results::HARNESS;
 use crate::record::coverage::{CoverageVerdict, FaultCoverage};
 use crate::record::exit_code;
+use crate::record::limits::LIMITS;
 use crate::record::start_failure::StartFailure;
 use crate::text::{columns, visible, visible_command, wrap, wrap_command};
 
@@ -249,8 +250,11 @@ impl FullSummary<'_> {
             1,
         );
         screen.row("jobs", self.jobs_line(), 2);
+        screen.row("limits", self.limit_lines(), 2);
         // These would push a violation off the screen, and an injected fault explains them.
-        let is_brief = self.results.verdict == Verdict::Invalid && !self.overview.faults.is_empty();
+        let is_about_limit = self.results.headline.as_ref().is_some_and(|it| it.checker == LIMITS);
+        let is_brief =
+            self.results.verdict == Verdict::Invalid && !self.overview.faults.is_empty() && !is_about_limit;
         let Detail { outages, errors, .. } = screen.detail;
         if !is_brief && outages > 0 {
             screen.row("outages", self.outage_lines(outages), 3);

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json, json};
 
 use crate::record::context::{Context, Pipeline};
+use crate::record::limits::Limit;
 
 /// The settings of a run, or what is known about a checked file. `docs/reference/file-formats.md` describes the
 /// fields. One that a plan lacks is empty.
@@ -54,6 +55,8 @@ pub struct StoredPlan {
     pub workload_source: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fail_on_timeout: Option<TimeoutScope>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub limits: Vec<Limit>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log_rules: Option<LogRules>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

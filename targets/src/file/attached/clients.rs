@@ -31,6 +31,7 @@ const TOP_FIELDS: &[&str] = &[
     "primary",
     "fault",
     "hunt",
+    "availability",
 ];
 /// The fields of `[client]` in which containers differ from the servers of a built-in target.
 const LOGIN: [(&str, &str); 3] =

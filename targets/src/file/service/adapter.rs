@@ -67,6 +67,7 @@ impl Adapter for ServiceTarget {
             nodes: count..=count,
             ready_within: parts().map(|it| it.ready_within).fold(Duration::ZERO, Duration::max),
             redelivers_within: front.redelivers_within,
+            availability: front.availability,
             elects_primary: self.roles.iter().any(|role| role.elects_primary),
             tells_leaders: false,
             uses_disk: self.roles.iter().any(|role| role.has_data),

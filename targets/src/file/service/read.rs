@@ -37,6 +37,7 @@ const TOP_FIELDS: &[&str] = &[
     "fault",
     "version",
     "hunt",
+    "availability",
 ];
 const OWN_FIELDS: &[&str] = &["count", "after", "port", "spare", "once", "target"];
 const TARGET_FIELDS: &[&str] = &["target", "options", "count", "after", "spare", "restart", "restart_delay"];

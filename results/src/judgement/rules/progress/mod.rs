@@ -27,7 +27,7 @@ use crate::record::nemesis::events::phase;
 use crate::record::run_results::RunResults;
 use crate::record::stored_plan::StoredPlan;
 use crate::record::upgrade::contention::is_contention;
-use crate::text::words::upper_first;
+use crate::text::words::{clean, upper_first};
 pub use measure::{ProgressMeasure, ProgressRules};
 use successes::{Load, Success};
 use windows::{Tolerable, Window};
@@ -106,6 +106,8 @@ pub struct Service {
     load: Served,
     span: Option<[u64; 2]>,
     hits_single_server: bool,
+    /// The roles that faults hit as a whole. It is empty if some fault hit none.
+    whole_roles: Vec<String>,
     under_faults: Served,
     by_fault: BTreeMap<String, Served>,
     progress: usize,
@@ -136,11 +138,11 @@ impl Service {
             Some(error) => format!("{shortfall} (most frequent error: {error})"),
             None => shortfall,
         });
-        let is_single = plan.nodes.len() == 1 || plan.roles.iter().any(|role| role.nodes.len() == 1);
         Some(Service {
             load: Served::count(load.successes.iter()),
             span: load_span(history, log),
-            hits_single_server: is_single && windows.iter().all(Window::names_nodes),
+            hits_single_server: plan.nodes.len() == 1 && windows.iter().all(Window::names_nodes),
+            whole_roles: windows::whole_roles(&windows, &plan.roles),
             under_faults: under(None),
             by_fault,
             progress: load.progress().count(),
@@ -169,13 +171,10 @@ impl Service {
             .with(BY_FAULT, &self.by_fault)
     }
 
-    /// Returns whether every fault stopped the only server.
-    fn had_no_server(&self) -> bool {
+    /// Returns whether nothing succeeded under faults, all of which stop servers.
+    fn was_stopped(&self) -> bool {
         let stops = |class: &String| Effect::of(class) != Effect::Other;
-        self.hits_single_server
-            && self.under_faults.ok == 0
-            && !self.by_fault.is_empty()
-            && self.by_fault.keys().all(stops)
+        self.under_faults.ok == 0 && !self.by_fault.is_empty() && self.by_fault.keys().all(stops)
     }
 
     /// Refines coverage that was computed from the totals of the whole history.
@@ -185,12 +184,21 @@ impl Service {
                 coverage.verdict = CoverageVerdict::Thin;
                 coverage.reason = format!("{}.", upper_first(shortfall));
             }
-            (CoverageVerdict::Sufficient, None) if self.had_no_server() => {
+            (CoverageVerdict::Sufficient, None) if self.was_stopped() && self.hits_single_server => {
                 coverage.reason = format!(
                     "{} of {} operations succeeded. None could during {}, because the only server was down.",
                     coverage.operations.ok,
                     coverage.operations.total(),
                     installed(&coverage.faults)
+                );
+            }
+            (CoverageVerdict::Sufficient, None) if self.was_stopped() && !self.whole_roles.is_empty() => {
+                coverage.reason = format!(
+                    "{} of {} operations succeeded. None did during {}, while {} was down.",
+                    coverage.operations.ok,
+                    coverage.operations.total(),
+                    installed(&coverage.faults),
+                    clean(&self.whole_roles.join(" or "), 200)
                 );
             }
             (CoverageVerdict::Sufficient, None) if !self.by_fault.is_empty() => {

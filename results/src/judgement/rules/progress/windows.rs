@@ -69,6 +69,19 @@ impl<'a> Window<'a> {
     }
 }
 
+/// Returns the roles that lost all their nodes to one fault, or none unless every installed fault did that to a role.
+pub(super) fn whole_roles(windows: &[Window<'_>], roles: &[StoredRole]) -> Vec<String> {
+    let installed = || windows.iter().filter(|window| window.is_installed);
+    let hits = |window: &Window<'_>, role: &StoredRole| {
+        role.nodes.iter().all(|it| window.attempt.nodes.contains(it))
+    };
+    if !installed().all(|window| roles.iter().any(|role| hits(window, role))) {
+        return Vec::new();
+    }
+    let hit = roles.iter().filter(|role| installed().any(|window| hits(window, role)));
+    hit.map(|role| role.name.clone()).collect()
+}
+
 /// Returns a vertex cover of the cut links. The greedy choice may be too large, which only makes the
 /// check more lenient.
 fn cover<'n>(partition: &BTreeMap<String, Vec<String>>, nodes: &[&'n str]) -> Vec<&'n str> {

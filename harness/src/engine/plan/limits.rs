@@ -1,0 +1,90 @@
+//! Joins the limits on availability from the flags and the files, and checks their roles.
+
+use std::time::Duration;
+
+use results::internal::Limit;
+use targets::adapter::Adapter;
+use targets::internal::{Availability, LatencyLimit};
+use workloads::internal::Location;
+
+use crate::engine::flags::LimitArgs;
+use crate::engine::lookup::PlanError;
+
+/// The flags take precedence over `files`, and an earlier file over a later one. Each percentile counts by itself.
+pub(super) fn stated(
+    flags: &LimitArgs,
+    files: [&Availability; 2],
+    target: &dyn Adapter,
+    serving: &[String],
+) -> Result<Vec<Limit>, PlanError> {
+    let ms = |time: Duration| time.as_nanos() as f64 / 1e6;
+    let outage = flags.max_outage.or_else(|| files.iter().find_map(|file| file.max_outage));
+    let mut limits = Vec::from_iter(outage.map(|time| Limit::MaxOutage { ms: ms(time) }));
+    let latencies = latencies(&flags.max_latency, files)?.into_iter();
+    limits.extend(latencies.map(|it| Limit::MaxLatency { percentile: it.percentile, ms: ms(it.limit) }));
+
+    let mut named = Vec::from_iter(flags.serves_without.iter().map(|name| (name, None)));
+    if let Some(file) = files.iter().find(|file| named.is_empty() && !file.serves_without.is_empty()) {
+        named.extend(file.serves_without.iter().map(|name| (&name.text, Some(&name.location))));
+    }
+    let mut roles: Vec<String> = Vec::new();
+    for (name, place) in named {
+        if !roles.contains(name) {
+            roles.push(name.clone());
+        }
+        check_roles(name, &roles, target, serving).map_err(|reason| refusal(place, reason))?;
+    }
+    limits.extend((!roles.is_empty()).then_some(Limit::ServesWithout { roles }));
+    Ok(limits)
+}
+
+fn latencies(typed: &[LatencyLimit], files: [&Availability; 2]) -> Result<Vec<LatencyLimit>, PlanError> {
+    let mut all: Vec<LatencyLimit> = Vec::new();
+    let of_files = files.iter().flat_map(|file| &file.max_latency);
+    for (index, limit) in typed.iter().chain(of_files).enumerate() {
+        match all.iter().find(|known| known.percentile == limit.percentile) {
+            None => all.push(*limit),
+            Some(known) if index < typed.len() && known != limit => {
+                return Err(PlanError::Bad(format!(
+                    "--max-latency: {known} and {limit} are for the same percentile; remove one"
+                )));
+            }
+            Some(_) => {}
+        }
+    }
+    all.sort_by(|a, b| a.percentile.total_cmp(&b.percentile));
+    Ok(all)
+}
+
+/// `optional` has `name` and the roles before it.
+fn check_roles(
+    name: &str,
+    optional: &[String],
+    target: &dyn Adapter,
+    serving: &[String],
+) -> Result<(), String> {
+    let roles = target.roles();
+    if roles.is_empty() {
+        return Err(format!(
+            "{} has no roles; to require service while a node is down, use --max-outage",
+            target.name()
+        ));
+    }
+    let known = Vec::from_iter(roles.iter().map(|role| role.name.as_str()));
+    if !known.contains(&name) {
+        return Err(PlanError::unknown("role", name, &known).to_string());
+    }
+    let is_optional =
+        |node: &String| roles.iter().any(|role| optional.contains(&role.name) && role.has(node));
+    if serving.iter().all(is_optional) {
+        return Err(format!("without `{name}`, no node serves the clients; name a role that it uses"));
+    }
+    Ok(())
+}
+
+fn refusal(place: Option<&Location>, reason: String) -> PlanError {
+    PlanError::Bad(match place {
+        Some(place) => place.error(reason).to_string(),
+        None => format!("--serves-without: {reason}"),
+    })
+}

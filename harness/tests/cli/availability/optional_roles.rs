@@ -1,0 +1,66 @@
+//! `--serves-without` on stored runs.
+
+use std::ops::Range;
+
+use serde_json::json;
+
+use super::stored::{Answer, FAIL, OK, Stored, Turn, during};
+
+const ANOMALY: &str = "needs-optional-role";
+const FAULT: Range<u64> = 20_000..25_000;
+
+fn shop() -> Stored {
+    Stored::with_limit(json!({"kind": "serves-without", "roles": ["cache"]}))
+}
+
+fn down_in_fault() -> Stored {
+    shop().load(during(FAULT, FAIL))
+}
+
+#[test]
+fn a_service_that_stops_without_its_cache_fails() {
+    down_in_fault().kill("cache-1", FAULT).check().is_broken(ANOMALY).says("reason", "work without cache");
+    let cut = json!({"grudge": {"api-1": ["cache-1"], "api-2": ["cache-1"]}});
+    down_in_fault().fault("partition", FAULT, cut).check().is_broken(ANOMALY);
+    let only_reads = |it: &Turn| if it.is_read { during(FAULT, FAIL)(it) } else { OK };
+    shop().load(only_reads).kill("cache-1", FAULT).check().is_broken(ANOMALY);
+    shop().load(during(21_500..25_000, Answer::Fail(1500))).kill("cache-1", FAULT).check().is_broken(ANOMALY);
+}
+
+#[test]
+fn a_circuit_breaker_may_take_its_time_and_a_reconnection_may_fail_requests() {
+    for failing in [20_000..21_000, 20_000..24_000, 24_000..28_000] {
+        shop().load(during(failing, FAIL)).kill("cache-1", FAULT).check().is_kept();
+    }
+}
+
+#[test]
+fn another_fault_or_the_recovery_from_it_explains_the_failures() {
+    down_in_fault().kill("cache-1", FAULT).kill("db-1", FAULT).check().is_untested();
+    down_in_fault().fault("kill", FAULT, json!({"nodes": ["cache-1", "db-1"]})).check().is_untested();
+    let cut = json!({"grudge": {"api-1": ["cache-1", "db-1"]}});
+    down_in_fault().fault("partition", FAULT, cut).check().is_untested();
+    let recovering = shop().load(during(12_000..25_000, FAIL)).kill("db-1", 12_000..15_000);
+    recovering.kill("cache-1", FAULT).check().is_untested();
+    shop().load(during(15_000..25_000, FAIL)).kill("cache-1", FAULT).check().is_untested();
+}
+
+#[test]
+fn a_fault_that_is_over_or_comes_later_explains_nothing() {
+    for other in [12_000..15_000, 24_000..26_000] {
+        down_in_fault().kill("db-1", other).kill("cache-1", FAULT).check().is_broken(ANOMALY);
+    }
+}
+
+#[test]
+fn a_promise_that_no_fault_tested_gives_a_warning() {
+    shop().load(|_| OK).kill("db-1", FAULT).check().is_untested().says("warnings", "kill@cache");
+    let short = 20_000..20_800;
+    shop().load(during(short.clone(), FAIL)).kill("cache-1", short).check().is_untested();
+    shop().load(during(FAULT, Answer::Idle)).kill("cache-1", FAULT).check().is_untested();
+}
+
+#[test]
+fn a_stalled_harness_gives_no_verdict() {
+    down_in_fault().kill("cache-1", FAULT).stall(20_500..24_500).check().is_stalled();
+}

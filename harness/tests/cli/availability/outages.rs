@@ -1,0 +1,103 @@
+//! `--max-outage` on stored runs.
+
+use serde_json::json;
+
+use super::stored::{Answer, FAIL, LOAD_END, OK, Stored, Turn, during};
+
+const ANOMALY: &str = "long-outage";
+
+fn five_seconds() -> Stored {
+    Stored::with_limit(json!({"kind": "max-outage", "ms": 5000}))
+}
+
+#[test]
+fn an_outage_breaks_the_limit_whatever_the_fault() {
+    five_seconds().load(during(10_000..14_900, FAIL)).check().is_kept();
+    let long = || five_seconds().load(during(10_000..16_000, FAIL));
+    long().check().is_broken(ANOMALY).says("reason", "The limit is 5 s");
+    long().kill("db-1", 10_000..16_000).check().is_broken(ANOMALY).says("explanation", "a kill of db-1");
+}
+
+#[test]
+fn reads_do_not_cover_for_changes_nor_changes_for_reads() {
+    for (is_read, text) in [(false, "no change succeeded"), (true, "no read succeeded")] {
+        let answer = |it: &Turn| if it.is_read == is_read { during(10_000..17_000, FAIL)(it) } else { OK };
+        five_seconds().load(answer).check().is_broken(ANOMALY).says("reason", text);
+    }
+}
+
+#[test]
+fn requests_that_hang_are_an_outage_even_if_they_succeed() {
+    let until = |end: u64| move |it: &Turn| during(10_000..end, Answer::Ok(end.saturating_sub(it.time)))(it);
+    five_seconds().load(until(16_000)).check().is_broken(ANOMALY);
+    five_seconds().load(until(14_000)).check().is_kept();
+}
+
+#[test]
+fn contention_and_clients_that_are_down_are_no_outage() {
+    for answer in [Answer::Contention, Answer::ClientDown, Answer::Idle] {
+        five_seconds().load(during(10_000..30_000, answer)).check().is_kept();
+    }
+    let paused = five_seconds().load(during(10_000..10_400, Answer::Ok(9000)));
+    let resume = |run: Stored, process| run.event(18_000, "client", json!({"process": process}));
+    (0..4).fold(paused, resume).check().is_kept();
+}
+
+#[test]
+fn idle_clients_neither_lengthen_nor_join_outages() {
+    let answer = |it: &Turn| match it.time {
+        10_000..14_500 | 17_000..21_500 => FAIL,
+        14_500..17_000 | 21_500..22_400 => Answer::Idle,
+        _ => OK,
+    };
+    five_seconds().load(answer).check().is_kept().says("warnings", "too few were sent");
+}
+
+#[test]
+fn a_low_rate_accuses_nothing_but_hides_no_long_outage() {
+    let at = |every, failing| {
+        five_seconds().traffic(0..3000, 100, |_| OK).traffic(3000..LOAD_END, every, during(failing, FAIL))
+    };
+    at(6000, 10_000..30_000).check().is_kept();
+    at(1000, 10_000..30_000).check().is_broken(ANOMALY);
+}
+
+#[test]
+fn clients_at_one_dead_node_are_no_outage_of_the_service() {
+    five_seconds().load(|it| if it.client % 2 == 1 { FAIL } else { OK }).check().is_kept();
+    // The other node is not asked while two requests hang.
+    let unlucky = |it: &Turn| match it.time {
+        10_000..18_000 if it.client % 2 == 1 => Answer::Fail(8000),
+        10_000..18_000 => Answer::Idle,
+        _ => OK,
+    };
+    five_seconds().load(unlucky).check().is_kept();
+    // After healing, only the client that is still waiting gets operations.
+    let straggler = |it: &Turn| if it.client == 1 { FAIL } else { Answer::Idle };
+    five_seconds().load(|_| OK).traffic(LOAD_END..80_000, 100, straggler).check().is_kept();
+}
+
+#[test]
+fn a_slow_failover_is_an_outage_although_only_the_old_primary_was_asked() {
+    let primary = |it: &Turn| if it.time < 17_000 { "api-1" } else { "api-2" }.to_owned();
+    five_seconds()
+        .answered_by(primary)
+        .load(during(10_000..17_000, Answer::Fail(2000)))
+        .check()
+        .is_broken(ANOMALY);
+}
+
+#[test]
+fn an_outage_goes_on_after_healing_but_not_in_the_final_reads() {
+    let late = during(57_000..64_000, FAIL);
+    five_seconds().traffic(0..65_000, 100, late).check().is_broken(ANOMALY);
+    five_seconds().load(|_| OK).traffic(121_000..130_000, 100, |_| FAIL).check().is_kept();
+}
+
+#[test]
+fn a_stalled_harness_gives_no_verdict_unless_the_outage_is_long_without_it() {
+    let outage = |end| five_seconds().load(during(10_000..end, FAIL));
+    outage(17_000).stall(11_000..14_000).check().is_stalled();
+    outage(30_000).stall(11_000..14_000).check().is_broken(ANOMALY);
+    outage(17_000).stall(20_000..30_000).check().is_broken(ANOMALY);
+}
