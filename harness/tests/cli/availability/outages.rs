@@ -100,4 +100,6 @@ fn a_stalled_harness_gives_no_verdict_unless_the_outage_is_long_without_it() {
     outage(17_000).stall(11_000..14_000).check().is_stalled();
     outage(30_000).stall(11_000..14_000).check().is_broken(ANOMALY);
     outage(17_000).stall(20_000..30_000).check().is_broken(ANOMALY);
+    let short_stalls = (10_000..17_000).step_by(50).fold(outage(17_000), |run, at| run.stall(at..at + 20));
+    short_stalls.check().is_broken(ANOMALY);
 }

@@ -50,7 +50,7 @@ fn an_api_that_needs_its_optional_cache_fails_and_a_correct_one_passes() {
 }
 
 #[test]
-fn a_broken_limit_fails_every_command_and_is_repeated() {
+fn a_broken_limit_is_in_the_summary_the_command_and_a_later_check() {
     let dir = TestDir::new();
     let broken = format!("{SIMULATED} --max-outage 500ms --max-latency p50=1ms");
     let ended = execute(&dir, &format!("run {broken} --seed 1")).with_code(1);
@@ -60,11 +60,6 @@ fn a_broken_limit_fails_every_command_and_is_repeated() {
     let failures = dir.json("results.json")["failures"].clone();
     assert_eq!((&failures[0]["name"], &failures[1]["name"]), (&"long-outage".into(), &"high-latency".into()));
     assert_eq!(execute(&dir, "check runs/latest --json").with_code(1).json()["failures"], failures);
-    let case = format!("title = 't'\n[[case]]\nname = 'c'\nrun = '{broken}'\nexpect = 'valid'");
-    dir.file("suite.toml", &case);
-    for line in ["suite suite.toml".to_owned(), format!("explore {broken} --seeds 2 --jobs 1")] {
-        assert_says(&execute(&dir, &line).with_code(1), "outage");
-    }
     let kept = execute(&dir, &format!("run {SIMULATED} --max-outage 1m --max-latency p50=1s --seed 1"));
     assert_says(&kept.with_code(0), "outages of at most 60 s and a p50 latency of at most 1 s");
 }

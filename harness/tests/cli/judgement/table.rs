@@ -22,7 +22,8 @@ const EXPLORE: usize = 6;
 const KILLED: &str = "-c 2 -r 60 -t 3s --min-operations 60 -f kill@all --fault-interval 700ms --op-timeout 1s --recovery-limit 4s";
 const UNDISTURBED: &str = "-c 1 -r 200 -t 200ms --min-operations 40 -f none --op-timeout 20s";
 /// What `ci/test` takes of the rows that are not plain.
-const SAMPLE: [(&str, Setting); 9] = [
+const SAMPLE: [(&str, Setting); 10] = [
+    ("slow,limited", Setting::Plain),
     ("often-unsure", Setting::Plain),
     ("forgets", Setting::Plain),
     ("crashes", Setting::Plain),
@@ -128,7 +129,8 @@ impl Row {
     /// Runs all commands, and returns what differs from the row.
     fn differences(&self) -> Vec<String> {
         let project = Project::new();
-        let run = format!("{} --opt behavior={}", self.deploy(&project), self.behavior);
+        let limit = if self.behavior.ends_with(",limited") { " --max-latency p50=10ms" } else { "" };
+        let run = format!("{} --opt behavior={}{limit}", self.deploy(&project), self.behavior);
         project.write_suite(&run, "");
         let rate = if self.is_rare() { "10/50" } else { "50/50" };
         let case =

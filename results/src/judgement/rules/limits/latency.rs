@@ -1,6 +1,7 @@
 //! Holds a percentile of the latencies during the load against its limit, by nearest rank.
 
 use super::requests::Request;
+use super::stalls::Stalls;
 use super::{Judged, Run, beside, nanoseconds};
 use crate::record::limits::{Limit, LimitStatus, stated};
 use crate::record::nemesis::events::phase;
@@ -32,7 +33,8 @@ pub(super) fn judge(run: &Run<'_>, percentile: f64, ms: f64) -> Option<Judged> {
     let status = if latency <= limit {
         LimitStatus::Kept
     } else {
-        let mut unstalled = latencies(&|request| run.stalls.remainder(request.from, request.to));
+        let stalls = Stalls::of(run.log, limit);
+        let mut unstalled = latencies(&|request| stalls.remainder(request.from, request.to));
         let is_proven = at_rank(&mut unstalled, percentile).is_some_and(|(latency, _)| latency > limit);
         if is_proven { LimitStatus::Broken } else { LimitStatus::Stalled }
     };

@@ -23,7 +23,6 @@ use crate::record::nemesis::NemesisLog;
 use crate::record::stored_plan::StoredPlan;
 use crate::text::words::duration;
 use requests::Requests;
-use stalls::Stalls;
 
 pub(crate) const NAME: &str = LIMITS;
 const ALGORITHM: &str = "counting";
@@ -36,7 +35,6 @@ struct Run<'a> {
     plan: &'a StoredPlan,
     exits: &'a [Exit<'a>],
     requests: Requests<'a>,
-    stalls: Stalls,
 }
 
 /// The judgement of one limit.
@@ -76,7 +74,7 @@ pub(crate) fn check(
         return None;
     }
     let requests = Requests::of(history, log, plan)?;
-    let run = Run { history, log, plan, exits, requests, stalls: Stalls::of(log) };
+    let run = Run { history, log, plan, exits, requests };
     let mut all = Vec::new();
     for limit in &plan.limits {
         match limit {

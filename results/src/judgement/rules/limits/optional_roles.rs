@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::requests::{Kind, Request, success_times};
+use super::stalls::Stalls;
 use super::{Judged, Run, SECOND};
 use crate::judgement::observation::ExcuseRule;
 use crate::record::fault_classes::Effect;
@@ -226,7 +227,7 @@ impl<'a> Service<'a> {
             from,
             to,
             calls: failures.iter().map(|request| request.call).collect(),
-            is_proven: run.stalls.remainder(from, to) >= least,
+            is_proven: Stalls::of(run.log, GRACE).remainder(from, to) >= least,
         })
     }
 }

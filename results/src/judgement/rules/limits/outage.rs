@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use checkers::Name;
 
 use super::requests::{Kind, Request, success_times};
+use super::stalls::Stalls;
 use super::{Judged, Run, SECOND, beside, nanoseconds};
 use crate::record::limits::{Limit, LimitStatus, stated};
 use crate::record::nemesis::events::phase;
@@ -119,6 +120,7 @@ fn describe(outage: &Outage, ms: f64) -> String {
 fn search(run: &Run<'_>, kind: Kind, limit: u64, worst: &mut Worst) {
     let requests = run.requests.of_kind(kind);
     let idle = idle_after(run, &requests);
+    let stalls = Stalls::of(run.log, limit);
     let nodes: BTreeSet<&str> = requests.iter().filter_map(|it| it.node.map(Name::as_str)).collect();
     // A quick success after a pause of the clients does not show that the outage lasted until then.
     between_successes(&requests, SECOND.min(limit / 2), |waits| {
@@ -138,7 +140,7 @@ fn search(run: &Run<'_>, kind: Kind, limit: u64, worst: &mut Worst) {
                 if is_longer(worst.longest) {
                     worst.longest = Some(outage);
                 }
-                if is_longer(worst.proven) && run.stalls.remainder(outage.from, outage.to) > limit {
+                if is_longer(worst.proven) && stalls.remainder(outage.from, outage.to) > limit {
                     worst.proven = Some(outage);
                 }
             }

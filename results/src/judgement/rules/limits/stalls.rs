@@ -5,14 +5,21 @@ use checkers::internal::cold;
 use crate::record::nemesis::NemesisLog;
 use crate::record::stalls::StallEvent;
 
+/// A busy machine has many short stalls. They add up, but clients still send and get answers between them.
+const NEGLIGIBLE_PART: u64 = 10;
+const MAX_NEGLIGIBLE: u64 = 100_000_000;
+
 /// Disjoint intervals in order.
 pub(super) struct Stalls(Vec<(u64, u64)>);
 
 impl Stalls {
+    /// Returns the stalls that matter for a limit of this many ns.
+    ///
     /// Each stall counts for twice its length. The harness also carries the packets of local servers, and TCP then
     /// waits up to as long again before it repeats one.
-    pub(super) fn of(log: &NemesisLog) -> Self {
-        let mut spans = Vec::from_iter(StallEvent::spans(log));
+    pub(super) fn of(log: &NemesisLog, limit: u64) -> Self {
+        let negligible = MAX_NEGLIGIBLE.min(limit / NEGLIGIBLE_PART);
+        let mut spans = Vec::from_iter(StallEvent::spans(log).filter(|(from, to)| to - from > negligible));
         cold::sort_by_key(&mut spans, |(from, _)| *from);
         let mut joined: Vec<(u64, u64)> = Vec::new();
         for (from, to) in spans {
