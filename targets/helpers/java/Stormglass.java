@@ -41,6 +41,14 @@ public abstract class Stormglass {
         return false;
     }
 
+    /**
+     * Returns whether the library reconnects by itself. If so, a run keeps this instance after errors and
+     * timeouts, and may call a method while a call that has timed out still runs in another thread.
+     */
+    public Boolean reconnects() {
+        return null;
+    }
+
     /** Returns further keys to remove from a Redis that --endpoint names. */
     public List<String> extraKeys() {
         return List.of();
@@ -195,20 +203,24 @@ public abstract class Stormglass {
                 Stormglass sample = configured.get();
                 var worker = new Worker(configured, sample);
                 workers.put(number, worker);
-                var offer = Map.of("operations", worker.operations(), "concurrency", 1000, "keys", sample.extraKeys());
+                var offer = new HashMap<String, Object>(
+                    Map.of("operations", worker.operations(), "concurrency", 1000, "keys", sample.extraKeys()));
+                if (sample.reconnects() != null) offer.put("reconnects", sample.reconnects());
                 send(encode(Map.of("id", id, "type", "ok", "value", offer)));
             } else if (f.equals("goodbye")) {
                 Runnable confirm = () -> send(encode(Map.of("id", id, "type", "ok")));
-                Optional.ofNullable(workers.remove(number)).ifPresentOrElse(worker -> worker.stop(confirm), confirm);
+                Optional.ofNullable(workers.remove(number)).ifPresentOrElse(worker -> worker.sayGoodbye(confirm), confirm);
             } else {
-                workers.put(number, workers.get(number).submit(id, f, value));
+                workers.put(number, workers.get(number).submit(id, f, value, request.get("process")));
             }
         }
         // A driver's threads must not keep the process alive.
         Runtime.getRuntime().halt(0);
     }
 
-    private static final Set<String> READS = Set.of("read", "final-read", "watch", "leader", "pending");
+    /** Each call that has timed out and still runs holds a thread. */
+    private static final int MAX_ABANDONED = 100;
+    private static final Set<String> READS = Set.of("read", "final-read", "watch", "leader", "pending", "effects");
     /** Methods that must return whether they took effect, with the errors that Stormglass knows as normal. */
     private static final Map<String, String> CONDITIONAL = Map.of(
         "cas", "the register does not hold the expected value",
@@ -336,14 +348,20 @@ public abstract class Stormglass {
         final List<Method> methods = new ArrayList<>();
         final Set<String> reads = new HashSet<>(READS);
         final ExecutorService thread = Executors.newSingleThreadExecutor();
+        final List<ExecutorService> abandoned = new ArrayList<>();
+        final boolean reconnects, isProbe;
         Stormglass client;
         // The monitor guards these, so that an operation never starts after its `fail`.
-        Object pending;
+        Object pending, process;
         boolean mayHaveEffect, expired, usesLocks;
+        /** Whether the client has connected, and outlives errors and this worker. */
+        boolean isKept;
 
         Worker(Supplier<Stormglass> factory, Stormglass sample) {
             this.factory = factory;
             this.sample = sample;
+            reconnects = Boolean.TRUE.equals(sample.reconnects());
+            isProbe = Boolean.TRUE.equals(sample.greeting.get("keep")) && !reconnects;
             reads.addAll(cast(sample.greeting.getOrDefault("read_only", List.of())));
             var inherited = Stream.of(Stormglass.class.getMethods()).map(Method::getName).toList();
             for (Method method : sample.getClass().getMethods()) {
@@ -361,12 +379,36 @@ public abstract class Stormglass {
             }).distinct().sorted().toList();
         }
 
+        /** Returns the worker for the next operation, after this one has expired. */
+        Worker successor() {
+            var next = new Worker(factory, sample);
+            if (keepsClient()) {
+                next.abandoned.addAll(abandoned);
+                next.abandoned.add(thread);
+            }
+            next.isKept = isKept;
+            if (isKept) next.client = client;
+            return next;
+        }
+
+        boolean keepsClient() {
+            // Only a new connection is certain to hold no lock.
+            return (reconnects || isProbe) && !usesLocks;
+        }
+
         /** Returns the worker that took the request. */
-        synchronized Worker submit(Object id, String f, Object value) {
+        synchronized Worker submit(Object id, String f, Object value, Object currentProcess) {
             if (expired) {
                 stop(() -> {});
-                return new Worker(factory, sample).submit(id, f, value);
+                return successor().submit(id, f, value, currentProcess);
             }
+            abandoned.removeIf(ExecutorService::isTerminated);
+            if (abandoned.size() >= MAX_ABANDONED) {
+                String reason = "not started, because " + MAX_ABANDONED + " earlier calls have not returned";
+                send(encode(Map.of("id", id, "type", "fail", "error", reason)));
+                return this;
+            }
+            process = currentProcess == null ? sample.greeting.get("process") : currentProcess;
             pending = id;
             mayHaveEffect = false;
             usesLocks |= f.equals("acquire");
@@ -399,7 +441,21 @@ public abstract class Stormglass {
             thread.shutdown();
         }
 
+        /** Waits for every call, and closes the client even if it was kept. */
+        void sayGoodbye(Runnable afterwards) {
+            thread.execute(() -> {
+                try {
+                    for (var earlier : abandoned) earlier.awaitTermination(Long.MAX_VALUE, TimeUnit.DAYS);
+                } catch (InterruptedException interrupted) {
+                    Thread.currentThread().interrupt();
+                }
+                isKept = false;
+            });
+            stop(afterwards);
+        }
+
         void disconnect() {
+            if (isKept) return;
             try {
                 if (client != null) client.close();
             } catch (Exception | AssertionError error) {
@@ -411,7 +467,9 @@ public abstract class Stormglass {
         }
 
         synchronized String report(Throwable error) {
-            String fields = ",\"process\":" + sample.greeting.get("process") + ",\"late\":" + expired;
+            // The client was not written to be used after an error, so its assertions prove nothing.
+            if (isProbe) return Notices.placeOf(error, sample.getClass()) == null ? null : "assertion failed";
+            String fields = ",\"process\":" + process + ",\"late\":" + expired;
             return reportAssertion(error, sample.getClass(), fields);
         }
 
@@ -424,7 +482,11 @@ public abstract class Stormglass {
                 if (client == null) (client = factory.get()).connect();
                 connected = true;
                 boolean onlyReads = reads.contains(f) || f.equals("txn") && onlyReads(value);
-                if (!inTime(() -> mayHaveEffect = !onlyReads)) return new Answer("", false);
+                boolean hasBegun = inTime(() -> {
+                    mayHaveEffect = !onlyReads;
+                    isKept = keepsClient();
+                });
+                if (!hasBegun) return new Answer("", false);
                 Object result = method.invoke(client, arguments);
                 if (result instanceof Future<?> future) result = future.get(sample.timeout, TimeUnit.MILLISECONDS);
                 boolean hasResult = method.getReturnType() != void.class && (result != null || value == null || onlyReads);

@@ -9,8 +9,8 @@ import { basename } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
-/** @typedef {{id: number, client?: number, f: string, value: any}} Request */
-/** @typedef {{mayHaveEffect: boolean, expired: boolean}} Progress */
+/** @typedef {{id: number, client?: number, process?: number, f: string, value: any}} Request */
+/** @typedef {{mayHaveEffect: boolean, expired: boolean, process: number}} Progress */
 
 /** The operation had no effect and never will. The connection stays in use. */
 export class Fail extends Error {}
@@ -38,6 +38,12 @@ export class Client {
     this.timeout = Math.ceil(greeting.op_timeout_ms * 0.8);
     /** Set this to the name of the node in use, if that is not the home node. */
     this.node = "";
+    /**
+     * Whether the library reconnects by itself. If so, a run keeps this instance after errors and
+     * timeouts, and may call a method while a call that has timed out is still pending.
+     * @type {boolean | undefined}
+     */
+    this.reconnects = Reflect.get(new.target, "reconnects");
   }
 
   /** Opens the connection, before the first operation. @returns {unknown} */
@@ -178,13 +184,14 @@ export function serve(type) {
     const session = sessions.get(client);
     if (f === "hello") {
       if (value.jobs) process.env.STORMGLASS_JOBS = value.jobs;
-      sessions.set(client, new Session(type, value));
-      const offer = { operations: operations(type), concurrency: 1000, keys: new type(value).extraKeys() };
+      const sample = new type(value);
+      const reconnects = typeof sample.reconnects === "boolean" ? sample.reconnects : undefined;
+      sessions.set(client, new Session(type, value, reconnects));
+      const offer = { operations: operations(type), concurrency: 1000, keys: sample.extraKeys(), reconnects };
       send(encode({ id, type: "ok", value: offer }));
     } else if (f === "goodbye") {
       sessions.delete(client);
-      await session?.running;
-      await session?.disconnect();
+      await session?.stop();
       send(encode({ id, type: "ok" }));
     } else {
       session?.submit(request);
@@ -192,7 +199,7 @@ export function serve(type) {
   });
 }
 
-const READS = ["read", "final-read", "watch", "leader", "pending"];
+const READS = ["read", "final-read", "watch", "leader", "pending", "effects"];
 /** Methods that must return whether they took effect, with the errors that Stormglass knows as normal. */
 const CONDITIONAL = new Map([
   ["cas", "the register does not hold the expected value"],
@@ -215,6 +222,8 @@ const ALIASES = new Map(
 );
 /** Stormglass keeps less than this of a message, after it has masked the secrets. */
 const MAX_MESSAGE = 10_000;
+/** Each call that has timed out and is still pending holds memory, and may hold a connection. */
+const MAX_ABANDONED = 100;
 const logged = new Set();
 let isServing = false;
 /** Settles when Stormglass has the violations that a worker has reported. */
@@ -228,10 +237,10 @@ function redirectOutput() {
   process.stdout.write = process.stderr.write.bind(process.stderr);
 }
 
-/** Runs the operations of one client, and replaces its connection after an error. */
+/** Runs the operations of one client, and replaces its connection after an error unless it is kept. */
 class Session {
-  /** @param {typeof Client} type @param {Record<string, any>} greeting */
-  constructor(type, greeting) {
+  /** @param {typeof Client} type @param {Record<string, any>} greeting @param {boolean} [reconnects] */
+  constructor(type, greeting, reconnects) {
     this.type = type;
     this.greeting = greeting;
     this.reads = new Set([...READS, ...(greeting.read_only ?? [])]);
@@ -239,29 +248,57 @@ class Session {
     this.client = undefined;
     this.usesLocks = false;
     this.running = Promise.resolve();
+    this.reconnects = reconnects === true;
+    this.isProbe = greeting.keep === true && !reconnects;
+    /** Whether `client` has connected, and outlives errors and timeouts. */
+    this.isKept = false;
+    /** @type {Set<Promise<void>>} */
+    this.abandoned = new Set();
+  }
+
+  keepsClient() {
+    // Only a new connection is certain to hold no lock.
+    return (this.reconnects || this.isProbe) && !this.usesLocks;
   }
 
   /** @param {Request} request */
   submit(request) {
-    const progress = { mayHaveEffect: false, expired: false };
+    if (this.abandoned.size >= MAX_ABANDONED) {
+      const error = `not started, because ${MAX_ABANDONED} earlier calls have not returned`;
+      return void send(this.answer(request.id, "fail", { error }));
+    }
+    const progress = { mayHaveEffect: false, expired: false, process: request.process ?? this.greeting.process };
     const expire = () => {
       progress.expired = true;
+      if (this.keepsClient()) this.abandoned.add(call);
       send(this.answer(request.id, progress.mayHaveEffect ? "info" : "fail", { error: "timeout" }));
       this.disconnect(true);
     };
     // Stormglass pauses lock holders, and only it knows for how long.
     this.usesLocks ||= request.f === "acquire";
     const timer = this.usesLocks ? undefined : setTimeout(expire, this.greeting.op_timeout_ms * 0.9);
-    this.running = this.perform(request, progress).then(async ([line, keepConnection]) => {
+    const call = this.perform(request, progress).then(async ([line, keepConnection]) => {
       clearTimeout(timer);
+      this.abandoned.delete(call);
       if (progress.expired) return;
       send(line);
       if (!keepConnection) await this.disconnect();
     });
+    this.running = call;
+  }
+
+  /** Waits for every call, and closes the client even if it was kept. */
+  async stop() {
+    // Closing is what ends a call that has timed out.
+    if (!this.abandoned.has(this.running)) await this.running;
+    this.isKept = false;
+    await this.disconnect();
+    await Promise.all(this.abandoned);
   }
 
   /** @param {boolean} late whether the operation has timed out */
   disconnect(late = false) {
+    if (this.isKept) return undefined;
     const client = this.client;
     this.client = undefined;
     return this.close(client, late);
@@ -273,8 +310,15 @@ class Session {
       await client?.close();
     } catch (error) {
       // A broken or half-open connection may fail to close.
-      reportAssertion(error, { process: this.greeting.process, late });
+      this.reportAssertion(error, { process: this.greeting.process, late });
     }
+  }
+
+  /** @param {unknown} error @param {object} fields */
+  reportAssertion(error, fields) {
+    // The client was not written to be used after an error, so its assertions prove nothing.
+    if (this.isProbe) return assertionOf(error) && "assertion failed";
+    return reportAssertion(error, fields);
   }
 
   /**
@@ -295,6 +339,7 @@ class Session {
         if (progress.expired) return this.close(client, true).then(() => ["", false]);
       }
       connected = true;
+      this.isKept = this.keepsClient();
       const onlyReads =
         this.reads.has(f) || (f === "txn" && Array.isArray(value) && value.every((step) => step?.[0] === "r"));
       progress.mayHaveEffect = !onlyReads;
@@ -315,7 +360,7 @@ class Session {
   /** @param {unknown} error @param {Progress} progress */
   classify(error, progress) {
     const hasNoEffect = !progress.mayHaveEffect || error instanceof NoEffect;
-    const reason = reportAssertion(error, { process: this.greeting.process, late: progress.expired });
+    const reason = this.reportAssertion(error, { process: progress.process, late: progress.expired });
     if (reason) return [hasNoEffect ? "fail" : "info", reason];
     if (isBug(error)) return ["info", mistake(error)];
     if (hasNoEffect) return ["fail", describe(error)];

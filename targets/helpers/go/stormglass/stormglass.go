@@ -94,6 +94,15 @@ type Router interface{ Node() string }
 // ExtraKeys returns further keys to remove from a Redis that --endpoint names.
 var ExtraKeys = func(Config) []string { return nil }
 
+// An Option tells Serve about the client.
+type Option func(*session)
+
+// Reconnects says whether the library reconnects by itself. If so, a run keeps the client after errors
+// and timeouts, and may call a method while a call that has timed out still runs in another goroutine.
+func Reconnects(byItself bool) Option {
+	return func(s *session) { s.reconnects = &byItself }
+}
+
 // Lost reports that a lock was lost, or that all were if the name is empty.
 func Lost(lock string) {
 	event := map[string]string{"event": "lost"}
@@ -126,7 +135,7 @@ func Violation(message string) {
 //
 // C has a method for each operation, which returns error or (result, error). Its first parameter
 // may be a context.Context, which expires after Config.Timeout.
-func Serve[C io.Closer](connect func(Config) (C, error)) {
+func Serve[C io.Closer](connect func(Config) (C, error), options ...Option) {
 	open := func(config Config) (io.Closer, error) { return connect(config) }
 	methods, names := operations(reflect.TypeOf((*C)(nil)).Elem())
 	workers := map[int]*worker{}
@@ -142,16 +151,21 @@ func Serve[C io.Closer](connect func(Config) (C, error)) {
 		switch r.F {
 		case "hello":
 			s := newSession(r.Value, open, methods)
+			for _, option := range options {
+				option(s)
+			}
 			workers[r.Client] = s.start()
 			keys := append([]string{}, ExtraKeys(s.config)...)
 			offer := map[string]any{"operations": names, "concurrency": 1000, "keys": keys}
+			if s.reconnects != nil {
+				offer["reconnects"] = *s.reconnects
+			}
 			send(answer{ID: r.ID, Type: "ok", Value: encode(offer)})
 		case "goodbye":
 			delete(workers, r.Client)
 			go func() {
 				if w != nil {
-					close(w.requests)
-					<-w.done
+					w.stop()
 				}
 				send(answer{ID: r.ID, Type: "ok"})
 			}()
@@ -161,8 +175,11 @@ func Serve[C io.Closer](connect func(Config) (C, error)) {
 	}
 }
 
+// Each call that has timed out and still runs holds a goroutine, and may hold a connection.
+const maxAbandoned = 100
+
 var (
-	reads = []string{"read", "final-read", "watch", "leader", "pending"}
+	reads = []string{"read", "final-read", "watch", "leader", "pending", "effects"}
 	// Methods that must return whether they took effect, with the errors that Stormglass knows as normal.
 	conditional = map[string]Contention{
 		"cas":            "the register does not hold the expected value",
@@ -193,6 +210,8 @@ type request struct {
 	Client int
 	F      string
 	Value  json.RawMessage
+	// Process replaces that of the greeting, in a client that is kept.
+	Process *int64
 
 	timer *time.Timer
 	// The worker's mutex guards these, so that an operation never starts after its `fail`.
@@ -216,6 +235,15 @@ type session struct {
 	methods map[string]string
 	reads   map[string]bool
 	limit   time.Duration
+	// This is nil unless the program has declared it.
+	reconnects *bool
+}
+
+func (s *session) declaresReconnecting() bool { return s.reconnects != nil && *s.reconnects }
+
+// isProbe returns whether Stormglass only wants to learn if the client works again after an error.
+func (s *session) isProbe() bool {
+	return s.config.Greeting["keep"] == true && !s.declaresReconnecting()
 }
 
 func newSession(greeting []byte, connect func(Config) (io.Closer, error), methods map[string]string) *session {
@@ -247,6 +275,10 @@ type worker struct {
 	done               chan struct{}
 	client             io.Closer
 	expired, usesLocks bool
+	// Whether the client has connected, and outlives errors and this worker.
+	isKept    bool
+	abandoned []*worker
+	process   any
 }
 
 func (s *session) start() *worker {
@@ -255,13 +287,46 @@ func (s *session) start() *worker {
 	return w
 }
 
+// successor returns the worker for the next operation, after this one has expired.
+func (w *worker) successor() *worker {
+	next := w.start()
+	if w.keepsClient() {
+		next.abandoned, w.abandoned = append(w.abandoned, w), nil
+	}
+	if w.isKept {
+		next.client, next.isKept = w.client, true
+	}
+	return next
+}
+
+func (w *worker) keepsClient() bool {
+	// Only a new connection is certain to hold no lock.
+	return (w.declaresReconnecting() || w.isProbe()) && !w.usesLocks
+}
+
+func stillRunning(workers []*worker) (running []*worker) {
+	for _, w := range workers {
+		select {
+		case <-w.done:
+		default:
+			running = append(running, w)
+		}
+	}
+	return running
+}
+
 // submit returns the worker that took the request.
 func (w *worker) submit(r *request) *worker {
 	w.Lock()
 	defer w.Unlock()
 	if w.expired {
 		close(w.requests)
-		return w.start().submit(r)
+		return w.successor().submit(r)
+	}
+	if w.abandoned = stillRunning(w.abandoned); len(w.abandoned) >= maxAbandoned {
+		reason := fmt.Sprintf("not started, because %d earlier calls have not returned", maxAbandoned)
+		send(answer{ID: r.ID, Type: "fail", Error: reason})
+		return w
 	}
 	// Stormglass pauses lock holders, and only it knows for how long.
 	if w.usesLocks = w.usesLocks || r.F == "acquire"; !w.usesLocks {
@@ -298,6 +363,10 @@ func (w *worker) run() {
 	defer close(w.done)
 	defer w.disconnect()
 	for r := range w.requests {
+		w.process = w.config.Greeting["process"]
+		if r.Process != nil {
+			w.process = *r.Process
+		}
 		a, keepConnection := w.perform(r)
 		if !w.inTime(func() { r.answered = true }) {
 			return
@@ -312,13 +381,23 @@ func (w *worker) run() {
 	}
 }
 
+// stop waits for every call, and closes the client even if it was kept.
+func (w *worker) stop() {
+	close(w.requests)
+	for _, each := range append(w.abandoned, w) {
+		<-each.done
+	}
+	w.isKept = false
+	w.disconnect()
+}
+
 func (w *worker) disconnect() {
 	defer func() {
 		if bug := recover(); bug != nil && w.reportAssertion(bug) == "" {
 			panic(bug)
 		}
 	}()
-	if client := w.client; client != nil {
+	if client := w.client; client != nil && !w.isKept {
 		w.client = nil
 		_ = client.Close() // A broken connection may fail to close.
 	}
@@ -330,7 +409,11 @@ func (w *worker) reportAssertion(bug any) string {
 	if !ok {
 		return ""
 	}
-	report.Process = w.config.Greeting["process"]
+	if w.isProbe() {
+		// The client was not written to be used after an error, so its assertions prove nothing.
+		return "assertion failed"
+	}
+	report.Process = w.process
 	report.Late = !w.inTime(func() {})
 	send(report)
 	return fmt.Sprintf("assertion failed at %s:%d", report.File, report.Line)
@@ -429,7 +512,11 @@ func (w *worker) attempt(r *request) (json.RawMessage, error) {
 		}
 		w.client = client
 	}
-	if !w.inTime(func() { r.mayHaveEffect = !w.reads[r.F] && !(r.F == "txn" && onlyReads(value)) }) {
+	begin := func() {
+		r.mayHaveEffect = !w.reads[r.F] && !(r.F == "txn" && onlyReads(value))
+		w.isKept = w.keepsClient()
+	}
+	if !w.inTime(begin) {
 		return nil, context.DeadlineExceeded
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), w.config.Timeout)
