@@ -13,28 +13,50 @@ import (
 )
 
 type store struct {
-	conn    net.Conn
-	timeout time.Duration
+	stormglass.Config
+	idle chan net.Conn
 }
 
 func main() {
-	stormglass.Serve(func(c stormglass.Config) (store, error) {
-		conn, err := net.DialTimeout("tcp", c.Address, c.Timeout)
-		return store{conn, c.Timeout}, err
-	})
+	connect := func(c stormglass.Config) (store, error) { return store{c, make(chan net.Conn, 1)}, nil }
+	// A run keeps the client after errors. Say false unless your driver reconnects and is safe for concurrent use.
+	stormglass.Serve(connect, stormglass.Reconnects(true))
 }
 
-func (s store) ask(words ...any) (string, error) {
-	s.conn.SetDeadline(time.Now().Add(s.timeout))
-	fmt.Fprintln(s.conn, words...) // If this fails, so does the read.
-	reply, err := bufio.NewReader(s.conn).ReadString('\n')
+// ask stands in for a driver with a pool, which reuses a connection only after a complete reply.
+func (s store) ask(words ...any) (reply string, err error) {
+	var conn net.Conn
+	select {
+	case conn = <-s.idle:
+	default:
+		if conn, err = net.DialTimeout("tcp", s.Address, s.Timeout); err != nil {
+			return "", stormglass.NoEffect(err)
+		}
+	}
+	conn.SetDeadline(time.Now().Add(s.Timeout))
+	fmt.Fprintln(conn, words...) // If this fails, so does the read.
+	if reply, err = bufio.NewReader(conn).ReadString('\n'); err != nil {
+		conn.Close()
+		return "", err
+	}
+	select {
+	case s.idle <- conn:
+	default:
+		conn.Close()
+	}
 	if reply == "ERROR\n" {
 		err = fmt.Errorf("unexpected reply %q", reply)
 	}
 	return strings.TrimSpace(reply), err
 }
 
-func (s store) Close() error                      { return s.conn.Close() }
+func (s store) Close() error {
+	if len(s.idle) == 0 {
+		return nil
+	}
+	return (<-s.idle).Close()
+}
+
 func (s store) Write(key string, value int) error { _, err := s.ask("SET", key, value); return err }
 func (s store) Add(element int) error             { _, err := s.ask("ADD", element); return err }
 

@@ -2,24 +2,39 @@
 // If an answer breaks a rule of your own, import `violation` and call `violation("why")`.
 
 import { once } from "node:events";
-import { Socket } from "node:net";
-import { Client, serve } from "./stormglass.mjs";
+import { createConnection } from "node:net";
+import { Client, noEffect, serve } from "./stormglass.mjs";
 
 class Store extends Client {
-  socket = new Socket().setEncoding("utf8").on("error", () => {}); // #ask reports the errors.
-  chunks = this.socket[Symbol.asyncIterator]();
+  // A run keeps this object after errors. Say false unless your driver reconnects.
+  reconnects = true;
+  /** @type {{socket: import("node:net").Socket, chunks: AsyncIterator<string>}[]} */
+  idle = [];
 
-  connect() { return once(this.socket.connect(this.port, this.host), "connect"); }
-  close() { this.socket.destroy(); }
+  async connect() { this.idle.push(await this.#dial()); }
+  close() { for (const { socket } of this.idle) socket.destroy(); }
 
-  /** @param {unknown[]} words */
+  async #dial() {
+    const socket = createConnection(this.port, this.host).setEncoding("utf8");
+    socket.on("error", () => {}); // #ask reports the errors.
+    socket.setTimeout(this.timeout, () => socket.destroy(new Error("timed out")));
+    await noEffect(() => once(socket, "connect"));
+    return { socket, chunks: socket[Symbol.asyncIterator]() };
+  }
+
+  /**
+   * Stands in for a driver with a pool, which reuses a connection only after a complete reply.
+   * @param {unknown[]} words
+   */
   async #ask(...words) {
-    this.socket.write(`${words.join(" ")}\n`);
+    const { socket, chunks } = this.idle.pop() ?? (await this.#dial());
+    socket.setTimeout(this.timeout).write(`${words.join(" ")}\n`);
     let reply = "";
     while (!reply.endsWith("\n")) {
-      const { done, value } = await this.chunks.next();
+      const { done, value } = await chunks.next();
       if (done || (reply += value) === "ERROR\n") throw new Error(`unexpected reply "${reply}"`);
     }
+    this.idle.push({ socket: socket.setTimeout(0), chunks });
     return reply.trim();
   }
 

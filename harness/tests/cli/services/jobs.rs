@@ -75,7 +75,7 @@ fn worker_that_exits_after_a_few_jobs_is_correct() {
     sys.stdout = None
     import importlib
     importlib.reload(stormglass)
-    broker.socket.settimeout(None)
+    broker.timeout = None
     for _ in range(5):
         work(broker.call('BLPOP', 'jobs', 0)[1])
     sys.exit(1 if name == 'worker-1' else 0)
