@@ -17,7 +17,7 @@ server: Any = redis.Redis.from_url(
     retry=Retry(NoBackoff(), int(sys.argv[1])),
     retry_on_error=[redis.ConnectionError, redis.TimeoutError],
 )
-print(json.dumps({"id": 0, "type": "ok"}), flush=True)
+print(json.dumps({"id": 0, "type": "ok", "value": {"reconnects": True}}), flush=True)
 
 
 def perform(f: str, value: Any) -> Any:

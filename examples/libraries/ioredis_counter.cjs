@@ -12,6 +12,7 @@ const operations = {
   async hello({ url, prefix }) {
     redis = new Redis(url, { ...options, keyPrefix: prefix });
     redis.on("error", (error) => console.error(String(error)));
+    return { reconnects: true };
   },
   increment: ([key, amount]) => redis.incrby(key, amount).then(() => [key, amount]),
   read: async ([key]) => [key, Number(await redis.get(key))],

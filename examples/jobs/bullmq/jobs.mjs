@@ -2,6 +2,7 @@ import { Queue, Worker } from "bullmq";
 import { Client, job, serve } from "./stormglass.mjs";
 
 class Producer extends Client {
+  reconnects = true;
   queue = new Queue("jobs", { connection: { url: this.greeting.url } });
 
   /** @param {number} id */

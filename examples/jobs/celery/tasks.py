@@ -13,6 +13,8 @@ def work(job: int) -> None:
 
 
 class Client(stormglass.Client):
+    reconnects = True
+
     def submit(self, job: int) -> None:
         work.apply_async([job], task_id=str(job))
 

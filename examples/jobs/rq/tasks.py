@@ -9,6 +9,8 @@ def work(job: int) -> None:
 
 
 class Client(stormglass.Client):
+    reconnects = True
+
     def connect(self) -> None:
         self.queue = Queue(connection=Redis.from_url(self.greeting["url"]))
 

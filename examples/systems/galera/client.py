@@ -5,6 +5,8 @@ import stormglass
 
 
 class Database(stormglass.Client):
+    reconnects = False
+
     def connect(self) -> None:
         self.server = pymysql.connect(host=self.host, user="root", database="storm", autocommit=True)
         self.cursor = self.server.cursor()

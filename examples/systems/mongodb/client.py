@@ -19,6 +19,8 @@ class NodeRecorder(pymongo.monitoring.CommandListener):  # type: ignore[misc]
 
 # No error is declared definite: a primary that steps down reports errors for writes that may survive.
 class Database(stormglass.Client):
+    reconnects = True
+
     def connect(self) -> None:
         write = self.options["write"]
         self.server = pymongo.MongoClient(

@@ -7,6 +7,7 @@ from nats.js import errors
 
 
 class Bucket(stormglass.Client):
+    reconnects = False
     definite_errors = (errors.NoStreamResponseError,)
 
     async def connect(self) -> None:

@@ -6,6 +6,7 @@ import stormglass
 
 
 class Queue(stormglass.Client):
+    reconnects = False
     definite_errors = (pika.exceptions.UnroutableError,)
 
     def connect(self) -> None:
