@@ -18,10 +18,18 @@ type store struct {
 }
 
 func main() {
-	connect := func(c stormglass.Config) (store, error) { return store{c, make(chan net.Conn, 1)}, nil }
 	// A run keeps the client after errors. Say false unless your driver reconnects and is safe for concurrent use.
 	stormglass.Serve(connect, stormglass.Reconnects(true))
 }
+
+func connect(c stormglass.Config) (store, error) {
+	s := store{c, make(chan net.Conn, 1)}
+	conn, err := s.dial()
+	s.idle <- conn
+	return s, err
+}
+
+func (s store) dial() (net.Conn, error) { return net.DialTimeout("tcp", s.Address, s.Timeout) }
 
 // ask stands in for a driver with a pool, which reuses a connection only after a complete reply.
 func (s store) ask(words ...any) (reply string, err error) {
@@ -29,7 +37,7 @@ func (s store) ask(words ...any) (reply string, err error) {
 	select {
 	case conn = <-s.idle:
 	default:
-		if conn, err = net.DialTimeout("tcp", s.Address, s.Timeout); err != nil {
+		if conn, err = s.dial(); err != nil {
 			return "", stormglass.NoEffect(err)
 		}
 	}
