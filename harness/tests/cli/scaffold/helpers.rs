@@ -1,5 +1,7 @@
 //! The helpers of all languages give the same answers, for the scripted clients in `clients/`.
 
+mod kept;
+
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -27,6 +29,7 @@ const CASES: &str = r#"
     txn       [["r",0,null],["w",1,2]]    ok       kept      [["r",0,7],["w",1,2]]
     poll      {"from":3,"key":"k"}        ok       kept      [[3,1]]
     poll      {"from":3,"key":"k","pass":"last"}  ok  kept   [[3,1]]
+    effects   null                        ok       kept      [3,3]
     acquire   null                        ok       kept      {"lease_ms":5}
     echo-all  {"a":[-1.5,true,null,{}]}   ok       kept      [{"a":[-1.5,true,null,{}]}]
     cas       ["k",[2,1]]                 fail     kept
@@ -56,6 +59,8 @@ struct Helper {
     next_id: u64,
     /// The lines that were no answers.
     notices: Vec<Json>,
+    /// Further fields for every request.
+    fields: Json,
 }
 
 impl Helper {
@@ -67,11 +72,12 @@ impl Helper {
         std::thread::spawn(move || {
             output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
         });
-        Helper { child, lines, next_id: 0, notices: Vec::new() }
+        Helper { child, lines, next_id: 0, notices: Vec::new(), fields: json!({}) }
     }
 
     fn send(&mut self, client: u64, f: &str, value: Json) -> Json {
-        let request = json!({"id": self.next_id, "client": client, "f": f, "value": value});
+        let mut request = json!({"id": self.next_id, "client": client, "f": f, "value": value});
+        request.as_object_mut().unwrap().extend(self.fields.as_object().unwrap().clone());
         self.next_id += 1;
         self.child.stdin.as_mut().unwrap().write_all(format!("{request}\n").as_bytes()).unwrap();
         request
@@ -103,11 +109,7 @@ impl Helper {
     /// The number of the client is also its process.
     fn open_with(&mut self, options: &Json, timeout_ms: u64) -> u64 {
         let client = self.next_id;
-        let greeting = json!({
-            "home": "n1", "address": "n1:1", "nodes": [], "options": options, "seed": u64::MAX, "process": client,
-            "op_timeout_ms": timeout_ms, "read_only": ["poll"], "shared": true,
-        });
-        let answer = self.ask(client, "hello", greeting);
+        let answer = self.ask(client, "hello", greeting(client, options, timeout_ms));
         let offers = |f| answer["value"]["operations"].as_array().unwrap().contains(&json!(f));
         assert_eq!(
             ["cas", "echo-all", "dequeue", "close"].map(offers),
@@ -239,6 +241,13 @@ impl Drop for Helper {
     }
 }
 
+fn greeting(process: u64, options: &Json, timeout_ms: u64) -> Json {
+    json!({
+        "home": "n1", "address": "n1:1", "nodes": [], "options": options, "seed": u64::MAX, "process": process,
+        "op_timeout_ms": timeout_ms, "read_only": ["poll"], "shared": true,
+    })
+}
+
 fn random_json(rng: &mut ChaCha8Rng, depth: u32) -> Json {
     let letters: Vec<char> = "u\"\\/\n\t\0\u{8} ,:]}é\u{2028}😀".chars().collect();
     let length = rng.random_range(0..4);
@@ -266,6 +275,7 @@ fn check(language: &str, file: &str, line: &str, more_cases: &str) {
     helper.check(more_cases);
     helper.check_background_assertion(file);
     assert!(fs::read_to_string(project.join("log")).unwrap().contains("noise"));
+    kept::check(&project, file, line);
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod contention;
 mod frameworks;
 mod helpers;
 mod projects;
+mod reconnecting;
 mod simulated;
 
 use std::fs;

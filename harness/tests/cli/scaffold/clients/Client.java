@@ -40,6 +40,7 @@ public class Client extends Stormglass {
         "k", 7, "bytes", new byte[1], "list", List.of(new byte[1]), "key", Map.of(new byte[1], 7),
         "iterable", (Iterable<Object>) java.util.Collections::emptyIterator);
 
+    public Boolean reconnects() { return Optional.ofNullable(System.getenv("RECONNECTS")).map(Boolean::valueOf).orElse(null); }
     public void connect() throws Exception { act(options.get("mode")); }
     public void close() throws Exception { act(options.get("closing")); }
     public boolean isDefinite(Exception error) { return error.getMessage().equals("definite"); }
@@ -52,6 +53,7 @@ public class Client extends Stormglass {
     public Object balances(List<String> names) { return Map.of(names.get(0), 1); }
     public Object poll(String key, int from) throws Exception { act(key); return new int[][] {{from, 1}}; }
     public Object echoAll(Object... items) { return items; }
+    public long[] effects() throws Exception { act(options.getOrDefault("listing", "")); return new long[] {3, 3}; }
     public int age() { return ++calls; }
     public int unblock() { GATE.countDown(); return writes; }
 

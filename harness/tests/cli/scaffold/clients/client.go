@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os"
 	"strings"
 	"sync/atomic"
 )
@@ -47,6 +48,7 @@ func act(how string) error {
 type scripted struct {
 	calls   int
 	closing string
+	listing string
 }
 
 func (s *scripted) Close() error                         { return act(s.closing) }
@@ -57,6 +59,7 @@ func (*scripted) Acquire() (any, error)                  { return map[string]int
 func (*scripted) Balances(names []string) (any, error)   { return map[string]int{names[0]: 1}, nil }
 func (*scripted) Poll(key string, from int) (any, error) { return [][]int{{from, 1}}, act(key) }
 func (*scripted) EchoAll(items ...any) ([]any, error)    { return items, nil }
+func (s *scripted) Effects() ([]int, error)              { return []int{3, 3}, act(s.listing) }
 func (s *scripted) Age() (int, error)                    { s.calls++; return s.calls, nil }
 func (*scripted) Unblock() (int64, error)                { open(); return writes.Load(), nil }
 
@@ -82,7 +85,11 @@ func (*scripted) Txn(steps []stormglass.Step) ([]stormglass.Step, error) {
 }
 
 func main() {
+	var options []stormglass.Option
+	if declared, ok := os.LookupEnv("RECONNECTS"); ok {
+		options = append(options, stormglass.Reconnects(declared == "true"))
+	}
 	stormglass.Serve(func(c stormglass.Config) (*scripted, error) {
-		return &scripted{closing: c.Options["closing"]}, act(c.Options["mode"])
-	})
+		return &scripted{closing: c.Options["closing"], listing: c.Options["listing"]}, act(c.Options["mode"])
+	}, options...)
 }

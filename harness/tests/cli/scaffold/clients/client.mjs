@@ -27,6 +27,7 @@ async function act(how) {
 }
 
 serve(class extends Client {
+  reconnects = JSON.parse(process.env.RECONNECTS ?? "null");
   calls = 0;
   connect() { return act(this.options.mode); }
   close() { return act(this.options.closing); }
@@ -40,6 +41,7 @@ serve(class extends Client {
   balances(accounts) { return new Map(accounts.map((account) => [account, 1])); }
   async poll(key, offset) { await act(key); return [[offset, 1]]; }
   echoAll(...items) { return items; }
+  async effects() { await act(this.options.listing); return [3, 3]; }
   age() { return ++this.calls; }
   unblock() { open(); return writes; }
 });

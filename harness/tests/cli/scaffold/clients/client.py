@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 import threading
 import unittest
 
@@ -49,6 +50,7 @@ def act(how):
 
 class Scripted(stormglass.Client):
     definite_errors = (PermissionError,)
+    reconnects = json.loads(os.environ.get("RECONNECTS", "null"))
     calls = 0
 
     def connect(self):
@@ -91,6 +93,10 @@ class Scripted(stormglass.Client):
 
     def echo_all(self, *items):
         return items
+
+    def effects(self):
+        act(self.options.get("listing"))
+        return [3, 3]
 
     def age(self):
         self.calls += 1
