@@ -81,9 +81,6 @@ pub(super) fn has_several_parts(plan: &Plan) -> bool {
 
 /// Returns the nodes that run only the user's workers, and that the user has not protected from faults.
 fn stoppable(plan: &Plan) -> BTreeSet<String> {
-    if plan.schedule.steps.is_empty() {
-        return BTreeSet::new();
-    }
     let is_spared = |name: &String| plan.fault_definitions.spared.contains(name);
     let serving = &plan.nodes[..plan.serving_nodes()];
     let is_open = |role: &&Role| role.is_own && !role.is_spared && !is_spared(&role.name);
