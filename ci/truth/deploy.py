@@ -1,0 +1,164 @@
+"""Writes the files of a case, and deploys its service in one of four ways."""
+
+import json
+import secrets
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import asdict
+from pathlib import Path
+
+from case import COMPOSE, CONTAINERS, LOCAL, Case
+
+SERVICE = Path(__file__).resolve().parent / "service"
+LOG = "truth/log.jsonl"
+PYTHON_IMAGE = "localhost/python:truth"
+REDIS_IMAGE = "localhost/redis:truth"
+IMAGES = (f"python={PYTHON_IMAGE}", f"redis={REDIS_IMAGE}")
+DURABLE_REDIS = ["redis-server", "--appendonly", "yes", "--appendfsync", "always", "--save", ""]
+# ci/engines/cluster.py has these names.
+CONTEXT = "test"
+AGENT_IMAGE = "localhost/stormglass-agent:test"
+TIMEOUT_SECONDS = 300
+
+Object = dict[str, object]
+
+
+@contextmanager
+def deployed(case: Case, folder: Path) -> Iterator[list[str]]:
+    """Yields the flags that make `stormglass run target.toml` find the service."""
+    write_files(case, folder)
+    if case.way == LOCAL:
+        yield []
+    elif case.way == COMPOSE:
+        write_compose_file(case, folder)
+        # The log must outlive the private copy, so its volume stays the real one.
+        yield ["--compose=compose.json", "--allow=external-volumes"]
+    elif case.way == CONTAINERS:
+        yield from running_containers(case, folder)
+    else:
+        yield from running_pods(case, folder)
+
+
+def write_files(case: Case, folder: Path) -> None:
+    shutil.copytree(SERVICE, folder / "service", ignore=shutil.ignore_patterns("__pycache__"))
+    (folder / "truth").mkdir()
+    (folder / "truth/settings.json").write_text(json.dumps(asdict(case) | {"counts": case.counts()}, indent=1))
+    (folder / LOG).write_text(json.dumps(plan(case)) + "\n")
+    (folder / "target.toml").write_text(target_file(case, folder))
+
+
+def plan(case: Case) -> Object:
+    """Returns the first line of the log: what the service promises. It says nothing about the flaw."""
+    names = ("workload", "promise", "workers", "lists_effects", "is_exclusive", "fails_on_log_errors")
+    limits = ("deadline", "max_outage", "max_p99", "serves_without")
+    fields = {name: getattr(case, name) for name in (*names, *limits)}
+    return {"event": "plan", **fields, "judges_each_fault": not case.steps and not case.faults_overlap}
+
+
+def target_file(case: Case, folder: Path) -> str:
+    client = ["env", f"TRUTH={folder}/truth", sys.executable, "-S", f"{folder}/service/client.py"]
+    lines = ['name = "truth"', f'workloads = ["{case.workload}"]', 'options.version = "1"', "", "[client]"]
+    lines += ['protocol = "json-lines"', f"command = {json.dumps(client)}", 'address = "{{ node.client_ip }}:8000"']
+    if case.way != LOCAL:
+        return "\n".join([*lines, 'service = "api"', ""])
+    lines.append('role = "api"')
+    for role, count in case.counts().items():
+        lines += ["", f"[role.{role}]", f"count = {count}", *local_role(case, role, folder)]
+    return "\n".join([*lines, ""])
+
+
+def local_role(case: Case, role: str, folder: Path) -> list[str]:
+    if role in ("queue", "cache"):
+        return ['target = "redis"', 'options.appendfsync = "always"']
+    lines = [f'command = "{sys.executable}"', f'args = ["-S", "{folder}/service/{role}.py"]']
+    lines += [f'restart = "{case.restart}"', f'env.TRUTH = "{folder}/truth"', 'env.NODE = "{{ node.name }}"']
+    lines += ['env.QUEUE = "{{ roles.queue.address }}"', 'after = ["queue"]']
+    if role == "worker":
+        return [*lines, 'env.VERSION = "{{ opt.version }}"']
+    if case.has_cache:
+        lines.append('env.CACHE = "{{ roles.cache.address }}"')
+    return [*lines, "port = 8000"]
+
+
+def environment(case: Case) -> dict[str, str]:
+    variables = {"TRUTH": "/truth", "QUEUE": "queue:6379"}
+    if case.has_cache:
+        variables["CACHE"] = "cache:6379"
+    return variables
+
+
+def write_compose_file(case: Case, folder: Path) -> None:
+    services: dict[str, Object] = {}
+    for role, count in case.counts().items():
+        if role in ("queue", "cache"):
+            services[role] = {"image": REDIS_IMAGE, "command": DURABLE_REDIS, "restart": "always"}
+            continue
+        services[role] = {
+            "image": PYTHON_IMAGE,
+            "command": ["python3", "-S", f"/service/{role}.py"],
+            "environment": environment(case),
+            "volumes": [f"{folder}/service:/service:ro", "truth:/truth"],
+            "restart": case.restart,
+            "deploy": {"replicas": count},
+        }
+    truth = {"driver_opts": {"type": "none", "o": "bind", "device": f"{folder}/truth"}}
+    project = {"services": services, "volumes": {"truth": truth}, "networks": {"default": {"internal": True}}}
+    (folder / "compose.json").write_text(json.dumps(project, indent=1))
+
+
+def call(*command: str | Path) -> None:
+    subprocess.run(command, check=True, capture_output=True, text=True, timeout=TIMEOUT_SECONDS)
+
+
+def unique_name(case: Case) -> str:
+    return f"truth-{case.seed}-{secrets.token_hex(3)}"
+
+
+def running_containers(case: Case, folder: Path) -> Iterator[list[str]]:
+    write_compose_file(case, folder)
+    project = unique_name(case)
+    compose = ("docker", "compose", f"--project-name={project}", f"--file={folder}/compose.json")
+    try:
+        call(*compose, "up", "--detach", "--wait")
+        yield [f"--containers=project={project}", "--yes"]
+    finally:
+        call(*compose, "down", "--volumes", "--timeout=1")
+
+
+def running_pods(case: Case, folder: Path) -> Iterator[list[str]]:
+    namespace = unique_name(case)
+    kubectl = ("kubectl", f"--context={CONTEXT}", f"--namespace={namespace}")
+    items = [item for role in case.counts() for item in manifests(case, role, folder)]
+    (folder / "pods.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}, indent=1))
+    call(*kubectl, "create", "namespace", namespace)
+    try:
+        call(*kubectl, "apply", "--validate=false", f"--filename={folder}/pods.json")
+        call(*kubectl, "wait", "deployments", "--all", "--for=condition=Available", "--timeout=4m")
+        yield ["--pods=app=truth", *kubectl[1:], f"--agent-image={AGENT_IMAGE}", "--yes"]
+    finally:
+        call(*kubectl, "delete", "namespace", namespace, "--timeout=4m")
+
+
+def manifests(case: Case, role: str, folder: Path) -> Iterator[Object]:
+    labels = {"app": "truth", "role": role}
+    container: Object
+    volumes: list[Object]
+    if role in ("queue", "cache"):
+        service = {"selector": labels, "ports": [{"port": 6379}]}
+        yield {"apiVersion": "v1", "kind": "Service", "metadata": {"name": role}, "spec": service}
+        # An `emptyDir` outlives a crash, and no case replaces the pod of a Redis.
+        volumes = [{"name": "data", "emptyDir": {}}]
+        container = {"image": REDIS_IMAGE, "args": DURABLE_REDIS}
+    else:
+        volumes = [{"name": name, "hostPath": {"path": str(folder / name)}} for name in ("service", "truth")]
+        variables = [{"name": name, "value": value} for name, value in environment(case).items()]
+        container = {"image": PYTHON_IMAGE, "command": ["python3", "-BS", f"/service/{role}.py"], "env": variables}
+    mounts = [{"name": volume["name"], "mountPath": f"/{volume['name']}"} for volume in volumes]
+    container |= {"name": role, "imagePullPolicy": "Never", "volumeMounts": mounts}
+    pod = {"containers": [container], "volumes": volumes, "terminationGracePeriodSeconds": 2}
+    template = {"metadata": {"labels": labels}, "spec": pod}
+    deployment = {"replicas": case.counts()[role], "selector": {"matchLabels": labels}, "template": template}
+    yield {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": role}, "spec": deployment}
