@@ -84,7 +84,8 @@ def local_role(case: Case, role: str, folder: Path) -> list[str]:
 
 
 def environment(case: Case) -> dict[str, str]:
-    variables = {"TRUTH": "/truth", "QUEUE": "queue:6379"}
+    # By default, looking up the name of a stopped container takes 5 s, which is most of the recovery limit.
+    variables = {"TRUTH": "/truth", "QUEUE": "queue:6379", "RES_OPTIONS": "timeout:1 attempts:1"}
     if case.has_cache:
         variables["CACHE"] = "cache:6379"
     return variables
