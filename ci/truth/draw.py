@@ -199,7 +199,9 @@ def draw_times(random: Random, case: Case, flaw: Flaw) -> None:
     else:
         # Each fault needs its duration and a pause. An upgrade has its rollback too.
         turns = len(case.faults) + case.has_upgrade()
-        case.time_limit = max(6, 2 + 2 * turns * case.fault_seconds)
+        # A valid run needs 20 successes, and there are none while the API or the queue is unavailable.
+        stops_clients = any(fault.role in ("api", "queue") for fault in case.faults)
+        case.time_limit = max(10 if stops_clients else 6, 2 + 2 * turns * case.fault_seconds)
     # The limit is at least twice as long as the service needs after a fault.
     delay = case.start_seconds + case.back_off_seconds
     if "standby" in case.habits:
