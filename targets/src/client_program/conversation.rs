@@ -23,6 +23,7 @@ use super::answer::{Answer, Kind};
 use super::broken_rule::BrokenRule;
 use super::greeting::{Greeting, Secrets};
 use super::handle::{Cause, ProgramHandle};
+use super::kept::WITNESS;
 use super::programs::RuleSink;
 use super::{Program, Programs};
 use crate::types::assertions::{Banner, assertion_variables};
@@ -86,7 +87,9 @@ impl ClientProcess {
         let (name, args) = program.command.split_first().ok_or("the client has no command")?;
         let mut command = Command::new(name);
         command.args(args).current_dir(&program.dir);
-        command.envs(program.log.iter().filter_map(|log| log.parent()).flat_map(assertion_variables));
+        let is_judged = greeting.process != WITNESS;
+        let log_dir = program.log.as_ref().and_then(|log| log.parent()).filter(|_| is_judged);
+        command.envs(log_dir.into_iter().flat_map(assertion_variables));
         command.stdin(Stdio::piped());
         let (process, Streams { stdin, stdout, stderr }) = ProcessGroup::with_streams(command)
             .map_err(|error| format!("cannot start the client `{name}`: {error}"))?;
@@ -104,7 +107,7 @@ impl ClientProcess {
             Arc::clone(&handle),
             Arc::clone(&any_order),
             secrets.clone(),
-            programs.broken_rules.clone(),
+            programs.broken_rules.clone().filter(|_| is_judged),
         );
         let mut running = ClientProcess {
             stdout: tokio::spawn(read),

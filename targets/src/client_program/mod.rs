@@ -158,7 +158,8 @@ impl ExternalClient {
         let (programs, op_timeout) = (Programs::current(), Duration::from_millis(hello.op_timeout_ms));
         let mut greeting = Greeting::new(&hello);
         greeting.extend(&programs.greeting);
-        let may_share = programs.pool.is_some();
+        // The witness has a process of its own, so that nothing it reports can change the verdict.
+        let may_share = programs.pool.is_some() && greeting.process != WITNESS;
         greeting.value["shared"] = may_share.into();
         if greeting.process == WITNESS {
             greeting.value["keep"] = true.into();

@@ -1,5 +1,5 @@
-//! Holds the load back for a service that delivers later: at the default rate while it has a backlog, and at any
-//! rate while a worker is tested.
+//! Holds the load back for a service that delivers later: at the default rate or past the time limit while it has a
+//! backlog, and always while a worker is tested.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,18 +35,25 @@ pub(super) fn is_followed(plan: &Plan, parts: &Parts) -> bool {
 pub(super) struct HeldBack<G> {
     load: G,
     parts: Arc<Parts>,
-    follows_backlog: bool,
+    /// From when on the load follows the backlog.
+    follows_from: u64,
     job_time: u64,
     sent_at: u64,
     looked_at: u64,
 }
 
 impl<G> HeldBack<G> {
-    pub(super) fn new(load: G, plan: &Plan, parts: &Arc<Parts>) -> Self {
+    /// After `end`, the load goes on only for the faults, and must not add to what the final phase waits for.
+    pub(super) fn new(load: G, plan: &Plan, parts: &Arc<Parts>, end: u64) -> Self {
+        let follows_from = match parts.delivery() {
+            _ if is_followed(plan, parts) => 0,
+            Some(Delivery::Jobs | Delivery::Set) => end,
+            Some(Delivery::Queue) | None => u64::MAX,
+        };
         let job_time = parts.settings.as_ref().map_or(Duration::ZERO, |settings| settings.job_time);
         HeldBack {
             load,
-            follows_backlog: is_followed(plan, parts),
+            follows_from,
             parts: Arc::clone(parts),
             job_time: job_time.as_nanos() as u64,
             sent_at: 0,
@@ -60,7 +67,7 @@ impl<G> HeldBack<G> {
         match self.parts.demand() {
             Demand::Nothing => return u64::MAX,
             Demand::Trickle => return when_idle,
-            Demand::Usual if !self.follows_backlog => return 0,
+            Demand::Usual if now < self.follows_from => return 0,
             Demand::Usual => {}
         }
         let work = self.parts.work();

@@ -511,7 +511,7 @@ impl Phases<'_> {
         let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
         let end = began + self.plan.time_limit.as_nanos() as u64;
         let parts = Arc::clone(&self.runner.parts);
-        let generator = HeldBack::new(generator, self.plan, &parts);
+        let generator = HeldBack::new(generator, self.plan, &parts, end);
         let mut generator = UnderFaults::new(generator, status, end, self.plan, parts, self.patience);
         let mut until_released = UntilReleased::new(&mut generator, &*self.plan.workload, blocking);
         let loaded =

@@ -8,7 +8,6 @@ use checkers::Process;
 use machines::backend::Links;
 use machines::nodes::Cluster;
 use targets::clients::external::{ExternalClient, Program, Programs};
-use targets::internal::WITNESS;
 use workloads::{Capability, Client};
 
 use super::broken_rules::{BrokenRules, event_of};
@@ -26,12 +25,7 @@ pub(super) fn registry(plan: &Plan, recorder: &Arc<Recorder>, jobs: Option<&JobR
     let recorder = Arc::clone(recorder);
     let mut programs =
         registry_with(plan, move |event| runner::record(&recorder, "client", event, None, None));
-    programs.on_broken_rule(move |rule| {
-        // The operations of the witness are not in the history, which judges an assertion.
-        if !rule.is_assertion || rule.process != Some(WITNESS) {
-            broken_rules.record(&event_of(&rule));
-        }
-    });
+    programs.on_broken_rule(move |rule| broken_rules.record(&event_of(&rule)));
     // After an `info`, the checkers take a client's locks as given up, so its program must end.
     if plan.workload.operations().iter().all(|operation| operation.name() != "acquire") {
         programs.keep_clients(plan.concurrency);

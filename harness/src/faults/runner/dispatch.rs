@@ -73,7 +73,7 @@ impl FaultRunner {
                 biased;
                 Some((id, end)) = running.next_ended(self) => {
                     pacer.ended(id, elapsed(), end);
-                    parts.note_healing(self.recorder.now());
+                    parts.note_end(self, id, end);
                 }
                 () = tokio::time::sleep(until_due.map_or(TICK, |time| time.min(TICK))) => {}
             }

@@ -77,7 +77,7 @@ impl FinalPhase<'_> {
 
         let interval = BURST_INTERVAL.max(2 * settings.job_time.as_nanos() as u64);
         let bursts = Bursts { unused, size: workers, interval, left: 0, next_at: 0 };
-        let during = During { load: HeldBack::new(bursts, self.plan, shared), task: &task };
+        let during = During { load: HeldBack::new(bursts, self.plan, shared, 0), task: &task };
         // Each worker can need a round of the test.
         let bound = self.plan.longest_final_wait().saturating_mul(workers as u32);
         let loaded =

@@ -9,6 +9,9 @@ use tokio::task::JoinSet;
 
 use super::worker_test::{Subjects, TEST_OVERHEAD};
 use super::{Delivery, Demand, PartSettings, Since, nanoseconds};
+use crate::faults::fault::Fault;
+use crate::faults::kinds::rolling::Roll;
+use crate::faults::runner::outcome::StepEnd;
 use crate::faults::runner::{FaultRunner, record_event};
 use crate::faults::schedule::Step;
 
@@ -43,8 +46,20 @@ pub(in crate::faults::runner) struct BetweenFaults {
 }
 
 impl BetweenFaults {
-    pub(in crate::faults::runner) fn note_healing(&mut self, now: u64) {
-        self.healed_at = Some(now);
+    pub(in crate::faults::runner) fn note_end(&mut self, runner: &FaultRunner, id: u64, end: StepEnd) {
+        // In an upgrade of all workers, each has just shown its work.
+        let workers = runner.parts.work().workers();
+        let upgrades_workers = |step: &Step| match &step.fault {
+            Fault::Rolling(roll) => {
+                roll.kind == Roll::Upgrade && workers.iter().all(|it| roll.nodes.contains(it))
+            }
+            _ => false,
+        };
+        let is_proven = end == StepEnd::TookEffect
+            && !workers.is_empty()
+            && self.healed_at.is_none()
+            && runner.begun().iter().rfind(|step| step.id == id).is_some_and(upgrades_workers);
+        self.healed_at = (!is_proven).then(|| runner.recorder.now());
     }
 
     /// `calm` is the time for which no fault will be in force, or `None` if one is.
