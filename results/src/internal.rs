@@ -46,6 +46,7 @@ pub use crate::record::longer_wait::{Awaited, LongerWaitEvent};
 pub use crate::record::mentions::with_clients;
 pub use crate::record::messages::{CLIENT, Claim, Entry, Kind, MESSAGES};
 pub use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
+pub use crate::record::server_events::ReachEvent;
 pub use crate::record::server_reports::{FailedAssertion, ServerReports};
 pub use crate::record::stalls::StallEvent;
 pub use crate::record::start_failure::NotStarted;

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use crate::judgement::rules::broken_rules;
 use crate::record::check_results::CheckerResult;
-use crate::record::limits::{LimitStatus, Measurement};
+use crate::record::measurements::{LimitStatus, Measurement};
 use crate::record::run_results::RunResults;
 use crate::record::stored_plan::StoredPlan;
 use crate::text::words::{capitalized, clean, list};

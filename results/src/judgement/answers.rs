@@ -45,6 +45,12 @@ impl Problem<'_> {
     pub(crate) fn middle(&self) -> u64 {
         self.from.midpoint(self.to)
     }
+
+    /// Returns whether the error has the operating system's words for a port on which nothing listens.
+    pub(crate) fn is_refused(&self) -> bool {
+        let error = self.error.as_deref().unwrap_or_default().to_lowercase();
+        error.contains("connection refused") || error.contains("econnrefused")
+    }
 }
 
 pub(crate) struct Answers<'h> {

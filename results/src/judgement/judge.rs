@@ -9,7 +9,8 @@ use super::exits::{self, Exit};
 use super::failure::Failure;
 use super::kind::{FailureKind, Gap};
 use super::low_service::LowService;
-use super::rules::coverage::Requirements;
+use super::outside_events::OutsideEvent;
+use super::rules::coverage::{self, Requirements};
 use super::rules::progress::Service;
 use super::rules::{
     assertions, availability, broken_rules, corrupt_answers, crashes, early_end, fault_effect, final_reads,
@@ -129,6 +130,7 @@ fn untested(record: &Record<'_>, plan: &StoredPlan, coverage: &mut Coverage) -> 
     let mut found = Vec::from_iter(incomplete.map(entry(RUN)));
     if let Some(service) = Service::of(history, log, record.requirements, &record.plan) {
         service.refine(coverage);
+        coverage::mention_events(coverage, OutsideEvent::all(history, log, plan).len());
         found.push(entry(SERVICE)(Gap::FewOperations.attach(service.check_result())));
     }
     if is_complete {

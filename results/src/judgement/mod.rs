@@ -8,6 +8,7 @@
 //! | `failures`, `failure`, `kind`, `anomalies` | the one list of failures and gaps, which every command reads |
 //! | `observation`, `exits` | what the run saw, each with the rule that excused it |
 //! | `answers`, `disturbances` | which operations were served, and when a fault or its recovery was in force |
+//! | `outside_events` | what happened to shared servers without a fault of the run |
 //! | `tested` | whether a run has tested the system, for every search and suite |
 //! | `weight`, `exploration`, `refutation` | what `hunt`, `explore` and `confirm` conclude from their runs |
 //! | `known` | which failures the `[[known]]` tables accept |
@@ -27,6 +28,7 @@ pub(crate) mod kind;
 pub(crate) mod known;
 pub mod low_service;
 pub(crate) mod observation;
+pub(crate) mod outside_events;
 pub(crate) mod refutation;
 pub(crate) mod rules;
 pub(crate) mod service_level;

@@ -62,6 +62,8 @@ pub(crate) enum ExcuseRule {
     IoError,
     /// An exception that the server may have caught on purpose.
     Handled,
+    /// An outage while a shared server was silent, restarted or changed its role.
+    ServerEvent,
     /// An outage of a system that recovered.
     Recovered,
     /// A plain assertion failed after its operation had timed out, or after the end of the run.

@@ -7,10 +7,11 @@
 //! | `nemesis` | faults, phases and crashes, read from the history |
 //! | `crash_cause`, `early_end`, `start_failure` | why a server or a run ended |
 //! | `failure_events`, `final_wait`, `late_steps`, `longer_wait`, `stalls` | further events of the history |
+//! | `server_events` | the silences, restarts and changes of role of servers that have other users |
 //! | `server_reports` | the errors in the logs of the servers, and their failed assertions |
 //! | `messages` | `messages.jsonl` |
 //! | `run_results`, `check_results`, `evidence`, `headline`, `coverage`, `exit_code` | `results.json` |
-//! | `limits` | the limits on availability in the plan, and their measurements in the results |
+//! | `limits`, `measurements` | the limits on availability in the plan, and their measurements in the results |
 //! | `stats`, `impact` | its counts and latencies, in all and for each fault |
 //! | `addresses`, `lanes`, `fault_classes` | the nodes, clients and faults that these files name |
 //! | `mentions` | the processes and events that the sentence of a built-in checker names |
@@ -36,11 +37,13 @@ pub(crate) mod lanes;
 pub(crate) mod late_steps;
 pub(crate) mod limits;
 pub(crate) mod longer_wait;
+pub(crate) mod measurements;
 pub(crate) mod mentions;
 pub(crate) mod messages;
 pub mod nemesis;
 pub(crate) mod parts;
 pub(crate) mod run_results;
+pub(crate) mod server_events;
 pub(crate) mod server_reports;
 pub(crate) mod stalls;
 pub mod start_failure;

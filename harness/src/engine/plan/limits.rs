@@ -20,8 +20,6 @@ pub(super) fn stated(
     let ms = |time: Duration| time.as_nanos() as f64 / 1e6;
     let outage = flags.max_outage.or_else(|| files.iter().find_map(|file| file.max_outage));
     let mut limits = Vec::from_iter(outage.map(|time| Limit::MaxOutage { ms: ms(time) }));
-    let latencies = latencies(&flags.max_latency, files)?.into_iter();
-    limits.extend(latencies.map(|it| Limit::MaxLatency { percentile: it.percentile, ms: ms(it.limit) }));
 
     let mut named = Vec::from_iter(flags.serves_without.iter().map(|name| (name, None)));
     if let Some(file) = files.iter().find(|file| named.is_empty() && !file.serves_without.is_empty()) {
@@ -35,6 +33,9 @@ pub(super) fn stated(
         check_roles(name, &roles, target, serving).map_err(|reason| refusal(place, reason))?;
     }
     limits.extend((!roles.is_empty()).then_some(Limit::ServesWithout { roles }));
+    // The first broken limit gives the title of the result, and slow operations tell least.
+    let latencies = latencies(&flags.max_latency, files)?.into_iter();
+    limits.extend(latencies.map(|it| Limit::MaxLatency { percentile: it.percentile, ms: ms(it.limit) }));
     Ok(limits)
 }
 

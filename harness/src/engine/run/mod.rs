@@ -26,7 +26,7 @@
 //! | `final_reads` | repeats the final reads while a node lags or does not answer, and waits for the missing elements of a queue |
 //! | `shared` | warnings and cleanup on existing servers |
 //! | [`monitor`] | records primaries and log growth |
-//! | `servers` | records the address, version and role of each server |
+//! | `servers` | records the address, version and role of each server, and when it stops answering |
 //! | `failure` | the ways in which the harness can fail |
 //! | `stop` | lets `serve` end the run |
 //! | `context` | collects the commit, pipeline and suite |

@@ -1,11 +1,14 @@
-//! Records the address, product, version and role of each server, their changes, and restarts of existing servers.
+//! Records the address, product, version and role of each server, and their changes. For servers that others
+//! manage, it also records restarts, and when they stop answering.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use machines::nodes::Cluster;
 use machines::nodes::cluster::futures_all;
+use results::internal::ReachEvent;
 use results::nemesis::events::{CommandEvent, RestartEvent, ServerEvent};
 use results::text::shorten;
 use targets::internal::spellings;
@@ -19,6 +22,9 @@ use crate::recorder::Recorder;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// While operations get no answer, the servers are asked this often, and have this long to answer.
+const AFTER_TIMEOUT: Duration = Duration::from_secs(1);
+const TICK: Duration = Duration::from_millis(100);
 const MAX_CHARS: usize = 60;
 const MAX_NODES: usize = 1000;
 /// Uptimes are rounded, and some depend on the server's clock.
@@ -46,12 +52,27 @@ impl Processes {
     }
 }
 
+/// Whether a server answered when it was last asked.
+struct Reach {
+    answers: bool,
+    time: u64,
+}
+
+/// Waits in short steps, so that a stall of the harness uses up only one of them.
+async fn in_ticks(time: Duration) {
+    for _ in 0..time.as_millis() / TICK.as_millis() {
+        sleep(TICK).await;
+    }
+}
+
 /// What the history says about each server so far.
 pub(super) struct ServerLog {
     cluster: Arc<Cluster>,
     recorder: Arc<Recorder>,
     known: Mutex<BTreeMap<String, ServerEvent>>,
     processes: Mutex<BTreeMap<String, Processes>>,
+    /// Has only the servers that others manage, from their first answer on.
+    reach: Mutex<BTreeMap<String, Reach>>,
 }
 
 impl ServerLog {
@@ -62,6 +83,7 @@ impl ServerLog {
             recorder: Arc::clone(recorder),
             known: Mutex::default(),
             processes: Mutex::default(),
+            reach: Mutex::default(),
         };
         log.note_addresses();
         Arc::new(log)
@@ -69,23 +91,75 @@ impl ServerLog {
 
     /// Asks the servers periodically until the future is dropped.
     pub(super) async fn watch(self: Arc<Self>) {
+        let mut unanswered = 0;
         loop {
-            sleep(POLL_INTERVAL).await;
-            self.refresh().await;
+            if !self.is_managed_by_others() {
+                sleep(POLL_INTERVAL).await;
+                self.refresh().await;
+                continue;
+            }
+            // A short pause of a server would fit between two regular polls.
+            if timeout(POLL_INTERVAL, self.more_unanswered_than(unanswered)).await.is_ok() {
+                unanswered = self.recorder.counts().info.load(Relaxed);
+                tokio::join!(self.ask_all(AFTER_TIMEOUT), sleep(AFTER_TIMEOUT));
+            } else {
+                self.refresh().await;
+            }
+        }
+    }
+
+    async fn more_unanswered_than(&self, count: u64) {
+        while self.recorder.counts().info.load(Relaxed) <= count {
+            sleep(TICK).await;
         }
     }
 
     /// Asks every server once.
     pub(super) async fn refresh(&self) {
-        let asks: Vec<_> = self.note_addresses().into_iter().map(|node| self.ask(node)).collect();
+        self.ask_all(TIMEOUT).await;
+    }
+
+    async fn ask_all(&self, patience: Duration) {
+        let asks: Vec<_> = self.note_addresses().into_iter().map(|node| self.ask(node, patience)).collect();
         futures_all(asks).await;
     }
 
-    async fn ask(&self, node: NodeAddress) {
-        let answer =
-            timeout(TIMEOUT, self.cluster.adapter().inspection().describe(&node, self.cluster.options()))
-                .await;
-        let Ok(Some(ServerInfo { product, version, role, process, .. })) = answer else { return };
+    fn is_managed_by_others(&self) -> bool {
+        let target = self.cluster.adapter();
+        let has_endpoint = |node: &NodeAddress| target.existing_servers().endpoint(node).is_some();
+        target.capabilities().attachment.is_some() || self.cluster.addresses().iter().any(has_endpoint)
+    }
+
+    async fn describe(&self, node: &NodeAddress, patience: Duration) -> Option<ServerInfo> {
+        let question = self.cluster.adapter().inspection().describe(node, self.cluster.options());
+        if !self.is_managed_by_others() {
+            return timeout(patience, question).await.ok().flatten();
+        }
+        let answer = tokio::select! {
+            biased;
+            answer = question => answer,
+            () = in_ticks(patience) => None,
+        };
+        self.note_reach(node, answer.is_some());
+        answer
+    }
+
+    fn note_reach(&self, node: &NodeAddress, answers: bool) {
+        let mut all = self.reach.lock().unwrap_or_else(PoisonError::into_inner);
+        let node = node.name.to_string();
+        // Many servers cannot describe themselves at all.
+        if !answers && !all.contains_key(&node) {
+            return;
+        }
+        let before = all.insert(node.clone(), Reach { answers, time: self.recorder.now() });
+        if let Some(before) = before.filter(|before| before.answers != answers) {
+            record_event(&self.recorder, &ReachEvent { node, answers, after: before.time });
+        }
+    }
+
+    async fn ask(&self, node: NodeAddress, patience: Duration) {
+        let answer = self.describe(&node, patience).await;
+        let Some(ServerInfo { product, version, role, process, .. }) = answer else { return };
         let short = |text: String| shorten(&text, MAX_CHARS);
         self.note(&node, |server| {
             server.product = Some(short(product));

@@ -44,6 +44,23 @@ fn contention_and_clients_that_are_down_are_no_outage() {
 }
 
 #[test]
+fn only_a_client_program_may_spend_its_first_operation_on_its_start() {
+    let slow_start = || five_seconds().load(during(0..400, Answer::Ok(8000)));
+    slow_start().check().is_kept();
+    slow_start().with_built_in_clients().check().is_broken(ANOMALY);
+}
+
+#[test]
+fn one_client_that_times_out_in_changes_and_reads_by_turns_shows_an_outage() {
+    let alone = |it: &Turn| match it.time {
+        10_000..17_000 if it.client == 0 => Answer::Fail(1900),
+        10_000..18_000 => Answer::Idle,
+        _ => OK,
+    };
+    five_seconds().answered_by(|_| "api-1".to_owned()).load(alone).check().is_broken(ANOMALY);
+}
+
+#[test]
 fn idle_clients_neither_lengthen_nor_join_outages() {
     let answer = |it: &Turn| match it.time {
         10_000..14_500 | 17_000..21_500 => FAIL,

@@ -61,6 +61,11 @@ impl Stored {
         )
     }
 
+    pub fn with_built_in_clients(mut self) -> Self {
+        self.plan["built_in_clients"] = true.into();
+        self
+    }
+
     pub fn answered_by(self, node: fn(&Turn) -> String) -> Self {
         Stored { node, ..self }
     }

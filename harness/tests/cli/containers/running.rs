@@ -322,3 +322,15 @@ fn a_hunt_stops_when_the_containers_do_not_recover() {
     let ended = engine.execute(args);
     assert_has(&ended.stderr, "stopping, because the containers have not recovered");
 }
+
+#[test]
+fn a_container_that_its_operator_pauses_is_an_observed_event() {
+    let Some(engine) = with_pair() else { return };
+    let run = engine.run_until(&format!("{ON_PAIR} -w set -t 1h --yes"), "runs", is_ok);
+    engine.docker(&format!("pause {PRIMARY}"));
+    let is_silent = || engine.dir.history().iter().any(|event| event["f"] == "server-reach");
+    wait_until(LIMIT, || is_silent().then_some(())).expect("the event");
+    engine.docker(&format!("unpause {PRIMARY}"));
+    run.signal(Signal::SIGINT);
+    assert_has(&run.end_within(LIMIT).with_code(130).stdout, "primary-1 stopped answering");
+}

@@ -1,5 +1,6 @@
 //! Outages, server errors and versions in the output.
 
+mod events;
 mod incidents;
 mod metrics;
 

@@ -12,7 +12,7 @@ use crate::judgement::headline::job::JobCase;
 use crate::judgement::headline::roles::{Roles, Shape, roles};
 use crate::record::check_results::CheckerResult;
 use crate::record::evidence::{NOT_LINEARIZABLE, anomaly, quoted};
-use crate::record::limits::{LIMITS, Measurement};
+use crate::record::measurements::{LIMITS, Measurement};
 use crate::record::mentions::Mentions;
 use crate::text::words::{capitalized, clean, moment};
 

@@ -12,6 +12,7 @@ use super::{Explanation, Role};
 use crate::account::log_step::LogStep;
 use crate::judgement::headline::roles::{Roles, Shape};
 use crate::record::evidence::{anomaly, quoted};
+use crate::record::limits::NEEDS_OPTIONAL_ROLE;
 use crate::record::nemesis::{Attempt, Outcome};
 use crate::text::words::{clean, distinct, list, moment, sentence};
 
@@ -108,6 +109,8 @@ impl Explanation {
             self.operations.iter().rev().filter(|it| roles.contradicts.is_none() || it.role != Role::Context);
         let nodes = match record.plan.roles.is_empty() {
             true => distinct(involved.filter_map(|it| it.node.clone())),
+            // The fault is on the optional role, but the mistake is in the code that calls it.
+            false if anomaly(evidence) == NEEDS_OPTIONAL_ROLE => record.plan.roles[0].nodes.clone(),
             false => suspects(record, from, to),
         };
         let part = match to.saturating_sub(from) {

@@ -16,7 +16,7 @@ use crate::record::early_end::EarlyEnd;
 use crate::record::evidence::PROGRAM;
 use crate::record::exit_code;
 use crate::record::failure_events::FailedUpgradeEvent;
-use crate::record::limits::LIMITS;
+use crate::record::measurements::LIMITS;
 use crate::record::nemesis::Crash;
 use crate::record::nemesis::events::{ProofEvent, phase};
 use crate::record::run_results::RunResults;

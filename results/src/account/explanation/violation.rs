@@ -14,6 +14,7 @@ use crate::judgement::headline::roles::{Roles, Shape};
 use crate::judgement::headline::strongest;
 use crate::record::check_results::CheckerResult;
 use crate::record::evidence::{anomaly, quoted};
+use crate::record::limits::HIGH_LATENCY;
 use crate::text::words::{clean, distinct, list, name, sentence, value};
 
 const MAX_OPERATIONS: usize = 8;
@@ -80,7 +81,9 @@ pub(super) fn explain<'a>(
         title += &format!(" {element}");
     }
     title += &on_keys(evidence, result.particulars_at(index).set);
-    title.extend(cause.or(released).or_else(|| faults.phrase(record)).map(|cause| format!(", {cause}")));
+    // The faults around one slow operation need not explain a percentile.
+    let fault_phrase = || faults.phrase(record).filter(|_| anomaly(evidence) != HIGH_LATENCY);
+    title.extend(cause.or(released).or_else(fault_phrase).map(|cause| format!(", {cause}")));
     let operations = operations(record, evidence, roles, contrast.as_ref(), release.as_ref());
     let is_cycle = matches!(evidence, Evidence::TransactionCycle(_));
     let mut explanation = Explanation {

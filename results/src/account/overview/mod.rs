@@ -4,6 +4,7 @@
 //! Everything here follows from the history and the check results, and nothing affects the verdict.
 
 mod errors;
+mod events;
 mod liars;
 mod outages;
 mod servers;
@@ -20,7 +21,7 @@ use serde::Serialize;
 use crate::account::cause::{Cause, Violation};
 use crate::account::explanation::Explanation;
 use crate::account::log_errors;
-use crate::judgement::answers::Answers;
+use crate::judgement::answers::{Answers, Problem};
 use crate::judgement::disturbances::Disturbances;
 use crate::judgement::exits::{self, judged_log};
 use crate::judgement::failure::Failure;
@@ -29,6 +30,7 @@ use crate::judgement::failures::Judgement;
 use crate::judgement::kind::FailureKind;
 use crate::judgement::low_service::LowService;
 use crate::judgement::observation::Observation;
+use crate::judgement::outside_events::OutsideEvent;
 use crate::judgement::rules::timeouts::Timeouts;
 pub use crate::record::addresses::Addresses;
 use crate::record::check_results::{MAIN_ERROR, SERVICE};
@@ -39,10 +41,12 @@ use crate::record::messages::Journal;
 use crate::record::nemesis::events::{FromValue, TeardownFailureEvent, WallClockEvent, WarningEvent};
 use crate::record::nemesis::{Attempt, NemesisLog, Outcome};
 use crate::record::run_results::RunResults;
+use crate::record::server_events::Observed;
 use crate::record::store::timestamp;
 use crate::record::stored_plan::{StoredPlan, TimeoutScope};
 use crate::text::words::{clean, moment};
 pub(crate) use errors::ErrorCount;
+pub(crate) use events::Event;
 pub(crate) use outages::Outage;
 pub(crate) use servers::Server;
 
@@ -60,6 +64,8 @@ pub struct Overview {
     #[serde(rename = "started_at")]
     pub(crate) clock: WallClock,
     pub(crate) servers: Vec<Server>,
+    /// What happened to shared servers without a fault of the run.
+    pub(crate) server_events: Vec<Event>,
     pub(crate) outages: Vec<Outage>,
     pub(crate) outages_omitted: usize,
     /// The exits and the errors in logs.
@@ -114,13 +120,18 @@ impl Overview {
         let clock = WallClock::of(&log);
         let answers = Answers::of(history, &log);
         let disturbances = Disturbances::of(history, &log, &plan);
-        warnings.extend(timeouts(&answers, &log, &plan, &disturbances));
+        let outside = OutsideEvent::all(history, &log, &plan);
+        warnings.extend(events::still_down(&Observed::all(&log, &plan), &addresses));
+        warnings.extend(timeouts(&answers, &log, &plan, &disturbances, &outside));
         let exits = exits::all(history, &log, &plan);
         warnings.extend(unexplained::connection_panics(&exits));
         let mut observations: Vec<Observation> = exits.iter().map(exits::Exit::observation).collect();
         observations.extend(results.checkers.0.iter().flat_map(|(_, result)| Observation::attached(result)));
         let mut outages = outages::find(&answers, &naming_clients(&log, results, history), &addresses, clock);
-        outages.iter_mut().for_each(|outage| outage.judge(&disturbances, results));
+        for outage in &mut outages {
+            outage.judge(&disturbances, &outside, results);
+            outage.name_events(&outside, &addresses);
+        }
         let unexplained = unexplained::count(&observations, &outages, &log);
         let outages_omitted = outages.len().saturating_sub(MAX_OUTAGES);
         cold::sort_by_key(&mut outages, |outage| std::cmp::Reverse(outage.to - outage.from));
@@ -140,6 +151,7 @@ impl Overview {
             promise,
             clock,
             servers,
+            server_events: events::describe(&outside, &addresses, clock),
             outages,
             outages_omitted,
             observations,
@@ -283,12 +295,17 @@ fn timeouts(
     log: &NemesisLog,
     plan: &StoredPlan,
     disturbances: &Disturbances,
+    outside: &[OutsideEvent],
 ) -> Option<String> {
     if plan.fail_on_timeout.is_some() {
         return None;
     }
+    // A longer timeout helps with neither. Built-in clients repeat a refused connection until their time is up.
+    let is_explained =
+        |it: &Problem<'_>| it.is_refused() || outside.iter().any(|event| event.overlaps(it.from, it.to));
+    let problems = answers.problems.iter().filter(|problem| !is_explained(problem));
     let Timeouts { sentence, .. } =
-        Timeouts::among(&answers.problems, log, plan, disturbances, TimeoutScope::WithoutFault)?;
+        Timeouts::among(problems, log, plan, disturbances, TimeoutScope::WithoutFault)?;
     // `maelstrom test` has neither flag.
     if plan.is_maelstrom() {
         return Some(sentence);

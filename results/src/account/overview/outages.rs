@@ -9,16 +9,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use checkers::Name;
 use serde::Serialize;
 
-use super::WallClock;
 use super::errors::{self, ErrorCount};
+use super::{WallClock, events};
 use crate::judgement::answers::{Answers, DELAYED, Problem, Request, Success};
 use crate::judgement::disturbances::Disturbances;
 use crate::judgement::observation::{Excuse, ExcuseRule};
+use crate::judgement::outside_events::OutsideEvent;
 use crate::judgement::rules::outages;
 use crate::record::addresses::Addresses;
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::active::active_faults;
 use crate::record::run_results::RunResults;
+use crate::text::words::distinct;
 
 const MS: u64 = 1_000_000;
 /// An outage needs one of these pairs of a number of problems and a length.
@@ -33,6 +35,7 @@ const UNOBSERVED: u64 = 2000 * MS;
 const SERVED_ELSEWHERE: usize = 50;
 /// Bounds the number of passes over the history.
 const MAX_NODES_OR_NAMES: usize = 100;
+const MAX_EVENTS: usize = 10;
 
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Outage {
@@ -53,14 +56,28 @@ pub(crate) struct Outage {
     served: usize,
     pub(crate) errors: Vec<ErrorCount>,
     pub(crate) faults: Vec<String>,
+    /// What happened to the servers meanwhile, without a fault of the run.
+    pub(crate) server_events: Vec<String>,
     /// Without one, the system did not recover.
     pub(crate) excuse: Option<Excuse>,
 }
 
 impl Outage {
-    pub(super) fn judge(&mut self, disturbances: &Disturbances, results: &RunResults) {
+    pub(super) fn judge(
+        &mut self,
+        disturbances: &Disturbances,
+        events: &[OutsideEvent],
+        results: &RunResults,
+    ) {
         let is_lasting = self.ongoing && results.stayed_down();
-        self.excuse = outages::excuse(self.from, self.to.saturating_add(MARGIN), is_lasting, disturbances);
+        self.excuse =
+            outages::excuse(self.from, self.to.saturating_add(MARGIN), is_lasting, disturbances, events);
+    }
+
+    pub(super) fn name_events(&mut self, all: &[OutsideEvent], addresses: &Addresses) {
+        let related = all.iter().filter(|event| event.overlaps(self.from, self.to.saturating_add(MARGIN)));
+        self.server_events = distinct(related.map(|event| events::text(&event.observed, addresses)));
+        self.server_events.truncate(MAX_EVENTS);
     }
 
     /// Returns whether it is excused, although no fault explains it.
@@ -255,6 +272,7 @@ fn describe(
         served,
         errors: errors::count(problems.iter().copied(), addresses),
         faults: active_faults(log, from, to, MARGIN).iter().map(|label| addresses.replace(label)).collect(),
+        server_events: Vec::new(),
         excuse: None,
     }
 }

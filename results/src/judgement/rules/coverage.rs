@@ -7,7 +7,7 @@ use checkers::History;
 use crate::record::coverage::{Coverage, CoverageVerdict, FaultCoverage, ONLY_CLIENTS, OperationCounts};
 use crate::record::nemesis::events::phase;
 use crate::record::nemesis::{Attempt, NemesisLog, Outcome};
-use crate::text::words::upper_first;
+use crate::text::words::{counted, upper_first};
 
 /// The maximum number of reasons per fault class. Further reasons tend to be repetitive.
 const MAX_REASONS: usize = 8;
@@ -172,6 +172,21 @@ fn never_installed(fault: &FaultCoverage) -> String {
 
 fn describe(operations: OperationCounts, faults: &[FaultCoverage]) -> String {
     format!("{} under {}.", succeeded(operations), installed(faults))
+}
+
+/// Adds that something happened to the servers, so that the run does not read as a calm one.
+pub(crate) fn mention_events(coverage: &mut Coverage, count: usize) {
+    if count == 0 || coverage.verdict != CoverageVerdict::Sufficient {
+        return;
+    }
+    let events = counted(count as u64, "server event");
+    coverage.reason = match coverage.faults.iter().any(|fault| fault.installed > 0) {
+        true => format!("{} Stormglass also observed {events}.", coverage.reason),
+        false => format!(
+            "{}. Stormglass injected no fault, but observed {events}.",
+            succeeded(coverage.operations)
+        ),
+    };
 }
 
 pub(crate) fn succeeded(operations: OperationCounts) -> String {

@@ -30,8 +30,8 @@ pub(crate) struct Timeouts {
 
 impl Timeouts {
     /// Returns `None` if no operation in `scope` timed out.
-    pub(crate) fn among(
-        problems: &[Problem<'_>],
+    pub(crate) fn among<'a, 'h: 'a>(
+        problems: impl IntoIterator<Item = &'a Problem<'h>>,
         log: &NemesisLog,
         plan: &StoredPlan,
         disturbances: &Disturbances,
@@ -48,7 +48,7 @@ impl Timeouts {
             disturbances.has_fault(it.from, it.to) || disturbances.has_exit(it.from, it.to)
         };
         let hung: Vec<&Problem<'_>> = problems
-            .iter()
+            .into_iter()
             .filter(|it| it.error.is_some() && it.from >= load && it.to - it.from >= least)
             .filter(|it| !BLOCKING.contains(&it.request.f.as_str()))
             .filter(|it| !(is_excusable && is_disturbed(it)))

@@ -16,11 +16,12 @@ use crate::record::impact::while_active;
 use crate::record::lanes::Clients;
 use crate::record::mentions::Mentions;
 use crate::record::nemesis::events::{
-    BrokenRuleEvent, CommandEvent, OperationsEvent, PacingEvent, Payload, ServerEvent, WallClockEvent,
-    WarningEvent,
+    BrokenRuleEvent, CommandEvent, OperationsEvent, PacingEvent, Payload, RestartEvent, ServerEvent,
+    WallClockEvent, WarningEvent,
 };
 use crate::record::nemesis::{Attempt, LeadersEvent, NemesisLog};
 use crate::record::run_results::RunResults;
+use crate::record::server_events::ReachEvent;
 use crate::record::stalls::StallEvent;
 use crate::record::stats::Stats;
 use crate::text::visible;
@@ -34,7 +35,9 @@ const FAULTS_WITH_EVIDENCE: usize = 400;
 /// The maximum number of nemesis events of each type.
 const MARKS_SHOWN: usize = 5000;
 /// Events that have their own section, or are too frequent for a line across the timeline.
-const UNDRAWN_MARKS: [&str; 9] = [
+const UNDRAWN_MARKS: [&str; 11] = [
+    ReachEvent::NAME,
+    RestartEvent::NAME,
     BrokenRuleEvent::NAME,
     StallEvent::NAME,
     OperationsEvent::NAME,

@@ -7,7 +7,7 @@ use super::trim::{Limits, trimmed};
 use crate::account::overview::Overview;
 use crate::account::promise;
 use crate::judgement::observation::ObservationKind;
-use crate::record::limits::Measurement;
+use crate::record::measurements::Measurement;
 use crate::record::run_results::RunResults;
 
 const LIMITS: Limits = Limits { characters: 1000, elements: 1000 };
@@ -38,6 +38,7 @@ pub(super) fn json(results: &RunResults, overview: &Overview, nodes: &Nodes<'_>)
             "counts": outage.counts(),
             "errors": outage.errors.iter().take(ERRORS_PER_OUTAGE).map(|error| nodes.named(&error.line())).collect::<Vec<_>>(),
             "faults": outage.faults,
+            "server_events": outage.server_events,
             "excuse": outage.excuse,
         })
     });
@@ -55,6 +56,7 @@ pub(super) fn json(results: &RunResults, overview: &Overview, nodes: &Nodes<'_>)
         "unix_ms": clock.0,
         "warnings": overview.warnings,
         "servers": servers.collect::<Vec<_>>(),
+        "server_events": overview.server_events,
         "outages": outages.collect::<Vec<_>>(),
         "log_errors": log_errors.collect::<Vec<_>>(),
         "outages_omitted": overview.outages_omitted,

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use super::FullSummary;
 use super::lead::paragraph;
+use super::{FullSummary, MAX_TABLE_ROWS};
 use crate::account::promise;
 use crate::judgement::rules::coverage::installed;
 use crate::judgement::rules::progress::Served;
@@ -32,6 +32,7 @@ impl FullSummary<'_> {
         item(&mut out, "Broken invariant", explanation.invariant.clone());
         item(&mut out, "When", self.when(&explanation));
         item(&mut out, "Fault", explanation.fault_sentence.clone());
+        item(&mut out, "Observed", self.event_lines().into_iter().take(MAX_TABLE_ROWS));
         item(&mut out, "Next", explanation.next_step.clone());
         match self.report {
             Some(report @ crate::record::store::file::REPORT) => {

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 
 use crate::account::overview::Overview;
 use crate::record::exit_code;
-use crate::record::limits::{LimitStatus, Measurement};
+use crate::record::measurements::{LimitStatus, Measurement};
 use crate::record::run_results::RunResults;
 use crate::text::{shorten, visible};
 
@@ -17,6 +17,7 @@ use crate::text::{shorten, visible};
 pub const WIDTH: usize = 100;
 /// The maximum number of items in a list.
 const MAX_LISTED: usize = 5;
+const MAX_TABLE_ROWS: usize = 30;
 
 /// The input of a summary.
 #[derive(Clone, Copy, Debug)]

@@ -3,14 +3,14 @@
 use std::cmp::Reverse;
 use std::fmt::Write as _;
 
-use super::FullSummary;
 use super::markdown::markdown;
-use crate::account::overview::{ErrorCount, Outage};
+use super::{FullSummary, MAX_TABLE_ROWS};
+use crate::account::overview::{ErrorCount, Event, Outage};
+use crate::record::server_events::Change;
 use crate::text::words::distinct;
 
 pub(super) const MAX_OUTAGES: usize = 3;
 pub(super) const MAX_ERRORS: usize = 3;
-const MAX_TABLE_ROWS: usize = 30;
 
 impl FullSummary<'_> {
     /// Returns one line for each group of servers with the same versions.
@@ -25,6 +25,17 @@ impl FullSummary<'_> {
             }
         }
         groups.iter().map(|(versions, names)| format!("{versions}: {}", names.join(", "))).collect()
+    }
+
+    /// Returns one line for each thing that happened to the servers without a fault of the run.
+    pub(super) fn event_lines(&self) -> Vec<String> {
+        let line = |event: &Event| {
+            // Only a poll shows these, and they can precede it by seconds.
+            let is_polled = matches!(event.change, Change::AnsweredAgain | Change::ChangedRole { .. });
+            let preposition = if is_polled { "by" } else { "at" };
+            format!("{} {preposition} {}", event.text, self.overview.clock.time_of_day(event.time))
+        };
+        self.overview.server_events.iter().map(line).collect()
     }
 
     /// Returns the longest outages in order of time, and a note about the others.
@@ -51,6 +62,9 @@ impl FullSummary<'_> {
             ]
             .into_iter()
             .chain((!outage.faults.is_empty()).then(|| format!("  during {}", outage.faults.join("; "))))
+            .chain(
+                (!outage.server_events.is_empty()).then(|| format!("  {}", outage.server_events.join("; "))),
+            )
         });
         lines.chain(others).collect()
     }
@@ -100,7 +114,7 @@ impl FullSummary<'_> {
                 outage.affected(),
                 outage.counts(),
                 errors.join("; "),
-                outage.faults.join("; "),
+                [outage.faults.as_slice(), &outage.server_events].concat().join("; "),
             ];
             let _ = writeln!(out, "| {} |", cells.map(|cell| markdown(&cell, 600)).join(" | "));
         }

@@ -13,7 +13,7 @@ use crate::judgement::rules::progress::Served;
 use crate::record::check_results::HARNESS;
 use crate::record::coverage::{CoverageVerdict, FaultCoverage};
 use crate::record::exit_code;
-use crate::record::limits::LIMITS;
+use crate::record::measurements::LIMITS;
 use crate::record::start_failure::StartFailure;
 use crate::text::{columns, visible, visible_command, wrap, wrap_command};
 
@@ -134,6 +134,7 @@ impl FullSummary<'_> {
         screen.row("cause", explanation.invariant.clone(), 3);
         screen.row("when", self.when(explanation), 2);
         screen.row("fault", explanation.fault_sentence.clone(), 20);
+        screen.row("observed", limited(self.event_lines()), 2);
         screen.row("warning", limited(self.overview.warnings.clone()), 6);
         screen.row("servers", limited(self.server_lines()), 3);
         let changed: Vec<String> =

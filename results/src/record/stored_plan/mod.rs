@@ -57,6 +57,9 @@ pub struct StoredPlan {
     pub fail_on_timeout: Option<TimeoutScope>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub limits: Vec<Limit>,
+    /// Whether a new client process needs no time to start. Only a run with limits says so.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub built_in_clients: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log_rules: Option<LogRules>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -222,6 +225,11 @@ impl StoredPlan {
 
     pub(crate) fn is_simulated(&self) -> bool {
         self.backend == "simulated"
+    }
+
+    /// Returns whether the servers ran before the run, so that others may stop or change them.
+    pub(crate) fn has_shared_servers(&self) -> bool {
+        matches!(self.backend.as_str(), "endpoints" | "containers" | "pods")
     }
 
     /// Returns whether the servers are programs that speak Maelstrom's protocol.

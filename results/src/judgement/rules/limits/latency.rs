@@ -3,7 +3,8 @@
 use super::requests::Request;
 use super::stalls::Stalls;
 use super::{Judged, Run, beside, nanoseconds};
-use crate::record::limits::{Limit, LimitStatus, stated};
+use crate::record::limits::{Limit, stated};
+use crate::record::measurements::LimitStatus;
 use crate::record::nemesis::events::phase;
 use crate::text::words::{counted, number};
 
@@ -15,7 +16,9 @@ pub(super) fn judge(run: &Run<'_>, percentile: f64, ms: f64) -> Option<Judged> {
     let load_end = run.log.start_of(phase::HEAL)?;
     let limit = nanoseconds(ms);
     let stated_limit = Limit::MaxLatency { percentile, ms };
-    let counts = |request: &&Request<'_>| request.from < load_end && request.is_timed && !request.is_blocking;
+    let counts = |request: &&Request<'_>| {
+        request.from < load_end && request.is_timed && !request.is_blocking && !request.is_first_success
+    };
     let latencies = |latency: &dyn Fn(&Request<'_>) -> u64| -> Vec<(u64, usize)> {
         let timed = run.requests.0.iter().enumerate().filter(|(_, request)| counts(request));
         // Fast failures would make a system look quick when it is down.

@@ -13,12 +13,15 @@ mod outage;
 mod requests;
 mod stalls;
 
+use std::collections::BTreeMap;
+
 use checkers::evidence::Finding;
 use checkers::{CheckResult, Evidence, History};
 
 use crate::judgement::exits::Exit;
 use crate::judgement::kind::Gap;
-use crate::record::limits::{LIMITS, Limit, LimitStatus, Measurement};
+use crate::record::limits::Limit;
+use crate::record::measurements::{LIMITS, LimitStatus, Measurement};
 use crate::record::nemesis::NemesisLog;
 use crate::record::stored_plan::StoredPlan;
 use crate::text::words::duration;
@@ -100,7 +103,10 @@ fn verdict(history: &History, all: &[Judged]) -> CheckResult {
     };
     let broken = Vec::from_iter(all.iter().filter(|it| it.measurement.status == LimitStatus::Broken));
     if !broken.is_empty() {
-        return CheckResult::invalid(ALGORITHM, broken.into_iter().map(evidence).collect());
+        let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
+        broken.iter().for_each(|it| *counts.entry(it.measurement.limit.anomaly()).or_default() += 1);
+        return CheckResult::invalid(ALGORITHM, broken.into_iter().map(evidence).collect())
+            .with("errors", counts);
     }
     match sentences(all, LimitStatus::Stalled).first() {
         Some(sentence) => {

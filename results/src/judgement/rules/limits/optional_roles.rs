@@ -7,8 +7,10 @@ use super::requests::{Kind, Request, success_times};
 use super::stalls::Stalls;
 use super::{Judged, Run, SECOND};
 use crate::judgement::observation::ExcuseRule;
+use crate::judgement::outside_events::OutsideEvent;
 use crate::record::fault_classes::Effect;
-use crate::record::limits::{Limit, LimitStatus, role_list};
+use crate::record::limits::{Limit, role_list};
+use crate::record::measurements::LimitStatus;
 use crate::record::nemesis::events::{FaultEvent, FromValue, phase};
 use crate::record::nemesis::{Attempt, Outcome};
 use crate::record::stored_plan::StoredRole;
@@ -132,6 +134,11 @@ fn sort_faults<'a>(run: &Run<'a>, optional: &[&StoredRole]) -> (Vec<Absence<'a>>
         let is_consequence = exit.excuse.as_ref().is_some_and(|it| it.rule == ExcuseRule::LostDependency);
         if !is_consequence && !optional.iter().any(|role| role.nodes.contains(&exit.crash.node)) {
             others.push(exit.crash.time..exit.crash.time);
+        }
+    }
+    for event in OutsideEvent::all(run.history, run.log, run.plan) {
+        if !optional.iter().any(|role| role.nodes.contains(&event.observed.node)) {
+            others.push(event.observed.after..event.to.unwrap_or(u64::MAX));
         }
     }
     (absences, others)

@@ -10,12 +10,14 @@ use checkers::Name;
 use super::requests::{Kind, Request, success_times};
 use super::stalls::Stalls;
 use super::{Judged, Run, SECOND, beside, nanoseconds};
-use crate::record::limits::{Limit, LimitStatus, stated};
+use crate::record::limits::{Limit, stated};
+use crate::record::measurements::LimitStatus;
 use crate::record::nemesis::events::phase;
 use crate::text::words::{counted, duration, moment};
 
-/// Fewer requests than this prove nothing about the time between them.
+/// Fewer requests than this prove nothing about the time between them, unless it is short beside the limit.
 const MIN_TO_BRIDGE: usize = 5;
+const SHORT_PART_OF_LIMIT: u64 = 4;
 /// Clients are idle after this many of their usual intervals without a request.
 const IDLE_INTERVALS: u64 = 5;
 const MIN_IDLE: u64 = SECOND;
@@ -134,7 +136,8 @@ fn search(run: &Run<'_>, kind: Kind, limit: u64, worst: &mut Worst) {
         }
         worst.suspected = worst.suspected.max(Outage::of(kind, waits).map_or(0, |it| it.length()));
         for busy in split(waits, idle) {
-            let bridged = if busy.len() < MIN_TO_BRIDGE { 0 } else { idle };
+            let bridged =
+                if busy.len() < MIN_TO_BRIDGE { idle.min(limit / SHORT_PART_OF_LIMIT) } else { idle };
             for outage in split(busy, bridged).into_iter().filter_map(|part| Outage::of(kind, part)) {
                 let is_longer = |known: Option<Outage>| known.is_none_or(|it| outage.length() > it.length());
                 if is_longer(worst.longest) {

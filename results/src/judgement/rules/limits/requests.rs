@@ -20,7 +20,7 @@ use crate::record::upgrade::contention::is_contention;
 pub(super) enum Kind {
     Change,
     Read,
-    /// Locks and elections have no reads.
+    /// Clients that hang in reads send no changes, and the reverse. Locks and elections have only this kind.
     Any,
 }
 
@@ -51,6 +51,8 @@ pub(super) struct Request<'h> {
     /// Whether the client waited only for the service, and not for its own start or for other clients.
     pub(super) is_timed: bool,
     pub(super) is_blocking: bool,
+    /// Whether it is the first success of its process, which had to connect.
+    pub(super) is_first_success: bool,
 }
 
 /// In the order of their invocations.
@@ -81,6 +83,7 @@ impl<'h> Requests<'h> {
             if !judged.contains(&call.time) || !(is_served || is_failure) {
                 continue;
             }
+            let may_include_start = is_first_success && !plan.built_in_clients;
             all.push(Request {
                 call: position,
                 client: process % clients,
@@ -89,8 +92,9 @@ impl<'h> Requests<'h> {
                 from: call.time,
                 to,
                 is_served,
-                is_timed: is_failure || !(is_first_success || may_wait(f) || signals.hit(&call, to)),
+                is_timed: is_failure || !(may_include_start || may_wait(f) || signals.hit(&call, to)),
                 is_blocking: BLOCKING.contains(&f),
+                is_first_success,
             });
         }
         cold::sort_by_key(&mut all, |request| request.from);
@@ -98,7 +102,10 @@ impl<'h> Requests<'h> {
     }
 
     pub(super) fn of_kind(&self, kind: Kind) -> Vec<&Request<'h>> {
-        self.0.iter().filter(|request| request.kind == Some(kind)).collect()
+        self.0
+            .iter()
+            .filter(|request| request.kind.is_some_and(|own| own == kind || kind == Kind::Any))
+            .collect()
     }
 }
 
