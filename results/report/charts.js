@@ -3,6 +3,7 @@
 import {Completions} from "./charts/completions.js";
 import {latencyDistribution, latencyPoints, percentileLines} from "./charts/latency.js";
 import {lineLayer, outcomeBars} from "./charts/layers.js";
+import {withLatencyLimits} from "./charts/limits.js";
 import {VIOLATION_MARK, markLabel} from "./charts/marks.js";
 import {logScale, secondsLabel} from "./charts/scales.js";
 import {timeChart} from "./charts/time-chart.js";
@@ -10,6 +11,7 @@ import {faultColor} from "./colors.js";
 import {clockText} from "./data.js";
 import {el} from "./dom.js";
 import {drawWithView, zoomable} from "./gestures.js";
+import {brokenLimits, latencyLimits, serverSilences} from "./incidents.js";
 import {goToPlace, viewOf} from "./view.js";
 import {actionButton, card, clipText, naturalOrder, nodeList} from "./widgets.js";
 
@@ -27,8 +29,7 @@ export function chartsSection(data) {
   const done = new Completions(data), view = viewOf(data), marks = axisMarks(data), enough = done.count >= MIN_FOR_STATISTICS;
   const shortest = done.latency.find(latency => latency > 0), longest = done.latency[done.count - 1];
   const wanted = enough ? rateCharts(done) : [];
-  if (shortest) wanted.push({title: "Latency of each operation", height: 180, layer: latencyPoints(done, logScale(shortest, longest, secondsLabel))});
-  if (shortest && enough) wanted.push({title: "Latency percentiles (successful operations)", layer: (axis, width) => percentileLines(done, done.intervals(axis, width / 12))});
+  if (shortest) wanted.push(...latencyCharts(done, shortest, longest).slice(0, enough ? 2 : 1));
   const charts = [...wanted, ...clockCharts(data)].map((chart, n) => timeChart({
     ...chart,
     compact: n > 0,
@@ -75,7 +76,11 @@ function axisMarks(data) {
   const label = (/** @type {Run["faults"][0]} */ fault) =>
     fault.label + (fault.nodes.length ? ": " + nodeList(fault.nodes) : "") + (fault.outcome === "installed" ? "" : " (not confirmed)");
   return {
-    faults: data.faults.map(fault => ({...fault, label: label(fault)})),
+    faults: [
+      ...data.faults.map(fault => ({...fault, label: label(fault)})),
+      ...serverSilences(data).map(silence => ({...silence, class: "silent"})),
+      ...brokenLimits(data).map(outage => ({...outage, class: "outage"})),
+    ],
     violations: [...new Set(times)].flatMap(ns => ns === null ? [] : [ns / 1e9]),
     phases: data.phases,
     epochMs: data.overview.unix_ms,
@@ -99,6 +104,16 @@ function rateCharts(done) {
     return lineLayer(series, {note: "intervals of " + secondsLabel(step) + estimated});
   }};
   return done.functions.length > 1 ? [byOutcome, byFunction] : [byOutcome];
+}
+
+/** @param {Completions} done @param {number} shortest @param {number} longest @returns {Chart[]} */
+function latencyCharts(done, shortest, longest) {
+  const limits = latencyLimits(done.data), heights = limits.map(limit => limit.seconds);
+  const points = latencyPoints(done, logScale(Math.min(shortest, ...heights), Math.max(longest, ...heights), secondsLabel));
+  return [
+    {title: "Latency of each operation", height: 180, layer: () => withLatencyLimits(points(), limits)},
+    {title: "Latency percentiles (successful operations)", layer: (axis, width) => withLatencyLimits(percentileLines(done, done.intervals(axis, width / 12)), limits)},
+  ];
 }
 
 /** The offsets, if there are any, on a scale that shows milliseconds and hours alike. @param {Run} data @returns {Chart[]} */

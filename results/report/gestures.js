@@ -12,14 +12,15 @@ const DRAG_THRESHOLD = 5;
 const MANY_OPERATIONS = 20_000;
 
 /**
- * The time axis runs from `AXIS_LEFT` to `right` pixels before the element's right edge.
+ * The time axis runs from `AXIS_LEFT` to `right` pixels before the element's right edge. `timeOf` maps a share of it
+ * to a time, if the axis is not linear.
  * @param {HTMLElement} element
  * @param {View} view
- * @param {{right?: number, click?: (event: PointerEvent, time: number) => void, hover?: (event: PointerEvent, time: number) => void}} options
+ * @param {{right?: number, timeOf?: (share: number) => number, click?: (event: PointerEvent, time: number) => void, hover?: (event: PointerEvent, time: number) => void}} options
  */
-export function zoomable(element, view, {right = 0, click, hover} = {}) {
+export function zoomable(element, view, {right = 0, timeOf = share => view.from + share * view.span, click, hover} = {}) {
   const width = () => element.clientWidth - AXIS_LEFT - right;
-  const timeAt = (/** @type {number} */ x) => view.from + (x - element.getBoundingClientRect().left - AXIS_LEFT) / width() * view.span;
+  const timeAt = (/** @type {number} */ x) => timeOf((x - element.getBoundingClientRect().left - AXIS_LEFT) / width());
   /** @type {Map<number, PointerEvent>} */
   const pointers = new Map();
   let dragged = false;

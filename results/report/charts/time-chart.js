@@ -9,7 +9,7 @@ import {VIOLATION_MARK, markLabel, traceShape} from "./marks.js";
 import {drawScale} from "./scales.js";
 import {plotWidth, textWidth} from "../widths.js";
 
-/** @typedef {{from: number, to: number, class: string, label: string}} Fault */
+/** A fault or another interval. `limitAt` is when it reached its limit. @typedef {{from: number, to: number, class: string, label: string, color?: string, limitAt?: number}} Fault */
 /**
  * Times are in seconds. The first violation gets a line, and `epochMs` is the Unix time of second 0.
  * @typedef {{from: number, to: number, faults?: Fault[], violations?: number[], phases?: {at: number, name: string}[],
@@ -95,7 +95,7 @@ function tooltip(axis, layer, time, pixel) {
   return [
     el("span", {class: "muted"}, clock ? `${run} (${clock} UTC)` : run),
     ...layer.describe(time),
-    ...faults.slice(0, MAX_FAULT_ROWS).map(fault => markLabel({name: fault.label, color: faultColor(fault.class)})),
+    ...faults.slice(0, MAX_FAULT_ROWS).map(fault => markLabel({name: fault.label, color: fault.color ?? faultColor(fault.class)})),
     ...(axis.violations ?? []).filter(near).slice(0, 1).map(at => markLabel(VIOLATION_MARK, "violation at " + timeLabels(axis, at, 1e-3)[0])),
     ...(axis.phases ?? []).filter(phase => near(phase.at)).slice(0, 3).map(phase => "phase: " + phase.name),
   ];
@@ -116,13 +116,14 @@ function faultRows(faults) {
 function drawFault({context, x, left, right, top, bottom}, fault, y, height, shade) {
   if (x(fault.to) < left || x(fault.from) > right) return;
   const from = Math.round(Math.max(left - 1, x(fault.from))), width = Math.max(2, Math.round(Math.min(right + 1, x(fault.to))) - from);
-  context.fillStyle = context.strokeStyle = color(faultColor(fault.class));
+  context.fillStyle = context.strokeStyle = color(fault.color ?? faultColor(fault.class));
   context.globalAlpha = shade;
   if (width > 2) context.fillRect(from, top, width, bottom - top);
   const labelled = height > 12 && width > 4;
   context.globalAlpha = labelled ? 0.18 : 1;
   context.fillRect(from, y, width, height - 1);
   context.globalAlpha = 1;
+  if (fault.limitAt !== undefined) for (let at = top; at < bottom; at += 8) context.fillRect(Math.round(x(fault.limitAt)), at, 2, 5);
   if (!labelled) return;
   context.strokeRect(from + 0.5, y + 0.5, width - 1, height - 2);
   const label = [fault.label, fault.class, fault.class.slice(0, 3) + "."].find(text => textWidth(context, text) <= width - 6);

@@ -2,6 +2,7 @@
 
 import {clockText} from "../data.js";
 import {milliseconds, plural} from "../dom.js";
+import {ATTEMPT_ENDS} from "../timeline/workers.js";
 import {hashOf} from "../view.js";
 import {fromTo, sceneSeconds} from "./labels.js";
 
@@ -10,20 +11,10 @@ import {fromTo, sceneSeconds} from "./labels.js";
 /** @typedef {import("./marks.js").Row} Row */
 /** @typedef {import("./scene.js").Job} Job */
 
-/** How an attempt ended, and the status of an operation that has the same colour. */
-const ENDS = {
-  started: ["never ended", "info"],
-  done: ["done", "ok"],
-  skipped: ["skipped", "ok optional"],
-  failed: ["failed", "fail"],
-  died: ["died", "info"],
-  aborted: ["died before its work", "info"],
-};
-
 /** @param {Run} data @param {Job} job @param {import("./scene.js").JobAttempt} attempt @returns {Mark} */
 function attemptMark(data, job, attempt) {
   const from = sceneSeconds(data, attempt.from), to = attempt.to === null ? Infinity : sceneSeconds(data, attempt.to);
-  const [end, status] = ENDS[attempt.state];
+  const [end, outcome] = ATTEMPT_ENDS[attempt.state], status = outcome + (attempt.state === "skipped" ? " optional" : "");
   // If the job waited too long, the wait is the violation.
   const isViolation = attempt.is_evidence && !job.wait, sign = isViolation ? "✕ " : "";
   const when = attempt.to === null ? `started at ${clockText(data, from)}` : fromTo(data, from, to);

@@ -8,7 +8,7 @@ import {card, fold, naturalOrder, notice, percent, shortened} from "../widgets.j
 import {longTable, omissionNote, subline, subsection, timeCell} from "./parts.js";
 
 /** @typedef {import("../data.js").Run} Run */
-/** @typedef {{from: number, interval: string, length: string, affected: string, counts: string, errors: string[], faults: string[], excuse: ?{rule: string, reason: string}}} Outage */
+/** @typedef {{from: number, interval: string, length: string, affected: string, counts: string, errors: string[], faults: string[], server_events: string[], excuse: ?{rule: string, reason: string}}} Outage */
 /** @typedef {{node: string, address: ?string, versions: string[], roles: string[]}} Server */
 /** @typedef {{count: number} & Record<import("../data.js").Outcome, {count: number, latency: ?Record<string, number>}>} Counts */
 
@@ -43,7 +43,8 @@ function outageTable(data) {
     el("p", {class: "small muted"}, "In an outage, clients sent the affected operations and none was served."),
     longTable(columns, outages, outage => [
       [timeCell(data, outage.from)[0], subline(outage.interval)], outage.length,
-      [outage.affected, subline(outage.counts), outage.excuse && !outage.faults.length && subline("Excused: " + outage.excuse.reason)],
+      [outage.affected, subline(outage.counts), outage.server_events.map(text => subline(text)),
+        outage.excuse && !outage.faults.length && !outage.server_events.length && subline("Excused: " + outage.excuse.reason)],
       [shortened(outage.errors[0] ?? "none; the answers came late", 120),
         outage.errors.length > 1 && fold("Other errors", () => outage.errors.slice(1).map(error => subline(error)))],
       el("span", {title: outage.faults.join("\n")}, [...new Set(outage.faults.map(label => label.split(/ \(|: /)[0]))].join(", ") || "–"),

@@ -4,13 +4,17 @@ import {shareableAddress} from "../address.js";
 import {clockText, momentText} from "../data.js";
 import {el} from "../dom.js";
 import {hashOf} from "../view.js";
-import {badge, banner, card, clipText, copyButton, linkButton, notice, shortened} from "../widgets.js";
+import {badge, banner, card, clipText, copyButton, fold, linkButton, notice, shortened} from "../widgets.js";
 import {contextItems} from "./context.js";
 import {runFileLink} from "./parts.js";
 
 /** @typedef {import("../data.js").Run} Run */
 /** @typedef {import("../explanation.js").Explanation} Explanation */
 /** @typedef {import("../widgets.js").Tone} Tone */
+
+const MAX_EVENTS = 4;
+/** Only a poll shows these events, and they can precede it by seconds. */
+const POLLED = ["answered-again", "changed-role"];
 
 /** @type {Record<Explanation["outcome"], [Tone, string]>} */
 const STATUS = {
@@ -54,6 +58,29 @@ function moment(data) {
 function options({plan}) {
   const all = [plan?.options, plan?.workload_options].filter(Array.isArray).flat().map(option => [option].flat().join("="));
   return all.length > 0 && shortened(all.join(", "));
+}
+
+/** Most settings only make a test faster, so they are folded. @param {Run} data */
+function settings(data) {
+  /** @type {string[]} */
+  const all = data.overview.settings;
+  return all.length > 0 && el("details", {}, el("summary", {}, `${all.length} not at the server's default`), all.map(setting => el("div", {}, setting)));
+}
+
+/** @param {Run} data */
+function observed(data) {
+  /** @type {import("../incidents.js").ServerEvent[]} */
+  const all = data.overview.server_events;
+  const lines = all.map(({kind, time, text}) =>
+    el("div", {}, text, POLLED.includes(kind) ? " by " : " at ", el("a", {href: hashOf({t: time / 1e9})}, momentText(data, time / 1e9, 0.1))));
+  return all.length > 0 && [lines.slice(0, MAX_EVENTS), all.length > MAX_EVENTS && fold(`${all.length - MAX_EVENTS} more`, () => lines.slice(MAX_EVENTS))];
+}
+
+/** @param {Run} data */
+function limits(data) {
+  /** @type {import("../incidents.js").Measurement[]} */
+  const all = data.overview.limits;
+  return all.length > 0 && all.map(({status, text}) => el("div", {}, `${status === "kept" ? "✓" : status === "broken" ? "✕" : "?"} ${text}`));
 }
 
 /** @param {Run} data */
@@ -101,14 +128,16 @@ export function topSection(data) {
   const rows = Object.entries({
     "Test": data.overview.promise,
     "Options": options(data),
-    "Settings": data.overview.settings.join(", "),
     "Moment": moment(data),
     "Broken invariant": found.invariant,
     "Fault": found.fault_sentence,
+    "Observed": observed(data),
+    "Limits": limits(data),
     "Extent": found.extent,
     "Note": notes.length && notes.map(note => el("div", {}, withCode(note || ""))),
     "Next step": withCode(found.next_step),
     "End of log": logTail(data),
+    "Settings": settings(data),
   }).filter(([, value]) => value);
   return banner(status(data)[0], {context: contextItems(data), title: found.title},
     el("p", {}, found.anomaly ? found.sentence : withCode(found.sentence)),

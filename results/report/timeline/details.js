@@ -7,7 +7,7 @@ import {clipText, nodeList, shortened} from "../widgets.js";
 
 /** @typedef {import("../data.js").Run} Run */
 /** @typedef {import("../data.js").Operation} Operation */
-/** @typedef {import("../data.js").Band | import("../data.js").Reign} Span */
+/** @typedef {import("../data.js").Band | import("../data.js").Reign | import("../incidents.js").Incident} Span */
 
 /** Such as "n4: read r2 → 71". The node comes first, so that a narrow bar still shows it. @param {Operation} op */
 export function timelineLabel(op) {
@@ -19,7 +19,7 @@ export function timelineLabel(op) {
 
 /** @param {Span} span */
 export function timelineSpanLabel(span) {
-  if ("node" in span) return span.label;
+  if (!("class" in span)) return span.label;
   return (span.label === span.class ? span.class : `${span.class} (${span.kind})`) + (span.nodes.length ? ": " + nodeList(span.nodes) : "") + (span.outcome === "installed" ? "" : " (not confirmed)");
 }
 
@@ -42,7 +42,7 @@ export function timelineOperationTip(data, n) {
 export function timelineSpanTip(data, span) {
   return [
     el("b", {}, timelineSpanLabel(span)),
-    el("div", {}, "node" in span ? "As the node itself reported" : span.reason),
+    el("div", {}, "node" in span ? "As the node itself reported" : "note" in span ? span.note : span.reason),
     el("div", {class: "muted"}, "from " + momentText(data, span.from)),
     el("div", {class: "muted"}, "open" in span && span.open ? "no end was recorded" : "to " + momentText(data, span.to)),
   ];

@@ -2,16 +2,18 @@
 
 import {color} from "../colors.js";
 import {OUTCOMES, clientOf, clockText, describe, timeOfDay} from "../data.js";
-import {el, ticks} from "../dom.js";
+import {el, milliseconds, ticks} from "../dom.js";
 import {AXIS_LEFT} from "../view.js";
 import {textWidth} from "../widths.js";
 import {timelineLabel, timelineSpanLabel} from "./details.js";
 import {indexAtLeast, nearestInRow, nodesInRow} from "./rows.js";
+import {ATTEMPT_ENDS, WORKER_LANE_HEIGHT, attemptLabel, attemptWentWell} from "./workers.js";
 
 /** @typedef {import("./timeline.js").Timeline} Timeline */
 /** @typedef {(op: import("../data.js").Operation) => string} Label */
 /** @typedef {CanvasRenderingContext2D} Context */
-/** @typedef {{timeline: Timeline, context: Context, width: number, height: number, x: (time: number) => number}} Frame */
+/** @typedef {import("./axis.js").FoldedAxis} FoldedAxis */
+/** @typedef {{timeline: Timeline, axis: FoldedAxis, context: Context, width: number, height: number, x: (time: number) => number}} Frame */
 
 export const TIMELINE_SPAN_HEIGHT = 18;
 /**
@@ -61,26 +63,39 @@ function extent({x, width}, from, to) {
 
 /** @param {Timeline} timeline @param {Context} context @param {number} width @param {number} height */
 export function drawTimeline(timeline, context, width, height) {
-  const {view, rowsTop} = timeline;
+  const {view, axis, lanesTop} = timeline;
   /** @type {Frame} */
-  const frame = {timeline, context, width, height, x: time => AXIS_LEFT + (time - view.from) / view.span * (width - AXIS_LEFT)};
+  const frame = {timeline, axis, context, width, height, x: time => AXIS_LEFT + axis.share(time) * (width - AXIS_LEFT)};
   context.font = "11px " + color("--sans");
   drawAxis(frame);
   drawSpans(frame);
   drawFlags(frame);
+  drawWorkers(frame);
   if (timeline.shownRows.length) drawOperations(frame);
   drawRowNames(frame);
   if (view.cursor !== null && view.cursor >= view.from && view.cursor <= view.to) {
-    fill(context, "--link", 1, [Math.min(Math.round(frame.x(view.cursor)), width - 2), rowsTop - 4, 2, height]);
+    fill(context, "--link", 1, [Math.min(Math.round(frame.x(view.cursor)), width - 2), lanesTop - 4, 2, height]);
   }
   drawHighlights(frame);
 }
 
 /** @param {Frame} frame */
-function drawAxis({timeline: {data, view, flagsTop}, context, width, height, x}) {
-  const wanted = Math.max(3, (width - AXIS_LEFT) / 100);
-  const marks = ticks(view.from, view.to, Math.min(wanted, view.span / (data.clock.tick_ns / 1e9)));
-  const step = marks.length > 1 ? (marks[1] - marks[0]) * 1.001 : view.span / 10;
+function drawAxis({timeline: {data, view, flagsTop}, axis, context, width, height, x}) {
+  const wanted = Math.max(3, (width - AXIS_LEFT) / 100) * view.span / axis.span;
+  const regular = ticks(view.from, view.to, Math.min(wanted, view.span / (data.clock.tick_ns / 1e9)));
+  const step = regular.length > 1 ? (regular[1] - regular[0]) * 1.001 : view.span / 10;
+  // The first label after a fold could touch the last one before it.
+  const marks = regular.filter(time => !axis.wait || time < axis.foldFrom || time > axis.foldTo + step / 2);
+  if (axis.wait) {
+    const left = Math.round(x(axis.foldFrom)), wide = Math.round(x(axis.foldTo)) - left, length = milliseconds((axis.wait.to - axis.wait.from) * 1e3);
+    fill(context, "--muted", 0.18, [left, flagsTop, wide, height]);
+    context.save();
+    context.translate(left + (wide >> 1), height - 6);
+    context.rotate(-Math.PI / 2);
+    context.fillStyle = color("--ink");
+    write(context, length + " folded", 0, 0, height - flagsTop - 24);
+    context.restore();
+  }
   for (const time of marks) fill(context, "--line", 1, [Math.round(x(time)), flagsTop, 1, height]);
   context.fillStyle = color("--muted");
   for (const time of marks) {
@@ -92,9 +107,9 @@ function drawAxis({timeline: {data, view, flagsTop}, context, width, height, x})
   if (timeOfDay(data, 0)) context.fillText("UTC", 0, 25);
 }
 
-/** Draws the faults and the leaders. @param {Frame} frame */
+/** Draws the faults, the leaders, silent servers and outages. @param {Frame} frame */
 function drawSpans(frame) {
-  const {timeline: {view, spanRows, spansTop, rowsTop}, context, height} = frame;
+  const {timeline: {view, spanRows, spansTop, lanesTop}, context, height} = frame;
   spanRows.forEach(({name, spans}, row) => {
     const y = spansTop + row * TIMELINE_SPAN_HEIGHT, tall = TIMELINE_SPAN_HEIGHT - 2;
     context.fillStyle = color("--muted");
@@ -102,7 +117,8 @@ function drawSpans(frame) {
     for (const span of spans) {
       if (span.to < view.from || span.from > view.to) continue;
       const [left, wide] = extent(frame, span.from, span.to);
-      if ("class" in span) fill(context, span.color, 0.06, [left, rowsTop, wide, height]);
+      if ("class" in span) fill(context, span.color, 0.06, [left, lanesTop, wide, height]);
+      if ("limitAt" in span && span.limitAt !== undefined) drawLimit(frame, span.limitAt, y + tall, span.color);
       fill(context, span.color, 0.18, [left, y, wide, tall]);
       context.strokeStyle = color(span.color);
       context.strokeRect(left + 0.5, y + 0.5, wide - 1, tall - 1);
@@ -112,13 +128,43 @@ function drawSpans(frame) {
   });
 }
 
+/** Marks when an outage reached its limit. @param {Frame} frame @param {number} time @param {number} top @param {string} name */
+function drawLimit({timeline: {view}, context, height, x}, time, top, name) {
+  if (time < view.from || time > view.to) return;
+  for (let y = top; y < height; y += 8) fill(context, name, 1, [Math.round(x(time)), y, 2, 5]);
+}
+
+/** An attempt that went wrong fills the height of its lane, so that one among thousands is visible. @param {Frame} frame */
+function drawWorkers(frame) {
+  const {timeline: {view, lanes, lanesTop, rowsTop}, context, width} = frame, tall = WORKER_LANE_HEIGHT - 2;
+  if (lanes.length) fill(context, "--line", 1, [0, rowsTop - 4, width, 1]);
+  lanes.forEach(({node, attempts, levels}, index) => {
+    const y = lanesTop + index * WORKER_LANE_HEIGHT, step = (tall - 6) / levels, drawn = new Set();
+    context.fillStyle = color("--ink");
+    context.fillText(fit(context, node, 1.4 * AXIS_LEFT), 0, y + tall / 2 + 4, AXIS_LEFT - 3);
+    for (const attempt of attempts) {
+      if (attempt.to < view.from || attempt.from > view.to) continue;
+      const [left, wide] = extent(frame, attempt.from, attempt.to), name = "--" + ATTEMPT_ENDS[attempt.state][1];
+      const isWell = attemptWentWell(attempt), isLabelled = wide >= 2 * LABELLED_WIDTH && levels === 1;
+      const place = left * WORKER_LANE_HEIGHT + attempt.level;
+      if (isWell && wide === 1 && drawn.has(place)) continue;
+      drawn.add(place);
+      if (isLabelled) fill(context, name, 0.24, [left, y, wide - 1, tall]);
+      else fill(context, name, 1, [left, y + 3 + attempt.level * step, Math.max(1, wide - 1), levels > 1 ? step - 1 : step]);
+      if (!isWell) fill(context, name, 1, [left + wide - 2, y, 3, tall]);
+      context.fillStyle = color("--ink");
+      if (isLabelled) write(context, attemptLabel(attempt), left + 3, y + tall / 2, wide - 7);
+    }
+  });
+}
+
 /** Draws phases, crashes and other events. A name without room is in the tooltip only. @param {Frame} frame */
 function drawFlags(frame) {
-  const {timeline: {view, flags, flagsTop, rowsTop}, context, width, height} = frame;
+  const {timeline: {view, flags, flagsTop, lanesTop}, context, width, height} = frame;
   const shown = flags.filter(flag => flag.at >= view.from && flag.at <= view.to);
   const lefts = shown.map(flag => extent(frame, flag.at, flag.at)[0]);
   shown.forEach((flag, n) => {
-    if (flag.color === "--bad") fill(context, flag.color, 0.5, [lefts[n], rowsTop, 1, height]);
+    if (flag.color !== "--muted") fill(context, flag.color, 0.5, [lefts[n], lanesTop, 1, height]);
     fill(context, flag.color, 1, [lefts[n], flagsTop + 2, 1, 12]);
     const room = (lefts[n + 1] ?? width) - lefts[n] - 6;
     if (room >= LABELLED_WIDTH) write(context, flag.text, lefts[n] + 4, flagsTop + 8, room);
@@ -142,7 +188,7 @@ function drawOperations(frame) {
   if (bitmap.canvas.width !== width || bitmap.canvas.height !== height) Object.assign(bitmap.canvas, {width, height});
   const image = bitmap.createImageData(width, height), pixels = new Int32Array(image.data.buffer);
   const inks = Int32Array.from(OUTCOMES, name => pixelOf("--" + name));
-  const wide = shownRows.map((row, index) => rasterize(row, view.from, view.to, pixels.subarray(index * STRIPES * width), width, inks));
+  const wide = shownRows.map((row, index) => rasterize(row, frame.axis, view.to, pixels.subarray(index * STRIPES * width), width, inks));
   /** @type {Label} */
   const label = wide.flat().length > MAX_LABELS ? op => op.node ?? op.f : timelineLabel;
   wide.forEach((bars, index) => bars.forEach(n => drawBar(frame, n, rowsTop + index * rowHeight, label)));
@@ -153,13 +199,13 @@ function drawOperations(frame) {
 
 /**
  * Sets the pixels of a row's narrow operations, and returns the wide ones.
- * @param {import("./rows.js").Row} row @param {number} from @param {number} to
+ * @param {import("./rows.js").Row} row @param {FoldedAxis} axis @param {number} to
  * @param {Int32Array} pixels @param {number} width @param {Int32Array} inks
  */
-function rasterize({ops, start, end, outcome}, from, to, pixels, width, inks) {
-  const wide = [], scale = width / (to - from);
-  for (let at = indexAtLeast(end, from); at < ops.length && start[at] <= to; at++) {
-    const left = Math.min(Math.max((start[at] - from) * scale, 0), width - 1) | 0, right = Math.min((end[at] - from) * scale, width) | 0;
+function rasterize({ops, start, end, outcome}, axis, to, pixels, width, inks) {
+  const wide = [];
+  for (let at = indexAtLeast(end, axis.from); at < ops.length && start[at] <= to; at++) {
+    const left = Math.min(Math.max(axis.share(start[at]) * width, 0), width - 1) | 0, right = Math.min(axis.share(end[at]) * width, width) | 0;
     if (right - left >= LABELLED_WIDTH) {
       wide.push(ops[at]);
       continue;

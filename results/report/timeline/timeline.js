@@ -1,4 +1,4 @@
-// The timeline: every operation by client, below the faults and the leaders.
+// The timeline: every operation by client, below the faults, the leaders and the workers.
 
 import "./timeline.css";
 import {shareableAddress} from "../address.js";
@@ -6,14 +6,17 @@ import {OUTCOME_LABELS} from "../colors.js";
 import {OUTCOMES, clockText, describe, momentText, operationOf, timeOfDay} from "../data.js";
 import {count, el, paint, plural, tip} from "../dom.js";
 import {drawWithView, onKeys, zoomable} from "../gestures.js";
+import {brokenLimits, serverMoments, serverSilences} from "../incidents.js";
 import {onPlace, replaceHash, revealPlace} from "../links.js";
 import {AXIS_LEFT, goToPlace, hashOf, viewOf} from "../view.js";
 import {actionButton, card, clipText, copyButton} from "../widgets.js";
+import {FoldedAxis, emptyWait} from "./axis.js";
 import {timelineFacts, timelineLabel, timelineOperationTip, timelineSpanTip} from "./details.js";
 import {TIMELINE_SPAN_HEIGHT, drawTimeline} from "./draw.js";
 import {OperationFilter} from "./filter.js";
 import {clientRows, evidenceOperations, indexAtLeast, nearestInRow, nodesInRow, stackSpans} from "./rows.js";
 import {TimelineStrip} from "./strip.js";
+import {WORKER_LANE_HEIGHT, workerLanes, workerTip} from "./workers.js";
 import {plotWidth} from "../widths.js";
 
 /** @typedef {import("../data.js").Run} Run */
@@ -54,14 +57,21 @@ export class Timeline {
     this.flags = [
       ...[...data.phases, ...data.marks].map(({at, name}) => ({at, text: name, color: "--muted"})),
       ...data.crashes.map(({at, node}) => ({at, text: `✕ ${node} crashed`, color: "--bad"})),
+      ...serverMoments(data),
     ].sort((a, b) => a.at - b.at);
     this.spanRows = [
       ...stackSpans(data.faults, 6).map((spans, n) => ({name: n ? "" : "Faults", spans})),
       ...stackSpans(data.reigns, 4).map((spans, n) => ({name: n ? "" : "Leaders", spans})),
+      ...stackSpans(serverSilences(data), 4).map((spans, n) => ({name: n ? "" : "Servers", spans})),
+      ...stackSpans(brokenLimits(data), 2).map((spans, n) => ({name: n ? "" : "Outage", spans})),
     ];
+    this.lanes = workerLanes(data);
+    const edges = [...this.spanRows.flatMap(row => row.spans.map(({from, to}) => [from, to])), ...this.lanes.flatMap(lane => lane.attempts.map(({from, to}) => [from, to]))];
+    this.wait = emptyWait(data, [...this.flags.map(flag => flag.at), ...edges.flat()]);
     this.flagsTop = timeOfDay(data, 0) ? 30 : 17;
     this.spansTop = this.flagsTop + (this.flags.length ? 17 : 2);
-    this.rowsTop = this.spansTop + this.spanRows.length * TIMELINE_SPAN_HEIGHT + 5;
+    this.lanesTop = this.spansTop + this.spanRows.length * TIMELINE_SPAN_HEIGHT + 5;
+    this.rowsTop = this.lanesTop + (this.lanes.length && this.lanes.length * WORKER_LANE_HEIGHT + 5);
 
     this.canvas = el("canvas", {class: "view", tabindex: "0", role: "application", "aria-label": "Operations by client", "aria-describedby": "timeline-help"});
     this.strip = new TimelineStrip(this.view);
@@ -74,11 +84,13 @@ export class Timeline {
       actionButton("Previous rows", () => this.scrollRows(-1)), actionButton("Next rows", () => this.scrollRows(1)), this.expand));
     this.details = el("div", {"aria-live": "polite"});
     this.plot = el("div", {}, this.toolbar(), this.message, this.strip.element, this.canvas, this.pager, this.details);
-    this.section = card("timeline", "Timeline", "One row per client" + (data.ops.names.node.length ? ", with the nodes that it used most in the range shown" : ""),
+    this.section = card("timeline", "Timeline", (this.lanes.length ? "One row per worker, and one per client" : "One row per client") + (data.ops.names.node.length ? ", with the nodes that it used most in the range shown" : ""),
       this.filter.element, this.plot, this.legend());
     this.showStatus();
     this.listen();
   }
+
+  get axis() { return new FoldedAxis(this.view, this.wait); }
 
   toolbar() {
     const {view} = this;
@@ -95,6 +107,9 @@ export class Timeline {
       el("div", {class: "legend"},
         OUTCOMES.map(name => el("span", {title: `"${name}" in the history`}, mark(name), OUTCOME_LABELS[name])),
         this.marked.size > 0 && el("span", {}, mark("evidence"), "in the evidence"),
+        this.lanes.length > 0 && el("span", {}, "A worker's attempts have the same colors: done, failed, and died or never ended."
+          + (this.data.workers.sampled ? " They are a sample." : "")),
+        this.wait && el("span", {}, "The grey column is a folded wait; zoom in to unfold it."),
         el("span", {}, "After an unknown outcome, the client continues under a new process number.")),
       el("div", {class: "legend no-print", id: "timeline-help"}, [
         ["Zoom: ", keys("Ctrl"), "and wheel, ", keys("+", "−")], ["Move: drag, ", keys("←", "→")],
@@ -106,7 +121,11 @@ export class Timeline {
   listen() {
     const {canvas, view, section} = this;
     const focus = () => canvas.focus({preventScroll: true});
-    zoomable(canvas, view, {click: (event, time) => this.select(this.operationAt(event, time)), hover: (event, time) => this.hover(event, time)});
+    zoomable(canvas, view, {
+      timeOf: share => this.axis.timeAt(share),
+      click: (event, time) => this.select(this.operationAt(event, time)),
+      hover: (event, time) => this.hover(event, time),
+    });
     onKeys(canvas, {
       n: () => this.step(1), p: () => this.step(-1), ArrowDown: () => this.stepRow(1), ArrowUp: () => this.stepRow(-1),
       e: () => this.showViolation(), Escape: () => this.select(-1),
@@ -283,7 +302,7 @@ export class Timeline {
   rowAt(event) { return this.shownRows[Math.floor((event.offsetY - this.rowsTop) / this.rowHeight)]; }
 
   /** How far from its target a pointer may be, in seconds. @param {PointerEvent} event */
-  reach(event) { return (event.pointerType === "touch" ? 16 : 4) * this.view.span / (this.canvas.clientWidth - AXIS_LEFT); }
+  reach(event) { return (event.pointerType === "touch" ? 16 : 4) * this.axis.span / (this.canvas.clientWidth - AXIS_LEFT); }
 
   /** Returns -1 if there is none. @param {PointerEvent} event @param {number} time */
   operationAt(event, time) {
@@ -305,6 +324,8 @@ export class Timeline {
   tipAt(event, time) {
     const {data} = this, row = this.rowAt(event), n = this.operationAt(event, time), reach = this.reach(event);
     if (n >= 0) return timelineOperationTip(data, n);
+    const lane = this.lanes[Math.floor((event.offsetY - this.lanesTop) / WORKER_LANE_HEIGHT)];
+    if (lane) return event.offsetX < AXIS_LEFT ? [el("div", {}, `${lane.node}: ${plural(lane.attempts.length, "attempt")}`)] : workerTip(data, lane, time, reach);
     if (event.offsetX < AXIS_LEFT) {
       return row ? nodesInRow(data.ops, row, this.view).slice(0, 20).map(node => el("div", {}, `${node.name}: ${plural(node.count, "operation")}`)) : [];
     }

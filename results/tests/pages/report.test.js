@@ -200,6 +200,8 @@ test("an invalid run of 2a1217b gets the whole report", async t => {
 
 test("the top says what was checked, also for a run of the first release", async t => {
   const page = await open(t, releasedReport(OLD_VALID, ({plan}) => Object.assign(plan, {backend: "simulated", changed_settings: [{name: "fsync", value: "off", default: "on"}]})));
+  assert.doesNotMatch(await page.innerText("#verdict"), /fsync/);
+  await page.getByText("1 not at the server's default").click();
   await assertText(page, "#verdict", "Simulated run; checked for linearizability.", "fsync=off (default: on)");
 });
 

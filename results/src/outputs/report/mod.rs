@@ -12,6 +12,7 @@ mod overview;
 mod scene;
 mod sentences;
 mod trim;
+mod workers;
 
 use std::fs;
 use std::path::Path;
