@@ -212,9 +212,10 @@ impl Scanner<'_> {
         }
         let mut error = describe(first, rest, is_known);
         self.is_uncaught = self.since_heading <= HEADING_LINES;
-        let is_mistake = MISTAKES.iter().any(|name| error.line.starts_with(name));
+        let is_caught = first.contains(PYTHON) && is_caught_lookup(rest);
+        let is_mistake = !is_caught && MISTAKES.iter().any(|name| error.line.starts_with(name));
         error.may_be_handled = first.contains(PYTHON)
-            && !self.is_uncaught
+            && (!self.is_uncaught || is_caught)
             && !is_wanted
             && !has_any(&error.line, wanted)
             && !is_mistake;
@@ -264,6 +265,14 @@ impl Scanner<'_> {
 /// Returns how many of the lines after the start of a traceback may belong to it.
 fn traceback_reach(rest: &[&str]) -> usize {
     REPORT_LINES + rest.iter().take(TRACEBACK_LINES).take_while(|line| bare(line).starts_with(' ')).count()
+}
+
+/// Recognizes the idiom that tries a lookup and falls back, as a pool does that connects if it is empty. Python
+/// prints the lookup only because the fallback has failed, and that exception is a report of its own.
+fn is_caught_lookup(traceback: &[&str]) -> bool {
+    let mut lines = traceback.iter().skip_while(|line| !names_exception(line));
+    let is_lookup = |line: &&str| ["IndexError", "KeyError"].iter().any(|name| bare(line).starts_with(name));
+    lines.next().is_some_and(is_lookup) && lines.take(2).any(|line| line.contains(CHAINED))
 }
 
 /// Returns `store.py:12` for a frame such as `File "/srv/store.py", line 12, in add`.
@@ -423,6 +432,18 @@ mod tests {
         ] {
             let log = format!("{heading}\n{PYTHON}\n  File \"a.py\", line 1\n{exception}\n");
             assert_eq!(find(log.as_bytes(), &LogRules::default())[0].may_be_handled, may_be_handled, "{log}");
+        }
+    }
+
+    #[test]
+    fn a_lookup_whose_fallback_fails_is_no_mistake() {
+        let lookup = format!("{PYTHON}\n  File \"a.py\", line 1\nIndexError: pop from empty list\n");
+        for (fallback, expected) in [("ConnectionRefusedError", None), ("TypeError", Some("TypeError"))] {
+            let log = format!(
+                "{lookup}\nDuring handling of the above exception:\n\n{PYTHON}\n  File\n{fallback}\n"
+            );
+            let errors = find(log.as_bytes(), &LogRules::default());
+            assert_eq!(errors.iter().find(|it| !it.may_be_handled).map(|it| it.line.as_str()), expected);
         }
     }
 
