@@ -18,6 +18,7 @@ pub use crate::invariants::final_reads::{FinalRead, FinalReads as SelectedReads,
 pub use crate::invariants::jobs::event::{JOB_EVENT, JobEvent, JobState};
 #[cfg(feature = "invariants")]
 pub use crate::invariants::jobs::untimed::WORKER_TEST;
+#[cfg(feature = "invariants")]
 pub use crate::invariants::jobs::{JobPromise, Jobs};
 #[cfg(feature = "linearizability")]
 pub use crate::objects::linearizability::unwritten::not_yet_written;

@@ -53,6 +53,9 @@ const EFFECTS: &str = "effects";
 const NO_REPORTS: &str = "no worker reported a job; check that the workers start in time, and that the job \
                           function calls the helper, as in `with stormglass.job(id):`";
 
+const NO_EFFECT_LIST: &str = "`effects` failed at the end of the run, so the effects of the jobs are unknown; look at \
+                              its errors, and raise --op-timeout if the list is long";
+
 /// What a job queue promises for each acknowledged job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -138,12 +141,18 @@ impl Jobs {
                 self.unfinished(job, &life, &attempts),
                 self.late(&life, taken),
             ];
-            for problem in problems.into_iter().flatten() {
+            let is_proven =
+                |problem: &Problem| !ledger.lacks_effect_list() || !problem.needs_effects(&attempts);
+            for problem in problems.into_iter().flatten().filter(is_proven) {
                 case.report(problem, &mut findings);
             }
         }
         let result = findings.conclude(NAME, || {
-            let reason = if has_reports { totals.doubt(self.promise) } else { Some(NO_REPORTS.to_owned()) };
+            let reason = match has_reports {
+                false => Some(NO_REPORTS.to_owned()),
+                true if ledger.lacks_effect_list() => Some(NO_EFFECT_LIST.to_owned()),
+                true => totals.doubt(self.promise),
+            };
             valid_unless(NAME, reason)
         });
         let result = result.with(JobPromise::DETAIL, self.promise);

@@ -191,16 +191,33 @@ async fn the_documented_lines_are_sent_and_accepted() {
     let page = include_str!("../../../docs/reference/client-protocol.md");
     let lines = page.split(['\n', '`']).filter(|text| text.starts_with(r#"{"id":"#));
     let lines: Vec<Json> = lines.map(|line| serde_json::from_str(line).unwrap()).collect();
-    let [hello, ok, keys, operations, shares, hello_1, write_1, goodbye_1, write, get, wrote, got] =
-        &lines[..]
+    let [
+        hello,
+        ok,
+        keys,
+        operations,
+        shares,
+        reconnects,
+        kept @ ..,
+        hello_1,
+        write_1,
+        goodbye_1,
+        write,
+        get,
+        wrote,
+        got,
+    ] = &lines[..]
     else {
         panic!("add the new examples to this test");
     };
-    let open = async |programs: &Arc<Programs>, dialogue: &Json, home: usize| {
+    let [kept_write, timed_out, kept_get] = kept else {
+        panic!("add the new examples to this test");
+    };
+    let client_of = async |programs: &Arc<Programs>, dialogue: &Json, home: usize, process: u32| {
         let node = |n: usize| Server { name: format!("n{n}"), address: format!("10.1.0.{n}:7000") };
         let hello = Hello {
             protocol: 1,
-            process: Some(3),
+            process: Some(process),
             home: node(home).name,
             address: node(home).address,
             nodes: vec![node(1), node(2)],
@@ -210,7 +227,10 @@ async fn the_documented_lines_are_sent_and_accepted() {
         };
         let command = ["python3", "-c", REPLAY, &dialogue.to_string()].map(str::to_owned).into();
         let program = Program { command, dir: ".".into(), log: None };
-        let mut client = programs.scope(async { ExternalClient::new(program, hello) }).await;
+        programs.scope(async { ExternalClient::new(program, hello) }).await
+    };
+    let open = async |programs: &Arc<Programs>, dialogue: &Json, home: usize| {
+        let mut client = client_of(programs, dialogue, home, 3).await;
         client.try_to_start().await.unwrap();
         client
     };
@@ -229,6 +249,14 @@ async fn the_documented_lines_are_sent_and_accepted() {
     let mut first = open(&programs, &dialogue, 2).await;
     assert_eq!(open(&programs, &dialogue, 3).await.invoke(&op).await, done);
     assert_eq!(read(&mut first, "r0").await, done);
+
+    let programs = Arc::new(Programs::default());
+    programs.keep_clients(10);
+    let dialogue = json!([[hello, reconnects], [kept_write, timed_out], [kept_get, got]]);
+    assert!(matches!(open(&programs, &dialogue, 2).await.invoke(&op).await, Outcome::Info(_)));
+    // A new program would expect the write first.
+    assert_eq!(read(&mut client_of(&programs, &dialogue, 2, 13).await, "r0").await, done);
+    programs.stop_keeping();
 
     let guide = include_str!("../../../docs/own/clients.md");
     let table = guide.split("```").find_map(|block| block.strip_prefix("toml")).unwrap();

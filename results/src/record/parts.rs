@@ -50,8 +50,8 @@ impl StuckPartEvent {
         let seconds = self.seconds;
         match &self.part {
             StuckPart::Workers(nodes) => format!(
-                "{} finished no job in {seconds:.1} s, although the other workers were stopped and new jobs were \
-                 waiting",
+                "{} finished no job in {seconds:.1} s, although new jobs were waiting and no other worker took \
+                 them",
                 list(nodes)
             ),
             StuckPart::Clients { stuck, all } => format!(

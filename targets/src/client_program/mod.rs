@@ -361,13 +361,12 @@ impl Perform for ExternalClient {
             self.greeting.value["shared"] = false.into();
             self.running.take_if(|running| matches!(running, Running::Shared(_)));
         }
-        let is_ready = !self.owes_answer && self.running.as_ref().is_some_and(Running::is_ready);
-        let starting = (!is_ready).then(Instant::now);
         let programs = Arc::clone(&self.programs);
         let (op_timeout, patience) = (self.op_timeout, self.op_timeout.mul_f64(HANGING_SHARE));
         if let Err(error) = self.discard_late_answer(patience).await {
             return error.into_outcome(false);
         }
+        let starting = self.running.as_ref().is_none_or(|running| !running.is_ready()).then(Instant::now);
         if let Err(error) = self.ready().await {
             return error.into_outcome(false);
         }

@@ -93,6 +93,8 @@ pub(super) struct Ledger<'h> {
     /// The same for `effects`, after the first submission and before it.
     pub(super) effect_list: Option<usize>,
     earlier_effect_list: Option<usize>,
+    /// Whether a client was asked for `effects` after the first submission.
+    has_asked_for_effects: bool,
     untimed: Untimed,
 }
 
@@ -107,6 +109,7 @@ impl<'h> Ledger<'h> {
             listing: None,
             effect_list: None,
             earlier_effect_list: None,
+            has_asked_for_effects: false,
             untimed: Untimed::default(),
         };
         let mut meter = BudgetMeter::for_scan(budget);
@@ -123,6 +126,8 @@ impl<'h> Ledger<'h> {
                 }
             } else if event.is_invoke() && f == submit {
                 ledger.add_submission(position, event.value)?;
+            } else if event.is_invoke() && f == effects {
+                ledger.has_asked_for_effects = !ledger.jobs.is_empty();
             } else if event.event_type == EventType::Ok && f == pending {
                 ledger.listing = ledger.listing.max(history.partner(position));
             } else if event.event_type == EventType::Ok && f == effects && ledger.jobs.is_empty() {
@@ -146,6 +151,11 @@ impl<'h> Ledger<'h> {
     pub(super) fn attempts_at(&self, job: &Job) -> impl Iterator<Item = Attempt> {
         let at = |index: u32| self.attempts.get(index as usize).copied();
         std::iter::successors(at(job.first_attempt), move |attempt| at(attempt.next))
+    }
+
+    /// Returns whether the client has a list of the effects, but never answered with it at the end.
+    pub(super) fn lacks_effect_list(&self) -> bool {
+        self.has_asked_for_effects && self.effect_list.is_none()
     }
 
     /// Returns `None` if no client has listed the effects.

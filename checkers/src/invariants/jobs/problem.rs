@@ -48,6 +48,15 @@ impl Problem {
         }
     }
 
+    /// Returns whether a list of the effects could refute it.
+    pub(super) fn needs_effects(self, attempts: &[Attempt]) -> bool {
+        match self {
+            Problem::TwoEffects(_) => true,
+            Problem::Lost(_) | Problem::Held(_) => attempts.iter().any(Attempt::is_in_doubt),
+            _ => false,
+        }
+    }
+
     /// Returns the positions of the reports that show it, in order.
     fn reports(self) -> Vec<usize> {
         let both = |attempt: Attempt| [attempt.start, attempt.end];

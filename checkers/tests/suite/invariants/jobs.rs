@@ -305,6 +305,11 @@ fn attempts_at(history: &History, job: i64) -> Vec<Attempt> {
     starts.map(attempt).collect()
 }
 
+fn lacks_effect_list(history: &History) -> bool {
+    let lists = || history.operations().filter(|it| it.invocation.f == "effects");
+    lists().next().is_some() && lists().all(|it| it.status() != OpStatus::Ok)
+}
+
 struct Defined {
     anomalies: Vec<&'static str>,
     is_finished: bool,
@@ -346,6 +351,12 @@ fn by_definition(checker: Jobs, history: &History, job: i64) -> Defined {
         AtMostOnce => (all.len() > 1 || effects > Some(1)) && !overlaps,
         OneEffect => effects.unwrap_or(all.iter().filter(|it| it.state == Done).count()) > 1,
     };
+    // A list that was asked for, and is missing, could have refuted these.
+    let lacks_list = lacks_effect_list(history);
+    let ran_twice = ran_twice && !(lacks_list && checker.promise == OneEffect);
+    let may_have_effect = all.iter().any(|it| matches!(it.state, Failed | Died));
+    let is_open = all.iter().any(|it| it.state == Started);
+    let is_missing = is_missing && (is_open || !lacks_list || !may_have_effect);
     let rules = [
         ("lost-job", is_missing && !is_held),
         ("stuck-job", is_missing && is_held),
@@ -390,7 +401,7 @@ fn the_checker_agrees_with_the_definitions() {
             has_unproven |= is_unproven;
         }
         let is_proven = if has_unproven { checker.promise == AtMostOnce } else { has_finished };
-        let verdict = match (expected.is_empty(), is_proven) {
+        let verdict = match (expected.is_empty(), is_proven && !lacks_effect_list(&history)) {
             (false, _) => Verdict::Invalid,
             (true, true) => Verdict::Valid,
             (true, false) => Verdict::Unknown,

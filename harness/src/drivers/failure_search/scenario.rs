@@ -73,7 +73,6 @@ impl Scenario {
     pub(crate) fn with_steps(&self, mut steps: Vec<Step>) -> Self {
         let mut args = self.args.clone();
         (args.faults, args.profile, args.max_faults, args.when, args.schedule) = Default::default();
-        args.spare.clear();
         (args.grudge, args.at_elections, args.fault_interval) = (Vec::new(), false, Duration::ZERO);
         steps.sort_by_key(|step| step.at_ms);
         // A search may have made a step shorter than its delay.

@@ -171,8 +171,8 @@ pub(crate) struct RunArgs {
     /// place of a node name to cut off the clients.
     #[arg(long = "partition", alias = "grudge", value_name = "LINKS", help_heading = "Faults")]
     pub(crate) grudge: Vec<Partition>,
-    /// Inject no fault on this role or node (repeatable)
-    #[arg(long, value_name = "ROLE", conflicts_with = "schedule", help_heading = "Faults")]
+    /// Draw no fault on this role or node, and never stop it to test another worker (repeatable)
+    #[arg(long, value_name = "ROLE", help_heading = "Faults")]
     pub(crate) spare: Vec<String>,
     /// Delay each fault until an event: `election`, `recovery` (a server restarts), `log:TEXT` (a
     /// server logs TEXT), `connection` or `transfer[:BYTES]` between nodes, `job` or `job-end` in a worker, or a file operation such as `after:rename(snap/*)#2`

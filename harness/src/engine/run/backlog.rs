@@ -76,6 +76,9 @@ impl<G> HeldBack<G> {
         let by_size = if is_set { work.arrived_count() / SET_DIVISOR } else { 0 };
         if work.backlog() < SHORT_BACKLOG.max(recent).max(by_size) {
             0
+        } else if work.has_failing_client() {
+            // A slow load could not measure the outage.
+            IDLE_INTERVAL
         } else if recent > 0 || work.has_open_attempt() {
             BUSY_INTERVAL.max(2 * self.job_time)
         } else {

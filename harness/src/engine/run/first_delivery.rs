@@ -13,7 +13,7 @@ use crate::faults::runner::parts::{Delivery, Parts};
 
 /// The load counts from 0 and its final phase from a billion. All ids fit in 32 bits.
 const FIRST_PROBE: i64 = 1_500_000_001;
-/// The service may drop what it gets before its workers have subscribed, so an element follows at this interval.
+/// Further elements follow at this interval, so that a service that loses the first one is still tested.
 const SEND_INTERVAL: u64 = 1_000_000_000;
 /// The pause after each operation.
 const PAUSE: u64 = 50_000_000;

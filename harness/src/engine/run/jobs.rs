@@ -3,6 +3,7 @@
 //! One attempt at a job is one connection, so the end of a worker shows without its help. A report is recorded before
 //! it is answered, which makes the order of the events that of the work. `docs/reference/clients.md` has the protocol.
 
+pub(super) mod listing;
 pub(super) mod reference;
 
 use std::collections::{HashMap, HashSet};
@@ -12,7 +13,6 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use checkers::Value;
 use checkers::internal::{JobEvent, JobState};
 use machines::nodes::Cluster;
 use results::nemesis::events::{BrokenRuleEvent, WarningEvent};
@@ -23,8 +23,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use workloads::generator::repeat;
-use workloads::{Capability, Generator, GeneratorExt, Op, Thread};
+use workloads::Capability;
 
 use super::broken_rules::{BrokenRules, event_of};
 use crate::engine::plan::Plan;
@@ -47,17 +46,6 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const MAX_REPEATS: u32 = 5;
 /// Any port will do to ask the kernel for a route.
 const DISCARD_PORT: u16 = 9;
-
-/// The optional operations that list jobs.
-pub(super) const PENDING: &str = "pending";
-pub(super) const EFFECTS: &str = "effects";
-const LISTING_TRIES: u64 = 3;
-
-/// Returns the tries at one of these operations.
-pub(super) fn listing(f: &'static str) -> impl Generator {
-    let tries = repeat(Op::new(f, Value::Nil)).on_threads(|thread| thread == Thread::Client(0));
-    tries.limit(LISTING_TRIES).until_ok()
-}
 
 /// Where the workers of one node report.
 struct Inbox {
@@ -185,7 +173,7 @@ impl JobReports {
         let event = |state| JobEvent { job, attempt, node: node.clone(), state };
         let began = self.recorder.now();
         self.record(&event(JobState::Started));
-        runner.parts.work().begin_attempt(&node, began);
+        runner.parts.work().begin_attempt(&node, job, began);
         // A library may acknowledge a job a moment after its start, so a fault waits for the middle of the job.
         sleep(self.duration).await;
         let was_held = runner.jobs.pass(JobPoint::Start, &node, job).await;

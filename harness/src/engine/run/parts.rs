@@ -34,7 +34,7 @@ pub(super) fn of(plan: &Plan, patience: &Arc<Patience>, recorder: &Arc<Recorder>
     })
 }
 
-/// Lets code without the run's context ask its hunt for more time. An interrupt drops that code.
+/// Lets code without the run's context ask its hunt for more time.
 pub(super) fn longer_wait(
     awaited: Awaited,
     patience: &Arc<Patience>,
@@ -71,6 +71,9 @@ fn delivery(plan: &Plan) -> Option<Delivery> {
 
 /// Returns whether the user's own code runs in a process that may answer no client.
 pub(super) fn has_several_parts(plan: &Plan) -> bool {
+    if plan.backend.kind().has_virtual_time() {
+        return false;
+    }
     let roles = plan.target.roles();
     let has_own_role = roles.len() > 1 && roles.iter().any(|role| role.is_own);
     let is_built_in =

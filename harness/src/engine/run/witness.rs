@@ -23,6 +23,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// At the end, the object gets this long and this many tries.
 const PATIENCE: Duration = Duration::from_secs(3);
 const TRIES: u32 = 3;
+/// The program or the system may still be starting.
+const FIRST_TRIES: u32 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 const WARNING: &str = "a client that kept its library object through the faults stayed broken, and only new clients \
@@ -90,10 +92,16 @@ impl Reader {
         let mut was_served = false;
         let mut has_seen_failure = false;
         let during_load = async {
-            while !self.is_served(&mut old).await {
-                sleep(RETRY_PAUSE).await;
+            for _ in 0..FIRST_TRIES {
+                was_served = self.is_served(&mut old).await;
+                if was_served {
+                    break;
+                }
+                sleep(INTERVAL).await;
             }
-            was_served = true;
+            if !was_served {
+                return;
+            }
             loop {
                 failures.notified().await;
                 has_seen_failure = true;

@@ -25,6 +25,7 @@ pub(crate) use work::{Delivery, Since, Work};
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A worker gets `--recovery-limit` divided by this to show by itself that it works, which saves most tests.
 const GRACE_DIVISOR: u32 = 4;
+const MAX_GRACE: Duration = Duration::from_secs(5);
 
 /// How a run checks its parts.
 pub(crate) struct PartSettings {
@@ -103,7 +104,7 @@ impl Parts {
     /// Returns for how long the run only watches a worker. One that has just been restarted needs its time to start.
     fn grace(&self, settings: &PartSettings) -> Duration {
         let start = self.work().first_delivery_took().saturating_mul(2).min(settings.limit);
-        settings.limit / GRACE_DIVISOR + start + settings.job_time
+        (settings.limit / GRACE_DIVISOR).min(MAX_GRACE) + start + settings.job_time
     }
 }
 

@@ -17,7 +17,7 @@ fn check(workload: &str, flags: &str, cases: &[(&str, i32, &str)]) {
     for (quirks, code, text) in cases {
         let mut command = dir.run(&format!(
             "maelstrom -w {workload} -n 1 -c 1 -f none -t 200ms -r 1000 --min-operations 120 --seed 1 \
-             --op-timeout 20s --recovery-limit 2s --opt bin=python3{flags}"
+             --op-timeout 20s --recovery-limit 6s --opt bin=python3{flags}"
         ));
         command.args(["--opt", &format!("args=-S '{QUIRKS}' {workload} {quirks}")]);
         let printed = unwrapped(&finish(command).with_code(*code).stdout);

@@ -67,8 +67,7 @@ fn standby_passes_its_test() {
 #[test]
 fn worker_that_is_spared_is_not_stopped_for_a_test() {
     let Some(dir) = project() else { return };
-    dir.file("target.toml", &format!("{TARGET}spare = true\n"));
-    run_with(&dir, "standby", &format!("{BROKER_KILL} --recovery-limit 10s")).with_code(0);
+    run_with(&dir, "standby", &format!("{BROKER_KILL} --recovery-limit 10s --spare worker-1")).with_code(0);
     assert!(warnings(&dir).contains("The run may not stop worker-1"), "{}", warnings(&dir));
 }
 

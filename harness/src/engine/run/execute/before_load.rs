@@ -9,7 +9,7 @@ use workloads::{Generator, GeneratorExt};
 
 use super::{ExecuteError, Phases};
 use crate::engine::run::first_delivery::{BeforeLoad, FirstDelivery};
-use crate::engine::run::jobs::{self, EFFECTS};
+use crate::engine::run::jobs::listing::{EFFECTS, Listing};
 use crate::engine::run::load::Load;
 use crate::engine::run::setup::SetUp;
 use crate::faults::runner::parts::Delivery;
@@ -35,12 +35,8 @@ impl Phases<'_> {
         let limit = self.plan.quiet_limit().max(MIN_START_LIMIT);
         if delivery == Delivery::Jobs && self.programs.lists(EFFECTS) {
             // The effects of an earlier run must not count twice.
-            load.run(
-                &mut self.rate().apply(jobs::listing(EFFECTS), self.recorder.now(), limit),
-                None,
-                self.interrupt,
-            )
-            .await?;
+            let mut listing = self.rate().apply(Listing::new(EFFECTS), self.recorder.now(), limit);
+            load.run(&mut listing, None, self.interrupt).await?;
         }
         let mut probes = FirstDelivery::new(delivery, Arc::clone(&self.runner.parts));
         load.run(&mut self.rate().apply(&mut probes, self.recorder.now(), limit), None, self.interrupt)

@@ -12,7 +12,8 @@ use workloads::Op;
 use workloads::generator::ops;
 
 use super::{ANNOUNCE_AFTER, FIRST_PAUSE, FinalPhase};
-use crate::engine::run::jobs::{EFFECTS, JobReports, PENDING, listing};
+use crate::engine::run::jobs::JobReports;
+use crate::engine::run::jobs::listing::{EFFECTS, Listing, PENDING};
 use crate::engine::run::load::{Load, LoadError};
 use crate::faults::runner::record_event;
 
@@ -175,6 +176,6 @@ impl FinalPhase<'_> {
         if self.plan.has_client_program() && !self.programs.lists(f) {
             return Ok(());
         }
-        self.perform(load, listing(f)).await
+        self.perform(load, Listing::new(f)).await
     }
 }

@@ -66,7 +66,7 @@ impl FinalPhase<'_> {
     pub(super) async fn check_workers(&self, load: &mut Load, unused: &mut i64) -> Result<(), LoadError> {
         let shared = &self.runner.parts;
         let workers = shared.work().workers().len();
-        let Some(settings) = shared.settings.as_ref().filter(|_| workers > 1 && shared.failure().is_none())
+        let Some(settings) = shared.settings.as_ref().filter(|_| workers > 0 && shared.failure().is_none())
         else {
             return Ok(());
         };

@@ -191,7 +191,7 @@ fn with_first_step_begun(steps: Vec<Step>, requires_every_step: bool) -> (Pacer,
     (pacer, first)
 }
 
-fn kills(count: usize) -> Vec<Step> {
+fn drawn_kills(count: usize) -> Vec<Step> {
     let mut steps = drawn(vec!["kill".parse().unwrap()], 10, Duration::from_secs(1), 1);
     steps.truncate(count);
     steps
@@ -209,7 +209,7 @@ fn next_step(pacer: &mut Pacer, from: Duration, end: Duration) -> Option<Step> {
 #[test]
 fn fault_that_met_no_traffic_is_drawn_again_a_few_times_unless_the_schedule_is_explicit() {
     for (is_explicit, expected) in [(false, MAX_RETRIES), (true, 0)] {
-        let (mut pacer, mut step) = with_first_step_begun(kills(1), is_explicit);
+        let (mut pacer, mut step) = with_first_step_begun(drawn_kills(1), is_explicit);
         let mut ids = BTreeSet::from([step.id]);
         for seconds in 9..30 {
             let now = Duration::from_secs(seconds);
@@ -232,7 +232,7 @@ fn only_a_drawn_fault_waits_for_the_parts_while_they_have_time_left() {
         (Readiness::Overdue, true, false),
         (Readiness::Failed, true, false),
     ] {
-        let (mut pacer, first) = with_first_step_begun(kills(2), is_explicit);
+        let (mut pacer, first) = with_first_step_begun(drawn_kills(2), is_explicit);
         let healed = Duration::from_millis(end_ms(&first));
         pacer.ended(first.id, healed, StepEnd::TookEffect);
         pacer.observe_parts(parts);

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use results::nemesis::events::WarningEvent;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -11,8 +10,8 @@ use super::worker_test::{Subjects, TEST_OVERHEAD};
 use super::{Delivery, Demand, PartSettings, Since, nanoseconds};
 use crate::faults::fault::Fault;
 use crate::faults::kinds::rolling::Roll;
+use crate::faults::runner::FaultRunner;
 use crate::faults::runner::outcome::StepEnd;
-use crate::faults::runner::{FaultRunner, record_event};
 use crate::faults::schedule::Step;
 
 /// A worker that has lost its broker can still run the jobs that it has prefetched, for about this long and for
@@ -91,7 +90,11 @@ impl BetweenFaults {
             let is_overdue = calm.is_some() && waited >= settings.limit;
             return if is_overdue { Readiness::Overdue } else { Readiness::Awaited };
         }
-        let silent = runner.silent_workers(&Subjects::All, since).await;
+        // Asking a node whether its worker has exited could delay the faults that are in force.
+        let silent = match calm {
+            Some(_) => runner.silent_workers(&Subjects::All, since).await,
+            None => parts.work().silent_workers(since),
+        };
         if silent.is_empty() {
             self.healed_at = None;
             return Readiness::Working;
@@ -103,20 +106,28 @@ impl BetweenFaults {
         }
         let runner = Arc::clone(runner);
         let stop = stop.clone();
-        self.test.spawn(async move { runner.judge_workers(since, &stop).await });
+        self.test.spawn(async move {
+            tokio::select! {
+                biased;
+                () = runner.frozen.raised() => {}
+                () = runner.judge_workers(since, &stop) => {}
+            }
+        });
         Readiness::Testing
     }
 
     /// Warns if a step of an explicit schedule may restart a worker that there was no time to test.
     pub(in crate::faults::runner) fn note_start(&mut self, runner: &FaultRunner, step: &Step) {
         let late = std::mem::take(&mut self.late_workers);
+        let Some(settings) = &runner.parts.settings else { return };
         if !late.is_empty() && step.fault.brings_down() {
-            let warning = format!(
+            let needed = runner.parts.grace(settings) + settings.limit + TEST_OVERHEAD;
+            runner.warn(format!(
                 "{} finished no job between two faults, and the schedule left no time to test whether that is a \
-                 standby; make the gap longer than --recovery-limit",
-                late.join(" and ")
-            );
-            record_event(&runner.recorder, &WarningEvent::new(warning));
+                 standby; make the gap at least {} s long",
+                late.join(" and "),
+                needed.as_secs() + 2
+            ));
         }
     }
 

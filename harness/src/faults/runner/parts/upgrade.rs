@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::worker_test::{Subjects, TestResult};
-use super::{POLL_INTERVAL, PartFailure, PartSettings, Since};
+use super::{POLL_INTERVAL, PartFailure, PartSettings, Since, nanoseconds};
 use crate::faults::runner::FaultRunner;
 
 /// A process that shows no work must run for this long.
@@ -118,12 +118,22 @@ impl FaultRunner {
         let node = upgraded.node;
         match proof {
             Proof::FinishedJob => self.parts.work().has_worked(node, since),
-            Proof::ServedChange => self.parts.work().last_change_at(node) >= Some(upgraded.stopped_at),
-            Proof::StayedUp => {
-                waited >= STAYS_UP_FOR
-                    && !self.restarts.failing().iter().any(|failing| failing == node)
-                    && self.cluster.server_state(node).await.is_ok_and(|state| state.running)
+            Proof::ServedChange if self.parts.work().last_change_at(node) >= Some(upgraded.stopped_at) => {
+                true
             }
+            // Its clients may have failed over to another node for good.
+            Proof::ServedChange => {
+                let asked_since = self.recorder.now().saturating_sub(nanoseconds(STAYS_UP_FOR));
+                let was_asked = self.parts.work().last_refusal_at(node) >= Some(asked_since);
+                !was_asked && self.has_stayed_up(node, waited).await
+            }
+            Proof::StayedUp => self.has_stayed_up(node, waited).await,
         }
+    }
+
+    async fn has_stayed_up(&self, node: &str, waited: Duration) -> bool {
+        waited >= STAYS_UP_FOR
+            && !self.restarts.failing().iter().any(|failing| failing == node)
+            && self.cluster.server_state(node).await.is_ok_and(|state| state.running)
     }
 }

@@ -79,6 +79,8 @@ impl Arrivals {
 struct Worker {
     /// `None` until it has finished a job.
     arrivals: Option<Arrivals>,
+    /// One that only gets retries has no work while nothing fails.
+    takes_new_jobs: bool,
     open_attempts: usize,
     last_start: u64,
 }
@@ -94,6 +96,7 @@ struct Client {
 struct Waiting {
     sent_at: u64,
     is_acknowledged: bool,
+    is_started: bool,
 }
 
 #[derive(Default)]
@@ -116,6 +119,8 @@ pub(crate) struct Work {
     clients: BTreeMap<u32, Client>,
     /// For each node, when the latest change that it served began.
     changes: BTreeMap<String, u64>,
+    /// The same for the latest operation that it did not serve.
+    refusals: BTreeMap<String, u64>,
 }
 
 impl Work {
@@ -133,6 +138,9 @@ impl Work {
             client.served = client.served.max((!client.has_failed).then_some(client.invoked_at));
         }
         let invoked_at = client.invoked_at;
+        if let Some(node) = event.node.as_ref().filter(|_| is_refusal(event)) {
+            self.refusals.insert(node.to_string(), invoked_at);
+        }
         let Some(delivery) = self.delivery else { return };
         if event.f == *delivery.send() {
             self.note_sending(event);
@@ -153,8 +161,11 @@ impl Work {
         self.acknowledged += u64::from(event.event_type == EventType::Ok);
         let Some(id) = event.value.as_int().filter(|id| !self.arrived.contains(id)) else { return };
         self.first_sent_at.get_or_insert(event.time);
-        let waiting =
-            self.waiting.entry(id).or_insert(Waiting { sent_at: event.time, is_acknowledged: false });
+        let waiting = self.waiting.entry(id).or_insert(Waiting {
+            sent_at: event.time,
+            is_acknowledged: false,
+            is_started: false,
+        });
         if event.event_type == EventType::Ok && !waiting.is_acknowledged {
             waiting.is_acknowledged = true;
             self.backlog += 1;
@@ -171,7 +182,7 @@ impl Work {
 
     /// Returns when the element was sent, or `None` if it has arrived before.
     fn arrive(&mut self, id: i64, begun: u64, now: u64) -> Option<u64> {
-        let Waiting { sent_at, is_acknowledged } = self.waiting.remove(&id)?;
+        let Waiting { sent_at, is_acknowledged, .. } = self.waiting.remove(&id)?;
         self.arrived.insert(id);
         self.backlog -= usize::from(is_acknowledged);
         self.arrivals.get_or_insert_default().add(sent_at, begun);
@@ -182,8 +193,12 @@ impl Work {
         Some(sent_at)
     }
 
-    pub(crate) fn begin_attempt(&mut self, node: &str, now: u64) {
+    pub(crate) fn begin_attempt(&mut self, node: &str, job: i64, now: u64) {
         let worker = self.workers.entry(node.to_owned()).or_default();
+        if let Some(waiting) = self.waiting.get_mut(&job) {
+            worker.takes_new_jobs |= !waiting.is_started;
+            waiting.is_started = true;
+        }
         worker.open_attempts += 1;
         worker.last_start = now;
     }
@@ -225,10 +240,17 @@ impl Work {
         self.workers.get(node).and_then(|worker| worker.arrivals).is_some_and(|it| it.show(since))
     }
 
-    /// Returns the workers that have ever finished a job.
+    /// Returns the workers that take new jobs, and have ever finished one.
     pub(crate) fn workers(&self) -> Vec<String> {
-        let known = self.workers.iter().filter(|(_, worker)| worker.arrivals.is_some());
+        let known =
+            self.workers.iter().filter(|(_, worker)| worker.takes_new_jobs && worker.arrivals.is_some());
         known.map(|(node, _)| node.clone()).collect()
+    }
+
+    pub(super) fn silent_workers(&self, since: Since) -> Vec<String> {
+        let mut silent = self.workers();
+        silent.retain(|node| !self.has_worked(node, since));
+        silent
     }
 
     /// Returns the workers that have begun an attempt at `time` or later.
@@ -254,6 +276,10 @@ impl Work {
         self.changes.get(node).copied()
     }
 
+    pub(super) fn last_refusal_at(&self, node: &str) -> Option<u64> {
+        self.refusals.get(node).copied()
+    }
+
     pub(super) fn acknowledged(&self) -> u64 {
         self.acknowledged
     }
@@ -275,6 +301,11 @@ impl Work {
     pub(crate) fn recent_arrivals(&self, now: u64) -> usize {
         let recent = self.by_second.range((now / SECOND).saturating_sub(1)..);
         recent.map(|(_, count)| *count).max().unwrap_or(0)
+    }
+
+    /// Returns whether the latest operation of some client was not served.
+    pub(crate) fn has_failing_client(&self) -> bool {
+        self.clients.values().any(|client| client.has_failed)
     }
 
     pub(crate) fn has_open_attempt(&self) -> bool {

@@ -11,7 +11,7 @@ use results::nemesis::events::WarningEvent;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::{Demand, POLL_INTERVAL, PartFailure, PartSettings, Since, nanoseconds};
+use super::{Demand, POLL_INTERVAL, PartFailure, PartSettings, Since};
 use crate::faults::runner::{FaultRunner, record_event};
 
 /// The time that a test usually needs besides the recovery limit.
@@ -108,8 +108,9 @@ impl FaultRunner {
         record_event(&self.recorder, &event);
         let mut test = Test { settings, subjects, since, stop, stopped: Vec::new() };
         let result = self.stop_others_in_turn(&mut test).await;
-        // The final healing reports a worker that does not start again.
-        self.processes.restart(TEST_STEP).await;
+        if let Some(error) = self.processes.restart(TEST_STEP).await.error {
+            self.warn(format!("a worker that the run had stopped for a test did not start again: {error}"));
+        }
         event.is_over = true;
         event.stopped = test.stopped;
         record_event(&self.recorder, &event);
@@ -131,21 +132,25 @@ impl FaultRunner {
             let mut others = self.parts.work().active_since(test.since.sent);
             others.retain(|node| !silent.contains(node) && !test.stopped.contains(node));
             if let Some(other) = others.iter().find(|node| !test.settings.stoppable.contains(*node)) {
-                self.warn_of_untested(&silent, other);
+                self.warn_of_untested(&silent, &format!("The run may not stop {other}"));
                 return TestResult::Undecided;
             }
             if !others.is_empty() {
-                self.stop_when_idle(test, others).await;
+                if let Err(busy) = self.stop_when_idle(test, others).await {
+                    self.warn_of_untested(&silent, &format!("The run may not interrupt the job on {busy}"));
+                    return TestResult::Undecided;
+                }
                 began = Instant::now();
                 accepted_before = self.parts.work().acknowledged();
                 continue;
             }
             self.parts.set_demand(Demand::Trickle);
-            if began.elapsed() >= limit {
-                let accepted = self.parts.work().acknowledged() - accepted_before;
-                if accepted < MIN_JOBS {
-                    return TestResult::Undecided;
-                }
+            let has_jobs = self.parts.work().acknowledged() - accepted_before >= MIN_JOBS;
+            if !has_jobs && began.elapsed() >= limit.saturating_mul(MIN_JOBS as u32) {
+                self.warn_of_untested(&silent, "The run could submit too few jobs");
+                return TestResult::Undecided;
+            }
+            if has_jobs && began.elapsed() >= limit {
                 let more = if may_wait_longer { (test.settings.longer_wait)().await } else { None };
                 let Some(more) = more else { return TestResult::Stuck(silent, began.elapsed()) };
                 may_wait_longer = false;
@@ -156,33 +161,41 @@ impl FaultRunner {
         TestResult::Undecided
     }
 
-    /// Stops the workers once they have no job, so that the test loses none.
-    async fn stop_when_idle(&self, test: &mut Test<'_>, nodes: Vec<String>) {
+    /// Stops the workers once they have no job, so that the test loses none. The error names one whose job hangs,
+    /// which a restart would cure.
+    async fn stop_when_idle(&self, test: &mut Test<'_>, nodes: Vec<String>) -> Result<(), String> {
         self.parts.set_demand(Demand::Nothing);
         let held_at = self.recorder.now();
         loop {
             if *test.stop.borrow() || self.silent_workers(test.subjects, test.since).await.is_empty() {
-                return;
+                return Ok(());
             }
-            let is_in_job = nodes.iter().any(|node| self.parts.work().is_in_job(node));
+            let busy = nodes.iter().find(|node| self.parts.work().is_in_job(node));
             let last_activity = self.parts.work().last_arrival_at().max(held_at);
-            // A job that hangs, or that repeats for ever, must not hold the test up.
-            let needed = if is_in_job { test.settings.limit + test.settings.job_time } else { IDLE_TIME };
-            if self.recorder.now().saturating_sub(last_activity) >= nanoseconds(needed) {
-                break;
+            let quiet = Duration::from_nanos(self.recorder.now().saturating_sub(last_activity));
+            match busy {
+                None if quiet >= IDLE_TIME => break,
+                Some(node) if quiet >= test.settings.limit + test.settings.job_time => {
+                    return Err(node.clone());
+                }
+                _ => {}
             }
             sleep(POLL_INTERVAL).await;
         }
         self.processes.bring_down(TEST_STEP, &nodes, &Task::Terminate { grace_ms: GRACE_MS }).await;
         test.stopped.extend(nodes);
+        Ok(())
     }
 
-    fn warn_of_untested(&self, silent: &[String], other: &str) {
-        let warning = format!(
-            "{} took jobs earlier, and then no more. The run may not stop {other}, so it cannot tell a standby from a \
-             worker that is stuck",
+    fn warn_of_untested(&self, silent: &[String], obstacle: &str) {
+        self.warn(format!(
+            "{} took jobs earlier, and then no more. {obstacle}, so it cannot tell a standby from a worker that is \
+             stuck",
             silent.join(" and ")
-        );
+        ));
+    }
+
+    pub(super) fn warn(&self, warning: String) {
         record_event(&self.recorder, &WarningEvent::new(warning));
     }
 }
