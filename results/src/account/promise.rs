@@ -43,7 +43,9 @@ pub(crate) fn sentence(results: &RunResults) -> Option<String> {
     for Measurement { limit, status, .. } in Measurement::all(results) {
         match status {
             LimitStatus::Kept | LimitStatus::Broken => checked.push(limit.to_string()),
-            LimitStatus::Stalled | LimitStatus::Untested => undecided.push(limit.to_string()),
+            LimitStatus::Stalled | LimitStatus::Unproven | LimitStatus::Untested => {
+                undecided.push(limit.to_string())
+            }
         }
     }
     let level = plan.client_isolation.as_deref().or_else(|| plan.option("isolation"));

@@ -48,8 +48,7 @@ impl Problem<'_> {
 
     /// Returns whether the error has the operating system's words for a port on which nothing listens.
     pub(crate) fn is_refused(&self) -> bool {
-        let error = self.error.as_deref().unwrap_or_default().to_lowercase();
-        error.contains("connection refused") || error.contains("econnrefused")
+        self.error.as_deref().is_some_and(is_refused_connection)
     }
 }
 
@@ -62,11 +61,16 @@ pub(crate) struct Answers<'h> {
     pub(crate) has_reads: bool,
 }
 
-fn error<'h>(completion: &EventRef<'h>) -> Cow<'h, str> {
+pub(crate) fn error<'h>(completion: &EventRef<'h>) -> Cow<'h, str> {
     match completion.error() {
         Some(error) => error.as_str().map_or_else(|| error.to_string().into(), Cow::Borrowed),
         None => "no error message".into(),
     }
+}
+
+pub(crate) fn is_refused_connection(error: &str) -> bool {
+    let error = error.to_lowercase();
+    error.contains("connection refused") || error.contains("econnrefused")
 }
 
 /// Returns whether the error has the form of an error reply of Redis, etcd or PostgreSQL.
@@ -121,7 +125,12 @@ impl<'h> Answers<'h> {
     pub(crate) fn of(history: &'h History, log: &NemesisLog) -> Self {
         let rules = ProgressRules::of(history, log);
         let measure = rules.measure;
-        let problems = problems(history, log, &rules);
+        let first_fault = log.attempts.first().map_or(u64::MAX, |attempt| attempt.time);
+        let mut refusals = HashSet::new();
+        let problems = problems(history, log, &rules, |end| {
+            let words = error(end).replace(|c: char| c.is_ascii_digit(), "");
+            refusals.contains(&words) || end.time < first_fault && refusals.insert(words)
+        });
         let has_reads = measure == ProgressMeasure::Changes;
         let mut successes = Vec::new();
         if !problems.is_empty() {
@@ -140,10 +149,15 @@ impl<'h> Answers<'h> {
     }
 }
 
-fn problems<'h>(history: &'h History, log: &NemesisLog, rules: &ProgressRules) -> Vec<Problem<'h>> {
+/// An application refuses changes without any fault too, such as for insufficient funds. `is_refusal` says whether
+/// the `fail` of a user's own change is such an answer.
+pub(crate) fn problems<'h>(
+    history: &'h History,
+    log: &NemesisLog,
+    rules: &ProgressRules,
+    mut is_refusal: impl FnMut(&EventRef<'h>) -> bool,
+) -> Vec<Problem<'h>> {
     let measure = rules.measure;
-    let first_fault = log.attempts.first().map_or(u64::MAX, |attempt| attempt.time);
-    let mut refusals = HashSet::new();
     let mut has_succeeded = HashSet::new();
     if rules.declared.custom {
         let successes = history.events().filter(|it| it.event_type == EventType::Ok);
@@ -170,14 +184,9 @@ fn problems<'h>(history: &'h History, log: &NemesisLog, rules: &ProgressRules) -
         let is_write = measure != ProgressMeasure::Changes || rules.is_attempt(f, || call.value.to_value());
         let request = Request { f: call.f, node: end.node, is_write };
         let problem = Problem { request, call: position, from, to, error: (!is_served).then(|| error(&end)) };
-        // An application refuses changes without any fault too, such as for insufficient funds.
-        let mut is_refusal = || {
-            let words = error(&end).replace(|c: char| c.is_ascii_digit(), "");
-            refusals.contains(&words) || to < first_fault && refusals.insert(words)
-        };
         if end.event_type == EventType::Fail
             && (matches!(f, "cas" | "renew" | "release")
-                || has_succeeded.contains(f) && is_write && is_refusal())
+                || has_succeeded.contains(f) && is_write && is_refusal(&end))
         {
             conditional.push(problem);
         } else {

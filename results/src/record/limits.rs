@@ -36,7 +36,13 @@ impl Limit {
         }
     }
 
-    pub(crate) fn is_anomaly(name: &str) -> bool {
+    /// Returns whether this anomaly is a broken limit on latency.
+    pub fn is_latency_anomaly(name: &str) -> bool {
+        name == HIGH_LATENCY
+    }
+
+    /// Returns whether this anomaly is a broken limit.
+    pub fn is_anomaly(name: &str) -> bool {
         Self::ANOMALIES.contains(&name)
     }
 }

@@ -17,6 +17,8 @@ pub(crate) enum LimitStatus {
     Broken,
     /// It would have held without the time in which the harness was stalled.
     Stalled,
+    /// It may have been exceeded, but the clients sent too little to show that.
+    Unproven,
     /// The run had nothing to measure.
     Untested,
 }

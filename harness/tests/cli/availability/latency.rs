@@ -39,3 +39,10 @@ fn a_stalled_harness_excuses_only_the_operations_that_it_delayed() {
     slow().stall(10_010..12_000).check().is_stalled();
     slow().stall(20_000..22_000).check().is_broken(ANOMALY);
 }
+
+#[test]
+fn a_load_that_was_cut_short_is_not_judged() {
+    let slow = || limited(50.0).traffic(0..5000, 100, |_| Answer::Ok(80));
+    slow().without_phases(&["recovery"]).check().has_status("untested");
+    slow().without_phases(&["heal", "recovery"]).check().has_status("untested");
+}

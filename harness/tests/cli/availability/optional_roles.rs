@@ -56,11 +56,57 @@ fn a_fault_that_is_over_or_comes_later_explains_nothing() {
 fn a_promise_that_no_fault_tested_gives_a_warning() {
     shop().load(|_| OK).kill("db-1", FAULT).check().is_untested().says("warnings", "kill@cache");
     let short = 20_000..20_800;
-    shop().load(during(short.clone(), FAIL)).kill("cache-1", short).check().is_untested();
+    shop()
+        .load(during(short.clone(), FAIL))
+        .kill("cache-1", short)
+        .check()
+        .is_untested()
+        .says("warnings", "raise --fault-interval");
     shop().load(during(FAULT, Answer::Idle)).kill("cache-1", FAULT).check().is_untested();
 }
 
 #[test]
 fn a_stalled_harness_gives_no_verdict() {
     down_in_fault().kill("cache-1", FAULT).stall(20_500..24_500).check().is_stalled();
+}
+
+#[test]
+fn requests_that_wait_until_the_healing_are_not_served() {
+    let blocked = |it: &Turn| during(FAULT, Answer::Ok(25_010_u64.saturating_sub(it.time)))(it);
+    shop().load(blocked).kill("cache-1", FAULT).check().is_broken(ANOMALY);
+    shop().load(during(FAULT, Answer::Ok(1200))).kill("cache-1", FAULT).check().is_kept();
+}
+
+#[test]
+fn an_exit_of_the_service_itself_explains_nothing() {
+    let roles = json!([
+        {"name": "api", "nodes": ["api-1", "api-2"], "is_own": true},
+        {"name": "worker", "nodes": ["worker-1"], "is_own": true},
+        {"name": "db", "nodes": ["db-1"]},
+        {"name": "cache", "nodes": ["cache-1"]},
+    ]);
+    let down = || down_in_fault().with_plan("roles", roles.clone()).kill("cache-1", FAULT);
+    down().exit("api-1", 20_100, 1).check().has_status("broken");
+    down().exit("worker-1", 19_800, 0).check().has_status("broken");
+    down().exit("db-1", 20_100, 0).check().has_status("untested");
+}
+
+#[test]
+fn one_change_does_not_cover_for_another() {
+    let run = |answer: fn(&Turn) -> Answer| shop().with_two_changes().load(answer).kill("cache-1", FAULT);
+    let no_writes = |it: &Turn| if !it.is_read && it.client % 2 == 0 { during(FAULT, FAIL)(it) } else { OK };
+    run(no_writes).check().is_broken(ANOMALY).says("reason", "no `write` succeeded");
+    let rare_writes = |it: &Turn| match it.time {
+        20_000..24_000 => FAIL,
+        24_000..25_000 if !it.is_read && it.client % 2 == 0 => Answer::Idle,
+        _ => OK,
+    };
+    run(rare_writes).check().is_untested();
+}
+
+#[test]
+fn a_partition_tests_the_promise_only_if_it_cuts_every_serving_node() {
+    let cut = |users| shop().load(|_| OK).fault("partition", FAULT, json!({"grudge": {"cache-1": users}}));
+    cut(json!(["api-1"])).check().is_untested();
+    cut(json!(["api-1", "api-2"])).check().is_kept();
 }

@@ -14,6 +14,8 @@ pub const LOAD_END: u64 = 60_000;
 pub enum Answer {
     Ok(u64),
     Fail(u64),
+    /// A quick failure with this error.
+    Error(&'static str),
     Contention,
     ClientDown,
     /// The client sends nothing.
@@ -34,6 +36,7 @@ pub struct Stored {
     plan: Json,
     events: Vec<Json>,
     node: fn(&Turn) -> String,
+    change: fn(&Turn) -> &'static str,
     free_at: [u64; CLIENTS as usize],
 }
 
@@ -50,7 +53,8 @@ impl Stored {
             "nodes": ["api-1", "api-2", "db-1", "cache-1"], "roles": roles,
         });
         let node = |turn: &Turn| format!("api-{}", turn.client % 2 + 1);
-        let stored = Stored { plan, events: Vec::new(), node, free_at: [0; CLIENTS as usize] };
+        let stored =
+            Stored { plan, events: Vec::new(), node, change: |_| "write", free_at: [0; CLIENTS as usize] };
         let phases = [(0, "load"), (LOAD_END, "heal"), (LOAD_END, "recovery"), (2 * LOAD_END, "final-reads")];
         let stored =
             phases.into_iter().fold(stored, |it, (at, name)| it.event(at, "phase", json!({"phase": name})));
@@ -64,6 +68,32 @@ impl Stored {
     pub fn with_built_in_clients(mut self) -> Self {
         self.plan["built_in_clients"] = true.into();
         self
+    }
+
+    pub fn with_plan(mut self, field: &str, value: Json) -> Self {
+        self.plan[field] = value;
+        self
+    }
+
+    /// Odd clients send `cas` in place of `write`.
+    pub fn with_two_changes(self) -> Self {
+        Stored { change: |turn| if turn.client % 2 == 1 { "cas" } else { "write" }, ..self }
+    }
+
+    /// Makes `write` an operation that the user has defined.
+    pub fn with_custom_operations(self) -> Self {
+        self.event(0, "operations", json!({"custom": true, "read_only": []}))
+    }
+
+    pub fn without_phases(mut self, names: &[&str]) -> Self {
+        self.events.retain(|event| !names.iter().any(|name| event["value"]["phase"] == *name));
+        self
+    }
+
+    /// A restart policy answers the exit.
+    pub fn exit(self, node: &str, at: u64, code: u8) -> Self {
+        let status = format!("exit code {code}");
+        self.event(at, "crash", json!({"node": node, "status": status, "log_tail": "", "is_restarted": true}))
     }
 
     pub fn answered_by(self, node: fn(&Turn) -> String) -> Self {
@@ -104,19 +134,23 @@ impl Stored {
     pub fn traffic(mut self, span: Range<u64>, every: usize, answer: impl Fn(&Turn) -> Answer) -> Self {
         for (number, time) in (0..).zip(span.step_by(every)) {
             let turn = Turn { time, client: number % CLIENTS, is_read: number % 3 == 2 };
-            let (kind, latency, cause) = match answer(&turn) {
+            let answer = answer(&turn);
+            let (kind, latency, cause) = match answer {
                 _ if self.free_at[turn.client as usize] > time => continue,
                 Answer::Idle => continue,
                 Answer::Ok(latency) => ("ok", latency, None),
                 Answer::Fail(latency) => ("fail", latency, Some("unserved")),
+                Answer::Error(_) => ("fail", 1, Some("unserved")),
                 Answer::Contention => ("fail", 1, Some("contention")),
                 Answer::ClientDown => ("fail", 1, Some("client-down")),
             };
             self.free_at[turn.client as usize] = time + latency;
-            let f = if turn.is_read { "read" } else { "write" };
+            let f = if turn.is_read { "read" } else { (self.change)(&turn) };
             let mut event = json!({"time": time * MS, "process": turn.client, "type": "invoke", "f": f, "value": ["k", 1]});
             if turn.is_read {
                 event["value"][1] = Json::Null;
+            } else if f == "cas" {
+                event["value"][1] = json!([1, 1]);
             }
             self.events.push(event.clone());
             event["time"] = ((time + latency) * MS).into();
@@ -124,8 +158,8 @@ impl Stored {
             event["node"] = (self.node)(&turn).into();
             if let Some(cause) = cause {
                 event["outcome"] = cause.into();
-                event["error"] = "HTTP 500".into();
-            } else {
+                event["error"] = if let Answer::Error(text) = answer { text } else { "HTTP 500" }.into();
+            } else if turn.is_read {
                 event["value"][1] = 1.into();
             }
             self.events.push(event);
@@ -176,6 +210,19 @@ impl Checked {
     pub fn is_stalled(self) {
         assert_eq!((&self.0["failures"], &self.0["gaps"]), (&json!([]), &json!(["undecided"])));
         self.assert(2, "stalled");
+    }
+
+    #[track_caller]
+    pub fn is_unproven(self) -> Self {
+        assert_eq!((&self.0["failures"], &self.0["gaps"]), (&json!([]), &json!(["undecided"])));
+        self.assert(2, "unproven")
+    }
+
+    /// For a run whose exit code has other reasons.
+    #[track_caller]
+    pub fn has_status(self, status: &str) {
+        let limits = &self.0["checkers"]["limits"];
+        assert_eq!(limits["details"]["limits"][0]["status"], status, "{limits:#}");
     }
 
     #[track_caller]

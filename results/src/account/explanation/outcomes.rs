@@ -16,7 +16,7 @@ use crate::record::early_end::EarlyEnd;
 use crate::record::evidence::PROGRAM;
 use crate::record::exit_code;
 use crate::record::failure_events::FailedUpgradeEvent;
-use crate::record::measurements::LIMITS;
+use crate::record::measurements::{LIMITS, LimitStatus, Measurement};
 use crate::record::nemesis::Crash;
 use crate::record::nemesis::events::{ProofEvent, phase};
 use crate::record::run_results::RunResults;
@@ -343,6 +343,9 @@ fn unknown(record: &Record<'_>) -> Explanation {
             ("No verdict: the reports of the workers leave jobs in doubt", None)
         }
         Some("service") => ("No verdict: too few operations succeeded", Some(MORE_LOAD)),
+        Some(LIMITS) if Measurement::all(results).iter().all(|it| it.status != LimitStatus::Stalled) => {
+            ("No verdict: an outage may have exceeded its limit", None)
+        }
         Some(LIMITS) => (
             "No verdict: the harness was stalled while a limit was exceeded",
             Some("Run again on a machine with less other load, or with a lower --rate"),

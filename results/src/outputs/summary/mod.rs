@@ -99,7 +99,7 @@ impl FullSummary<'_> {
         let line = |Measurement { status, text, .. }| match status {
             LimitStatus::Kept => format!("✓ {text}"),
             LimitStatus::Broken => format!("✕ {text}"),
-            LimitStatus::Stalled | LimitStatus::Untested => format!("? {text}"),
+            LimitStatus::Stalled | LimitStatus::Unproven | LimitStatus::Untested => format!("? {text}"),
         };
         Measurement::all(self.results).into_iter().map(line).collect()
     }

@@ -11,11 +11,14 @@ use crate::text::words::{counted, number};
 /// A percentile has at most four decimals, so that its rank is exact.
 const MILLION: u64 = 1_000_000;
 
-/// Returns `None` if the load was cut short, because the missing operations could have lowered the percentile.
-pub(super) fn judge(run: &Run<'_>, percentile: f64, ms: f64) -> Option<Judged> {
-    let load_end = run.log.start_of(phase::HEAL)?;
+pub(super) fn judge(run: &Run<'_>, percentile: f64, ms: f64) -> Judged {
     let limit = nanoseconds(ms);
     let stated_limit = Limit::MaxLatency { percentile, ms };
+    let untested =
+        || Judged::new(stated_limit.clone(), LimitStatus::Untested, format!("p{percentile} not measured"));
+    // An interrupted run heals too, but does not go on. The missing operations could have lowered the percentile.
+    let has_gone_on = run.log.start_of(phase::RECOVERY).is_some();
+    let Some(load_end) = run.log.start_of(phase::HEAL).filter(|_| has_gone_on) else { return untested() };
     let counts = |request: &&Request<'_>| {
         request.from < load_end && request.is_timed && !request.is_blocking && !request.is_first_success
     };
@@ -27,11 +30,9 @@ pub(super) fn judge(run: &Run<'_>, percentile: f64, ms: f64) -> Option<Judged> {
     };
     let mut measured = latencies(&|request| request.to - request.from);
     let Some((latency, index)) = at_rank(&mut measured, percentile) else {
-        let untested =
-            Judged::new(stated_limit, LimitStatus::Untested, format!("p{percentile} not measured"));
         let warning =
             format!("the load had no operation whose latency counts for the limit on p{percentile}");
-        return Some(untested.saying(warning, Vec::new()));
+        return untested().saying(warning, Vec::new());
     };
     let status = if latency <= limit {
         LimitStatus::Kept
@@ -46,7 +47,7 @@ pub(super) fn judge(run: &Run<'_>, percentile: f64, ms: f64) -> Option<Judged> {
     let text = format!("p{percentile} latency {latency} (limit {})", stated(ms));
     let judged = Judged::new(stated_limit, status, text).over(request.from, request.to);
     if status == LimitStatus::Kept {
-        return Some(judged);
+        return judged;
     }
     let sentence = format!(
         "the p{percentile} latency was {latency}, and {} of {} took longer than the limit of {}",
@@ -54,7 +55,7 @@ pub(super) fn judge(run: &Run<'_>, percentile: f64, ms: f64) -> Option<Judged> {
         counted(measured.len() as u64, "operation"),
         stated(ms)
     );
-    Some(judged.saying(sentence, vec![request.call]))
+    judged.saying(sentence, vec![request.call])
 }
 
 fn at_rank(latencies: &mut [(u64, usize)], percentile: f64) -> Option<(u64, usize)> {

@@ -1,15 +1,17 @@
 //! A run that breaks a stated limit on outages, latency or optional roles is invalid, unless a stall of the harness can
-//! explain that.
+//! explain that, or the clients sent too little to show it.
 //!
 //! | module | contents |
 //! |---|---|
 //! | `requests` | the operations that say something about the service |
+//! | `refusals` | the errors that are an application's usual answers |
 //! | `outage`, `latency`, `optional_roles` | one limit each |
 //! | `stalls` | the time that the system is not charged for |
 
 mod latency;
 mod optional_roles;
 mod outage;
+mod refusals;
 mod requests;
 mod stalls;
 
@@ -38,6 +40,13 @@ struct Run<'a> {
     plan: &'a StoredPlan,
     exits: &'a [Exit<'a>],
     requests: Requests<'a>,
+}
+
+impl Run<'_> {
+    /// Returns the nodes that take requests from the clients.
+    fn serving_nodes(&self) -> &[String] {
+        self.plan.roles.first().map_or(&self.plan.nodes, |role| &role.nodes)
+    }
 }
 
 /// The judgement of one limit.
@@ -82,7 +91,7 @@ pub(crate) fn check(
     for limit in &plan.limits {
         match limit {
             Limit::MaxOutage { ms } => all.push(outage::judge(&run, *ms)),
-            Limit::MaxLatency { percentile, ms } => all.extend(latency::judge(&run, *percentile, *ms)),
+            Limit::MaxLatency { percentile, ms } => all.push(latency::judge(&run, *percentile, *ms)),
             Limit::ServesWithout { roles } => all.extend(optional_roles::judge(&run, roles)),
         }
     }
@@ -108,11 +117,12 @@ fn verdict(history: &History, all: &[Judged]) -> CheckResult {
         return CheckResult::invalid(ALGORITHM, broken.into_iter().map(evidence).collect())
             .with("errors", counts);
     }
-    match sentences(all, LimitStatus::Stalled).first() {
-        Some(sentence) => {
-            let reason = format!("{sentence}. The harness itself was stalled, which can explain that");
-            Gap::Undecided.attach(CheckResult::unknown(ALGORITHM, reason))
-        }
+    if let Some(sentence) = sentences(all, LimitStatus::Stalled).first() {
+        let reason = format!("{sentence}. The harness itself was stalled, which can explain that");
+        return Gap::Undecided.attach(CheckResult::unknown(ALGORITHM, reason));
+    }
+    match sentences(all, LimitStatus::Unproven).first() {
+        Some(sentence) => Gap::Undecided.attach(CheckResult::unknown(ALGORITHM, (*sentence).to_owned())),
         None => CheckResult::valid(ALGORITHM),
     }
 }

@@ -6,17 +6,20 @@ use std::ops::Range;
 use super::requests::{Kind, Request, success_times};
 use super::stalls::Stalls;
 use super::{Judged, Run, SECOND};
+use crate::judgement::exits::Exit;
 use crate::judgement::observation::ExcuseRule;
 use crate::judgement::outside_events::OutsideEvent;
+use crate::judgement::rules::restart_policy::is_orderly;
 use crate::record::fault_classes::Effect;
 use crate::record::limits::{Limit, role_list};
 use crate::record::measurements::LimitStatus;
 use crate::record::nemesis::events::{FaultEvent, FromValue, phase};
 use crate::record::nemesis::{Attempt, Outcome};
 use crate::record::stored_plan::StoredRole;
-use crate::text::words::{counted, duration, moment};
+use crate::text::words::{clean, counted, duration, moment};
 
 const MIN_FAILURES: usize = 2;
+const MAX_NAME_BYTES: usize = 100;
 /// A service may need this long to notice that a role is gone, such as to open a circuit breaker.
 const GRACE: u64 = SECOND;
 /// A system has recovered from another fault once it has served for this long after the healing.
@@ -33,7 +36,7 @@ struct Absence<'a> {
 
 /// The time until a healing in which one kind of request failed.
 struct Stop {
-    kind: Kind,
+    noun: String,
     from: u64,
     to: u64,
     calls: Vec<usize>,
@@ -41,10 +44,12 @@ struct Stop {
     is_proven: bool,
 }
 
-/// The requests of one kind, and what else disturbed them.
+/// The requests of one kind or of one operation, and what else disturbed them.
 struct Service<'a> {
-    kind: Kind,
+    noun: String,
     requests: Vec<&'a Request<'a>>,
+    /// For one operation, all requests of its kind.
+    peers: Option<Vec<&'a Request<'a>>>,
     successes: Vec<u64>,
     /// The other faults and the exits, each until the service had recovered from it.
     disturbances: Vec<Range<u64>>,
@@ -53,17 +58,19 @@ struct Service<'a> {
 pub(super) fn judge(run: &Run<'_>, names: &[String]) -> Vec<Judged> {
     let optional = Vec::from_iter(run.plan.roles.iter().filter(|role| names.contains(&role.name)));
     let (absences, others) = sort_faults(run, &optional);
-    let services = Kind::ALL.map(|kind| Service::of(run, kind, &others));
+    let services = Service::all(run, &others);
     let stops = absences.iter().flat_map(|absence| {
         services.iter().filter_map(|service| service.stop(run, absence, &absences)).collect::<Vec<_>>()
     });
     if let Some(stop) = stops.max_by_key(|stop| (stop.is_proven, stop.to - stop.from)) {
         return vec![describe(run, &stop, &optional, &absences)];
     }
+    let removals = |name: &String| {
+        let Some(role) = optional.iter().find(|role| role.name == *name) else { return Vec::new() };
+        Vec::from_iter(absences.iter().filter(|absence| removes(run, absence.attempt, role)))
+    };
     let is_tested = |name: &String| {
-        let Some(role) = optional.iter().find(|role| role.name == *name) else { return false };
-        let mut removals = absences.iter().filter(|absence| removes(run, absence.attempt, role));
-        removals.any(|absence| {
+        removals(name).iter().any(|absence| {
             let answers = Vec::from_iter(services.iter().filter_map(|it| it.has_served_in(&absence.span)));
             !answers.is_empty() && !answers.contains(&false)
         })
@@ -76,9 +83,13 @@ pub(super) fn judge(run: &Run<'_>, names: &[String]) -> Vec<Judged> {
     }
     if let Some(first) = untested.first() {
         let roles = role_list(&untested);
-        let warning = format!(
-            "no fault tested whether the service works without {roles}; run with `--faults kill@{first}.all` alone"
-        );
+        let has_other_faults = run.log.attempts.iter().any(|it| !affects_only(run, it, &optional));
+        let remedy = if removals(first).is_empty() || has_other_faults {
+            format!("run with `--faults kill@{first}.all` alone")
+        } else {
+            "its faults met too few requests, or other errors; raise --fault-interval or --rate".to_owned()
+        };
+        let warning = format!("no fault tested whether the service works without {roles}; {remedy}");
         let limit = Limit::ServesWithout { roles: untested };
         let judged = Judged::new(limit, LimitStatus::Untested, format!("not tested without {roles}"));
         all.push(judged.saying(warning, Vec::new()));
@@ -95,8 +106,8 @@ fn describe(run: &Run<'_>, stop: &Stop, optional: &[&StoredRole], absences: &[Ab
     let length = duration(stop.to - stop.from);
     let sentence = format!(
         "the service must work without {names}, but no {} succeeded from {} until that fault was healed: {} failed \
-         over {length}",
-        stop.kind.noun(),
+         or waited over {length}",
+        stop.noun,
         moment(stop.from),
         counted(stop.calls.len() as u64, "request"),
     );
@@ -130,9 +141,9 @@ fn sort_faults<'a>(run: &Run<'a>, optional: &[&StoredRole]) -> (Vec<Absence<'a>>
         }
     }
     for exit in run.exits {
-        // A part that exits because it lacks an optional role has broken the promise.
-        let is_consequence = exit.excuse.as_ref().is_some_and(|it| it.rule == ExcuseRule::LostDependency);
-        if !is_consequence && !optional.iter().any(|role| role.nodes.contains(&exit.crash.node)) {
+        if can_explain(run, exit, &absences)
+            && !optional.iter().any(|role| role.nodes.contains(&exit.crash.node))
+        {
             others.push(exit.crash.time..exit.crash.time);
         }
     }
@@ -142,6 +153,19 @@ fn sort_faults<'a>(run: &Run<'a>, optional: &[&StoredRole]) -> (Vec<Absence<'a>>
         }
     }
     (absences, others)
+}
+
+/// Returns whether an exit is a cause of failures, and not the way in which the service breaks its promise.
+fn can_explain(run: &Run<'_>, exit: &Exit<'_>, absences: &[Absence<'_>]) -> bool {
+    if exit.excuse.as_ref().is_some_and(|it| it.rule == ExcuseRule::LostDependency) {
+        return false;
+    }
+    let is_serving = run.serving_nodes().contains(&exit.crash.node);
+    let is_own = run.plan.roles.iter().any(|role| role.is_own && role.nodes.contains(&exit.crash.node));
+    let is_in_absence = absences.iter().any(|it| (it.attempt.time..it.span.end).contains(&exit.crash.time));
+    let is_recycled_worker = is_own && !is_serving && exit.is_restarted && is_orderly(&exit.cause);
+    let is_consequence = is_in_absence && (is_serving || is_own);
+    !is_consequence && !is_recycled_worker
 }
 
 /// Returns the ends of each link that a partition has cut at some time.
@@ -174,21 +198,54 @@ fn touches(run: &Run<'_>, attempt: &Attempt, role: &StoredRole) -> bool {
     is_named || links.iter().flatten().chain(&attempt.nodes).any(|node| role.nodes.contains(node))
 }
 
-/// Returns whether the fault takes every node of the role from the clients' side of the service.
+/// Returns whether the fault takes every node of the role from every node that serves the clients.
 fn removes(run: &Run<'_>, attempt: &Attempt, role: &StoredRole) -> bool {
-    let users = run.plan.roles.iter().enumerate().filter(|(index, other)| *index == 0 || other.is_own);
-    let users =
-        Vec::from_iter(users.flat_map(|(_, other)| &other.nodes).filter(|it| !role.nodes.contains(it)));
     let links = cut_links(run, attempt);
     role.nodes.iter().all(|node| {
         let is_down = Effect::of(&attempt.class) != Effect::Other && attempt.nodes.contains(node);
-        is_down || links.iter().any(|ends| ends.contains(node) && ends.iter().any(|end| users.contains(&end)))
+        let is_cut_from = |user: &String| links.iter().any(|ends| ends.contains(node) && ends.contains(user));
+        is_down || run.serving_nodes().iter().all(is_cut_from)
     })
 }
 
+fn invoked_in<'r, 'a>(requests: &'r [&'a Request<'a>], span: Range<u64>) -> &'r [&'a Request<'a>] {
+    let from = requests.partition_point(|request| request.from < span.start);
+    let to = requests.partition_point(|request| request.from < span.end);
+    &requests[from..to.max(from)]
+}
+
+/// Returns when a request had failed. One that is served only after the healing has failed once it was slow.
+fn failed_at(request: &Request<'_>, healing: u64) -> Option<u64> {
+    if !request.is_served {
+        return Some(request.to);
+    }
+    let slow_at = request.from.saturating_add(GRACE);
+    (request.is_timed && request.to >= healing && request.to > slow_at).then_some(slow_at)
+}
+
 impl<'a> Service<'a> {
-    fn of(run: &'a Run<'a>, kind: Kind, others: &[Range<u64>]) -> Self {
-        let requests = run.requests.of_kind(kind);
+    /// One operation must not cover for another that always fails, so each is a service too.
+    fn all(run: &'a Run<'a>, others: &[Range<u64>]) -> Vec<Self> {
+        let of_kind = |kind: Kind| Service::of(kind.noun().to_owned(), run.requests.of_kind(kind), others);
+        let mut all = Vec::from(Kind::ALL.map(of_kind));
+        let mut operations: BTreeMap<&str, Vec<&Request<'_>>> = BTreeMap::new();
+        for request in run.requests.of_kind(Kind::Any) {
+            operations.entry(request.f).or_default().push(request);
+        }
+        for (f, requests) in operations {
+            // A failure has the kind that was asked for, and a success may not, such as an empty `dequeue`.
+            let failure = requests.iter().find(|request| !request.is_served);
+            let Some(kind) = failure.or(requests.first()).and_then(|request| request.kind) else { continue };
+            let service = Service::of(format!("`{}`", clean(f, MAX_NAME_BYTES)), requests, others);
+            // An operation that never works does not fail because of a role.
+            if !service.successes.is_empty() {
+                all.push(Service { peers: Some(run.requests.of_kind(kind)), ..service });
+            }
+        }
+        all
+    }
+
+    fn of(noun: String, requests: Vec<&'a Request<'a>>, others: &[Range<u64>]) -> Self {
         let successes = success_times(&requests);
         let recovered = |healed: u64| {
             let later = &requests[requests.partition_point(|request| request.from < healed)..];
@@ -196,18 +253,12 @@ impl<'a> Service<'a> {
             successes.get(successes.partition_point(|time| *time < steady)).copied()
         };
         let disturbances = others.iter().map(|it| it.start..recovered(it.end).unwrap_or(u64::MAX)).collect();
-        Service { kind, requests, successes, disturbances }
-    }
-
-    fn invoked_in(&self, span: Range<u64>) -> &[&'a Request<'a>] {
-        let from = self.requests.partition_point(|request| request.from < span.start);
-        let to = self.requests.partition_point(|request| request.from < span.end);
-        &self.requests[from..to.max(from)]
+        Service { noun, requests, peers: None, successes, disturbances }
     }
 
     /// Returns `None` if it was not asked, or only at the very end.
     fn has_served_in(&self, span: &Range<u64>) -> Option<bool> {
-        let asked = self.invoked_in(span.clone());
+        let asked = invoked_in(&self.requests, span.clone());
         let has_served = asked.iter().any(|request| request.is_served && request.to < span.end);
         let was_in_time = asked.first()?.from < span.start.midpoint(span.end);
         (has_served || was_in_time).then_some(has_served)
@@ -219,18 +270,24 @@ impl<'a> Service<'a> {
         let served = served.copied().unwrap_or(0);
         let disturbed = self.disturbances.iter().filter(|it| it.end > served).map(|it| it.start).min();
         let end = disturbed.unwrap_or(u64::MAX).min(healing);
-        let unserved = Vec::from_iter(self.invoked_in(served..end).iter().filter(|it| !it.is_served));
-        let first_failure = unserved.iter().map(|request| request.to).min()?;
+        let asked = invoked_in(&self.requests, served..end).iter();
+        let unserved = Vec::from_iter(asked.filter(|request| failed_at(request, healing).is_some()));
+        let first_failure = unserved.iter().filter_map(|request| failed_at(request, healing)).min()?;
         let is_in_absence = |it: &Absence<'_>| (it.attempt.time..it.span.end).contains(&first_failure);
         if first_failure.saturating_add(UNRELATED) < absence.attempt.time && !all.iter().any(is_in_absence) {
             return None;
         }
-        let failures = Vec::from_iter(unserved.into_iter().filter(|request| request.to > start));
-        let from = failures.first()?.from.max(start);
+        // A rare operation may fail only until a circuit breaker opens, and not be sent again.
+        let counted_from = match &self.peers {
+            Some(peers) => invoked_in(peers, start..end).iter().find(|request| request.is_served)?.to,
+            None => start,
+        };
+        let failures = Vec::from_iter(unserved.into_iter().filter(|request| request.to > counted_from));
+        let from = failures.first()?.from.max(counted_from);
         let to = failures.iter().map(|request| request.to).max()?.min(end).max(from);
         let least = GRACE.max((healing - start) / 2);
         (failures.len() >= MIN_FAILURES && to - from >= least).then(|| Stop {
-            kind: self.kind,
+            noun: self.noun.clone(),
             from,
             to,
             calls: failures.iter().map(|request| request.call).collect(),

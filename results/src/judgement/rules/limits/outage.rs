@@ -13,7 +13,7 @@ use super::{Judged, Run, SECOND, beside, nanoseconds};
 use crate::record::limits::{Limit, stated};
 use crate::record::measurements::LimitStatus;
 use crate::record::nemesis::events::phase;
-use crate::text::words::{counted, duration, moment};
+use crate::text::words::{clean, counted, moment};
 
 /// Fewer requests than this prove nothing about the time between them, unless it is short beside the limit.
 const MIN_TO_BRIDGE: usize = 5;
@@ -26,6 +26,7 @@ const MAX_IDLE: u64 = 3 * SECOND;
 const IDLE_ON_ENDPOINTS: u64 = 5 * SECOND;
 /// At a low rate, this many requests in a row can go to a dead node by chance.
 const BY_CHANCE: usize = 20;
+const MAX_NODE_BYTES: usize = 100;
 
 /// The part of a request that lies between two successes.
 #[derive(Clone, Copy)]
@@ -87,6 +88,9 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
     let (status, outage) = match (worst.proven, worst.longest) {
         (Some(outage), _) => (LimitStatus::Broken, outage),
         (None, Some(outage)) if outage.length() > limit => (LimitStatus::Stalled, outage),
+        _ if worst.suspected > limit => {
+            return unproven(worst.suspected, ms, "too few were sent to prove one outage; raise --rate");
+        }
         (None, Some(outage)) => (LimitStatus::Kept, outage),
         (None, None) => {
             let text = format!("no outage (limit {})", stated(ms));
@@ -94,17 +98,33 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
         }
     };
     let judged = judged(status, outage.length()).over(outage.from, outage.to);
-    if status != LimitStatus::Kept {
-        return judged.saying(describe(&outage, ms), vec![outage.first_call, outage.last_call]);
-    }
-    if worst.suspected <= limit {
+    if status == LimitStatus::Kept {
         return judged;
     }
-    let warning = format!(
-        "operations failed over {} without a success, but too few were sent to prove one outage; raise --rate",
-        duration(worst.suspected)
-    );
-    judged.saying(warning, Vec::new())
+    if let Some(node) = node_without_client(run) {
+        let nodes = run.serving_nodes().len();
+        let node = clean(node, MAX_NODE_BYTES);
+        let doubt = format!("{node} had no client and may have served; raise --concurrency to {nodes}");
+        return unproven(outage.length(), ms, &doubt);
+    }
+    judged.saying(describe(&outage, ms), vec![outage.first_call, outage.last_call])
+}
+
+fn unproven(length: u64, ms: f64, doubt: &str) -> Judged {
+    let length = beside(length, nanoseconds(ms));
+    let text = format!("possible outage of {length} (limit {})", stated(ms));
+    let sentence = format!("operations failed over {length} without a success, but {doubt}");
+    Judged::new(Limit::MaxOutage { ms }, LimitStatus::Unproven, text).saying(sentence, Vec::new())
+}
+
+/// A client may keep to one node. With enough clients, a node without requests is one that they avoid, as a replica.
+fn node_without_client<'r>(run: &'r Run<'_>) -> Option<&'r String> {
+    let serving = run.serving_nodes();
+    let asked: BTreeSet<&str> = run.requests.0.iter().filter_map(|it| it.node.map(Name::as_str)).collect();
+    if asked.is_empty() || run.plan.concurrency? as usize >= serving.len() {
+        return None;
+    }
+    serving.iter().find(|node| !asked.contains(node.as_str()))
 }
 
 fn describe(outage: &Outage, ms: f64) -> String {
@@ -124,6 +144,10 @@ fn search(run: &Run<'_>, kind: Kind, limit: u64, worst: &mut Worst) {
     let idle = idle_after(run, &requests);
     let stalls = Stalls::of(run.log, limit);
     let nodes: BTreeSet<&str> = requests.iter().filter_map(|it| it.node.map(Name::as_str)).collect();
+    let observed = |waits: &[Wait<'_>]| {
+        let outage = Outage::of(kind, waits)?;
+        Some(Outage { to: observed_until(run, waits, outage.to, idle.min(limit / 2)), ..outage })
+    };
     // A quick success after a pause of the clients does not show that the outage lasted until then.
     between_successes(&requests, SECOND.min(limit / 2), |waits| {
         let Some(whole) = Outage::of(kind, waits) else { return };
@@ -134,11 +158,11 @@ fn search(run: &Run<'_>, kind: Kind, limit: u64, worst: &mut Worst) {
         if spares_a_node(run, &requests, waits, nodes.len()) {
             return;
         }
-        worst.suspected = worst.suspected.max(Outage::of(kind, waits).map_or(0, |it| it.length()));
+        worst.suspected = worst.suspected.max(observed(waits).map_or(0, |it| it.length()));
         for busy in split(waits, idle) {
             let bridged =
                 if busy.len() < MIN_TO_BRIDGE { idle.min(limit / SHORT_PART_OF_LIMIT) } else { idle };
-            for outage in split(busy, bridged).into_iter().filter_map(|part| Outage::of(kind, part)) {
+            for outage in split(busy, bridged).into_iter().filter_map(observed) {
                 let is_longer = |known: Option<Outage>| known.is_none_or(|it| outage.length() > it.length());
                 if is_longer(worst.longest) {
                     worst.longest = Some(outage);
@@ -172,6 +196,30 @@ fn between_successes<'a>(requests: &[&'a Request<'a>], slow: u64, mut visit: imp
     }
 }
 
+/// Returns the end of an outage whose last wait ends at `end`.
+///
+/// The harness sends nothing at the end of the load, or while it waits for a backlog. A few slow requests then say
+/// nothing about what the idle clients would get. So they count only until no request was sent for `pause`.
+fn observed_until(run: &Run<'_>, waits: &[Wait<'_>], end: u64, pause: u64) -> u64 {
+    if has_most_clients(run, waits) {
+        return end;
+    }
+    let all = &run.requests.0;
+    let mut last_sent = waits.last().map_or(end, |wait| wait.from);
+    for request in &all[all.partition_point(|request| request.from <= last_sent)..] {
+        if request.from > end || request.from - last_sent > pause {
+            break;
+        }
+        last_sent = request.from;
+    }
+    last_sent
+}
+
+fn has_most_clients(run: &Run<'_>, waits: &[Wait<'_>]) -> bool {
+    let clients: BTreeSet<u32> = waits.iter().map(|wait| wait.request.client).collect();
+    2 * clients.len() > run.plan.concurrency.unwrap_or(0) as usize
+}
+
 /// Returns the time without a request after which nothing is known about the service.
 fn idle_after(run: &Run<'_>, requests: &[&Request<'_>]) -> u64 {
     if !run.plan.endpoints.is_empty() {
@@ -197,8 +245,7 @@ fn split<'w, 'a>(waits: &'w [Wait<'a>], gap: u64) -> Vec<&'w [Wait<'a>]> {
 fn without_stragglers<'w, 'a>(run: &Run<'_>, waits: &'w [Wait<'a>]) -> &'w [Wait<'a>] {
     let recovery = run.log.start_of(phase::RECOVERY).unwrap_or(u64::MAX);
     let (earlier, later) = waits.split_at(waits.partition_point(|wait| wait.request.from < recovery));
-    let clients: BTreeSet<u32> = later.iter().map(|wait| wait.request.client).collect();
-    if 2 * clients.len() > run.plan.concurrency.unwrap_or(0) as usize { waits } else { earlier }
+    if has_most_clients(run, later) { waits } else { earlier }
 }
 
 /// Returns whether a few requests waited at some nodes, while another node was only not asked. That node must have
@@ -213,7 +260,10 @@ fn spares_a_node(run: &Run<'_>, requests: &[&Request<'_>], waits: &[Wait<'_>], n
     let is_stuck = |request: &Request<'_>| request.node.is_none_or(|node| stuck.contains(node.as_str()));
     let begun = requests.partition_point(|request| request.from < first.from);
     let recent = &requests[begun.saturating_sub(few)..begun];
-    let finished = Vec::from_iter(recent.iter().filter(|request| request.to <= first.from));
-    let beside_them = finished.iter().position(|request| is_stuck(request)).unwrap_or(0);
-    finished[beside_them..].iter().any(|request| request.is_served && !is_stuck(request))
+    let stuck_since =
+        recent.iter().find(|request| is_stuck(request)).map_or(u64::MAX, |request| request.from);
+    let stuck_since = stuck_since.min(first.request.from);
+    let mut beside_them =
+        recent.iter().filter(|request| request.from >= stuck_since && request.to <= first.from);
+    beside_them.any(|request| request.is_served && !is_stuck(request))
 }

@@ -7,7 +7,8 @@ use std::collections::HashSet;
 use checkers::internal::cold;
 use checkers::{EventRef, EventType, History, Name};
 
-use crate::judgement::answers::{self, Answers, ClientSignals, DELAYED, is_served, may_wait};
+use super::refusals::Refusals;
+use crate::judgement::answers::{self, ClientSignals, DELAYED, is_served, may_wait};
 use crate::judgement::rules::progress::{ProgressMeasure, ProgressRules};
 use crate::judgement::rules::timeouts::BLOCKING;
 use crate::record::nemesis::NemesisLog;
@@ -21,6 +22,7 @@ pub(super) enum Kind {
     Change,
     Read,
     /// Clients that hang in reads send no changes, and the reverse. Locks and elections have only this kind.
+    /// So has contention, which shows that the system answers, but not that it can change anything.
     Any,
 }
 
@@ -41,6 +43,7 @@ pub(super) struct Request<'h> {
     /// The position of the invocation.
     pub(super) call: usize,
     pub(super) client: u32,
+    pub(super) f: &'h str,
     pub(super) node: Option<&'h Name>,
     /// It has none if its success does not show that the service works.
     pub(super) kind: Option<Kind>,
@@ -64,8 +67,9 @@ impl<'h> Requests<'h> {
         let judged = log.start_of(phase::LOAD)?..log.start_of(phase::FINAL_READS).unwrap_or(u64::MAX);
         let rules = ProgressRules::of(history, log);
         let signals = ClientSignals::of(log);
+        let refusals = Refusals::of(history, log, &rules);
         // These leave out the failures of a client that was down, and the refusals of an application.
-        let problems = Answers::of(history, log).problems;
+        let problems = answers::problems(history, log, &rules, |end| refusals.contains(end));
         let failures: HashSet<usize> = problems.iter().map(|problem| problem.call).collect();
         let refused: HashSet<&str> = history.events().filter(is_contention).map(|it| it.f.as_str()).collect();
         let clients = plan.concurrency.unwrap_or(u32::MAX).max(1);
@@ -87,6 +91,7 @@ impl<'h> Requests<'h> {
             all.push(Request {
                 call: position,
                 client: process % clients,
+                f,
                 node: end.node.filter(|_| plan.records_answering_node()),
                 kind: kind(&rules, &call, &end),
                 from: call.time,
@@ -114,6 +119,9 @@ fn kind(rules: &ProgressRules, call: &EventRef<'_>, end: &EventRef<'_>) -> Optio
     if rules.measure != ProgressMeasure::Changes {
         // A client that has lost its lock can release it without a server.
         return (f != "release").then_some(Kind::Any);
+    }
+    if is_contention(end) {
+        return Some(Kind::Any);
     }
     let is_change = match end.event_type {
         // A server that refuses every change can still say that its queue is empty.
