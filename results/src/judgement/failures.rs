@@ -97,7 +97,8 @@ fn anomalies(results: &RunResults, history: &History) -> Vec<Failure> {
         names.push(headline.anomaly.clone());
     }
     cold::sort_by_key(&mut names, |name| *name != headline.anomaly);
-    let workload = &results.plan().workload;
+    let plan = results.plan();
+    let workload = &plan.workload;
     let describe = |(rank, name): (usize, &String)| {
         let is_strongest = rank == 0;
         let own = results.evidence().find(|(_, evidence)| !is_strongest && anomaly(evidence) == name);
@@ -105,6 +106,8 @@ fn anomalies(results: &RunResults, history: &History) -> Vec<Failure> {
         let mut failure =
             Failure::named(FailureKind::Anomaly, name, workload, with_clients(sentence, results, history));
         failure.time = headline.time.filter(|_| is_strongest);
+        // An overloaded machine makes real servers slow, but not simulated ones.
+        failure.rests_on_wait = Limit::is_anomaly(name) && !plan.is_simulated();
         for former in former_names(results, name) {
             failure.add_alias(former, workload);
         }

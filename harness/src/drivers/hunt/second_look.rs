@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use results::compose::exit_code;
-use results::internal::{Awaited, FailureKind, FollowUp, Weight};
+use results::internal::{Awaited, FailureKind, FollowUp, Limit, Weight};
 
 use super::Hunter;
 use super::machine::{Machine, Share};
@@ -146,10 +146,12 @@ impl SecondLook {
         if scenario.args.containers.is_shared() {
             return FollowUp::Needless.into();
         }
-        if first.was_late() {
+        // A longer wait after the load says nothing about a limit that was broken during it.
+        let has_only_limits = late().next().is_some() && late().all(|it| Limit::is_anomaly(&it.name));
+        if first.was_late() && !has_only_limits {
             return self.hold_to_own_limit(sampler, scenario, first);
         }
-        if has_waited && late().all(|it| it.kind != FailureKind::HarnessFailure) {
+        if has_waited && !has_only_limits && late().all(|it| it.kind != FailureKind::HarnessFailure) {
             let mut established = self.established();
             established.fingerprints.extend(late().map(|it| it.fingerprint.clone()));
             // A crash may stand for the outage that it has caused.

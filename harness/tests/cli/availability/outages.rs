@@ -67,7 +67,7 @@ fn idle_clients_neither_lengthen_nor_join_outages() {
         14_500..17_000 | 21_500..22_400 => Answer::Idle,
         _ => OK,
     };
-    five_seconds().load(answer).check().is_kept().says("warnings", "too few were sent");
+    five_seconds().load(answer).check().is_unproven().says("reason", "too few were sent");
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn a_low_rate_accuses_nothing_but_hides_no_long_outage() {
     let at = |every, failing| {
         five_seconds().traffic(0..3000, 100, |_| OK).traffic(3000..LOAD_END, every, during(failing, FAIL))
     };
-    at(6000, 10_000..30_000).check().is_kept();
+    at(6000, 10_000..30_000).check().is_unproven();
     at(1000, 10_000..30_000).check().is_broken(ANOMALY);
 }
 
@@ -119,4 +119,61 @@ fn a_stalled_harness_gives_no_verdict_unless_the_outage_is_long_without_it() {
     outage(17_000).stall(20_000..30_000).check().is_broken(ANOMALY);
     let short_stalls = (10_000..17_000).step_by(50).fold(outage(17_000), |run, at| run.stall(at..at + 20));
     short_stalls.check().is_broken(ANOMALY);
+}
+
+#[test]
+fn contention_does_not_end_an_outage_of_changes() {
+    let answer = |it: &Turn| match it.time {
+        10_000..40_000 if !it.is_read && it.client % 2 == 1 => Answer::Contention,
+        10_000..40_000 if !it.is_read => FAIL,
+        _ => OK,
+    };
+    five_seconds().load(answer).check().is_broken(ANOMALY).says("reason", "no change succeeded");
+}
+
+#[test]
+fn only_the_errors_of_a_working_application_are_its_usual_refusals() {
+    let run = |early: Option<&'static str>, late| {
+        five_seconds().with_custom_operations().load(move |it| match it.time {
+            _ if it.is_read => OK,
+            3000 => early.map_or(OK, Answer::Error),
+            10_000..40_000 => Answer::Error(late),
+            _ => OK,
+        })
+    };
+    run(None, "HTTP 503").check().is_broken(ANOMALY);
+    run(None, "unavailable").check().is_broken(ANOMALY);
+    run(Some("HTTP 503"), "HTTP 503").check().is_broken(ANOMALY);
+    run(Some("HTTP 409"), "HTTP 503").kill("db-1", 9000..40_000).check().is_broken(ANOMALY);
+    run(Some("only 3 left"), "only 0 left").check().is_kept();
+    run(None, "HTTP 409").check().is_kept();
+}
+
+#[test]
+fn a_slow_request_is_an_outage_only_while_the_harness_sends_others() {
+    let slow = |others: fn(&Turn) -> Answer| {
+        five_seconds().answered_by(|_| "api-1".to_owned()).load(move |it| match it.time {
+            10_000 => Answer::Ok(8050),
+            10_001..18_000 => others(it),
+            _ => OK,
+        })
+    };
+    slow(|_| Answer::Idle).check().is_kept();
+    slow(|it| if it.is_read { OK } else { Answer::Idle }).check().is_broken(ANOMALY);
+}
+
+#[test]
+fn a_node_without_a_client_may_have_served() {
+    let alone = |it: &Turn| if it.client == 0 { during(10_000..20_000, FAIL)(it) } else { Answer::Idle };
+    let run = five_seconds().with_plan("concurrency", 1.into()).answered_by(|_| "api-1".to_owned());
+    run.load(alone).check().is_unproven().says("reason", "api-2 had no client");
+}
+
+#[test]
+fn a_node_that_served_only_before_the_clients_left_it_spares_no_outage() {
+    let primary = |it: &Turn| if it.time < 10_000 { "api-1" } else { "api-2" }.to_owned();
+    let run = five_seconds().answered_by(primary).load(during(10_000..17_000, Answer::Fail(2000)));
+    let checked = run.check().is_broken(ANOMALY);
+    // A hunt repeats such a run alone.
+    assert_eq!(checked.0["failures"][0]["rests_on_wait"], true);
 }
