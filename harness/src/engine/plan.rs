@@ -212,6 +212,7 @@ impl Plan {
         let serving = &nodes[..serving_nodes.min(nodes.len())];
         let limits =
             limits::stated(&args.limits, [limits_of_options, &limits_of_target], target.as_ref(), serving)?;
+        limits::check_timeout(&limits, args.op_timeout)?;
         let concurrency = match args.concurrency {
             Concurrency::Clients(count) => u64::from(count),
             Concurrency::PerNode(count) => u64::from(count) * serving_nodes as u64,

@@ -176,6 +176,16 @@ impl Drawer<'_> {
         self.measured.failover_seconds.unwrap_or(unknown).max(MIN_FAILOVER)
     }
 
+    /// Returns a timeout of about this many seconds, or a longer one if operations could not exceed a limit otherwise.
+    pub(super) fn op_timeout(&self, seconds: f64) -> Duration {
+        time(seconds).max(2 * self.menu.latency_limit().unwrap_or_default())
+    }
+
+    /// Returns the rate of a run at full speed. A saturated system is slow, so a limit on latency keeps the usual rate.
+    pub(super) fn top_rate(&self) -> f64 {
+        if self.menu.latency_limit().is_some() { self.base.args.rate } else { 0.0 }
+    }
+
     /// Draws a valid run.
     pub(super) fn draw(&self, seed: u64, mut classic: Option<&Classic>, appeal: &Appeal) -> Drawn {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
@@ -454,7 +464,7 @@ impl Drawer<'_> {
                     round(log_uniform(random, f64::from(*rates.start()), f64::from(*rates.end())))
                 }
                 // Races between clients need all the speed that the system has.
-                false if !has_faults || !is_classic && random.random_ratio(1, 10) => 0.0,
+                false if !has_faults || !is_classic && random.random_ratio(1, 10) => self.top_rate(),
                 false if is_classic => round(fastest.min(200.0)),
                 _ => round(log_uniform(random, fastest / 8.0, fastest)),
             };
@@ -464,7 +474,7 @@ impl Drawer<'_> {
             let least: f64 = if !is_classic && random.random_ratio(1, 3) { 0.5 } else { 2.0 };
             let (least, margin) =
                 if tuning.has_short_timeouts { (least.min(1.0), 2.0) } else { (least, 5.0) };
-            args.op_timeout = time(least.max(margin * latency_seconds));
+            args.op_timeout = self.op_timeout(least.max(margin * latency_seconds));
         }
         if self.is_free("recovery_limit") {
             args.recovery_limit = args.recovery_limit.max(time(4.0 * failover));

@@ -29,7 +29,7 @@ impl Drawer<'_> {
         });
         args.time_limit = tuning.first_load.unwrap_or(usual_load);
         if !self.args.given.contains("rate") {
-            args.rate = tuning.first_rate.map_or(0.0, f64::from);
+            args.rate = tuning.first_rate.map_or(self.top_rate(), f64::from);
         }
         drawn
     }

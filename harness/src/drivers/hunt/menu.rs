@@ -1,8 +1,9 @@
 //! What a hunt can choose from: the workloads, and the faults that the target promises to survive.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use results::internal::NO_FAULTS;
+use results::internal::{Limit, NO_FAULTS};
 use serving::internal::shuffle::Deed;
 use targets::adapter::HuntSettings;
 use targets::internal::Role;
@@ -112,6 +113,15 @@ impl Menu {
 
     pub(super) fn plan(&self) -> &Plan {
         &self.workloads[0].1
+    }
+
+    /// Returns the highest limit on latency, if the runs have any.
+    pub(super) fn latency_limit(&self) -> Option<Duration> {
+        let latencies = self.plan().limits.iter().filter_map(|limit| match limit {
+            Limit::MaxLatency { ms, .. } => Some(Duration::from_secs_f64(ms / 1e3)),
+            _ => None,
+        });
+        latencies.max()
     }
 
     /// Returns every fault that the target could get, the promised ones first.

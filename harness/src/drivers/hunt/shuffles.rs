@@ -103,7 +103,7 @@ impl Drawer<'_> {
         let patience = log_uniform(random, 4.0, 10.0);
         if self.is_free("op_timeout") {
             args.op_timeout =
-                time(if tuning.has_short_timeouts { SHORT_TIMEOUT } else { patience * failover });
+                self.op_timeout(if tuning.has_short_timeouts { SHORT_TIMEOUT } else { patience * failover });
         }
         if self.is_free("concurrency") {
             // Some are always free, while the others wait at a node that cannot answer.

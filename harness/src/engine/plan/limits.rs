@@ -1,4 +1,4 @@
-//! Joins the limits on availability from the flags and the files, and checks their roles.
+//! Joins the limits on availability from the flags and the files, and checks their roles and times.
 
 use std::time::Duration;
 
@@ -37,6 +37,23 @@ pub(super) fn stated(
     let latencies = latencies(&flags.max_latency, files)?.into_iter();
     limits.extend(latencies.map(|it| Limit::MaxLatency { percentile: it.percentile, ms: ms(it.limit) }));
     Ok(limits)
+}
+
+/// Clients give up at three quarters of `op_timeout`. A higher limit would take a timeout for a fast failure.
+pub(super) fn check_timeout(limits: &[Limit], op_timeout: Duration) -> Result<(), PlanError> {
+    let longest_ms = op_timeout.mul_f64(0.75).as_nanos() as f64 / 1e6;
+    for limit in limits {
+        if let Limit::MaxLatency { percentile, ms } = limit
+            && *ms >= longest_ms
+        {
+            return Err(PlanError::Bad(format!(
+                "no operation can exceed the latency limit p{percentile}={ms}ms, because clients give up after \
+                 {longest_ms}ms; lower the limit, or raise --op-timeout to {}ms",
+                (2.0 * ms).ceil()
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn latencies(typed: &[LatencyLimit], files: [&Availability; 2]) -> Result<Vec<LatencyLimit>, PlanError> {

@@ -71,7 +71,7 @@ fn flags_take_precedence_over_a_file() {
         "limits.toml",
         "[availability]\nmax_outage = '1ms'\nmax_latency = { p50 = '1ms', 'p99.9' = '1m' }",
     );
-    let flags = "--opt-file limits.toml --max-outage 1m --max-latency p50=1s --seed 1";
+    let flags = "--opt-file limits.toml --max-outage 1m --max-latency p50=1s --op-timeout 2m --seed 1";
     execute(&dir, &format!("run {SIMULATED} {flags}")).with_code(0);
     let expected = json!([
         {"kind": "max-outage", "ms": 60e3},
@@ -91,6 +91,7 @@ fn wrong_limits_are_refused_with_a_remedy() {
         ("", "raft-kv --max-latency 200ms", "as in `p99=200ms`"),
         ("", "raft-kv --max-latency p999=1s", "`p99.9`"),
         ("", "raft-kv --max-latency p99=1s --max-latency p99=2s", "remove one"),
+        ("", "raft-kv --max-latency p99=1500ms --op-timeout 2s", "raise --op-timeout to 3000ms"),
         ("", "raft-kv --max-outage 0s", "out of range"),
         ("serves_without = ['cach']", "shop.toml", "shop.toml:18"),
         ("max_latency = '200ms'", "shop.toml", "{ p99 = \"200ms\" }"),
@@ -107,16 +108,18 @@ fn wrong_limits_are_refused_with_a_remedy() {
 fn a_stopped_harness_does_not_blame_a_running_server() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
-    let flags = "-w set -r 100 -t 4s --op-timeout 1m --max-outage 3s --max-latency p100=3s";
+    let flags = "-w set -c 4 -r 100 -t 4s --op-timeout 1m --max-outage 3s --max-latency p100=3s";
     let mut run = Running::start(dir.run(&format!("redis --endpoint {} {flags}", redis.address())));
     run.await_some("the load", |_| (dir.history().iter().filter(|it| is_ok(it)).count() > 50).then_some(()));
-    // The server waits, so that requests are under way when the harness stops.
-    redis.server.signal(Signal::SIGSTOP);
-    let is_waiting =
-        || dir.history().iter().rfind(|it| it["process"].is_number()).unwrap()["type"] == "invoke";
-    run.await_some("a request", |_| is_waiting().then_some(()));
+    // Only the server knows that requests are under way. The history can lag behind their answers.
+    redis.request("client pause 600000 write");
+    let waiting = || {
+        let info = redis.request("info clients");
+        info.lines().find_map(|line| line.strip_prefix("blocked_clients:")?.trim().parse::<u32>().ok())
+    };
+    run.await_some("waiting requests", |_| waiting().filter(|count| *count >= 3));
     send(run.stub(), Signal::SIGSTOP);
-    redis.server.signal(Signal::SIGCONT);
+    redis.request("client unpause");
     std::thread::sleep(std::time::Duration::from_millis(3500));
     send(run.stub(), Signal::SIGCONT);
     assert_says(&run.end_within(LIMIT).with_code(2), "the harness was stalled");

@@ -96,3 +96,12 @@ fn rounding_keeps_a_number_close_and_positive() {
     }
     assert!(time(0.0) > Duration::ZERO);
 }
+
+#[test]
+fn runs_with_a_limit_on_latency_can_exceed_it_and_do_not_saturate_the_system() {
+    let hunt = prepared("raft-kv --max-latency p99=1400ms");
+    for run in runs(&drawer(&hunt, FAST)) {
+        assert!(run.scenario.args.op_timeout >= Duration::from_millis(2800));
+        assert!(run.scenario.args.rate > 0.0);
+    }
+}
