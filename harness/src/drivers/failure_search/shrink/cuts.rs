@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use disk::internal::{Operation, Since};
-use results::internal::plain_count;
+use results::internal::{Limit, plain_count};
 use serde_json::{Value as Json, json};
 
 use crate::drivers::failure_search::moment::Moment;
@@ -62,6 +62,21 @@ pub(super) const CUTS: [Cuts; 10] = [
 
 pub(super) fn cut(name: impl Into<String>, scenario: Scenario, is_large: bool) -> Cut {
     Cut { name: name.into(), scenario, is_large }
+}
+
+/// Returns whether `wanted` means the same in the smaller scenario.
+///
+/// A limit is a promise of one deployment: any system has an outage if its only node is killed. A percentile also
+/// depends on how much of the load has no fault.
+pub(super) fn keeps_meaning(wanted: &str, whole: &Scenario, smaller: &Scenario) -> bool {
+    let name = wanted.split(':').next().unwrap_or_default();
+    if !Limit::is_anomaly(name) {
+        return true;
+    }
+    let has_same_size =
+        smaller.args.nodes == whole.args.nodes && smaller.args.concurrency == whole.args.concurrency;
+    let has_same_length = smaller.args.time_limit == whole.args.time_limit;
+    has_same_size && (has_same_length || !Limit::is_latency_anomaly(name))
 }
 
 fn limit_ms(scenario: &Scenario) -> u64 {
@@ -415,6 +430,18 @@ mod tests {
             assert!(scenario.words() != whole.words() || scenario.steps() != whole.steps(), "{name}");
             assert!(scenario.steps().iter().all(|step| end(step) <= limit_ms(&scenario)), "{name}");
         }
+    }
+
+    #[test]
+    fn a_broken_limit_keeps_its_nodes_and_clients_and_a_latency_its_time() {
+        let whole = scenario("simulated");
+        let allows = |wanted, cuts: Cuts| {
+            cuts(&whole, &moment()).iter().any(|cut| keeps_meaning(wanted, &whole, &cut.scenario))
+        };
+        let kinds: [Cuts; 4] = [fewer_nodes, fewer_clients, shorter_pauses, fewer_struck];
+        assert_eq!(kinds.map(|cuts| allows("stale-read", cuts)), [true; 4]);
+        assert_eq!(kinds.map(|cuts| allows("long-outage", cuts)), [false, false, true, true]);
+        assert_eq!(kinds.map(|cuts| allows("high-latency", cuts)), [false, false, false, true]);
     }
 
     #[test]

@@ -28,7 +28,12 @@ pub(super) fn shrink(
         let before = written(best).len();
         // A shorter run makes every later attempt cheaper.
         for cut in cuts::tail(&best.scenario, &best.moment) {
-            if cut.scenario.shuffle().is_some() && has_time() && attempt(shrinker, best, &cut.scenario)? {
+            let is_allowed = cuts::keeps_meaning(&shrinker.start.wanted, &best.scenario, &cut.scenario);
+            if is_allowed
+                && cut.scenario.shuffle().is_some()
+                && has_time()
+                && attempt(shrinker, best, &cut.scenario)?
+            {
                 break;
             }
         }

@@ -79,8 +79,12 @@ struct Real<'a> {
 pub(super) fn shrink(shrinker: &Shrinker<'_>) -> Result<Best, String> {
     let start = shrinker.start;
     let whole = start.scenarios.first().ok_or("the run has no schedule")?;
-    let original = cuts::until_failure(whole, &start.moment);
-    shrinker.note(&format!("without what follows the failure: {}", outline(&original)));
+    let mut original = cuts::until_failure(whole, &start.moment);
+    if cuts::keeps_meaning(&start.wanted, whole, &original) {
+        shrinker.note(&format!("without what follows the failure: {}", outline(&original)));
+    } else {
+        original = whole.clone();
+    }
     let original = if start.kept_data == KeptData::Shared { keeping_data(&original) } else { original };
     let mut real = Real {
         shrinker,
@@ -192,6 +196,7 @@ impl Real<'_> {
             !is_too_early
                 && is_long_enough
                 && is_simpler
+                && cuts::keeps_meaning(&self.shrinker.start.wanted, scenario, &cut.scenario)
                 && seen.insert(self.key(cut))
                 && cut.scenario.plan().is_ok()
         });

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::ops::ControlFlow;
 
-use super::cuts::{CUTS, Cut};
+use super::cuts::{CUTS, Cut, keeps_meaning};
 use super::{Best, Shrinker, Tried, moves, seeds};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::suite::rate::Rate;
@@ -86,7 +86,8 @@ fn improve(
                 if !has_time() {
                     return Ok(false);
                 }
-                if cut.scenario.plan().is_err() || !rejected.insert(cut.key()) {
+                let is_allowed = keeps_meaning(&shrinker.start.wanted, &best.scenario, &cut.scenario);
+                if !is_allowed || cut.scenario.plan().is_err() || !rejected.insert(cut.key()) {
                     continue;
                 }
                 let Cut { name, scenario, .. } = cut;
