@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
+use targets::internal::Availability;
 use targets::user_file;
 
 use super::case::expected_seconds;
@@ -50,6 +51,7 @@ pub(super) fn number(text: &str) -> u64 {
 enum Part {
     Whole,
     Faults,
+    FaultsAndLimits,
 }
 
 /// Reads each file that runs name once.
@@ -98,7 +100,7 @@ impl Inputs {
         if let Some(path) = &mut args.opt_file {
             // Each shard may have servers of its own.
             OptFile::read(path).unwrap_or_default().apply(&mut Vec::new(), &mut args.opt);
-            *path = self.digest(path, Part::Faults).into();
+            *path = self.digest(path, Part::FaultsAndLimits).into();
         }
         if let Some(custom) = Custom::of_words(words) {
             // A compiled program is not text, so it may differ between machines.
@@ -120,10 +122,30 @@ impl Inputs {
             let text = user_file::read_text(path, MAX_FILE_MIB).unwrap_or_default();
             of_text(&match (toml::from_str::<toml::Table>(&text), part) {
                 (Ok(table), Part::Whole) => format!("{table:?}"),
-                (Ok(table), Part::Faults) => format!("{:?}", table.get("fault")),
+                // A file without limits keeps the digest that earlier versions have stored.
+                (Ok(table), Part::FaultsAndLimits) if table.contains_key(Availability::TABLE) => {
+                    format!("{:?} {:?}", table.get("fault"), table.get(Availability::TABLE))
+                }
+                (Ok(table), Part::Faults | Part::FaultsAndLimits) => format!("{:?}", table.get("fault")),
                 (Err(_), _) => text.lines().collect(),
             })
         };
         self.digests.entry((path.to_owned(), part)).or_insert_with(read).clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limits_of_an_option_file_count() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("options.toml");
+        let digest = |limit: &str| {
+            std::fs::write(&path, format!("[availability]\nmax_outage = '{limit}'\n")).unwrap();
+            of_arguments(&["raft-kv", "--opt-file", path.to_str().unwrap()].map(str::to_owned))
+        };
+        assert_ne!(digest("1s"), digest("2s"));
     }
 }
