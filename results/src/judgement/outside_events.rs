@@ -61,13 +61,15 @@ fn reaches_servers(attempt: &Attempt, plan: &StoredPlan) -> bool {
 
 /// Returns whether the fault can have caused the change, by the nodes and roles of both.
 fn can_cause(attempt: &Attempt, event: &Observed, all: &[Observed], plan: &StoredPlan) -> bool {
-    if attempt.nodes.is_empty() || attempt.nodes.contains(&event.node) {
+    // The peers of a server may be other roles, as when each is a service of a Compose file.
+    let is_failover = matches!(event.change, Change::ChangedRole { .. });
+    if is_failover || attempt.nodes.is_empty() || attempt.nodes.contains(&event.node) {
         return true;
     }
     let role_of = |node: &String| plan.roles.iter().position(|role| role.nodes.contains(node));
     let role = role_of(&event.node);
     let uses_other_roles = role.is_some_and(|index| index == 0 || plan.roles[index].is_own);
-    // A server may take over from its peer, or stay silent without a quorum. It does not end for that reason.
+    // A server may stay silent while it lacks its peers. It does not end for that reason.
     let has_ended = matches!(event.change, Change::Restarted | Change::Exited) || event.end(all).is_none();
     attempt.nodes.iter().any(|node| if role_of(node) == role { !has_ended } else { uses_other_roles })
 }
@@ -134,6 +136,7 @@ mod tests {
             ("cache-1", true, true),
         ] {
             let mut events = vec![
+                json!({"f": "phase", "value": {"phase": "load"}}),
                 json!({"f": "kill", "outcome": "installed", "value": {"id": 0, "action": "install", "nodes": ["db-1"]}}),
                 json!({"f": "server-reach", "value": {"node": node, "answers": false, "after": 1}}),
             ];
