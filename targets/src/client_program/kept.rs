@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use checkers::Process;
 
-use super::{Programs, Running};
+use super::Running;
 
 /// The process number of a client that its program must keep, whatever it has declared. It is in no history.
 pub const WITNESS: u32 = Process::MAX_CLIENT - 1;
@@ -35,6 +35,16 @@ impl Kept {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Ends the parked clients, and keeps one for each of `threads` from now on.
+    pub(super) fn reset(&self, threads: u32) {
+        let ended = std::mem::replace(&mut *self.state(), State { threads, ..State::default() });
+        drop(ended);
+    }
+
+    pub(super) fn is_used(&self) -> bool {
+        self.state().threads > 0
+    }
+
     pub(super) fn park(&self, process: u32, home: &str, conversation: Parked) {
         let mut state = self.state();
         if let Some(thread) = process.checked_rem(state.threads) {
@@ -46,33 +56,5 @@ impl Kept {
         let mut state = self.state();
         let thread = process.checked_rem(state.threads)?;
         state.parked.remove(&(thread, home.to_owned()))
-    }
-}
-
-impl Programs {
-    /// Keeps one client for each of `threads`, if the program declares that it reconnects.
-    #[doc(hidden)]
-    pub fn keep_clients(&self, threads: u32) {
-        self.kept.state().threads = threads;
-    }
-
-    /// Ends the clients that wait for their next process, and replaces clients from now on. Each of them holds this
-    /// registry, so a run must call this at its end.
-    #[doc(hidden)]
-    pub fn stop_keeping(&self) {
-        let ended = std::mem::take(&mut *self.kept.state());
-        drop(ended);
-    }
-
-    /// Returns whether clients outlast their errors.
-    #[doc(hidden)]
-    pub fn keeps_clients(&self) -> bool {
-        self.reconnects.get() == Some(&Some(true)) && self.kept.state().threads > 0
-    }
-
-    /// Returns whether the program has not said if it reconnects, and no fault could hit a further client.
-    #[doc(hidden)]
-    pub fn needs_witness(&self) -> bool {
-        self.reconnects.get() == Some(&None) && self.pool.is_some()
     }
 }

@@ -145,6 +145,31 @@ impl Programs {
         Programs { pool: Some(Pool::default()), ..self }
     }
 
+    /// Keeps one client for each of `threads`, if the program declares that it reconnects.
+    #[doc(hidden)]
+    pub fn keep_clients(&self, threads: u32) {
+        self.kept.reset(threads);
+    }
+
+    /// Ends the clients that wait for their next process, and replaces clients from now on. Each of them holds this
+    /// registry, so a run must call this at its end.
+    #[doc(hidden)]
+    pub fn stop_keeping(&self) {
+        self.kept.reset(0);
+    }
+
+    /// Returns whether clients outlast their errors.
+    #[doc(hidden)]
+    pub fn keeps_clients(&self) -> bool {
+        self.reconnects.get() == Some(&Some(true)) && self.kept.is_used()
+    }
+
+    /// Returns whether the program has not said if it reconnects, and no fault could hit a further client.
+    #[doc(hidden)]
+    pub fn needs_witness(&self) -> bool {
+        self.reconnects.get() == Some(&None) && self.pool.is_some()
+    }
+
     /// Adds a field to each handshake.
     pub fn announce(&mut self, field: &str, value: Json) {
         self.greeting[field] = value;

@@ -326,7 +326,9 @@ fn by_definition(checker: Jobs, history: &History, job: i64) -> Defined {
     let is_listed = ops.iter().rfind(|op| op.ok("pending")).is_some_and(|op| op.list().contains(&job.into()));
     let is_explained =
         |skip: &Attempt| all.iter().any(|it| matches!(it.state, Failed | Died) && it.start < skip.end);
-    let list = ops.iter().rfind(|op| op.ok("effects"));
+    // The effects of other jobs may be left from an earlier run.
+    let is_of_run = !all.is_empty() || ops.iter().any(|op| op.input == Value::Int(job));
+    let list = ops.iter().rfind(|op| op.ok("effects") && is_of_run);
     let effects = list.map(|op| op.list().iter().filter(|id| **id == Value::Int(job)).count());
     let claims = || all.iter().filter(|it| it.state == Done || it.state == Skipped && is_explained(it));
     let unlisted = || claims().filter(|it| list.is_none_or(|op| op.call < it.end));
