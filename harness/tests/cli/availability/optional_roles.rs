@@ -19,62 +19,70 @@ fn down_in_fault() -> Stored {
 
 #[test]
 fn a_service_that_stops_without_its_cache_fails() {
-    down_in_fault().kill("cache-1", FAULT).check().is_broken(ANOMALY).says("reason", "work without cache");
+    down_in_fault()
+        .kill("cache-1", FAULT)
+        .check()
+        .assert_broken(ANOMALY)
+        .says("reason", "work without cache");
     let cut = json!({"grudge": {"api-1": ["cache-1"], "api-2": ["cache-1"]}});
-    down_in_fault().fault("partition", FAULT, cut).check().is_broken(ANOMALY);
+    down_in_fault().fault("partition", FAULT, cut).check().assert_broken(ANOMALY);
     let only_reads = |it: &Turn| if it.is_read { during(FAULT, FAIL)(it) } else { OK };
-    shop().load(only_reads).kill("cache-1", FAULT).check().is_broken(ANOMALY);
-    shop().load(during(21_500..25_000, Answer::Fail(1500))).kill("cache-1", FAULT).check().is_broken(ANOMALY);
+    shop().load(only_reads).kill("cache-1", FAULT).check().assert_broken(ANOMALY);
+    shop()
+        .load(during(21_500..25_000, Answer::Fail(1500)))
+        .kill("cache-1", FAULT)
+        .check()
+        .assert_broken(ANOMALY);
 }
 
 #[test]
 fn a_circuit_breaker_may_take_its_time_and_a_reconnection_may_fail_requests() {
     for failing in [20_000..21_000, 20_000..24_000, 24_000..28_000] {
-        shop().load(during(failing, FAIL)).kill("cache-1", FAULT).check().is_kept();
+        shop().load(during(failing, FAIL)).kill("cache-1", FAULT).check().assert_kept();
     }
 }
 
 #[test]
 fn another_fault_or_the_recovery_from_it_explains_the_failures() {
-    down_in_fault().kill("cache-1", FAULT).kill("db-1", FAULT).check().is_untested();
-    down_in_fault().fault("kill", FAULT, json!({"nodes": ["cache-1", "db-1"]})).check().is_untested();
+    down_in_fault().kill("cache-1", FAULT).kill("db-1", FAULT).check().assert_untested();
+    down_in_fault().fault("kill", FAULT, json!({"nodes": ["cache-1", "db-1"]})).check().assert_untested();
     let cut = json!({"grudge": {"api-1": ["cache-1", "db-1"]}});
-    down_in_fault().fault("partition", FAULT, cut).check().is_untested();
+    down_in_fault().fault("partition", FAULT, cut).check().assert_untested();
     let recovering = shop().load(during(12_000..25_000, FAIL)).kill("db-1", 12_000..15_000);
-    recovering.kill("cache-1", FAULT).check().is_untested();
-    shop().load(during(15_000..25_000, FAIL)).kill("cache-1", FAULT).check().is_untested();
+    recovering.kill("cache-1", FAULT).check().assert_untested();
+    shop().load(during(15_000..25_000, FAIL)).kill("cache-1", FAULT).check().assert_untested();
 }
 
 #[test]
 fn a_fault_that_is_over_or_comes_later_explains_nothing() {
     for other in [12_000..15_000, 24_000..26_000] {
-        down_in_fault().kill("db-1", other).kill("cache-1", FAULT).check().is_broken(ANOMALY);
+        down_in_fault().kill("db-1", other).kill("cache-1", FAULT).check().assert_broken(ANOMALY);
     }
 }
 
 #[test]
 fn a_promise_that_no_fault_tested_gives_a_warning() {
-    shop().load(|_| OK).kill("db-1", FAULT).check().is_untested().says("warnings", "kill@cache");
+    shop().load(|_| OK).kill("db-1", FAULT).check().assert_untested().says("warnings", "kill@cache");
     let short = 20_000..20_800;
     shop()
         .load(during(short.clone(), FAIL))
         .kill("cache-1", short)
         .check()
-        .is_untested()
+        .assert_untested()
         .says("warnings", "raise --fault-interval");
-    shop().load(during(FAULT, Answer::Idle)).kill("cache-1", FAULT).check().is_untested();
+    shop().load(during(FAULT, Answer::Idle)).kill("cache-1", FAULT).check().assert_untested();
 }
 
 #[test]
 fn a_stalled_harness_gives_no_verdict() {
-    down_in_fault().kill("cache-1", FAULT).stall(20_500..24_500).check().is_stalled();
+    down_in_fault().kill("cache-1", FAULT).stall(20_500..24_500).check().assert_stalled();
 }
 
 #[test]
 fn requests_that_wait_until_the_healing_are_not_served() {
     let blocked = |it: &Turn| during(FAULT, Answer::Ok(25_010_u64.saturating_sub(it.time)))(it);
-    shop().load(blocked).kill("cache-1", FAULT).check().is_broken(ANOMALY);
-    shop().load(during(FAULT, Answer::Ok(1200))).kill("cache-1", FAULT).check().is_kept();
+    shop().load(blocked).kill("cache-1", FAULT).check().assert_broken(ANOMALY);
+    shop().load(during(FAULT, Answer::Ok(1200))).kill("cache-1", FAULT).check().assert_kept();
 }
 
 #[test]
@@ -94,19 +102,20 @@ fn an_exit_of_the_service_itself_explains_nothing() {
 #[test]
 fn one_change_does_not_cover_for_another() {
     let run = |answer: fn(&Turn) -> Answer| shop().with_two_changes().load(answer).kill("cache-1", FAULT);
-    let no_writes = |it: &Turn| if !it.is_read && it.client % 2 == 0 { during(FAULT, FAIL)(it) } else { OK };
-    run(no_writes).check().is_broken(ANOMALY).says("reason", "no `write` succeeded");
+    let no_writes =
+        |it: &Turn| if !it.is_read && it.client.is_multiple_of(2) { during(FAULT, FAIL)(it) } else { OK };
+    run(no_writes).check().assert_broken(ANOMALY).says("reason", "no `write` succeeded");
     let rare_writes = |it: &Turn| match it.time {
         20_000..24_000 => FAIL,
-        24_000..25_000 if !it.is_read && it.client % 2 == 0 => Answer::Idle,
+        24_000..25_000 if !it.is_read && it.client.is_multiple_of(2) => Answer::Idle,
         _ => OK,
     };
-    run(rare_writes).check().is_untested();
+    run(rare_writes).check().assert_untested();
 }
 
 #[test]
 fn a_partition_tests_the_promise_only_if_it_cuts_every_serving_node() {
     let cut = |users| shop().load(|_| OK).fault("partition", FAULT, json!({"grudge": {"cache-1": users}}));
-    cut(json!(["api-1"])).check().is_untested();
-    cut(json!(["api-1", "api-2"])).check().is_kept();
+    cut(json!(["api-1"])).check().assert_untested();
+    cut(json!(["api-1", "api-2"])).check().assert_kept();
 }

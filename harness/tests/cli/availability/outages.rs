@@ -12,42 +12,42 @@ fn five_seconds() -> Stored {
 
 #[test]
 fn an_outage_breaks_the_limit_whatever_the_fault() {
-    five_seconds().load(during(10_000..14_900, FAIL)).check().is_kept();
+    five_seconds().load(during(10_000..14_900, FAIL)).check().assert_kept();
     let long = || five_seconds().load(during(10_000..16_000, FAIL));
-    long().check().is_broken(ANOMALY).says("reason", "The limit is 5 s");
-    long().kill("db-1", 10_000..16_000).check().is_broken(ANOMALY).says("explanation", "a kill of db-1");
+    long().check().assert_broken(ANOMALY).says("reason", "The limit is 5 s");
+    long().kill("db-1", 10_000..16_000).check().assert_broken(ANOMALY).says("explanation", "a kill of db-1");
 }
 
 #[test]
 fn reads_do_not_cover_for_changes_nor_changes_for_reads() {
     for (is_read, text) in [(false, "no change succeeded"), (true, "no read succeeded")] {
         let answer = |it: &Turn| if it.is_read == is_read { during(10_000..17_000, FAIL)(it) } else { OK };
-        five_seconds().load(answer).check().is_broken(ANOMALY).says("reason", text);
+        five_seconds().load(answer).check().assert_broken(ANOMALY).says("reason", text);
     }
 }
 
 #[test]
 fn requests_that_hang_are_an_outage_even_if_they_succeed() {
     let until = |end: u64| move |it: &Turn| during(10_000..end, Answer::Ok(end.saturating_sub(it.time)))(it);
-    five_seconds().load(until(16_000)).check().is_broken(ANOMALY);
-    five_seconds().load(until(14_000)).check().is_kept();
+    five_seconds().load(until(16_000)).check().assert_broken(ANOMALY);
+    five_seconds().load(until(14_000)).check().assert_kept();
 }
 
 #[test]
 fn contention_and_clients_that_are_down_are_no_outage() {
     for answer in [Answer::Contention, Answer::ClientDown, Answer::Idle] {
-        five_seconds().load(during(10_000..30_000, answer)).check().is_kept();
+        five_seconds().load(during(10_000..30_000, answer)).check().assert_kept();
     }
     let paused = five_seconds().load(during(10_000..10_400, Answer::Ok(9000)));
     let resume = |run: Stored, process| run.event(18_000, "client", json!({"process": process}));
-    (0..4).fold(paused, resume).check().is_kept();
+    (0..4).fold(paused, resume).check().assert_kept();
 }
 
 #[test]
 fn only_a_client_program_may_spend_its_first_operation_on_its_start() {
     let slow_start = || five_seconds().load(during(0..400, Answer::Ok(8000)));
-    slow_start().check().is_kept();
-    slow_start().with_built_in_clients().check().is_broken(ANOMALY);
+    slow_start().check().assert_kept();
+    slow_start().with_built_in_clients().check().assert_broken(ANOMALY);
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn one_client_that_times_out_in_changes_and_reads_by_turns_shows_an_outage() {
         10_000..18_000 => Answer::Idle,
         _ => OK,
     };
-    five_seconds().answered_by(|_| "api-1".to_owned()).load(alone).check().is_broken(ANOMALY);
+    five_seconds().answered_by(|_| "api-1".to_owned()).load(alone).check().assert_broken(ANOMALY);
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn idle_clients_neither_lengthen_nor_join_outages() {
         14_500..17_000 | 21_500..22_400 => Answer::Idle,
         _ => OK,
     };
-    five_seconds().load(answer).check().is_unproven().says("reason", "too few were sent");
+    five_seconds().load(answer).check().assert_unproven().says("reason", "too few were sent");
 }
 
 #[test]
@@ -75,23 +75,23 @@ fn a_low_rate_accuses_nothing_but_hides_no_long_outage() {
     let at = |every, failing| {
         five_seconds().traffic(0..3000, 100, |_| OK).traffic(3000..LOAD_END, every, during(failing, FAIL))
     };
-    at(6000, 10_000..30_000).check().is_unproven();
-    at(1000, 10_000..30_000).check().is_broken(ANOMALY);
+    at(6000, 10_000..30_000).check().assert_unproven();
+    at(1000, 10_000..30_000).check().assert_broken(ANOMALY);
 }
 
 #[test]
 fn clients_at_one_dead_node_are_no_outage_of_the_service() {
-    five_seconds().load(|it| if it.client % 2 == 1 { FAIL } else { OK }).check().is_kept();
+    five_seconds().load(|it| if it.client % 2 == 1 { FAIL } else { OK }).check().assert_kept();
     // The other node is not asked while two requests hang.
     let unlucky = |it: &Turn| match it.time {
         10_000..18_000 if it.client % 2 == 1 => Answer::Fail(8000),
         10_000..18_000 => Answer::Idle,
         _ => OK,
     };
-    five_seconds().load(unlucky).check().is_kept();
+    five_seconds().load(unlucky).check().assert_kept();
     // After healing, only the client that is still waiting gets operations.
     let straggler = |it: &Turn| if it.client == 1 { FAIL } else { Answer::Idle };
-    five_seconds().load(|_| OK).traffic(LOAD_END..80_000, 100, straggler).check().is_kept();
+    five_seconds().load(|_| OK).traffic(LOAD_END..80_000, 100, straggler).check().assert_kept();
 }
 
 #[test]
@@ -101,24 +101,24 @@ fn a_slow_failover_is_an_outage_although_only_the_old_primary_was_asked() {
         .answered_by(primary)
         .load(during(10_000..17_000, Answer::Fail(2000)))
         .check()
-        .is_broken(ANOMALY);
+        .assert_broken(ANOMALY);
 }
 
 #[test]
 fn an_outage_goes_on_after_healing_but_not_in_the_final_reads() {
     let late = during(57_000..64_000, FAIL);
-    five_seconds().traffic(0..65_000, 100, late).check().is_broken(ANOMALY);
-    five_seconds().load(|_| OK).traffic(121_000..130_000, 100, |_| FAIL).check().is_kept();
+    five_seconds().traffic(0..65_000, 100, late).check().assert_broken(ANOMALY);
+    five_seconds().load(|_| OK).traffic(121_000..130_000, 100, |_| FAIL).check().assert_kept();
 }
 
 #[test]
 fn a_stalled_harness_gives_no_verdict_unless_the_outage_is_long_without_it() {
     let outage = |end| five_seconds().load(during(10_000..end, FAIL));
-    outage(17_000).stall(11_000..14_000).check().is_stalled();
-    outage(30_000).stall(11_000..14_000).check().is_broken(ANOMALY);
-    outage(17_000).stall(20_000..30_000).check().is_broken(ANOMALY);
+    outage(17_000).stall(11_000..14_000).check().assert_stalled();
+    outage(30_000).stall(11_000..14_000).check().assert_broken(ANOMALY);
+    outage(17_000).stall(20_000..30_000).check().assert_broken(ANOMALY);
     let short_stalls = (10_000..17_000).step_by(50).fold(outage(17_000), |run, at| run.stall(at..at + 20));
-    short_stalls.check().is_broken(ANOMALY);
+    short_stalls.check().assert_broken(ANOMALY);
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn contention_does_not_end_an_outage_of_changes() {
         10_000..40_000 if !it.is_read => FAIL,
         _ => OK,
     };
-    five_seconds().load(answer).check().is_broken(ANOMALY).says("reason", "no change succeeded");
+    five_seconds().load(answer).check().assert_broken(ANOMALY).says("reason", "no change succeeded");
 }
 
 #[test]
@@ -141,12 +141,12 @@ fn only_the_errors_of_a_working_application_are_its_usual_refusals() {
             _ => OK,
         })
     };
-    run(None, "HTTP 503").check().is_broken(ANOMALY);
-    run(None, "unavailable").check().is_broken(ANOMALY);
-    run(Some("HTTP 503"), "HTTP 503").check().is_broken(ANOMALY);
-    run(Some("HTTP 409"), "HTTP 503").kill("db-1", 9000..40_000).check().is_broken(ANOMALY);
-    run(Some("only 3 left"), "only 0 left").check().is_kept();
-    run(None, "HTTP 409").check().is_kept();
+    run(None, "HTTP 503").check().assert_broken(ANOMALY);
+    run(None, "unavailable").check().assert_broken(ANOMALY);
+    run(Some("HTTP 503"), "HTTP 503").check().assert_broken(ANOMALY);
+    run(Some("HTTP 409"), "HTTP 503").kill("db-1", 9000..40_000).check().assert_broken(ANOMALY);
+    run(Some("only 3 left"), "only 0 left").check().assert_kept();
+    run(None, "HTTP 409").check().assert_kept();
 }
 
 #[test]
@@ -158,22 +158,22 @@ fn a_slow_request_is_an_outage_only_while_the_harness_sends_others() {
             _ => OK,
         })
     };
-    slow(|_| Answer::Idle).check().is_kept();
-    slow(|it| if it.is_read { OK } else { Answer::Idle }).check().is_broken(ANOMALY);
+    slow(|_| Answer::Idle).check().assert_kept();
+    slow(|it| if it.is_read { OK } else { Answer::Idle }).check().assert_broken(ANOMALY);
 }
 
 #[test]
 fn a_node_without_a_client_may_have_served() {
     let alone = |it: &Turn| if it.client == 0 { during(10_000..20_000, FAIL)(it) } else { Answer::Idle };
     let run = five_seconds().with_plan("concurrency", 1.into()).answered_by(|_| "api-1".to_owned());
-    run.load(alone).check().is_unproven().says("reason", "api-2 had no client");
+    run.load(alone).check().assert_unproven().says("reason", "api-2 had no client");
 }
 
 #[test]
 fn a_node_that_served_only_before_the_clients_left_it_spares_no_outage() {
     let primary = |it: &Turn| if it.time < 10_000 { "api-1" } else { "api-2" }.to_owned();
     let run = five_seconds().answered_by(primary).load(during(10_000..17_000, Answer::Fail(2000)));
-    let checked = run.check().is_broken(ANOMALY);
+    let checked = run.check().assert_broken(ANOMALY);
     // A hunt repeats such a run alone.
     assert_eq!(checked.0["failures"][0]["rests_on_wait"], true);
 }

@@ -190,30 +190,30 @@ impl Checked {
     }
 
     #[track_caller]
-    pub fn is_kept(self) -> Self {
+    pub fn assert_kept(self) -> Self {
         self.assert(0, "kept")
     }
 
     #[track_caller]
-    pub fn is_untested(self) -> Self {
+    pub fn assert_untested(self) -> Self {
         self.assert(0, "untested")
     }
 
     #[track_caller]
-    pub fn is_broken(self, anomaly: &str) -> Self {
+    pub fn assert_broken(self, anomaly: &str) -> Self {
         assert_eq!(self.0["failures"][0]["name"], anomaly, "{:#}", self.0["checkers"]["limits"]);
         self.assert(1, "broken")
     }
 
     /// A search passes such a run.
     #[track_caller]
-    pub fn is_stalled(self) {
+    pub fn assert_stalled(self) {
         assert_eq!((&self.0["failures"], &self.0["gaps"]), (&json!([]), &json!(["undecided"])));
         self.assert(2, "stalled");
     }
 
     #[track_caller]
-    pub fn is_unproven(self) -> Self {
+    pub fn assert_unproven(self) -> Self {
         assert_eq!((&self.0["failures"], &self.0["gaps"]), (&json!([]), &json!(["undecided"])));
         self.assert(2, "unproven")
     }
