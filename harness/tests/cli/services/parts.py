@@ -67,9 +67,16 @@ def take_jobs(redis, name, flaws, is_standby):
         redis.say(f"DEL held:{name}")
 
 
+def serve_reports(redis, flaws):
+    while True:
+        attempt(redis, redis.say("BLPOP reports 0")[1], flaws)
+
+
 def work(address, name, flaws):
-    if os.environ["VERSION"] == "idle" or "idle" in flaws:
+    if os.environ["VERSION"] == "idle" or {"idle", f"{name}-idles"} & flaws:
         time.sleep(600)
+    if name == "report-1":
+        serve_reports(Link(address), flaws)
     if "slow-start" in flaws:
         time.sleep(4)
     is_standby = False
@@ -82,9 +89,10 @@ def work(address, name, flaws):
         time.sleep(2 if is_standby else 0.1)
 
 
-def answer(redis, f, value):
+def answer(redis, f, value, flaws):
     if f in ("submit", "add"):
-        redis.say(f"RPUSH todo {value}")
+        queue = "reports" if "routes" in flaws and value == 5 else "todo"
+        redis.say(f"RPUSH {queue} {value}")
         return value
     lists = ["todo", "held:worker-1", "held:worker-2"] if f == "pending" else ["effects"]
     ids = [int(job) for key in lists for job in redis.say(f"LRANGE {key} 0 -1")]
@@ -102,7 +110,7 @@ def serve():
     for request in map(json.loads, sys.stdin):
         try:
             redis = redis or Link(greeting["address"])
-            reply = {"type": "ok", "value": answer(redis, request["f"], request["value"])}
+            reply = {"type": "ok", "value": answer(redis, request["f"], request["value"], flaws)}
         except OSError as error:
             reply = {"type": "info" if redis else "fail", "error": repr(error)}
             redis = redis if "never-reconnects" in flaws else None

@@ -72,6 +72,17 @@ fn worker_that_is_spared_is_not_stopped_for_a_test() {
 }
 
 #[test]
+fn role_with_a_rare_queue_of_its_own_and_a_node_that_never_works_get_warnings() {
+    let Some(dir) = project() else { return };
+    let (_, worker) = TARGET.split_once("[role.worker]").unwrap();
+    dir.file("target.toml", &format!("{TARGET}[role.report]{}", worker.replace("count = 2", "")));
+    run_with(&dir, "routes+worker-2-idles", "-f none -t 1s --recovery-limit 6s").with_code(0);
+    for warning in ["Other roles took the new jobs", "worker-2 finished no job in the whole run"] {
+        assert!(warnings(&dir).contains(warning), "{}", warnings(&dir));
+    }
+}
+
+#[test]
 fn later_kill_does_not_cure_a_worker_unseen() {
     let Some(dir) = project() else { return };
     // This seed kills the broker first.

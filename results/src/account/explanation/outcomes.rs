@@ -56,8 +56,6 @@ pub(super) fn explain(record: &Record<'_>) -> Explanation {
         )
     } else if let Some(upgrade) = record.log.first().filter(|_| results.stayed_down()) {
         failed_upgrade(record, &upgrade)
-    } else if let Some(part) = record.log.first().filter(|_| results.stayed_down()) {
-        parts::name_stuck(record, &part, not_recovered(record))
     } else if results.stayed_down() {
         not_recovered(record)
     } else if let Some(low) = LowService::of(results) {
@@ -123,7 +121,7 @@ pub(super) fn notes(record: &Record<'_>, outcome: Outcome) -> Vec<String> {
             }
         }));
     }
-    notes.extend(parts::note_on_tests(record, outcome));
+    notes.extend(parts::note_on_tests(record));
     notes.iter().map(|note| sentence(note)).collect()
 }
 
@@ -206,6 +204,14 @@ fn failed_upgrade(record: &Record<'_>, upgrade: &FailedUpgradeEvent) -> Explanat
 }
 
 pub(super) fn not_recovered(record: &Record<'_>) -> Explanation {
+    let general = still_unavailable(record);
+    match record.log.first() {
+        Some(part) => parts::name_stuck(record, &part, general),
+        None => general,
+    }
+}
+
+fn still_unavailable(record: &Record<'_>) -> Explanation {
     let results = record.results;
     let began = record.log.phases.iter().find(|it| it.name == phase::RECOVERY).map(|it| it.time);
     let last_ok = record.history.events().rfind(|it| it.event_type == EventType::Ok).map(|it| it.time);

@@ -1,8 +1,8 @@
 //! Explains a single part that has not recovered, and the tests that a run has made of its workers.
 
+use super::Explanation;
 use super::faults::Faults;
 use super::record::Record;
-use super::{Explanation, Outcome};
 use crate::account::log_step::LogStep;
 use crate::record::nemesis::events::FromValue;
 use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
@@ -27,7 +27,7 @@ pub(super) fn name_stuck(record: &Record<'_>, event: &StuckPartEvent, general: E
             let nodes: Vec<String> = nodes.iter().map(|node| record.shown(node)).collect();
             explanation.title = clean(&format!("The worker on {} did not recover{after}", list(&nodes)), 300);
             explanation.node = nodes.first().cloned();
-            let then = Some(format!("check that the worker reconnects. {MORE_TIME}"));
+            let then = Some(format!("check what the worker waits for, and that it reconnects. {MORE_TIME}"));
             explanation.advise_reading(LogStep { nodes, part: String::new(), then });
         }
         StuckPart::Clients { .. } => {
@@ -42,11 +42,11 @@ pub(super) fn name_stuck(record: &Record<'_>, event: &StuckPartEvent, general: E
 }
 
 /// Says that the run has stopped workers, which the user has not asked for.
-pub(super) fn note_on_tests(record: &Record<'_>, outcome: Outcome) -> Option<String> {
+pub(super) fn note_on_tests(record: &Record<'_>) -> Option<String> {
     let marks = record.log.marks_of::<WorkerTestEvent>();
     let ends = marks.map(|mark| (mark.time, WorkerTestEvent::read(&mark.value)));
     let tests: Vec<_> = ends.filter(|(_, test)| !test.stopped.is_empty()).collect();
-    let (first_end, _) = tests.first().filter(|_| outcome != Outcome::NotRecovered)?;
+    let (first_end, _) = tests.first()?;
     let tested = distinct(tests.iter().flat_map(|(_, test)| test.tested.clone()));
     let stopped = distinct(tests.iter().flat_map(|(_, test)| test.stopped.clone()));
     let when = match tests.len() {

@@ -9,6 +9,8 @@ use checkers::{Event, EventType, Value};
 use targets::clients::backoff::is_refusal;
 
 const SECOND: u64 = 1_000_000_000;
+/// A worker that has finished one in this many jobs would get some of any further ones.
+const LARGE_SHARE: usize = 5;
 
 /// How a service shows the work that it does after its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,6 +83,9 @@ struct Worker {
     arrivals: Option<Arrivals>,
     /// One that only gets retries has no work while nothing fails.
     takes_new_jobs: bool,
+    /// How many jobs it has finished, and how many all workers had by its latest.
+    finished: usize,
+    finished_of: usize,
     open_attempts: usize,
     last_start: u64,
 }
@@ -214,6 +219,8 @@ impl Work {
         if let Some(sent_at) = self.arrive(job, begun, now) {
             let worker = self.workers.entry(node.to_owned()).or_default();
             worker.arrivals.get_or_insert_default().add(sent_at, begun);
+            worker.finished += 1;
+            worker.finished_of = self.arrived.len();
         }
     }
 
@@ -257,6 +264,24 @@ impl Work {
     pub(super) fn active_since(&self, time: u64) -> Vec<String> {
         let active = self.workers.iter().filter(|(_, worker)| worker.last_start >= time);
         active.map(|(node, _)| node.clone()).collect()
+    }
+
+    pub(super) fn has_large_share(&self, node: &str) -> bool {
+        let is_large =
+            |it: &Worker| it.finished >= 2 * LARGE_SHARE && it.finished * LARGE_SHARE >= it.finished_of;
+        self.workers.get(node).is_some_and(is_large)
+    }
+
+    /// Demands nothing of a worker until it takes a new job.
+    pub(super) fn excuse(&mut self, node: &str) {
+        if let Some(worker) = self.workers.get_mut(node) {
+            worker.takes_new_jobs = false;
+        }
+    }
+
+    /// Returns how many acknowledged elements that were sent at `time` or later have not arrived.
+    pub(super) fn waiting_since(&self, time: u64) -> usize {
+        self.waiting.values().filter(|it| it.is_acknowledged && it.sent_at >= time).count()
     }
 
     pub(super) fn is_in_job(&self, node: &str) -> bool {

@@ -3,6 +3,7 @@
 //! A pause would not do, because a paused worker keeps its locks and its prefetched jobs. A silent worker is never
 //! stopped, because its restart would cure it.
 
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use machines::nodes::Task;
@@ -80,9 +81,28 @@ impl FaultRunner {
         let deadline = Instant::now() + self.parts.grace(settings);
         while !*stop.borrow() && !self.silent_workers(&Subjects::All, since).await.is_empty() {
             if Instant::now() >= deadline {
-                return self.judge_workers(since, stop).await;
+                self.judge_workers(since, stop).await;
+                break;
             }
             sleep(POLL_INTERVAL).await;
+        }
+        self.warn_of_idle_nodes();
+    }
+
+    /// Names the nodes that have never finished a job, although another of their role has.
+    fn warn_of_idle_nodes(&self) {
+        let has_finished = |node: &String| self.parts.work().has_worked(node, Since::sent(0));
+        let roles = self.cluster.adapter().roles().iter().filter(|role| role.nodes.iter().any(has_finished));
+        let idle: Vec<&str> = roles
+            .flat_map(|role| &role.nodes)
+            .filter(|node| !has_finished(node))
+            .map(String::as_str)
+            .collect();
+        if !idle.is_empty() {
+            self.warn(format!(
+                "{} finished no job in the whole run; unless that is a standby, check that it starts and connects",
+                idle.join(" and ")
+            ));
         }
     }
 
@@ -111,6 +131,7 @@ impl FaultRunner {
         if let Some(error) = self.processes.restart(TEST_STEP).await.error {
             self.warn(format!("a worker that the run had stopped for a test did not start again: {error}"));
         }
+        self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).remove(&TEST_STEP);
         event.is_over = true;
         event.stopped = test.stopped;
         record_event(&self.recorder, &event);
@@ -123,6 +144,7 @@ impl FaultRunner {
         let mut limit = test.settings.limit + test.settings.job_time;
         let mut may_wait_longer = true;
         let mut began = Instant::now();
+        let mut jobs_since = self.recorder.now();
         let mut accepted_before = self.parts.work().acknowledged();
         while !*test.stop.borrow() {
             let silent = self.silent_workers(test.subjects, test.since).await;
@@ -131,6 +153,7 @@ impl FaultRunner {
             }
             let mut others = self.parts.work().active_since(test.since.sent);
             others.retain(|node| !silent.contains(node) && !test.stopped.contains(node));
+            others.retain(|node| silent.iter().any(|subject| self.could_cover_for(node, subject)));
             if let Some(other) = others.iter().find(|node| !test.settings.stoppable.contains(*node)) {
                 self.warn_of_untested(&silent, &format!("The run may not stop {other}"));
                 return TestResult::Undecided;
@@ -141,6 +164,7 @@ impl FaultRunner {
                     return TestResult::Undecided;
                 }
                 began = Instant::now();
+                jobs_since = self.recorder.now();
                 accepted_before = self.parts.work().acknowledged();
                 continue;
             }
@@ -151,6 +175,10 @@ impl FaultRunner {
                 return TestResult::Undecided;
             }
             if has_jobs && began.elapsed() >= limit {
+                if self.parts.work().waiting_since(jobs_since) < MIN_JOBS as usize {
+                    self.warn_of_untested(&silent, "Other roles took the new jobs");
+                    return TestResult::Undecided;
+                }
                 let more = if may_wait_longer { (test.settings.longer_wait)().await } else { None };
                 let Some(more) = more else { return TestResult::Stuck(silent, began.elapsed()) };
                 may_wait_longer = false;
@@ -159,6 +187,13 @@ impl FaultRunner {
             sleep(POLL_INTERVAL).await;
         }
         TestResult::Undecided
+    }
+
+    /// A role that has had few jobs may have a queue of its own, which the jobs of a test would not reach.
+    fn could_cover_for(&self, other: &str, subject: &str) -> bool {
+        let roles = self.cluster.adapter().roles();
+        let role_of = |node: &str| roles.iter().position(|role| role.has(node));
+        role_of(other) == role_of(subject) || self.parts.work().has_large_share(subject)
     }
 
     /// Stops the workers once they have no job, so that the test loses none. The error names one whose job hangs,
@@ -184,10 +219,14 @@ impl FaultRunner {
         }
         self.processes.bring_down(TEST_STEP, &nodes, &Task::Terminate { grace_ms: GRACE_MS }).await;
         test.stopped.extend(nodes);
+        let label = format!("a test of workers has stopped {}", test.stopped.join(" and "));
+        self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).insert(TEST_STEP, label);
         Ok(())
     }
 
+    /// Another test would meet the same obstacle, so these workers get none until they take a job again.
     fn warn_of_untested(&self, silent: &[String], obstacle: &str) {
+        silent.iter().for_each(|node| self.parts.work().excuse(node));
         self.warn(format!(
             "{} took jobs earlier, and then no more. {obstacle}, so it cannot tell a standby from a worker that is \
              stuck",
