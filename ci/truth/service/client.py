@@ -36,12 +36,16 @@ def main() -> None:
     me = Instance("client", f"client-{hello['value']['process'] + 1}")
     library = Library(me, hello["value"]["address"])
     print(json.dumps({"id": hello["id"], "type": "ok", "value": introduction(me)}), flush=True)
+    # The extra client reads at one node only, so its failures are no outage of the service.
+    is_of_workload = not hello["value"].get("keep")
     for request in map(json.loads, sys.stdin):
         job = None if request["f"] in READS else request["value"]
         began = time.monotonic()
-        me.log("asked", job=job)
+        if is_of_workload:
+            me.log("asked", job=job)
         answer = perform(library, request["f"], job)
-        me.log("answered", job=job, operation=request["f"], began=began, outcome=answer["type"])
+        if is_of_workload:
+            me.log("answered", job=job, operation=request["f"], began=began, outcome=answer["type"])
         print(json.dumps({"id": request["id"], **answer}), flush=True)
 
 
