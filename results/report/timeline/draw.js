@@ -7,7 +7,7 @@ import {AXIS_LEFT} from "../view.js";
 import {textWidth} from "../widths.js";
 import {timelineLabel, timelineSpanLabel} from "./details.js";
 import {indexAtLeast, nearestInRow, nodesInRow} from "./rows.js";
-import {ATTEMPT_ENDS, WORKER_LANE_HEIGHT, attemptLabel, attemptWentWell} from "./workers.js";
+import {ATTEMPT_ENDS, WORKER_LANE_HEIGHT, WORKER_STOP_LABEL, attemptLabel, attemptWentWell} from "./workers.js";
 
 /** @typedef {import("./timeline.js").Timeline} Timeline */
 /** @typedef {(op: import("../data.js").Operation) => string} Label */
@@ -138,10 +138,17 @@ function drawLimit({timeline: {view}, context, height, x}, time, top, name) {
 function drawWorkers(frame) {
   const {timeline: {view, lanes, lanesTop, rowsTop}, context, width} = frame, tall = WORKER_LANE_HEIGHT - 2;
   if (lanes.length) fill(context, "--line", 1, [0, rowsTop - 4, width, 1]);
-  lanes.forEach(({node, attempts, levels}, index) => {
+  lanes.forEach(({node, attempts, stops, levels}, index) => {
     const y = lanesTop + index * WORKER_LANE_HEIGHT, step = (tall - 6) / levels, drawn = new Set();
     context.fillStyle = color("--ink");
     context.fillText(fit(context, node, 1.4 * AXIS_LEFT), 0, y + tall / 2 + 4, AXIS_LEFT - 3);
+    for (const stop of stops) {
+      if (stop.to < view.from || stop.from > view.to) continue;
+      const [left, wide] = extent(frame, stop.from, stop.to);
+      fill(context, "--muted", 0.24, [left, y, wide, tall]);
+      context.fillStyle = color("--ink");
+      if (wide >= 2 * LABELLED_WIDTH) write(context, WORKER_STOP_LABEL, left + 3, y + tall / 2, wide - 7);
+    }
     for (const attempt of attempts) {
       if (attempt.to < view.from || attempt.from > view.to) continue;
       const [left, wide] = extent(frame, attempt.from, attempt.to), name = "--" + ATTEMPT_ENDS[attempt.state][1];

@@ -7,7 +7,7 @@ import {naturalOrder} from "../widgets.js";
 /** @typedef {import("../data.js").Run} Run */
 /** @typedef {keyof typeof ATTEMPT_ENDS} State */
 /** `level` keeps simultaneous attempts apart. @typedef {{from: number, to: number, job: number, state: State, level: number}} Attempt */
-/** The attempts that went wrong come last, and are thus drawn on top. @typedef {{node: string, attempts: Attempt[], levels: number}} Lane */
+/** The attempts that went wrong come last, and are thus drawn on top. @typedef {{node: string, attempts: Attempt[], stops: {from: number, to: number}[], levels: number}} Lane */
 
 export const WORKER_LANE_HEIGHT = 20;
 /** How an attempt ended, and the outcome of an operation that has the same colour. */
@@ -19,6 +19,7 @@ export const ATTEMPT_ENDS = {
   died: ["died", "info"],
   aborted: ["died before its work", "info"],
 };
+export const WORKER_STOP_LABEL = "stopped by Stormglass to test other workers";
 const MAX_LEVELS = 4;
 
 /** @param {Attempt} attempt */
@@ -28,7 +29,7 @@ export function attemptWentWell({state}) {
 
 /** @param {Run} data @returns {Lane[]} */
 export function workerLanes(data) {
-  /** @type {{node: string, attempts: [number, ?number, number, State][]}[]} */
+  /** @type {{node: string, attempts: [number, ?number, number, State][], stops: [number, number][]}[]} */
   const stored = data.workers.lanes;
   const scale = data.clock.tick_ns / 1e9;
   return stored.map(lane => {
@@ -41,7 +42,12 @@ export function workerLanes(data) {
       ends[attempt.level] = Math.max(ends[attempt.level] ?? 0, attempt.to);
     }
     attempts.sort((a, b) => Number(attemptWentWell(b)) - Number(attemptWentWell(a)));
-    return {node: lane.node, attempts, levels: Math.max(1, ends.length)};
+    // A test stops a worker only after its last attempt, which can be long after the test began.
+    const stops = lane.stops.map(([from, to]) => {
+      const earlier = attempts.filter(attempt => attempt.to < to * scale);
+      return {from: earlier.reduce((last, attempt) => Math.max(last, attempt.to), from * scale), to: to * scale};
+    });
+    return {node: lane.node, attempts, stops, levels: Math.max(1, ends.length)};
   }).sort((a, b) => naturalOrder(a.node, b.node));
 }
 
@@ -52,6 +58,7 @@ export function attemptLabel({job, state}) {
 
 /** Describes the attempts near a time, first those that went wrong. @param {Run} data @param {Lane} lane @param {number} time @param {number} reach */
 export function workerTip(data, lane, time, reach) {
+  if (lane.stops.some(({from, to}) => from < time && time < to)) return [el("b", {}, `${lane.node}: ${WORKER_STOP_LABEL}`)];
   const near = lane.attempts.filter(({from, to}) => from - reach <= time && time <= to + reach).reverse();
   return near.slice(0, MAX_LEVELS).flatMap(attempt => [
     el("b", {}, `${lane.node}, ${attemptLabel(attempt)}`),

@@ -4,6 +4,7 @@ use checkers::Value;
 use serde::{Deserialize, Serialize};
 
 use crate::record::nemesis::events::{FromValue, Payload};
+use crate::record::nemesis::{Mark, NemesisLog};
 use crate::text::words::list;
 
 /// The beginning or the end of a test in which the run stops some workers, to see whether the others take jobs.
@@ -42,6 +43,14 @@ pub enum StuckPart {
         /// How many there are.
         all: usize,
     },
+}
+
+impl WorkerTestEvent {
+    /// Returns the first and the last mark of each test that has ended, with the value of the last.
+    pub(crate) fn finished(log: &NemesisLog) -> impl Iterator<Item = (&Mark, &Mark, Self)> {
+        let pairs = log.marks_of::<Self>().zip(log.marks_of::<Self>().skip(1));
+        pairs.map(|(start, end)| (start, end, Self::read(&end.value))).filter(|(_, _, test)| test.is_over)
+    }
 }
 
 impl StuckPartEvent {

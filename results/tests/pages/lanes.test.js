@@ -50,6 +50,21 @@ test("each worker has a lane, and an empty wait is folded", async t => {
   await assertAccessible(page, "#timeline");
 });
 
+test("a worker that a test has stopped does not look stuck", async t => {
+  const roles = [{name: "broker", nodes: ["broker-1"]}, {name: "worker", nodes: ["worker-1", "worker-2"], is_own: true}];
+  const page = await open(t, runReport({workload: "jobs", roles}, [
+    phase(0, "load"), op(0, "broker-1", 1, 1.1, "submit", 1),
+    ["started", "done"].map(state => nemesis(2, "job", {job: 1, attempt: 1, node: "worker-2", state})),
+    nemesis(3, "worker-test", {is_over: false}), nemesis(9, "worker-test", {is_over: true, stopped: ["worker-2"]}),
+    nemesis(9, "stuck-part", {part: {workers: ["worker-1"]}, since: 2e9, seconds: 6}),
+    phase(10, "heal"), nemesis(10, "recovery", {recovered: false}), phase(10, "done"),
+  ]));
+  assert.equal(await page.evaluate(() => window.stormglass.data.service_scene), null);
+  const tips = await tipsAt(page, 0.6);
+  assert.match(tips, /worker-2: stopped by Stormglass/);
+  assert.doesNotMatch(tips, /worker-1: stopped/);
+});
+
 test("a broken limit is drawn beside the server that stopped answering", async t => {
   const limits = [{kind: "max-outage", ms: 2000}, {kind: "max-latency", percentile: 99, ms: 5}];
   const write = n => op(0, "n1", n / 10, n / 10 + 0.01, "write", ["k", n], undefined, n >= 30 && n < 70 ? "fail" : "ok");

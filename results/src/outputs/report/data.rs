@@ -216,7 +216,7 @@ fn assemble(
     let plan = results.plan();
     let nodes = Nodes::of(&plan);
     data["nodes"] = data["plan"]["nodes"].clone();
-    data["workers"] = super::workers::json(history, &plan, scale);
+    data["workers"] = super::workers::json(history, &log, &plan, scale);
     data["errors"] = errors::json(history, &nodes);
     data["overview"] = super::overview::json(results, overview, &nodes);
     data["explanation"] = json!(overview.explanation());

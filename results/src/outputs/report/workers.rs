@@ -8,6 +8,8 @@ use serde_json::{Value, json};
 
 use super::operations::TimeScale;
 use super::trim::trimmed_text;
+use crate::record::nemesis::NemesisLog;
+use crate::record::parts::WorkerTestEvent;
 use crate::record::stored_plan::StoredPlan;
 
 const MAX_WORKERS: usize = 64;
@@ -29,7 +31,7 @@ impl Attempt<'_> {
     }
 }
 
-pub(super) fn json(history: &History, plan: &StoredPlan, scale: TimeScale) -> Value {
+pub(super) fn json(history: &History, log: &NemesisLog, plan: &StoredPlan, scale: TimeScale) -> Value {
     let attempts = attempts(history, scale);
     let mut lanes: BTreeMap<&str, Vec<Value>> = attempts.iter().map(|it| (it.node, Vec::new())).collect();
     // A worker that took no job must be seen to have taken none.
@@ -54,7 +56,12 @@ pub(super) fn json(history: &History, plan: &StoredPlan, scale: TimeScale) -> Va
         }
     }
     let lanes = lanes.into_iter().take(MAX_WORKERS);
-    let lanes = lanes.map(|(node, attempts)| json!({"node": trimmed_text(node, 60), "attempts": attempts}));
+    let lanes = lanes.map(|(node, attempts)| {
+        let tests =
+            WorkerTestEvent::finished(log).filter(|(_, _, test)| test.stopped.iter().any(|it| it == node));
+        let stops = tests.map(|(start, end, _)| [start, end].map(|mark| scale.ticks(history, mark.position)));
+        json!({"node": trimmed_text(node, 60), "attempts": attempts, "stops": Vec::from_iter(stops)})
+    });
     json!({"lanes": lanes.collect::<Value>(), "sampled": is_sampled})
 }
 

@@ -26,6 +26,8 @@ use crate::record::check_results::CheckerResult;
 use crate::record::evidence::picture;
 use crate::record::evidence::{PROGRAM, anomaly, quoted};
 use crate::record::lanes::Clients;
+use crate::record::nemesis::events::Payload;
+use crate::record::parts::StuckPartEvent;
 use crate::text::words;
 
 const MAX_OPERATIONS: usize = 120;
@@ -62,7 +64,10 @@ pub(super) fn attach(data: &mut Json, input: &ReportInput<'_>, addresses: &Addre
             checkers::Verdict::Unknown => ["service", "servers", "stats"].contains(&name.as_str()),
             checkers::Verdict::Valid => false,
         });
-    data["service_scene"] = lacks_service.then(|| service::scene(&source)).flatten().into();
+    // The clients' successes say nothing about a part that is stuck while the rest works.
+    let has_stuck_part = history.nemesis().any(|(_, event)| event.f == StuckPartEvent::NAME);
+    data["service_scene"] =
+        (lacks_service && !has_stuck_part).then(|| service::scene(&source)).flatten().into();
 }
 
 struct Scenes<'s> {
