@@ -309,7 +309,7 @@ const TABLE: &[AnomalyFacts] = &[
     anomaly("high-latency", OPEN, "Latency above its limit",
         "a percentile of the latencies was higher than --max-latency",
         check("when the slow operations occurred, and what they waited for")),
-    anomaly("needs-optional-role", OPEN, "No service without an optional role",
+    anomaly("needs-optional-role", OPEN, "The service failed without an optional role",
         "the service stopped while only a role of --serves-without had a fault",
         check("that calls to that role have a short timeout, and that a request goes on when they fail")),
     // Sessions and isolation levels.

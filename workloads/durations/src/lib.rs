@@ -76,7 +76,7 @@ fn describe(range: &RangeInclusive<Duration>) -> String {
 }
 
 /// Writes whole milliseconds in the largest unit that divides them.
-fn written(duration: Duration) -> String {
+pub fn written(duration: Duration) -> String {
     let ms = duration.as_millis();
     let dividing = UNITS.into_iter().filter(|(_, length)| ms.is_multiple_of(u128::from(*length)));
     let (unit, length) = dividing.max_by_key(|(_, length)| *length).unwrap_or(("ms", 1));

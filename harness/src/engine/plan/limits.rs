@@ -46,10 +46,13 @@ pub(super) fn check_timeout(limits: &[Limit], op_timeout: Duration) -> Result<()
         if let Limit::MaxLatency { percentile, ms } = limit
             && *ms >= longest_ms
         {
+            let written = |ms: f64| durations::written(Duration::from_millis(ms.ceil() as u64));
             return Err(PlanError::Bad(format!(
-                "no operation can exceed the latency limit p{percentile}={ms}ms, because clients give up after \
-                 {longest_ms}ms; lower the limit, or raise --op-timeout to {}ms",
-                (2.0 * ms).ceil()
+                "no operation can exceed the latency limit p{percentile}={}, because clients give up after {}; \
+                 lower the limit, or raise --op-timeout to {}",
+                written(*ms),
+                written(longest_ms),
+                written(2.0 * ms)
             )));
         }
     }

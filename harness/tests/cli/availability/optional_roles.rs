@@ -44,13 +44,72 @@ fn a_circuit_breaker_may_take_its_time_and_a_reconnection_may_fail_requests() {
 
 #[test]
 fn another_fault_or_the_recovery_from_it_explains_the_failures() {
-    down_in_fault().kill("cache-1", FAULT).kill("db-1", FAULT).check().assert_untested();
+    down_in_fault().kill("cache-1", FAULT).kill("db-1", FAULT).check().assert_unproven();
     down_in_fault().fault("kill", FAULT, json!({"nodes": ["cache-1", "db-1"]})).check().assert_untested();
     let cut = json!({"grudge": {"api-1": ["cache-1", "db-1"]}});
     down_in_fault().fault("partition", FAULT, cut).check().assert_untested();
     let recovering = shop().load(during(12_000..25_000, FAIL)).kill("db-1", 12_000..15_000);
-    recovering.kill("cache-1", FAULT).check().assert_untested();
-    shop().load(during(15_000..25_000, FAIL)).kill("cache-1", FAULT).check().assert_untested();
+    recovering.kill("cache-1", FAULT).check().assert_unproven();
+    shop().load(during(15_000..25_000, FAIL)).kill("cache-1", FAULT).check().assert_unproven();
+}
+
+#[test]
+fn failures_just_after_another_fault_give_no_verdict_unless_a_like_fault_was_survived() {
+    let run = || down_in_fault().kill("api-1", 19_000..19_500).kill("cache-1", FAULT);
+    run().check().assert_unproven().says("reason", "`--faults kill@cache.all` alone");
+    run().kill("cache-1", 40_000..45_000).check().assert_kept();
+    run().fault("pause", 40_000..45_000, json!({"nodes": ["cache-1"]})).check().assert_unproven();
+    shop().load(|_| OK).kill("api-1", 19_000..19_500).kill("cache-1", FAULT).check().assert_kept();
+}
+
+#[test]
+fn a_few_reads_that_all_failed_give_no_verdict() {
+    let few_reads = |it: &Turn| match it.time {
+        24_000..24_700 if it.is_read => FAIL,
+        20_000..25_000 if it.is_read => Answer::Idle,
+        _ => OK,
+    };
+    let run = |fault| shop().load(few_reads).kill("cache-1", fault).check();
+    run(FAULT).assert_unproven().says("reason", "raise --rate");
+    run(23_500..24_400).assert_untested();
+}
+
+/// Submits a job every 200 ms. `attempt` gives the time of its only attempt from that of the submission.
+fn jobs(optional: &str, attempt: impl Fn(u64) -> Range<u64>) -> Stored {
+    let roles = json!([
+        {"name": "api", "nodes": ["api-1"], "is_own": true},
+        {"name": "worker", "nodes": ["worker-1"], "is_own": true},
+        {"name": "cache", "nodes": ["cache-1"]},
+    ]);
+    let run = Stored::with_limit(json!({"kind": "serves-without", "roles": [optional]}));
+    let run = run.with_plan("roles", roles).with_plan("workload", "jobs".into());
+    (200..40_000).step_by(200).fold(run, |run, at| run.job(at, attempt(at)))
+}
+
+#[test]
+fn workers_that_finish_no_job_break_the_promise_unless_they_are_the_optional_role() {
+    let late = |at| if FAULT.contains(&at) { 25_010..25_030 } else { at + 10..at + 30 };
+    jobs("cache", late)
+        .kill("cache-1", FAULT)
+        .check()
+        .says("checkers", "no job succeeded")
+        .has_status("broken");
+    jobs("worker", late).kill("worker-1", FAULT).check().has_status("kept");
+    jobs("cache", |at| at + 10..at + 30).kill("cache-1", FAULT).check().has_status("kept");
+}
+
+#[test]
+fn long_jobs_and_a_backlog_are_no_failure() {
+    let batches = |at: u64| at.next_multiple_of(4000)..at.next_multiple_of(4000) + 3900;
+    jobs("cache", batches).kill("cache-1", 20_100..23_800).check().has_status("untested");
+    jobs("cache", |at| 2 * at..2 * at + 390).kill("cache-1", FAULT).check().has_status("kept");
+}
+
+#[test]
+fn a_needed_role_is_the_headline_before_the_outage() {
+    let limits = json!([{"kind": "max-outage", "ms": 1000}, {"kind": "serves-without", "roles": ["cache"]}]);
+    let run = down_in_fault().with_plan("limits", limits).kill("cache-1", FAULT);
+    run.check().assert_broken(ANOMALY).says("explanation", "of api-1");
 }
 
 #[test]
@@ -96,7 +155,7 @@ fn an_exit_of_the_service_itself_explains_nothing() {
     let down = || down_in_fault().with_plan("roles", roles.clone()).kill("cache-1", FAULT);
     down().exit("api-1", 20_100, 1).check().has_status("broken");
     down().exit("worker-1", 19_800, 0).check().has_status("broken");
-    down().exit("db-1", 20_100, 0).check().has_status("untested");
+    down().exit("db-1", 20_100, 0).check().has_status("unproven");
 }
 
 #[test]
@@ -110,7 +169,7 @@ fn one_change_does_not_cover_for_another() {
         24_000..25_000 if !it.is_read && it.client.is_multiple_of(2) => Answer::Idle,
         _ => OK,
     };
-    run(rare_writes).check().assert_untested();
+    run(rare_writes).check().assert_unproven();
 }
 
 #[test]

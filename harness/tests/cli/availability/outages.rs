@@ -71,6 +71,21 @@ fn idle_clients_neither_lengthen_nor_join_outages() {
 }
 
 #[test]
+fn failures_do_not_bridge_a_pause_in_which_the_service_may_have_worked() {
+    let run = |change: Answer| {
+        five_seconds().load(move |it| match it.time {
+            10_000..13_000 | 13_600..17_000 if it.is_read => FAIL,
+            10_000..13_000 | 13_600..17_000 => change,
+            13_000..13_600 if it.is_read => Answer::Idle,
+            _ => OK,
+        })
+    };
+    run(FAIL).check().assert_unproven();
+    run(OK).check().assert_broken(ANOMALY);
+    run(OK).kill("db-1", 10_000..13_000).check().assert_unproven();
+}
+
+#[test]
 fn a_low_rate_accuses_nothing_but_hides_no_long_outage() {
     let at = |every, failing| {
         five_seconds().traffic(0..3000, 100, |_| OK).traffic(3000..LOAD_END, every, during(failing, FAIL))

@@ -41,7 +41,10 @@ fn an_api_that_needs_its_optional_cache_fails_and_a_correct_one_passes() {
     let broken = execute(&dir, run);
     // A busy machine can stall the harness for much of the fault.
     if dir.json("results.json")["checkers"]["limits"]["details"]["limits"][0]["status"] != "stalled" {
-        assert_says(&broken.with_code(1), "No service without an optional role, after a kill of cache-1");
+        assert_says(
+            &broken.with_code(1),
+            "The service failed without an optional role, after a kill of cache-1",
+        );
     }
     assert_says(
         &execute(&dir, &format!("{run} --opt needs_cache=false")).with_code(0),
@@ -91,7 +94,7 @@ fn wrong_limits_are_refused_with_a_remedy() {
         ("", "raft-kv --max-latency 200ms", "as in `p99=200ms`"),
         ("", "raft-kv --max-latency p999=1s", "`p99.9`"),
         ("", "raft-kv --max-latency p99=1s --max-latency p99=2s", "remove one"),
-        ("", "raft-kv --max-latency p99=1500ms --op-timeout 2s", "raise --op-timeout to 3000ms"),
+        ("", "raft-kv --max-latency p99=1500ms --op-timeout 2s", "raise --op-timeout to 3s"),
         ("", "raft-kv --max-outage 0s", "out of range"),
         ("serves_without = ['cach']", "shop.toml", "shop.toml:18"),
         ("max_latency = '200ms'", "shop.toml", "{ p99 = \"200ms\" }"),

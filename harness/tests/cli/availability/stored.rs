@@ -125,6 +125,16 @@ impl Stored {
         self.fault("kill", span, json!({"nodes": [node]}))
     }
 
+    /// Submits a job at `at`, which `worker-1` finishes in one attempt.
+    pub fn job(mut self, at: u64, attempt: Range<u64>) -> Self {
+        for (time, kind) in [(at, "invoke"), (at + 1, "ok")] {
+            self.events
+                .push(json!({"time": time * MS, "process": 0, "type": kind, "f": "submit", "value": at}));
+        }
+        let report = |state| json!({"job": at, "attempt": at, "node": "worker-1", "state": state});
+        self.event(attempt.start, "job", report("started")).event(attempt.end, "job", report("done"))
+    }
+
     /// Ten operations per second throughout the load.
     pub fn load(self, answer: impl Fn(&Turn) -> Answer) -> Self {
         self.traffic(0..LOAD_END, 100, answer)
@@ -169,7 +179,9 @@ impl Stored {
 
     /// Adds the final reads.
     pub fn check(mut self) -> Checked {
-        self = self.traffic(3 * LOAD_END - 300..3 * LOAD_END, 100, |_| OK);
+        if self.plan["workload"] == "register" {
+            self = self.traffic(3 * LOAD_END - 300..3 * LOAD_END, 100, |_| OK);
+        }
         let dir = TestDir::new();
         self.events.sort_by_key(|event| event["time"].as_u64());
         dir.file("history.jsonl", &String::from_iter(self.events.iter().map(|event| format!("{event}\n"))));

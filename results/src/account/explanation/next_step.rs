@@ -89,6 +89,13 @@ fn suspects(record: &Record<'_>, from: u64, to: u64) -> Vec<String> {
     nodes
 }
 
+/// Returns the nodes that answer the clients, and the workers if the clients submit jobs.
+fn callers(record: &Record<'_>) -> Vec<String> {
+    let roles = &record.plan.roles;
+    let workers = roles.iter().skip(1).filter(|role| role.is_own && record.plan.workload == "jobs");
+    roles.first().into_iter().chain(workers).flat_map(|role| role.nodes.clone()).collect()
+}
+
 impl Explanation {
     /// Sets the next step for a violation, which the system caused within `interval`.
     pub(super) fn advise_on(
@@ -110,7 +117,7 @@ impl Explanation {
         let nodes = match record.plan.roles.is_empty() {
             true => distinct(involved.filter_map(|it| it.node.clone())),
             // The fault is on the optional role, but the mistake is in the code that calls it.
-            false if anomaly(evidence) == NEEDS_OPTIONAL_ROLE => record.plan.roles[0].nodes.clone(),
+            false if anomaly(evidence) == NEEDS_OPTIONAL_ROLE => callers(record),
             false => suspects(record, from, to),
         };
         let part = match to.saturating_sub(from) {

@@ -5,12 +5,16 @@
 //! |---|---|
 //! | `requests` | the operations that say something about the service |
 //! | `refusals` | the errors that are an application's usual answers |
+//! | `jobs` | the reports of the workers, as requests |
+//! | `pauses` | the times between failures in which other operations succeeded |
 //! | `outage`, `latency`, `optional_roles` | one limit each |
 //! | `stalls` | the time that the system is not charged for |
 
+mod jobs;
 mod latency;
 mod optional_roles;
 mod outage;
+mod pauses;
 mod refusals;
 mod requests;
 mod stalls;
@@ -18,6 +22,7 @@ mod stalls;
 use std::collections::BTreeMap;
 
 use checkers::evidence::Finding;
+use checkers::internal::cold;
 use checkers::{CheckResult, Evidence, History};
 
 use crate::judgement::exits::Exit;
@@ -95,6 +100,11 @@ pub(crate) fn check(
             Limit::ServesWithout { roles } => all.extend(optional_roles::judge(&run, roles)),
         }
     }
+    // The first violation is the headline, and a needed role says more than the outage that it causes.
+    cold::sort_by_key(&mut all, |it| {
+        let Measurement { limit, status, .. } = &it.measurement;
+        !(*status == LimitStatus::Broken && matches!(limit, Limit::ServesWithout { .. }))
+    });
     let measurements = Vec::from_iter(all.iter().map(|it| &it.measurement));
     let result = verdict(history, &all).with(LIMITS, measurements);
     let remarks = [LimitStatus::Kept, LimitStatus::Untested].map(|status| sentences(&all, status)).concat();

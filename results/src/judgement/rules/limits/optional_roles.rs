@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use super::jobs::{Jobs, NEVER};
 use super::requests::{Kind, Request, success_times};
 use super::stalls::Stalls;
 use super::{Judged, Run, SECOND};
@@ -15,6 +16,7 @@ use crate::record::limits::{Limit, role_list};
 use crate::record::measurements::LimitStatus;
 use crate::record::nemesis::events::{FaultEvent, FromValue, phase};
 use crate::record::nemesis::{Attempt, Outcome};
+use crate::record::parts::WorkerTestEvent;
 use crate::record::stored_plan::StoredRole;
 use crate::text::words::{clean, counted, duration, moment};
 
@@ -32,6 +34,13 @@ struct Absence<'a> {
     attempt: &'a Attempt,
     /// From when it was certainly in force, until its healing began.
     span: Range<u64>,
+}
+
+impl Absence<'_> {
+    /// Returns for how long the service must stop to break the promise.
+    fn least_stop(&self) -> u64 {
+        GRACE.max((self.span.end - self.span.start) / 2)
+    }
 }
 
 /// The time until a healing in which one kind of request failed.
@@ -53,27 +62,51 @@ struct Service<'a> {
     successes: Vec<u64>,
     /// The other faults and the exits, each until the service had recovered from it.
     disturbances: Vec<Range<u64>>,
+    /// For jobs, how long the workers may finish none although they work.
+    usual_wait: Option<u64>,
+}
+
+/// Why failures that lasted until a healing prove nothing.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Doubt {
+    OtherFault,
+    EarlierFailures,
+    FewRequests,
 }
 
 pub(super) fn judge(run: &Run<'_>, names: &[String]) -> Vec<Judged> {
     let optional = Vec::from_iter(run.plan.roles.iter().filter(|role| names.contains(&role.name)));
     let (absences, others) = sort_faults(run, &optional);
-    let services = Service::all(run, &others);
+    let is_optional = |node: &&str| optional.iter().any(|role| role.nodes.iter().any(|it| it == node));
+    // If the workers are optional, the promise is only that jobs are accepted.
+    let jobs = Jobs::of(run).filter(|jobs| !jobs.workers.iter().any(is_optional));
+    let mut services = Service::all(run, &others);
+    services.extend(jobs.as_ref().map(|jobs| Service::of_jobs(run, jobs, &others)));
     let stops = absences.iter().flat_map(|absence| {
         services.iter().filter_map(|service| service.stop(run, absence, &absences)).collect::<Vec<_>>()
     });
     if let Some(stop) = stops.max_by_key(|stop| (stop.is_proven, stop.to - stop.from)) {
         return vec![describe(run, &stop, &optional, &absences)];
     }
+    if let Some(judged) = undecided(run, &services, &optional, &absences) {
+        return vec![judged];
+    }
     let removals = |name: &String| {
         let Some(role) = optional.iter().find(|role| role.name == *name) else { return Vec::new() };
         Vec::from_iter(absences.iter().filter(|absence| removes(run, absence.attempt, role)))
     };
     let is_tested = |name: &String| {
-        removals(name).iter().any(|absence| {
-            let answers = Vec::from_iter(services.iter().filter_map(|it| it.has_served_in(&absence.span)));
-            !answers.is_empty() && !answers.contains(&false)
-        })
+        let removals = removals(name);
+        // A fault in which a rare operation was not sent does not cover for one in which it failed.
+        let has_only_failed = |service: &Service<'_>| {
+            removals.iter().filter_map(|absence| service.has_served_in(&absence.span)).max() == Some(false)
+        };
+        !services.iter().any(has_only_failed)
+            && removals.iter().any(|absence| {
+                let answers =
+                    Vec::from_iter(services.iter().filter_map(|it| it.has_served_in(&absence.span)));
+                !answers.is_empty() && !answers.contains(&false)
+            })
     };
     let (tested, untested): (Vec<String>, Vec<String>) = names.iter().cloned().partition(is_tested);
     let mut all = Vec::new();
@@ -95,6 +128,60 @@ pub(super) fn judge(run: &Run<'_>, names: &[String]) -> Vec<Judged> {
         all.push(judged.saying(warning, Vec::new()));
     }
     all
+}
+
+/// Reports a fault in which the service may have stopped, unless it has worked during a like one.
+fn undecided(
+    run: &Run<'_>,
+    services: &[Service<'_>],
+    optional: &[&StoredRole],
+    absences: &[Absence<'_>],
+) -> Option<Judged> {
+    let is_like = |other: &Attempt, attempt: &Attempt| {
+        let is_as_hard = |role: &&StoredRole| {
+            touches(run, other, role) >= touches(run, attempt, role)
+                && removes(run, other, role) >= removes(run, attempt, role)
+        };
+        other.class == attempt.class && optional.iter().all(is_as_hard)
+    };
+    let mut open = Vec::new();
+    for service in services {
+        let doubts = Vec::from_iter(absences.iter().map(|it| (it, service.doubt(it, absences))));
+        let has_worked = |like: &Absence<'_>| {
+            doubts.iter().any(|(other, doubt)| {
+                doubt.is_none()
+                    && service.has_served_in(&other.span) == Some(true)
+                    && is_like(other.attempt, like.attempt)
+            })
+        };
+        for &(absence, doubt) in &doubts {
+            open.extend(doubt.filter(|_| !has_worked(absence)).map(|doubt| (doubt, absence, service)));
+        }
+    }
+    let (doubt, absence, service) = open.into_iter().min_by_key(|(doubt, ..)| *doubt)?;
+    let hit = optional.iter().filter(|role| touches(run, absence.attempt, role));
+    let roles = Vec::from_iter(hit.map(|role| role.name.clone()));
+    let names = role_list(&roles);
+    let why = match doubt {
+        Doubt::OtherFault => format!(
+            "another fault or an exit may explain that; run with `--faults {}@{}.all` alone",
+            if absence.attempt.class == "pause" { "pause" } else { "kill" },
+            role_list(&roles[..roles.len().min(1)])
+        ),
+        Doubt::EarlierFailures => "the failures began before that fault; find their cause first".to_owned(),
+        Doubt::FewRequests => {
+            "too few were sent to prove that it needs the role; raise --rate or --fault-interval".to_owned()
+        }
+    };
+    let sentence = format!(
+        "the service must work without {names}, and its last {} before the healing at {} did not succeed, but {why}",
+        service.noun,
+        moment(absence.span.end),
+    );
+    let text = format!("possibly down without {names}");
+    Some(
+        Judged::new(Limit::ServesWithout { roles }, LimitStatus::Unproven, text).saying(sentence, Vec::new()),
+    )
 }
 
 fn describe(run: &Run<'_>, stop: &Stop, optional: &[&StoredRole], absences: &[Absence<'_>]) -> Judged {
@@ -245,36 +332,88 @@ impl<'a> Service<'a> {
         all
     }
 
+    fn of_jobs(run: &Run<'_>, jobs: &'a Jobs<'a>, others: &[Range<u64>]) -> Self {
+        let mut others = others.to_vec();
+        let tests = WorkerTestEvent::finished(run.log).filter(|(_, _, test)| !test.stopped.is_empty());
+        others.extend(tests.map(|(start, end, _)| start.time..end.time));
+        let service = Service::of("job".to_owned(), jobs.requests.iter().collect(), &others);
+        Service { usual_wait: Some(jobs.usual_wait), ..service }
+    }
+
     fn of(noun: String, requests: Vec<&'a Request<'a>>, others: &[Range<u64>]) -> Self {
         let successes = success_times(&requests);
         let recovered = |healed: u64| {
             let later = &requests[requests.partition_point(|request| request.from < healed)..];
-            let steady = later.iter().find(|request| request.is_served)?.to.saturating_add(STEADY);
+            let steady = later.iter().find(|it| it.is_served && it.to != NEVER)?.to.saturating_add(STEADY);
             successes.get(successes.partition_point(|time| *time < steady)).copied()
         };
         let disturbances = others.iter().map(|it| it.start..recovered(it.end).unwrap_or(u64::MAX)).collect();
-        Service { noun, requests, peers: None, successes, disturbances }
+        Service { noun, requests, peers: None, successes, disturbances, usual_wait: None }
     }
 
-    /// Returns `None` if it was not asked, or only at the very end.
+    /// Returns `None` if it was not asked, or only late and without a failure.
     fn has_served_in(&self, span: &Range<u64>) -> Option<bool> {
         let asked = invoked_in(&self.requests, span.clone());
         let has_served = asked.iter().any(|request| request.is_served && request.to < span.end);
         let was_in_time = asked.first()?.from < span.start.midpoint(span.end);
-        (has_served || was_in_time).then_some(has_served)
+        let has_failed = asked.iter().any(|request| !request.is_served);
+        (has_served || was_in_time || has_failed).then_some(has_served)
+    }
+
+    fn last_success_before(&self, time: u64) -> Option<u64> {
+        self.successes[..self.successes.partition_point(|success| *success < time)].last().copied()
+    }
+
+    /// Returns the start of the first disturbance that was not over at the success at `served`.
+    fn disturbed_after(&self, served: u64) -> u64 {
+        self.disturbances.iter().filter(|it| it.end > served).map(|it| it.start).min().unwrap_or(u64::MAX)
+    }
+
+    /// Returns whether these failures began too early to be due to any fault on an optional role.
+    fn began_earlier(&self, unserved: &[&Request<'_>], absence: &Absence<'_>, all: &[Absence<'_>]) -> bool {
+        let failures = unserved.iter().filter_map(|request| failed_at(request, absence.span.end));
+        let Some(first) = failures.min() else { return false };
+        let first = first.saturating_add(self.usual_wait.unwrap_or(0));
+        let is_in_absence = |it: &Absence<'_>| (it.attempt.time..it.span.end).contains(&first);
+        first.saturating_add(UNRELATED) < absence.attempt.time && !all.iter().any(is_in_absence)
+    }
+
+    /// Returns the requests of this time that had failed or still waited at the healing.
+    fn unserved(&self, sent: Range<u64>, healing: u64) -> Vec<&'a Request<'a>> {
+        let asked = invoked_in(&self.requests, sent).iter().copied();
+        asked.filter(|request| failed_at(request, healing).is_some()).collect()
+    }
+
+    /// Returns `None` unless requests failed, and none succeeded for long enough to break the promise.
+    fn doubt(&self, absence: &Absence<'_>, all: &[Absence<'_>]) -> Option<Doubt> {
+        let Range { start, end: healing } = absence.span;
+        // What never works does not fail because of a role.
+        self.last_success_before(NEVER)?;
+        let served = self.last_success_before(healing).unwrap_or(0);
+        let due = healing.saturating_sub(self.usual_wait.unwrap_or(0));
+        let unserved = self.unserved(served..due, healing);
+        let has_failed = unserved.iter().any(|request| request.to > start);
+        if !has_failed || healing - served.max(start) < absence.least_stop() {
+            None
+        } else if self.disturbed_after(served) < healing {
+            Some(Doubt::OtherFault)
+        } else if self.began_earlier(&unserved, absence, all) {
+            Some(Doubt::EarlierFailures)
+        } else {
+            Some(Doubt::FewRequests)
+        }
     }
 
     fn stop(&self, run: &Run<'_>, absence: &Absence<'_>, all: &[Absence<'_>]) -> Option<Stop> {
         let Range { start, end: healing } = absence.span;
-        let served = self.successes[..self.successes.partition_point(|time| *time < healing)].last();
-        let served = served.copied().unwrap_or(0);
-        let disturbed = self.disturbances.iter().filter(|it| it.end > served).map(|it| it.start).min();
-        let end = disturbed.unwrap_or(u64::MAX).min(healing);
-        let asked = invoked_in(&self.requests, served..end).iter();
-        let unserved = Vec::from_iter(asked.filter(|request| failed_at(request, healing).is_some()));
-        let first_failure = unserved.iter().filter_map(|request| failed_at(request, healing)).min()?;
-        let is_in_absence = |it: &Absence<'_>| (it.attempt.time..it.span.end).contains(&first_failure);
-        if first_failure.saturating_add(UNRELATED) < absence.attempt.time && !all.iter().any(is_in_absence) {
+        // Only a job that was finished before the fault shows how long jobs take.
+        if self.usual_wait.is_some() {
+            self.last_success_before(absence.attempt.time)?;
+        }
+        let served = self.last_success_before(healing).unwrap_or(0);
+        let end = self.disturbed_after(served).min(healing);
+        let unserved = self.unserved(served..end, healing);
+        if self.began_earlier(&unserved, absence, all) {
             return None;
         }
         // A rare operation may fail only until a circuit breaker opens, and not be sent again.
@@ -283,9 +422,9 @@ impl<'a> Service<'a> {
             None => start,
         };
         let failures = Vec::from_iter(unserved.into_iter().filter(|request| request.to > counted_from));
-        let from = failures.first()?.from.max(counted_from);
+        let from = failures.first()?.from.saturating_add(self.usual_wait.unwrap_or(0)).max(counted_from);
         let to = failures.iter().map(|request| request.to).max()?.min(end).max(from);
-        let least = GRACE.max((healing - start) / 2);
+        let least = absence.least_stop();
         (failures.len() >= MIN_FAILURES && to - from >= least).then(|| Stop {
             noun: self.noun.clone(),
             from,

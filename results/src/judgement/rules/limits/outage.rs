@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use checkers::Name;
 
+use super::pauses::Pauses;
 use super::requests::{Kind, Request, success_times};
 use super::stalls::Stalls;
 use super::{Judged, Run, SECOND, beside, nanoseconds};
@@ -143,6 +144,7 @@ fn search(run: &Run<'_>, kind: Kind, limit: u64, worst: &mut Worst) {
     let requests = run.requests.of_kind(kind);
     let idle = idle_after(run, &requests);
     let stalls = Stalls::of(run.log, limit);
+    let pauses = Pauses::of(run, kind, SECOND.min(limit / SHORT_PART_OF_LIMIT));
     let nodes: BTreeSet<&str> = requests.iter().filter_map(|it| it.node.map(Name::as_str)).collect();
     let observed = |waits: &[Wait<'_>]| {
         let outage = Outage::of(kind, waits)?;
@@ -159,10 +161,10 @@ fn search(run: &Run<'_>, kind: Kind, limit: u64, worst: &mut Worst) {
             return;
         }
         worst.suspected = worst.suspected.max(observed(waits).map_or(0, |it| it.length()));
-        for busy in split(waits, idle) {
+        for busy in split(waits, idle, &pauses) {
             let bridged =
                 if busy.len() < MIN_TO_BRIDGE { idle.min(limit / SHORT_PART_OF_LIMIT) } else { idle };
-            for outage in split(busy, bridged).into_iter().filter_map(observed) {
+            for outage in split(busy, bridged, &pauses).into_iter().filter_map(observed) {
                 let is_longer = |known: Option<Outage>| known.is_none_or(|it| outage.length() > it.length());
                 if is_longer(worst.longest) {
                     worst.longest = Some(outage);
@@ -230,12 +232,12 @@ fn idle_after(run: &Run<'_>, requests: &[&Request<'_>]) -> u64 {
     usual.saturating_mul(IDLE_INTERVALS).clamp(MIN_IDLE, MAX_IDLE)
 }
 
-/// Divides the waits wherever none is under way for longer than `gap`.
-fn split<'w, 'a>(waits: &'w [Wait<'a>], gap: u64) -> Vec<&'w [Wait<'a>]> {
+/// Divides the waits wherever none is under way for longer than `gap`, or the service may have worked.
+fn split<'w, 'a>(waits: &'w [Wait<'a>], gap: u64, pauses: &Pauses) -> Vec<&'w [Wait<'a>]> {
     let mut end = 0;
     let is_joined = |earlier: &Wait<'_>, later: &Wait<'_>| {
         end = earlier.to.max(end);
-        later.from <= end.saturating_add(gap)
+        later.from <= end.saturating_add(gap) && !pauses.may_have_served(end, later.from)
     };
     waits.chunk_by(is_joined).collect()
 }

@@ -1,0 +1,48 @@
+//! Decides whether failures of one kind prove an outage in a pause between them in which other operations succeeded.
+
+use super::Run;
+use super::requests::{Kind, success_times};
+
+/// What happened beside the requests of one kind. All times are in order.
+pub(super) struct Pauses {
+    /// When the other operations succeeded.
+    successes: Vec<u64>,
+    /// When those were sent that failed or had to wait.
+    failures: Vec<u64>,
+    healings: Vec<u64>,
+    /// The other operations count as working if their successes are at most this far apart.
+    short: u64,
+}
+
+impl Pauses {
+    pub(super) fn of(run: &Run<'_>, kind: Kind, short: u64) -> Self {
+        let mut others = run.requests.of_kind(Kind::Any);
+        others.retain(|request| kind != Kind::Any && request.kind != Some(kind));
+        let failures = others.iter().filter(|it| !it.is_served || it.to - it.from > short);
+        let healings = run.log.attempts.iter().filter_map(|attempt| attempt.heal.as_ref());
+        let mut healings = Vec::from_iter(healings.map(|heal| heal.time));
+        healings.sort_unstable();
+        let failures = failures.map(|request| request.from).collect();
+        Pauses { successes: success_times(&others), failures, healings, short }
+    }
+
+    /// Returns whether the service may have worked between a failure that ended at `from` and one sent at `to`.
+    pub(super) fn may_have_served(&self, from: u64, to: u64) -> bool {
+        if !has_time_in(&self.successes, from, to) {
+            return false;
+        }
+        let is_only_this_kind = self.have_others_worked_at(from) || self.have_others_worked_at(to);
+        !is_only_this_kind || has_time_in(&self.healings, from, to)
+    }
+
+    fn have_others_worked_at(&self, time: u64) -> bool {
+        let (earlier, later) = self.successes.split_at(self.successes.partition_point(|it| *it < time));
+        let before = earlier.last().copied().unwrap_or(0);
+        let after = later.first().copied().unwrap_or(u64::MAX);
+        after - before <= self.short || !has_time_in(&self.failures, before, after)
+    }
+}
+
+fn has_time_in(times: &[u64], from: u64, to: u64) -> bool {
+    times.get(times.partition_point(|time| *time < from)).is_some_and(|time| *time < to)
+}
