@@ -350,7 +350,7 @@ fn unknown(record: &Record<'_>) -> Explanation {
         }
         Some("service") => ("No verdict: too few operations succeeded", Some(MORE_LOAD)),
         Some(LIMITS) if Measurement::all(results).iter().all(|it| it.status != LimitStatus::Stalled) => {
-            ("No verdict: an outage may have exceeded its limit", None)
+            ("No verdict: a limit on availability may be broken", None)
         }
         Some(LIMITS) => (
             "No verdict: the harness was stalled while a limit was exceeded",
