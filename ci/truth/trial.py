@@ -20,7 +20,7 @@ CRASHES = frozenset({"server-crash", "no-restart"})
 NEVER_TRUE = frozenset({"assertion", "broken-invariant", "corrupt-answer", "several-primaries"})
 BAD_INPUT = 254
 # Stormglass refuses a time limit that has no room for the faults that it drew, and asks for a longer one.
-EXTRA_SECONDS = (0, 3, 6, 12, 24)
+EXTRA_SECONDS = (0, 3, 6, 12, 24, 48)
 RUN_SECONDS = 600
 TEARDOWN_SECONDS = 60
 
