@@ -76,6 +76,7 @@ fn describe(range: &RangeInclusive<Duration>) -> String {
 }
 
 /// Writes whole milliseconds in the largest unit that divides them.
+#[doc(hidden)]
 pub fn written(duration: Duration) -> String {
     let ms = duration.as_millis();
     let dividing = UNITS.into_iter().filter(|(_, length)| ms.is_multiple_of(u128::from(*length)));
