@@ -163,6 +163,9 @@ class RealStages(unittest.TestCase):
     def test_the_stages_of_a_test_binary_together_run_all_its_tests(self):
         selections = {}
         for command in (command for stage in self.stages.values() for command in stage["run"]):
+            # These repeat some tests on another engine.
+            if command.startswith("STORMGLASS_ENGINE="):
+                continue
             binary, _, arguments = command.partition(" -- ")
             if "cargo test" in binary and (words := set(shlex.split(arguments)) - {"--ignored"}):
                 skipped = {word.removeprefix("--skip=") for word in words if word.startswith("--skip=")}
@@ -181,6 +184,6 @@ class RealStages(unittest.TestCase):
             if found := re.search(r"-p (\w+) --test (\w+) -- (.*)", command):
                 files = CI.parent.glob(f"{found[1]}/tests/{found[2]}/**/*.rs")
                 sources = "".join(file.read_text() for file in files)
-                for word in set(found[3].replace("--skip=", "").split()) - {"--ignored"}:
+                for word in set(found[3].replace("--skip=", "").split()) - {"--ignored", "--include-ignored"}:
                     names = [f"mod {module};" for module in word.split("::")[:-1]] or [word]
                     self.assertTrue(all(name in sources for name in names), f"no test matches {word} in `{command}`")

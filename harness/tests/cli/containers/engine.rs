@@ -27,9 +27,11 @@ pub struct Engine {
     init: u32,
 }
 
-/// Returns the directory with `docker-compose`, or reports that the test is skipped.
+/// Returns the directory with the `docker-compose` of the selected engine, or reports that the test is skipped.
 pub fn compose_dir() -> Option<PathBuf> {
-    let found = version_dir("compose").map(|dir| dir.join("bin"));
+    let is_old = std::env::var("STORMGLASS_ENGINE").is_ok_and(|engine| engine == "docker-old");
+    let name = if is_old { "compose" } else { "compose-newest" };
+    let found = version_dir(name).map(|dir| dir.join("bin"));
     if found.is_none() {
         skip_missing("docker-compose");
     }
@@ -72,6 +74,7 @@ impl Engine {
         command.args(shlex::split(args).unwrap()).current_dir(self.dir.path()).stdin(Stdio::null());
         command.env("DOCKER_HOST", format!("unix://{run}/docker.sock"));
         command.env("DOCKER_CONFIG", format!("{run}/docker-client"));
+        command.env("PATH", format!("{run}/docker-client/bin:{}", std::env::var("PATH").unwrap()));
         command.env_remove("DOCKER_CONTEXT").env_remove("GITHUB_STEP_SUMMARY");
         command
     }
