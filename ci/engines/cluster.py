@@ -1,33 +1,32 @@
-"""Starts a Kubernetes cluster of one node: etcd, the control plane, a kubelet and containerd.
+"""Starts a Kubernetes cluster: etcd, the control plane, and a node with a kubelet and containerd.
 
-For applications it adds kube-proxy, CoreDNS, persistent volumes and a laptop. The test's own network namespace is the
-node's, so it has routes to pods and Services. Only pods resolve the cluster's names.
+For applications it adds a second node, kube-proxy, CoreDNS, persistent volumes and a laptop. The test's own network
+namespace is the first node's, so it has routes to pods and Services. Only pods resolve the cluster's names.
 """
 
 import json
 import secrets
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from engine import SCRATCH, run, start, wait_for
 from image import load_image
+from nodes import FIRST, SECOND, Node, running, schedule_on
 
 Object = dict[str, Any]
 
-# A node's address must be outside 127.0.0.0/8.
-NODE_ADDRESS = "10.2.0.1"
+NODE_ADDRESS = FIRST.address
 API_PORT = 6443
 SERVER = f"https://{NODE_ADDRESS}:{API_PORT}"
 CONTEXT = "test"
-PODS, SERVICES = "10.1.0.0/24", "10.0.0.0/24"
+SERVICES = "10.0.0.0/24"
 # Kubernetes gives the first address of SERVICES to the API server.
 API_SERVICE_ADDRESS = "10.0.0.1"
 DNS_ADDRESS, DOMAIN = "10.2.0.53", "cluster.local"
 STORAGE_CLASS = "standard"
 # A command with this prefix reaches the API server, and has no route to pods, Services or DNS.
 ON_LAPTOP = ("nsenter", "--net=/run/netns/laptop")
-# The API server reaches the kubelet by this name.
-NODE = "localhost"
 SANDBOX_IMAGE = "localhost/sandbox:test"
 AGENT_IMAGE = "localhost/stormglass-agent:test"
 KUBECONFIG = SCRATCH / ".kube/config"
@@ -36,21 +35,35 @@ CERTIFICATE, KEY = SCRATCH / "tls.crt", SCRATCH / "tls.key"
 
 
 def start_cluster(*, applications: bool = False) -> None:
-    """Returns when the node accepts pods. `kubectl` then acts as an administrator.
+    """Returns when the first node accepts pods. `kubectl` then acts as an administrator.
 
     `applications` needs iptables, and `kubernetes-addons` of ci/servers on the PATH.
     """
     run("ip", "address", "add", f"{NODE_ADDRESS}/32", "dev", "lo")
     start_control_plane()
-    start_containerd()
-    start_kubelet()
+    hide_machine_files()
+    running[FIRST] = ()
     if applications:
-        start_proxy()
+        add_second_node()
+    for node in running:
+        start_containerd(node)
+    load_image(SANDBOX_IMAGE, ["sleep", "infinity"], {})
+    for node in running:
+        start_kubelet(node)
+    if applications:
+        for node in running:
+            start_proxy(node)
         start_dns()
         add_volumes(60)
         add_laptop()
+    for node in running:
+        wait_for(f"the node {node.name}", partial(is_ready, node))
+    schedule_on(FIRST)
+
+
+def is_ready(node: Node) -> bool:
     ready = '--output=jsonpath={.spec.taints}{.status.conditions[?(@.type=="Ready")].status}'
-    wait_for("the node", lambda: run("kubectl", "get", "node", NODE, ready, code=None) == "True")
+    return run("kubectl", "get", "node", node.name, ready, code=None) == "True"
 
 
 def load_agent_image(program: Path, name: str = AGENT_IMAGE) -> None:
@@ -134,6 +147,7 @@ def start_control_plane() -> None:
         f"--tls-private-key-file={KEY}",
         f"--kubelet-client-certificate={CERTIFICATE}",
         f"--kubelet-client-key={KEY}",
+        "--kubelet-preferred-address-types=InternalIP",
         "--token-auth-file=tokens.csv",
         "--authorization-mode=RBAC",
         f"--service-account-key-file={KEY}",
@@ -155,30 +169,12 @@ def start_control_plane() -> None:
     )
 
 
-def start_containerd() -> None:
+def hide_machine_files() -> None:
     # containerd and the kubelet write to fixed paths in these directories.
     for fixed in ("/var/lib", "/var/log"):
         upper, work = Path(f"/run/upper{fixed}"), Path(f"/run/work{fixed}")
         run("mkdir", "-p", upper, work)
         run("mount", "-t", "overlay", "-o", f"lowerdir={fixed},upperdir={upper},workdir={work}", "overlay", fixed)
-    network = {"type": "ptp", "ipam": {"type": "host-local", "subnet": PODS, "routes": [{"dst": "0.0.0.0/0"}]}}
-    write_json(SCRATCH / "cni/pods.conflist", {"cniVersion": "0.4.0", "name": "pods", "plugins": [network]})
-    (SCRATCH / "containerd.toml").write_text(f"""
-        version = 2
-        root = "/run/images"
-        disabled_plugins = ["io.containerd.internal.v1.opt"]
-        [plugins."io.containerd.grpc.v1.cri"]
-        sandbox_image = "{SANDBOX_IMAGE}"
-        restrict_oom_score_adj = true
-        disable_apparmor = true
-        cni = {{ bin_dir = "/usr/lib/cni", conf_dir = "{SCRATCH}/cni" }}
-    """)
-    start("containerd", "containerd", "--config=containerd.toml")
-    wait_for("containerd", Path("/run/containerd/containerd.sock").exists)
-    load_image(SANDBOX_IMAGE, ["sleep", "infinity"], {})
-
-
-def start_kubelet() -> None:
     # The kubelet sets these for the whole machine, so it gets copies.
     for setting in (
         "vm/overcommit_memory",
@@ -191,10 +187,52 @@ def start_kubelet() -> None:
         original = Path("/proc/sys", setting)
         (SCRATCH / original.name).write_text(original.read_text())
         run("mount", "--bind", SCRATCH / original.name, original)
+
+
+def add_second_node() -> None:
+    """Creates the namespaces of SECOND, with a link to FIRST."""
+    gateway = "10.4.0.1"
+    holder = start("second-node", "unshare", "--net", "--mount", "sleep", "infinity")
+    wait_for("the second node", lambda: Path(f"/proc/{holder}/comm").read_text() == "sleep\n")
+    running[SECOND] = ("nsenter", f"--target={holder}", "--net", "--mount")
+    for fixed in ("/run", "/var/lib", "/var/log"):
+        run(*SECOND.command("mount", "-t", "tmpfs", "tmpfs", fixed))
+    for node, command in (
+        (FIRST, f"link add second up type veth peer name eth0 netns {holder}"),
+        (FIRST, f"address add {gateway}/24 dev second"),
+        (FIRST, f"route add {SECOND.pods} via {SECOND.address}"),
+        (SECOND, "link set lo up"),
+        (SECOND, "link set eth0 up"),
+        (SECOND, f"address add {SECOND.address}/24 dev eth0"),
+        (SECOND, f"route add default via {gateway}"),
+    ):
+        run(*node.command("ip", *command.split()))
+    Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
+
+
+def start_containerd(node: Node) -> None:
+    network = {"type": "ptp", "ipam": {"type": "host-local", "subnet": node.pods, "routes": [{"dst": "0.0.0.0/0"}]}}
+    write_json(node.folder / "cni/pods.conflist", {"cniVersion": "0.4.0", "name": "pods", "plugins": [network]})
+    config = node.folder / "containerd.toml"
+    config.write_text(f"""
+        version = 2
+        root = "/run/images"
+        disabled_plugins = ["io.containerd.internal.v1.opt"]
+        [plugins."io.containerd.grpc.v1.cri"]
+        sandbox_image = "{SANDBOX_IMAGE}"
+        restrict_oom_score_adj = true
+        disable_apparmor = true
+        cni = {{ bin_dir = "/usr/lib/cni", conf_dir = "{node.folder}/cni" }}
+    """)
+    start(f"containerd-{node.name}", *node.command("containerd", f"--config={config}"))
+    wait_for("containerd", lambda: run(*node.command("find", "/run/containerd", "-name", "containerd.sock"), code=None))
+
+
+def start_kubelet(node: Node) -> None:
     config = {
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
-        "address": "127.0.0.1",
+        "address": node.address,
         "authentication": {"x509": {"clientCAFile": str(CERTIFICATE)}},
         "authorization": {"mode": "AlwaysAllow"},
         "cgroupsPerQOS": False,
@@ -207,29 +245,29 @@ def start_kubelet() -> None:
         "makeIPTablesUtilChains": False,
         "oomScoreAdj": 0,
         "resolvConf": "/dev/null",
-        "volumePluginDir": str(SCRATCH / "flex"),
+        "volumePluginDir": str(node.folder / "flex"),
     }
     start(
-        "kubelet",
-        "kubelet",
-        f"--config={write_json(SCRATCH / 'kubelet.json', config)}",
+        f"kubelet-{node.name}",
+        *node.command("kubelet"),
+        f"--config={write_json(node.folder / 'kubelet.json', config)}",
         f"--kubeconfig={KUBECONFIG}",
-        f"--root-dir={SCRATCH}/kubelet",
-        f"--cert-dir={SCRATCH}/kubelet/pki",
-        f"--hostname-override={NODE}",
-        f"--node-ip={NODE_ADDRESS}",
+        f"--root-dir={node.folder}/kubelet",
+        f"--cert-dir={node.folder}/kubelet/pki",
+        f"--hostname-override={node.name}",
+        f"--node-ip={node.address}",
     )
 
 
-def start_proxy() -> None:
+def start_proxy(node: Node) -> None:
     # The kernel needs a route before kube-proxy's rules can translate an address. An empty bridge leads nowhere.
-    run("ip", "link", "add", "services", "up", "type", "bridge")
-    run("ip", "route", "add", SERVICES, "dev", "services", "src", NODE_ADDRESS)
+    run(*node.command("ip", "link", "add", "services", "up", "type", "bridge"))
+    run(*node.command("ip", "route", "add", SERVICES, "dev", "services", "src", node.address))
     start(
-        "kube-proxy",
-        "kube-proxy",
+        f"kube-proxy-{node.name}",
+        *node.command("kube-proxy"),
         f"--kubeconfig={KUBECONFIG}",
-        f"--hostname-override={NODE}",
+        f"--hostname-override={node.name}",
         "--proxy-mode=iptables",
         "--healthz-bind-address=127.0.0.1:10256",
         # The size of the connection table is a setting of the whole machine.
@@ -237,11 +275,11 @@ def start_proxy() -> None:
         "--oom-score-adj=0",
     )
     probe = ("get", "--raw=/readyz", f"--server=https://{API_SERVICE_ADDRESS}", "--request-timeout=1s")
-    wait_for("kube-proxy", lambda: run("kubectl", *probe, code=None) == "ok")
+    wait_for("kube-proxy", lambda: run(*node.command("kubectl", *probe), code=None) == "ok")
 
 
 def start_dns() -> None:
-    """Runs CoreDNS on the node, so it needs no image."""
+    """Runs CoreDNS on the first node, so it needs no image."""
     run("ip", "address", "add", f"{DNS_ADDRESS}/32", "dev", "lo")
     (SCRATCH / "Corefile").write_text(f"""
         {DOMAIN} in-addr.arpa {{

@@ -25,10 +25,11 @@ def run(*command: str | Path, stdin: str = "", code: int | None = 0, timeout: fl
     return done.stdout
 
 
-def start(name: str, *command: str | Path) -> None:
-    """Starts a server that runs until the namespace ends."""
+def start(name: str, *command: str | Path) -> int:
+    """Starts a server that runs until the namespace ends, and returns its pid."""
     with (SCRATCH / f"{name}.log").open("wb") as log:
         _servers[name] = subprocess.Popen(command, cwd=SCRATCH, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+    return _servers[name].pid
 
 
 def wait_for(what: str, condition: Callable[[], T | None], timeout: float = 300) -> T:

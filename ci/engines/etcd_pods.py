@@ -7,13 +7,14 @@ from typing import ClassVar
 
 from cluster import AGENT_IMAGE, ON_LAPTOP, Object, add_namespace, add_volumes
 from engine import REPOSITORY, run, wait_for
+from nodes import FIRST, node_of, schedule_on
 
 MEMBERS = ("etcd-0", "etcd-1", "etcd-2")
 MANIFESTS = REPOSITORY / "ci/engines/manifests"
 
 
 class Etcd:
-    """manifests/etcd.yaml in a new namespace."""
+    """manifests/etcd.yaml in a new namespace, on the first node."""
 
     earlier: ClassVar[list[str]] = []
 
@@ -23,6 +24,7 @@ class Etcd:
         self.namespace = f"test-{secrets.token_hex(4)}"
         add_namespace(self.namespace)
         self.earlier.append(self.namespace)
+        schedule_on(FIRST)
         add_volumes(len(MEMBERS))
         self.kubectl("apply", f"--filename={MANIFESTS}/etcd.yaml")
         self.wait_until_ready()
@@ -55,7 +57,9 @@ class Etcd:
 
     def crash(self, member: str) -> None:
         container = self.field(f"pod/{member}", ".status.containerStatuses[0].containerID")
-        run("ctr", "--namespace=k8s.io", "tasks", "kill", "--signal=SIGKILL", container.removeprefix("containerd://"))
+        node = node_of(self.namespace, member)
+        assert node, f"{member} has no node"
+        node.ctr("tasks", "kill", "--signal=SIGKILL", container.removeprefix("containerd://"))
 
     def request_sidecar(self, name: str, *flags: str, target: str | None = None) -> str:
         """Adds an ephemeral container with the agent's privileges to `etcd-0`. Returns the refusal, if any."""

@@ -5,18 +5,23 @@ import json
 import re
 import tarfile
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from engine import REPOSITORY, SCRATCH, run
+from nodes import running
 
 # Every Debian image has these.
 PACKAGES = ("coreutils", "dash", "findutils", "grep", "gzip", "sed", "tar")
-CONTAINERD = ("ctr", "--namespace=k8s.io", "images", "import")
+
+
+def import_on_nodes(archive: Path) -> None:
+    for node in running:
+        node.ctr("images", "import", archive)
 
 
 def load_image(
-    name: str, entrypoint: Sequence[str], files: Mapping[str, Path], importer: Sequence[str] = CONTAINERD
+    name: str, entrypoint: Sequence[str], files: Mapping[str, Path], importer: Callable[[Path], None] = import_on_nodes
 ) -> None:
     """Imports an image with basic tools, `files` (by their path in the image) and their shared libraries."""
     tools = re.findall(r"^(?:/usr)?/bin/.+", run("dpkg", "--listfiles", *PACKAGES), re.MULTILINE)
@@ -41,7 +46,7 @@ def load_image(
         manifest = [{"Config": "config.json", "RepoTags": [name], "Layers": ["layer.tar"]}]
         (folder / "manifest.json").write_text(json.dumps(manifest))
         run("tar", "-cf", folder / "image.tar", "-C", folder, "manifest.json", "config.json", "layer.tar")
-        run(*importer, folder / "image.tar")
+        importer(folder / "image.tar")
 
 
 def load_stand_ins(*images: str) -> None:
@@ -49,4 +54,4 @@ def load_stand_ins(*images: str) -> None:
     with tempfile.TemporaryDirectory(dir=SCRATCH) as folder:
         run(REPOSITORY / "ci/stand-ins", "--save", folder, *images)
         for archive in Path(folder).glob("*.tar"):
-            run(*CONTAINERD, archive)
+            import_on_nodes(archive)

@@ -7,6 +7,7 @@ from pathlib import Path
 from controller import on_node
 from engine import run
 from etcd_pods import Etcd
+from nodes import running
 
 DELAY_SECONDS = 0.4
 SKEW_SECONDS = 3600
@@ -26,11 +27,11 @@ SKEW = on_node("clock", "etcd-0") | {"clock": {"kind": "offset", "offset_ms": SK
 
 
 class Observer:
-    """Measures the faults of `etcd-0` from the node. No pod may restart meanwhile."""
+    """Measures the faults of `etcd-0` on either node. No pod may restart meanwhile."""
 
     def __init__(self, etcd: Etcd) -> None:
         pods = etcd.pods()
-        tasks = dict(line.split()[:2] for line in run("ctr", "--namespace=k8s.io", "tasks", "list").splitlines())
+        tasks = dict(line.split()[:2] for node in running for line in node.ctr("tasks", "list").splitlines())
         containers = [pod["status"]["containerStatuses"][0]["containerID"] for pod in pods]
         self.processes = [Path("/proc", tasks[name.removeprefix("containerd://")]) for name in containers]
         self.url = f"http://{pods[0]['status']['podIP']}:2379/version"

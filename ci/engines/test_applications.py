@@ -3,6 +3,7 @@
 import sys
 
 import test_pod_faults
+import test_pod_nodes
 import test_pod_safety
 import test_pod_shapes
 from cluster import ON_LAPTOP, add_namespace, load_agent_image, start_cluster
@@ -63,7 +64,7 @@ def main() -> int:
     start_cluster(applications=True)
     load_agent_image(PROGRAM)
     load_stand_ins("etcd=localhost/etcd:test", "redis=localhost/redis:test")
-    modules = (globals(), vars(test_pod_faults), vars(test_pod_safety), vars(test_pod_shapes))
+    modules = (globals(), vars(test_pod_faults), vars(test_pod_nodes), vars(test_pod_safety), vars(test_pod_shapes))
     named = [item for module in modules for name, item in module.items() if name.startswith("test_")]
     # The imported modules have such names too.
     tests = [item for item in named if callable(item)]

@@ -277,13 +277,17 @@ TESTS = (
 )
 
 
+def import_in_docker(archive: Path) -> None:
+    run("docker", "load", "--input", archive)
+
+
 def load_images(program: Path) -> None:
     files = {"/usr/local/bin/stormglass": program}
     for name, arguments in SUITES.items():
         suite = files[f"/suites/{name}.toml"] = SCRATCH / f"{name}.toml"
         suite.write_text(SUITE.format(arguments=arguments, runs=RUNS))
-    load_image(IMAGE, ["stormglass"], files, ("docker", "load", "--input"))
-    load_image("tools:test", ["sh"], {}, ("docker", "load", "--input"))
+    load_image(IMAGE, ["stormglass"], files, import_in_docker)
+    load_image("tools:test", ["sh"], {}, import_in_docker)
 
 
 def copy_script_and_job() -> None:
