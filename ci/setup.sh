@@ -47,6 +47,9 @@ grep -q '^12' /etc/debian_version || want docker docker-cli
 want iptables iptables
 want nft nftables
 want ip iproute2
+# The images of ci/stand-ins have these tools.
+want curl curl
+want openssl openssl
 # Only ci/nightly compiles the Go and Java clients and runs the examples for other test frameworks
 # and for TiKV's and etcd's Raft.
 if [ "${1:-}" = --languages ]; then
@@ -69,8 +72,6 @@ if [ "${1:-}" = --engines ]; then
     want runc runc
     want /usr/lib/cni/loopback containernetworking-plugins
     want iptables iptables
-    want openssl openssl
-    want curl curl
     want pgrep procps
 fi
 # Only ci/arm64/run needs these.
