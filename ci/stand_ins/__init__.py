@@ -7,7 +7,7 @@ stores     recipes for Redis, etcd, ZooKeeper and Consul
 databases  recipes for PostgreSQL, MySQL, MariaDB and MongoDB
 brokers    recipes for NATS and RabbitMQ
 proxies    recipes for nginx, HAProxy and PgBouncer
-runtimes   recipes for a shell, Python and musl
+runtimes   recipes for a shell, Python, Patroni and musl
 archives   the format of `docker save`
 cache      built and pulled images on the disk
 """

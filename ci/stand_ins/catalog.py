@@ -43,6 +43,7 @@ STAND_INS = {
     "mysql": StandIn(databases.mysql, "mysql:8", "mysql-8"),
     "nats": StandIn(brokers.nats, "nats:2.10-alpine"),
     "nginx": StandIn(proxies.nginx, "nginx:1", "nginx"),
+    "patroni": StandIn(runtimes.patroni, None),
     "pgbouncer": StandIn(proxies.pgbouncer, "edoburu/pgbouncer:latest", "pgbouncer"),
     "postgres": StandIn(databases.postgres, "postgres:15"),
     "python": StandIn(runtimes.python, None),

@@ -73,3 +73,7 @@ def openssl(layer: Layer) -> None:
     layer.programs("/usr/bin", ["openssl"])
     layer.file("/etc/ssl/openssl.cnf", Path("/etc/ssl/openssl.cnf"))
     layer.link("/usr/lib/ssl/openssl.cnf", "/etc/ssl/openssl.cnf")
+
+
+def time_zones(layer: Layer) -> None:
+    layer.tree(Path("/usr/share/zoneinfo"), without="posix/|right/|localtime")

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from .common import Settings, entrypoint, locales, openssl
+from .common import Settings, entrypoint, locales, openssl, time_zones
 from .layer import SERVER_USER, Layer
 from .machine import Failure, Package, installed
 
@@ -51,7 +51,7 @@ def postgres_programs(layer: Layer, package: Package) -> int:
     else:
         layer.tree_with_libraries(Path(home) / "lib", without="bitcode|llvmjit|pgxs")
         layer.tree(Path("/usr/share/postgresql") / major, without="man/")
-        layer.tree(Path("/usr/share/zoneinfo"), without="posix/|right/|localtime")
+        time_zones(layer)
     locales(layer)
     # initdb calls it to list the collations.
     layer.programs("/usr/bin", ["locale"])
@@ -125,6 +125,7 @@ def mongo(layer: Layer, package: Package) -> Settings:
     layer.script("/usr/bin/mongosh", "mongosh")
     layer.script("/etc/mongorc.js", "mongorc.js")
     openssl(layer)
+    time_zones(layer)
     layer.accounts(mongodb="/data/db")
     volumes = ["/data/db", "/data/configdb"]
     for path in volumes:

@@ -7,6 +7,7 @@ import tempfile
 from pathlib import Path
 
 from .common import Settings
+from .databases import postgres_programs
 from .layer import SCRIPTS, Layer
 from .machine import Failure, Package, run
 
@@ -42,6 +43,23 @@ def interpreter(layer: Layer, libraries: str, remedy: str) -> None:
 def python(layer: Layer, _package: Package) -> Settings:
     interpreter(layer, "psycopg2, redis", "ci/setup.sh")
     return Settings(["python3"], environment=["LANG=C.UTF-8"])
+
+
+def patroni(layer: Layer, package: Package) -> Settings:
+    """Patroni has no official image. This one takes the variables PATRONI_*, or the name of a file as its command."""
+    postgres_programs(layer, package)
+    modules = ", ".join(f"patroni.{name}" for name in ("__main__", "api", "ctl", "dcs.etcd3", "ha"))
+    interpreter(layer, f"psycopg2, {modules}", "ci/setup.sh --databases")
+    for name, module, function in (("patroni", "__main__", "main"), ("patronictl", "ctl", "ctl")):
+        # Patroni starts PostgreSQL in a process that imports this file again.
+        start = f"from patroni.{module} import {function}\nif __name__ == '__main__': {function}()"
+        layer.executable(f"/usr/local/bin/{name}", f"#!/usr/bin/python3\n{start}\n".encode())
+    # The library `cryptography` loads them when it is imported.
+    layer.tree(Path(f"/usr/lib/{platform.machine()}-linux-gnu/ossl-modules"))
+    layer.programs("/usr/bin", ["curl"])
+    home = "/var/lib/postgresql"
+    environment = ["LANG=C.UTF-8", f"PATRONI_POSTGRESQL_DATA_DIR={home}/data"]
+    return Settings([], ["patroni"], [5432, 8008], [home], environment, user="postgres")
 
 
 def musl(layer: Layer, package: Package) -> Settings:

@@ -18,8 +18,9 @@ PASSWORD = "it's s3cret"
 
 
 def docker(*arguments, check=True):
+    command = ["docker", *arguments]
     done = subprocess.run(
-        ["docker", *arguments], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=LIMIT_SECONDS
+        command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=LIMIT_SECONDS, check=False
     )
     if check and done.returncode != 0:
         raise AssertionError(f"docker {arguments}: {done.stdout}")
@@ -247,6 +248,38 @@ class Proxies(ImageTest):
         self.assertEqual(pooler.eventually("env", "PGPASSWORD=s3", *client), server.address())
         self.assertIn("authentication failed", pooler.refusal("env", "PGPASSWORD=wrong", *client))
         self.assertIn(pooler.stop(), (0, 1))
+
+
+class Runtimes(ImageTest):
+    def test_patroni_elects_a_primary(self):
+        urls = ["--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls=http://0.0.0.0:2379"]
+        store = self.start("etcd", "etcd", *urls)
+        config = f"""
+            scope: test
+            name: one
+            etcd3: {{ host: "{store.address()}:2379" }}
+            restapi: {{ listen: "0.0.0.0:8008", connect_address: "one:8008" }}
+            bootstrap: {{ dcs: {{ ttl: 120 }} }}
+            postgresql:
+              listen: 0.0.0.0:5432
+              connect_address: one:5432
+              authentication:
+                superuser: {{ username: postgres, password: s3 }}
+                replication: {{ username: copier, password: s3 }}
+        """
+        flags = [f"--network=container:{store.name}"]
+        server = self.start("patroni", "/etc/patroni.yml", files={"/etc/patroni.yml": config}, flags=flags)
+        server.eventually("curl", "--fail", "--silent", "http://127.0.0.1:8008/primary")
+        self.assertEqual(server.users("postgres"), {999})
+        self.assertEqual(server.stop(), 0)
+
+    def test_musl_has_no_other_c_library(self):
+        server = self.start("musl")
+        server.eventually("wget", "-qO-", "--post-data=", "http://127.0.0.1:8080/7")
+        self.assertEqual(server.output("wget", "-qO-", "http://127.0.0.1:8080/"), "[7]")
+        self.assertRegex(server.output("ls", "/lib"), r"^ld-musl-\w+\.so\.1$")
+        self.assertIn("/lib/ld-musl-", server.output("cat", "/proc/1/maps"))
+        self.assertEqual(server.stop(), 0)
 
 
 if __name__ == "__main__":
