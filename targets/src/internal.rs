@@ -12,8 +12,12 @@ pub use crate::types::{Availability, LatencyLimit};
 
 /// Targets whose servers Compose or Kubernetes starts.
 pub mod attached {
-    pub use crate::adapter::attachment::{Activity, Attachment, ServiceOutline, Unready};
-    pub use crate::file::attached::{Attached, Deployment, NamedService, attach, target_for};
+    pub use crate::adapter::attachment::{
+        Activity, Attachment, DeploymentSecrets, Inside, Invocation, ServiceOutline, Starting, Unready,
+    };
+    pub use crate::file::attached::{
+        Attached, Deployment, NamedService, SuggestedRun, attach, suggested_runs, target_for,
+    };
     pub use crate::io::route::{Routed, Router, install as install_router};
 
     /// Returns the Compose file that a target file names.

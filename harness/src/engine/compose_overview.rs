@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use machines::backend::attached::Project;
-use targets::internal::attached::{ServiceOutline, target_for};
+use targets::internal::attached::{ServiceOutline, SuggestedRun, suggested_runs};
 
 use super::flags::shell::quote;
 
@@ -23,7 +23,6 @@ pub(super) fn explain(file: &str) -> String {
 fn overview(file: &str, services: &[ServiceOutline]) -> String {
     let mut text = format!("{file} does not say which clients to use. Its services are:\n\n");
     let width = services.iter().map(|service| service.name.len()).max().unwrap_or_default();
-    let mut targets = Vec::new();
     for service in services {
         let count = match service.nodes.len() {
             0 => "runs once".to_owned(),
@@ -32,15 +31,15 @@ fn overview(file: &str, services: &[ServiceOutline]) -> String {
         };
         let image = if service.is_built { "built from source" } else { &service.image };
         let _ = writeln!(text, "  {:width$}  {count:13}  {image}", service.name);
-        let target = target_for(service).filter(|_| !service.nodes.is_empty());
-        targets.extend(target.filter(|target| !targets.contains(target)));
     }
     let file = quote(file);
-    if !targets.is_empty() {
+    let runs = suggested_runs(services);
+    if !runs.is_empty() {
         text.push_str("\nTest a server with a built-in client:\n\n");
     }
-    for target in targets {
-        let _ = writeln!(text, "  stormglass run {target} --compose {file}");
+    for SuggestedRun { target, services } in runs {
+        let flags = String::from_iter(services.iter().map(|name| format!(" --service {}", quote(name))));
+        let _ = writeln!(text, "  stormglass run {target} --compose {file}{flags}");
     }
     text + &format!(
         "\nOr write a target file for your application:\n\n  stormglass new NAME --compose {file}"

@@ -1,5 +1,6 @@
 //! Masks the secrets in the arguments of a run, wherever they are stored or shown, and those that its setup creates.
 
+pub(crate) mod deployed;
 pub(crate) mod given;
 
 use std::error::Error;
@@ -16,6 +17,7 @@ use targets::TargetOptions;
 use targets::adapter::Adapter;
 use targets::adapter::secrets::{Reference, Referred};
 use targets::endpoints::redact;
+use targets::internal::attached::DeploymentSecrets;
 use targets::internal::{holds_assertions, spellings};
 
 use crate::engine::compose_overview::is_compose_file;
@@ -24,6 +26,8 @@ use crate::engine::lookup::target_by_name;
 /// Larger than any spelling of a secret.
 const CHUNK_BYTES: usize = 1 << 20;
 const TELLING_BYTES: usize = 12;
+/// Enough for an ordinary word with the name before it.
+const NAMED_WORD_BYTES: usize = 256;
 /// A shorter value would also match ordinary text.
 pub(crate) const MIN_SECRET_BYTES: usize = 6;
 /// The fields of the nemesis's events that can quote a server.
@@ -31,7 +35,11 @@ const QUOTING_FIELDS: [&str; 8] = ["log_tail", "what", "status", "text", "reason
 
 /// Secrets in each spelling. A run removes them before its check, a report, a suite or a hunt reads its record.
 #[derive(Clone, Default)]
-pub(crate) struct Secrets(Vec<String>);
+pub(crate) struct Secrets {
+    spellings: Vec<String>,
+    /// The passwords of a deployment that are ordinary words. They are masked only where they stand as secrets.
+    words: Vec<String>,
+}
 
 impl Secrets {
     /// Returns those that the setup of a cluster has created. Only the process of the run knows them.
@@ -50,20 +58,30 @@ impl Secrets {
 
     /// Adds the secrets of `other`.
     pub(crate) fn and(mut self, other: Secrets) -> Self {
-        self.0.extend(other.0);
+        self.spellings.extend(other.spellings);
+        self.words.extend(other.words);
         self.sorted()
     }
 
     /// Puts the longest first, because one secret may contain another.
     fn sorted(mut self) -> Self {
-        self.0.sort_by(|one, other| (other.len(), other).cmp(&(one.len(), one)));
-        self.0.dedup();
+        self.spellings.sort_by(|one, other| (other.len(), other).cmp(&(one.len(), one)));
+        self.spellings.dedup();
         self
     }
 
     pub(crate) fn new(values: &[String]) -> Self {
         let long = values.iter().filter(|value| value.len() >= MIN_SECRET_BYTES);
-        Secrets(long.flat_map(|value| spellings(value)).collect()).sorted()
+        Secrets { spellings: long.flat_map(|value| spellings(value)).collect(), words: Vec::new() }.sorted()
+    }
+
+    pub(crate) fn of_deployment(secrets: &DeploymentSecrets) -> Self {
+        let distinct = Secrets::new(&Vec::from_iter(secrets.distinct.iter().cloned()));
+        Secrets { words: secrets.ordinary.iter().cloned().collect(), ..distinct }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.spellings.is_empty() && self.words.is_empty()
     }
 
     /// An error without a secret keeps its type.
@@ -74,7 +92,7 @@ impl Secrets {
     }
 
     pub(crate) fn mask(&self, text: &str) -> String {
-        self.starred(&self.0.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***")))
+        self.starred(&self.spellings.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***")))
     }
 
     /// Replaces each secret by as many stars, as in a masked file.
@@ -86,7 +104,7 @@ impl Secrets {
 
     /// Masks the texts that an event quotes. The values of clients stay, because the checkers judge them.
     pub(crate) fn mask_event(&self, event: &mut Event) {
-        if self.0.is_empty() {
+        if self.is_empty() {
             return;
         }
         if event.process.is_nemesis() {
@@ -119,7 +137,7 @@ impl Secrets {
     /// Names a file that may still have a secret.
     pub(crate) fn mask_record(&self, run: &Path, nodes: &[String]) -> io::Result<()> {
         let node_dirs = nodes.iter().map(|node| run.join(results::store::file::NODES).join(node));
-        let dirs = node_dirs.chain([run.to_owned()]).filter(|_| !self.0.is_empty());
+        let dirs = node_dirs.chain([run.to_owned()]).filter(|_| !self.is_empty());
         let mut result = Ok(());
         for entry in dirs.flat_map(fs::read_dir).flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
@@ -139,7 +157,7 @@ impl Secrets {
     /// # Errors
     /// Names a file that may still have a secret. The other files are masked nevertheless.
     pub(crate) fn mask_files(&self, dir: &Path) -> Result<(), String> {
-        if self.0.is_empty() {
+        if self.is_empty() {
             return Ok(());
         }
         let mut result = Ok(());
@@ -159,7 +177,8 @@ impl Secrets {
 
     fn mask_file(&self, path: &Path) -> io::Result<()> {
         let file = File::open(path)?;
-        let (length, overlap) = (file.metadata()?.len(), self.0.first().map_or(0, String::len));
+        let length = file.metadata()?.len();
+        let overlap = self.spellings.first().map_or(0, String::len).max(NAMED_WORD_BYTES);
         for from in (0..length).step_by(CHUNK_BYTES) {
             let mut bytes = vec![0; (length - from).min((CHUNK_BYTES + overlap) as u64) as usize];
             file.read_exact_at(&mut bytes, from)?;
@@ -171,7 +190,7 @@ impl Secrets {
             }
             if !found.is_empty() {
                 // The next chunk has the whole of a secret that begins in the overlap.
-                found.retain(|place| place.start < CHUNK_BYTES);
+                found.retain(|place| place.start < CHUNK_BYTES || place.end < bytes.len());
                 for place in found {
                     let must_stay_a_number = is_events && bytes[place.clone()].iter().all(u8::is_ascii_digit);
                     bytes[place].fill(if must_stay_a_number { b'1' } else { b'*' });
@@ -188,8 +207,8 @@ impl Secrets {
     /// Returns where the secrets or their starts are. Spellings share their start, so none is masked before all are found.
     fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
         let text = String::from_utf8_lossy(bytes);
-        let mut places = Vec::new();
-        for secret in self.0.iter().filter(|secret| text.contains(telling_start(secret))) {
+        let mut places = Vec::from_iter(self.words.iter().flat_map(|word| deployed::places_of(word, bytes)));
+        for secret in self.spellings.iter().filter(|secret| text.contains(telling_start(secret))) {
             let start = telling_start(secret).as_bytes();
             for at in (0..bytes.len()).filter(|at| bytes[*at] == start[0] && bytes[*at..].starts_with(start))
             {
@@ -311,6 +330,20 @@ mod tests {
         }
         let login = data_encoding::BASE64.encode(b"user:open-sesame");
         assert!(Secrets::new(&["open-sesame".to_owned()]).starred(&login).contains(&"*".repeat(14)));
+    }
+
+    #[test]
+    fn an_ordinary_word_is_masked_only_where_it_stands_as_a_secret() {
+        let secrets = DeploymentSecrets { ordinary: ["postgres".to_owned()].into(), ..Default::default() };
+        let masked = |text: &str| Secrets::of_deployment(&secrets).starred(text);
+        assert_eq!(
+            masked("postgres://postgres:postgres@db/postgres"),
+            "postgres://postgres:********@db/postgres"
+        );
+        assert_eq!(masked("USER=postgres PASSWORD=postgres"), "USER=postgres PASSWORD=********");
+        assert_eq!(masked(r#"{\"password\": \"postgres\"}"#), r#"{\"password\": \"********\"}"#);
+        let unchanged = r#"postgres: password authentication failed for user "postgres"; key postgresql"#;
+        assert_eq!(masked(unchanged), unchanged);
     }
 
     #[test]

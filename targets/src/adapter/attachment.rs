@@ -1,6 +1,8 @@
 //! Systems that Compose or Kubernetes starts. The harness learns only afterwards which of their nodes are servers.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -24,6 +26,18 @@ pub struct ServiceOutline {
     pub is_built: bool,
     /// The words of its command. They can hold secrets.
     pub command: Vec<String>,
+    /// The image on which the project builds its own, if that is known.
+    pub base_image: String,
+    /// Its other host names.
+    pub aliases: Vec<String>,
+    /// Its variables. They can hold secrets.
+    pub environment: BTreeMap<String, String>,
+    /// The words of its health check.
+    pub health_check: Vec<String>,
+    /// The small text files that the platform gives it, by their paths in the container.
+    pub files: BTreeMap<String, String>,
+    /// The values that the platform has for it as secrets.
+    pub secrets: Vec<String>,
     /// The ports that it declares.
     pub ports: Vec<u16>,
     /// The services without which it does not start.
@@ -49,6 +63,48 @@ pub struct Activity {
     pub peers: Vec<SocketAddr>,
     /// The command line of each process. They can hold secrets.
     pub commands: Vec<String>,
+    /// How many bytes its processes have written to files.
+    pub written: u64,
+}
+
+/// How a running container was started. It has secrets.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Invocation {
+    /// The variables of its processes.
+    pub environment: BTreeMap<String, String>,
+    /// The words of its command, and of those of its processes.
+    pub words: Vec<String>,
+}
+
+/// Reads the inside of running containers.
+#[async_trait]
+pub trait Inside: Send + Sync {
+    /// Returns as much as the platform and the agent of a node know.
+    async fn invocation(&self, node: &str) -> Invocation;
+
+    /// Returns a small text file, if an agent can read it.
+    async fn file(&self, node: &str, path: &str) -> Option<String>;
+}
+
+/// The nodes of a run at one moment of their start.
+pub struct Starting<'a> {
+    /// All nodes.
+    pub cluster: &'a [NodeAddress],
+    /// An entry for each node, which is `None` if its work is done.
+    pub activities: &'a [Option<Activity>],
+    /// For how long no node has made progress.
+    pub quiet: Duration,
+    /// Their settings.
+    pub inside: &'a dyn Inside,
+}
+
+/// The secrets in the settings of a deployment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DeploymentSecrets {
+    /// Those that appear in a text only as secrets.
+    pub distinct: BTreeSet<String>,
+    /// Those that are also common words or names of the deployment, such as `postgres`.
+    pub ordinary: BTreeSet<String>,
 }
 
 impl Activity {
@@ -63,6 +119,25 @@ impl Activity {
                 _ => false,
             }
         })
+    }
+
+    /// Returns whether the start script of an image still runs. It may use a temporary server, and stop that again.
+    pub(crate) fn is_initializing(&self) -> bool {
+        self.commands.iter().any(|command| {
+            let mut names = command.split_whitespace().map(|word| word.rsplit('/').next().unwrap_or(word));
+            let is_shell =
+                names.next().is_some_and(|program| ["sh", "bash", "ash", "dash"].contains(&program));
+            let script = names.find(|word| !word.starts_with('-')).unwrap_or_default();
+            is_shell && (script.contains("entrypoint") || script == "setup.sh")
+        })
+    }
+
+    /// Returns the longest time for which a script sleeps.
+    pub(crate) fn sleep(&self) -> Duration {
+        let seconds = |command: &String| {
+            command.rsplit('/').next()?.strip_prefix("sleep ")?.trim_end_matches('s').parse().ok()
+        };
+        Duration::from_secs(self.commands.iter().filter_map(seconds).max().unwrap_or(0))
     }
 }
 
@@ -79,23 +154,25 @@ pub enum Unready {
     NotYet(String),
     /// Waiting would not help.
     Never(String),
+    /// The servers run, but the user must give other options or services. The text has the remedy.
+    Refused(String),
 }
 
 /// A system whose nodes a platform has started.
 #[async_trait]
 pub trait Attachment: Send + Sync {
-    /// Decides which nodes serve clients, and contacts them. `activities` has an entry for each node of `cluster`,
-    /// which is `None` if the node's work is done. Returns warnings.
+    /// Decides which nodes serve clients, and contacts them. Returns warnings.
     ///
     /// # Errors
     /// Fails if the servers cannot be used. The harness asks again after [`Unready::NotYet`].
     async fn find_servers(
         &self,
-        cluster: &[NodeAddress],
-        activities: &[Option<Activity>],
-        waited: Duration,
+        start: &Starting<'_>,
         options: &TargetOptions,
     ) -> Result<Vec<String>, Unready>;
+
+    /// Returns the secrets that are known so far. Running containers show more than their outline.
+    fn secrets(&self) -> Arc<DeploymentSecrets>;
 
     /// Returns the setup steps that were still at work when the servers were found.
     fn unfinished_steps(&self) -> &[String];

@@ -8,14 +8,15 @@ use std::time::Duration;
 use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use checkers::Value;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use workloads::Capability;
 
 use super::definite::CONSUL;
-use super::driver::{ANY_OR_PRIMARY, Driver, one_of};
+use super::driver::{ANY_OR_PRIMARY, Driver, Security, one_of};
 use super::error::ClientError;
 use super::lock_service::LockService;
 use super::protocol::{Connection, Protocol};
+use super::standing::{Part, Rebuff, Standing};
 use super::store::{Request, from_text, plain, to_text};
 use super::web::{HttpRequest, WebConnection};
 use crate::types::{NodeStatus, ServerInfo};
@@ -29,11 +30,13 @@ pub(crate) const DRIVER: Driver = Driver {
         Capability::NamedLocks,
         Capability::ReplicaReads,
     ],
-    fields: &["consistency", "session_seconds"],
+    fields: &["token", "consistency", "session_seconds"],
     check_field: |name, value| match (name, value.parse()) {
         ("consistency", _) => one_of(value, &["consistent", "default", "stale"]),
-        (_, Ok(1..=86_400_u32)) => Ok(()),
-        _ => Err(format!("`{value}` is not a number of seconds from 1 to 86400")),
+        ("session_seconds", Ok(0 | 86_401_u32..) | Err(_)) => {
+            Err(format!("`{value}` is not a number of seconds from 1 to 86400"))
+        }
+        _ => Ok(()),
     },
     setup_fields: None,
     read_modes: ANY_OR_PRIMARY,
@@ -48,27 +51,41 @@ pub(crate) const DRIVER: Driver = Driver {
         };
         let seconds = settings.get("session_seconds").and_then(|text| text.parse().ok());
         let session_ttl = seconds.map_or(MIN_SESSION_TTL, Duration::from_secs);
-        Arc::new(Consul { query, leader_only: settings.reads == "primary", session_ttl })
+        Arc::new(Consul {
+            query,
+            leader_only: settings.reads == "primary",
+            session_ttl,
+            token: settings.get("token"),
+            security: settings.security(),
+            run_name: settings.run_name(),
+        })
     },
 };
 
-const REGISTERS: &str = "/v1/kv/stormglass/register/";
-const SET: &str = "/v1/kv/stormglass/set/";
+const FORBIDDEN: u16 = 403;
 /// The default of the servers' `session_ttl_min`.
 const MIN_SESSION_TTL: Duration = Duration::from_secs(10);
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct Consul {
     /// The query parameter that selects the consistency mode.
     query: &'static str,
     leader_only: bool,
     session_ttl: Duration,
+    token: Option<String>,
+    security: Security,
+    run_name: String,
 }
 
 impl Consul {
     async fn dial(&self, address: &str) -> Result<ConsulConnection, ClientError> {
+        let mut web = WebConnection::connect(address, self.security.tls()?).await?;
+        let bearer = self.token.as_ref().map(|token| format!("Bearer {token}").parse());
+        web.authorization = bearer.transpose().map_err(ClientError::unsent)?;
         Ok(ConsulConnection {
-            web: WebConnection::connect(address, None).await?,
+            web,
+            keys: format!("/v1/kv/{}", self.run_name),
+            node: format!("{}-clients", self.run_name),
             query: self.query,
             has_written: false,
         })
@@ -95,6 +112,34 @@ impl Protocol for Consul {
         Ok(NodeStatus { primary, term: number("term"), leader: None, applied: number("applied_index") })
     }
 
+    async fn standing(&self, address: &str) -> Result<Standing, Rebuff> {
+        let mut connection = self.dial(address).await?;
+        let response = connection.web.fetch(&HttpRequest::get("/v1/agent/self")).await?;
+        if response.status == FORBIDDEN {
+            return Err(Rebuff::Login(response.body.trim().to_owned()));
+        }
+        let agent: Json = serde_json::from_str(&response.body).map_err(ClientError::unsent)?;
+        match agent["Stats"]["consul"]["leader_addr"].as_str() {
+            Some("") => Err(Rebuff::Starting("the server knows no leader".to_owned())),
+            // Each server in development mode leads its own cluster at a loopback address.
+            Some(leader) if leader.starts_with("127.") => Ok(Standing::in_system(address, Part::Writable)),
+            Some(leader) => Ok(Standing::in_system(leader, Part::Writable)),
+            None => Ok(Standing { system: None, part: Part::Bystander }),
+        }
+    }
+
+    async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
+        let mut connection = self.dial(address).await?;
+        let node = connection.node.clone();
+        // Only locks register it, and a token for keys alone may not remove it.
+        if !connection.ask(&HttpRequest::get(&format!("/v1/catalog/node/{node}"))).await?.is_null() {
+            connection.send("/v1/catalog/deregister".to_owned(), json!({"Node": node}).to_string()).await?;
+        }
+        let path = format!("{}/?recurse", connection.keys);
+        connection.ask(&HttpRequest { method: "DELETE".to_owned(), path, ..HttpRequest::default() }).await?;
+        Ok(true)
+    }
+
     async fn describe(&self, address: &str) -> Option<ServerInfo> {
         let agent = self.dial(address).await.ok()?.ask(&HttpRequest::get("/v1/agent/self")).await.ok()?;
         let server = ServerInfo::new("Consul").with_version(agent["Config"]["Version"].as_str()?);
@@ -102,12 +147,12 @@ impl Protocol for Consul {
     }
 
     fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
-        Some(Arc::new(Consul { query: "stale", leader_only: false, ..*self }))
+        Some(Arc::new(Consul { query: "stale", leader_only: false, ..self.clone() }))
     }
 
     /// A lock is safe only with consistent reads, whatever the mode of the registers.
     fn lock(&self, address: &str, name: &str) -> Option<Box<dyn LockService>> {
-        Some(Box::new(lock::ConsulLock::new(Consul { query: "consistent", ..*self }, address, name)))
+        Some(Box::new(lock::ConsulLock::new(Consul { query: "consistent", ..self.clone() }, address, name)))
     }
 }
 
@@ -123,6 +168,11 @@ struct Entry {
 
 struct ConsulConnection {
     web: WebConnection,
+    /// The path below which the keys are.
+    keys: String,
+    /// The catalog entry that owns the sessions. A server's own entry would end them before their TTL when the server
+    /// fails or leaves, and no client could rely on its lease.
+    node: String,
     query: &'static str,
     has_written: bool,
 }
@@ -147,7 +197,7 @@ impl ConsulConnection {
 
     /// Returns a register's value and the index of its last change.
     async fn read(&mut self, key: &str) -> Result<(Value, u64), ClientError> {
-        let entry = self.entry(&format!("{REGISTERS}{}", plain(key)?)).await?;
+        let entry = self.entry(&format!("{}/register/{}", self.keys, plain(key)?)).await?;
         Ok((entry.value, entry.index))
     }
 
@@ -184,18 +234,21 @@ impl Connection for ConsulConnection {
         self.has_written = false;
         match request {
             Request::Read { key } => Ok(self.read(key).await?.0),
-            Request::Write { key, value } => self.put(format!("{REGISTERS}{}", plain(key)?), value).await,
+            Request::Write { key, value } => {
+                self.put(format!("{}/register/{}", self.keys, plain(key)?), value).await
+            }
             Request::CompareAndSet { key, from, to } => match self.read(key).await? {
                 (found, index) if found == *from => {
-                    self.put(format!("{REGISTERS}{key}?cas={index}"), to).await
+                    self.put(format!("{}/register/{key}?cas={index}", self.keys), to).await
                 }
                 _ => Err(ClientError::cas_mismatch()),
             },
             Request::Add { element } => {
-                self.put(format!("{SET}{}", plain(&to_text(element))?), element).await
+                self.put(format!("{}/set/{}", self.keys, plain(&to_text(element))?), element).await
             }
             Request::Elements => {
-                let keys = self.ask(&HttpRequest::get(&format!("{SET}?keys&{}", self.query))).await?;
+                let keys =
+                    self.ask(&HttpRequest::get(&format!("{}/set/?keys&{}", self.keys, self.query))).await?;
                 let keys = keys.as_array().into_iter().flatten();
                 Ok(Value::list(keys.filter_map(|key| key.as_str()?.rsplit('/').next()).map(from_text)))
             }

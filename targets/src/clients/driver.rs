@@ -1,15 +1,27 @@
 //! The description of a built-in protocol: its name, its settings and what it supports.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 use workloads::Capability;
 
+use super::error::ClientError;
 use super::protocol::Protocol;
+use super::stream::TlsConfig;
 use crate::types::Kind;
 
 /// The read modes of a protocol whose only choice is which node to read from.
 pub(crate) const ANY_OR_PRIMARY: [&str; 2] = ["any", "primary"];
+
+/// The name that the tables, streams and queues of clients have or begin with, unless [`RUN_NAME`] is set.
+pub(super) const USUAL_NAME: &str = "stormglass";
+/// The setting with a name that only one run uses. Only the clients of containers have it, and those below.
+pub(crate) const RUN_NAME: &str = "run_name";
+/// The setting that is present if a pooler may give each transaction another connection.
+pub(crate) const POOLED: &str = "pooled";
+/// The settings for TLS, which have the names of their options.
+pub(crate) const TLS_FIELDS: [&str; 4] = ["tls", "tls-ca", "tls-cert", "tls-key"];
 
 /// A built-in protocol.
 #[derive(Debug)]
@@ -57,6 +69,29 @@ pub(crate) struct Settings {
 impl Settings {
     pub(crate) fn get(&self, field: &str) -> Option<String> {
         self.fields.get(field).cloned()
+    }
+
+    pub(super) fn run_name(&self) -> String {
+        self.get(RUN_NAME).unwrap_or_else(|| USUAL_NAME.to_owned())
+    }
+
+    pub(crate) fn security(&self) -> Security {
+        let [tls, authorities, certificate, key] = TLS_FIELDS.map(|field| self.fields.get(field));
+        if tls.is_none_or(|tls| tls != "true") {
+            return Security::default();
+        }
+        let identity = certificate.map(Path::new).zip(key.map(Path::new));
+        Security(Some(TlsConfig::new(authorities.map(Path::new), identity)))
+    }
+}
+
+/// The TLS settings of a client, or why its files are unusable. The default is plain text.
+#[derive(Clone, Default)]
+pub(crate) struct Security(Option<Result<TlsConfig, String>>);
+
+impl Security {
+    pub(crate) fn tls(&self) -> Result<Option<&TlsConfig>, ClientError> {
+        self.0.as_ref().map(Result::as_ref).transpose().map_err(ClientError::unsent)
     }
 }
 

@@ -10,6 +10,7 @@
 //! | [`definite`] | which errors prove that a request had no effect |
 //! | [`backoff`] | the limit on requests to a server that refuses them |
 //! | `describe` | the product and version of a server |
+//! | `standing` | the first contact with a server that a platform has started |
 //! | `driver` | what a protocol declares about itself |
 //! | `lock_service`, `locks` | the trait that a lock implements, and the client for all locks |
 //! | [`store_client`] | a workload client on top of any protocol |
@@ -32,7 +33,7 @@ mod interactive;
 pub(crate) mod lock_service;
 pub(crate) mod locks;
 mod mongodb;
-mod mysql;
+pub(crate) mod mysql;
 pub(crate) mod nats;
 pub mod postgres;
 pub(crate) mod protocol;
@@ -42,6 +43,7 @@ pub mod request_number;
 pub(crate) mod resp;
 pub(crate) mod socket;
 mod sql;
+pub(crate) mod standing;
 pub mod store;
 pub mod store_client;
 pub mod stream;

@@ -1,5 +1,6 @@
-//! A client for a MongoDB replica set without authentication.
+//! A client for MongoDB: a single server, a replica set, or the routers of a sharded cluster.
 
+mod login;
 mod session;
 mod wire;
 
@@ -9,13 +10,15 @@ use async_trait::async_trait;
 use bson::{Bson, Document, doc};
 use workloads::{Capability, Op};
 
-use super::driver::{Driver, one_of};
+use super::driver::{Driver, RUN_NAME, Security, one_of};
 use super::error::ClientError;
 use super::interactive::{self, Interactive, Session};
 use super::protocol::{Connection, Protocol};
 use super::socket::{self, Socket};
+use super::standing::{Part, Rebuff, Standing};
 use crate::types::{NodeStatus, ServerInfo};
-use session::MongoSession;
+use login::Login;
+use session::{MongoSession, Place};
 use wire::{checked, exchange, number};
 
 pub(crate) const DRIVER: Driver = Driver {
@@ -30,9 +33,18 @@ pub(crate) const DRIVER: Driver = Driver {
         Capability::Accounts,
         Capability::ReplicaReads,
     ],
-    fields: &["write_concern", "read_concern", "members", "election_timeout_ms"],
+    fields: &[
+        "user",
+        "password",
+        "auth_database",
+        "database",
+        "write_concern",
+        "read_concern",
+        "members",
+        "election_timeout_ms",
+    ],
     check_field,
-    setup_fields: Some(&["members", "election_timeout_ms"]),
+    setup_fields: Some(&["database", "members", "election_timeout_ms"]),
     read_modes: ["primary", "any"],
     reports_primary: true,
     endpoints: None,
@@ -40,6 +52,12 @@ pub(crate) const DRIVER: Driver = Driver {
     build: |settings| {
         let write = settings.get("write_concern").and_then(|text| text.parse().ok());
         Arc::new(MongoDb {
+            login: Login::of(settings),
+            security: settings.security(),
+            place: Place {
+                database: settings.get("database").unwrap_or_else(|| settings.run_name()),
+                prefix: settings.get(RUN_NAME).map(|name| format!("{name}_")).unwrap_or_default(),
+            },
             concerns: Concerns {
                 write: write.map_or_else(|| "majority".into(), Bson::Int32),
                 read: settings.get("read_concern").unwrap_or_else(|| "linearizable".to_owned()),
@@ -51,6 +69,7 @@ pub(crate) const DRIVER: Driver = Driver {
     },
 };
 
+const UNAUTHORIZED: i64 = 13;
 const ALREADY_INITIALIZED: i64 = 23;
 
 fn check_field(name: &str, value: &str) -> Result<(), String> {
@@ -91,7 +110,11 @@ impl Concerns {
     }
 }
 
+#[derive(Clone)]
 struct MongoDb {
+    login: Option<Login>,
+    security: Security,
+    place: Place,
     concerns: Concerns,
     /// The addresses with which to initiate the replica set, separated by commas.
     members: Option<String>,
@@ -103,6 +126,28 @@ async fn admin(socket: &mut Socket, command: &str) -> Result<Document, ClientErr
 }
 
 impl MongoDb {
+    /// Any client may ask for the role of a server.
+    async fn reach(&self, address: &str) -> Result<Socket, Rebuff> {
+        socket::reach(address, self.security.tls()?).await
+    }
+
+    async fn log_in(&self, socket: &mut Socket) -> Result<(), Rebuff> {
+        match &self.login {
+            Some(login) => login.perform(socket).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn dial(&self, address: &str) -> Result<Socket, Rebuff> {
+        let mut socket = self.reach(address).await?;
+        self.log_in(&mut socket).await?;
+        Ok(socket)
+    }
+
+    fn session(&self, socket: Socket) -> MongoSession {
+        MongoSession::new(socket, self.concerns.clone(), self.place.clone())
+    }
+
     async fn initiate(&self, socket: &mut Socket, members: &str) -> Result<(), ClientError> {
         let options = admin(socket, "getCmdLineOpts").await?;
         let replication =
@@ -139,27 +184,63 @@ async fn role(socket: &mut Socket) -> Result<&'static str, ClientError> {
 #[async_trait]
 impl Protocol for MongoDb {
     async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
-        let mut socket = socket::connect(address, None).await?;
+        let mut socket = self.dial(address).await?;
         // The kernel accepts connections for a paused server. A write sent there would be indeterminate.
         role(&mut socket).await.map_err(ClientError::unsent)?;
-        Ok(Interactive::boxed(MongoSession::new(socket, self.concerns.clone())))
+        Ok(Interactive::boxed(self.session(socket)))
     }
 
     async fn prepare(&self, address: &str) -> Result<(), ClientError> {
-        let mut socket = socket::connect(address, None).await?;
+        let mut socket = self.dial(address).await?;
         if let Some(members) = &self.members {
             self.initiate(&mut socket, members).await?;
         }
-        MongoSession::new(socket, self.concerns.clone()).create_tables().await
+        self.session(socket).create_tables().await
     }
 
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
-        let primary = role(&mut socket::connect(address, None).await?).await? == "primary";
+        let primary = role(&mut self.reach(address).await?).await? == "primary";
         Ok(NodeStatus { primary, term: None, leader: None, applied: None })
     }
 
+    async fn standing(&self, address: &str) -> Result<Standing, Rebuff> {
+        let mut socket = self.reach(address).await?;
+        let hello = admin(&mut socket, "isMaster").await?;
+        let is = |field| hello.get_bool(field).unwrap_or_default();
+        let standing = match hello.get_str("setName") {
+            // An arbiter has no users.
+            Ok(set) if is("arbiterOnly") => return Ok(Standing::in_system(set, Part::Bystander)),
+            Ok(set) if is("ismaster") => Standing::in_system(set, Part::Writable),
+            Ok(set) if is("secondary") => Standing::in_system(set, Part::Replica),
+            Ok(_) => return Err(Rebuff::Starting("the member is neither primary nor secondary".to_owned())),
+            Err(_) if is("isreplicaset") => Standing { system: None, part: Part::Uninitiated },
+            Err(_) if hello.get_str("msg").is_ok_and(|it| it == "isdbgrid") => {
+                Standing { system: None, part: Part::Writable }
+            }
+            Err(_) => Standing::in_system(address, Part::Standalone),
+        };
+        self.log_in(&mut socket).await?;
+        let listing = doc! {"listCollections": 1, "nameOnly": true, "$readPreference": {"mode": "nearest"}};
+        let answer = exchange(&mut socket, &self.place.database, listing).await?;
+        if number(&answer, "code") != Some(UNAUTHORIZED) {
+            return Ok(standing);
+        }
+        Err(match self.login {
+            Some(_) => Rebuff::Rights(format!("the user may not use the database `{}`", self.place.database)),
+            None => Rebuff::Login("the server requires a login".to_owned()),
+        })
+    }
+
+    async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
+        let mut socket = self.dial(address).await?;
+        if role(&mut socket).await? != "primary" {
+            return Ok(false);
+        }
+        self.session(socket).drop_collections().await.map(|()| true)
+    }
+
     async fn describe(&self, address: &str) -> Option<ServerInfo> {
-        let mut socket = socket::connect(address, None).await.ok()?;
+        let mut socket = self.dial(address).await.ok()?;
         let build = admin(&mut socket, "buildInfo").await.ok()?;
         let server = ServerInfo::new("MongoDB").with_version(build.get_str("version").ok()?);
         Some(ServerInfo { role: role(&mut socket).await.ok().map(str::to_owned), ..server })
@@ -167,7 +248,7 @@ impl Protocol for MongoDb {
 
     fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
         let concerns = Concerns { read: "local".to_owned(), any_member: true, ..self.concerns.clone() };
-        Some(Arc::new(MongoDb { concerns, members: None, election_timeout_ms: None }))
+        Some(Arc::new(MongoDb { concerns, ..self.clone() }))
     }
 
     fn supports_custom(&self, op: &Op) -> bool {

@@ -9,11 +9,12 @@ use workloads::{Capability, Op};
 
 use super::address::host_and_port;
 use super::definite::MYSQL;
-use super::driver::{ANY_OR_PRIMARY, Driver};
+use super::driver::{ANY_OR_PRIMARY, Driver, Settings};
 use super::error::ClientError;
 use super::interactive::{self, Interactive};
 use super::protocol::{Connection, Protocol};
 use super::sql::{self, Dialect, Sql, SqlError, SqlSession};
+use super::standing::{Part, Rebuff, Standing};
 use crate::types::{NodeStatus, ServerInfo};
 
 pub(crate) const DRIVER: Driver = Driver {
@@ -36,15 +37,28 @@ pub(crate) const DRIVER: Driver = Driver {
     reports_primary: false,
     endpoints: None,
     etcd_membership: false,
-    build: |settings| {
-        Arc::new(MySql {
-            user: settings.get("user").unwrap_or_else(|| "root".to_owned()),
-            password: settings.get("password"),
-            database: settings.get("database").unwrap_or_else(|| "stormglass".to_owned()),
-            level: sql::level(settings.get("isolation")),
-        })
-    },
+    build: |settings| Arc::new(MySql::of(settings)),
 };
+
+/// The same for servers that may be a source and its replicas.
+pub(crate) const WITH_ROLES: Driver = Driver {
+    reports_primary: true,
+    build: |settings| {
+        let roles = if settings.reads == "primary" { Roles::Followed } else { Roles::Reported };
+        Arc::new(MySql { roles, ..MySql::of(settings) })
+    },
+    ..DRIVER
+};
+
+/// A forbidden database, a wrong password, a forbidden host, a login only for the socket, and plain text.
+const LOGIN_ERRORS: [u16; 5] = [1044, 1045, 1130, 1698, 3159];
+/// MySQL 8.4 has only the first, and versions before 8.0.22 only the second.
+const REPLICA_STATUS: [&str; 2] = ["SHOW REPLICA STATUS", "SHOW SLAVE STATUS"];
+/// The ids of a Galera cluster and of a replication group.
+const GROUP_IDS: [&str; 2] =
+    ["SHOW STATUS LIKE 'wsrep_cluster_state_uuid'", "SHOW VARIABLES LIKE 'group_replication_group_name'"];
+const OWN_TABLES: &str = "SELECT table_name FROM information_schema.tables \
+                          WHERE table_schema = DATABASE() AND LOCATE(?, table_name) = 1";
 
 const NO_SUCH_DATABASE: u16 = 1049;
 const NO_SUCH_TABLE: u16 = 1146;
@@ -85,10 +99,53 @@ struct MySql {
     database: String,
     /// The isolation level in SQL, or `None` for the server's default.
     level: Option<String>,
+    run_name: String,
+    roles: Roles,
+}
+
+/// What a client makes of the difference between a source and a replica.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Roles {
+    Ignored,
+    /// A server that is not read-only counts as primary.
+    Reported,
+    /// A primary also copies no other server, and clients use only that one.
+    Followed,
 }
 
 impl MySql {
-    async fn dial(&self, address: &str) -> Result<Conn, ClientError> {
+    fn of(settings: &Settings) -> Self {
+        MySql {
+            user: settings.get("user").unwrap_or_else(|| "root".to_owned()),
+            password: settings.get("password"),
+            database: settings.get("database").unwrap_or_else(|| settings.run_name()),
+            level: sql::level(settings.get("isolation")),
+            run_name: settings.run_name(),
+            roles: Roles::Ignored,
+        }
+    }
+
+    fn quoted_database(&self) -> String {
+        quoted(&self.database)
+    }
+
+    async fn is_primary(&self, connection: &mut Conn) -> Result<bool, ClientError> {
+        let read_only =
+            connection.query_first("SHOW VARIABLES LIKE 'read_only'").await.map_err(client_error)?;
+        if read_only.and_then(|row| text(row, 1)).is_some_and(|value| value != "OFF") {
+            return Ok(false);
+        }
+        for statement in REPLICA_STATUS.into_iter().filter(|_| self.roles == Roles::Followed) {
+            match connection.query::<Row, _>(statement).await {
+                Ok(sources) => return Ok(sources.iter().all(is_own_group)),
+                Err(Error::Server(_)) => {}
+                Err(error) => return Err(client_error(error)),
+            }
+        }
+        Ok(true)
+    }
+
+    async fn dial(&self, address: &str) -> Result<Conn, Rebuff> {
         let address = super::socket::address_for_driver(address).await?;
         let (host, port) = host_and_port(&address)?;
         let options = OptsBuilder::default()
@@ -100,12 +157,17 @@ impl MySql {
             .prefer_socket(false)
             // A compare-and-set that writes the same value has still succeeded.
             .client_found_rows(true);
-        Conn::new(options).await.map_err(|error| ClientError::unsent(client_error(error)))
+        Conn::new(options).await.map_err(rebuff)
     }
 
     async fn open(&self, address: &str) -> Result<MySqlConnection, ClientError> {
         let mut connection = self.dial(address).await?;
-        let database = format!("`{}`", self.database.replace('`', "``"));
+        if self.roles == Roles::Followed
+            && !self.is_primary(&mut connection).await.map_err(ClientError::unsent)?
+        {
+            return Err(ClientError::unsent("the server is a replica"));
+        }
+        let database = self.quoted_database();
         let mut used = connection.query_drop(format!("USE {database}")).await;
         if code(used.as_ref().err()) == Some(NO_SUCH_DATABASE) {
             used = connection
@@ -117,8 +179,42 @@ impl MySql {
         }
         used.map_err(|error| ClientError::unsent(client_error(error)))?;
         let is_galera = galera_state(&mut connection).await.map_err(ClientError::unsent)?.is_some();
-        Ok(MySqlConnection { connection, is_galera })
+        if is_galera && self.roles == Roles::Followed {
+            // Every member is a primary, and would otherwise answer before it has applied the others' writes.
+            let set = connection.query_drop("SET SESSION wsrep_sync_wait = 1").await;
+            set.map_err(|error| ClientError::unsent(client_error(error)))?;
+        }
+        Ok(MySqlConnection { connection, is_galera, run_name: self.run_name.clone() })
     }
+}
+
+/// Returns whether a source is the channel through which a member of a replication group has joined it.
+fn is_own_group(source: &Row) -> bool {
+    let channel = source.get_opt::<String, _>("Channel_Name").and_then(Result::ok);
+    channel.is_some_and(|channel| channel.starts_with("group_replication"))
+}
+
+fn quoted(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
+/// Fails at a Galera member that is not up to date.
+async fn check_synced(connection: &mut Conn) -> Result<(), ClientError> {
+    match galera_state(connection).await? {
+        Some(state) if state != "Synced" => Err(ClientError::unsent(format!("the member is {state}"))),
+        _ => Ok(()),
+    }
+}
+
+async fn group_id(connection: &mut Conn) -> Result<Option<String>, ClientError> {
+    for statement in GROUP_IDS {
+        let row = connection.query_first(statement).await.map_err(client_error)?;
+        // MariaDB without Galera reports an empty id.
+        if let Some(id) = row.and_then(|row| text(row, 1)).filter(|id| !id.is_empty()) {
+            return Ok(Some(id));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns a Galera member's state, or `None` for another server.
@@ -139,10 +235,50 @@ impl Protocol for MySql {
     }
 
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
-        match galera_state(&mut self.dial(address).await?).await? {
-            Some(state) if state != "Synced" => Err(ClientError::unsent(format!("the member is {state}"))),
-            _ => Ok(NodeStatus { primary: false, term: None, leader: None, applied: None }),
+        let mut connection = self.dial(address).await?;
+        check_synced(&mut connection).await?;
+        let primary = self.roles != Roles::Ignored && self.is_primary(&mut connection).await?;
+        Ok(NodeStatus { primary, term: None, leader: None, applied: None })
+    }
+
+    async fn standing(&self, address: &str) -> Result<Standing, Rebuff> {
+        let mut connection = self.dial(address).await?;
+        check_synced(&mut connection).await?;
+        match connection.query_drop(format!("USE {}", self.quoted_database())).await {
+            Err(error) if code(Some(&error)) != Some(NO_SUCH_DATABASE) => return Err(rebuff(error)),
+            _ => {}
         }
+        let group = group_id(&mut connection).await?;
+        Ok(match self.is_primary(&mut connection).await? {
+            true => Standing::in_system(group.as_deref().unwrap_or(address), Part::Writable),
+            false => Standing { system: group, part: Part::Replica },
+        })
+    }
+
+    async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
+        let mut connection = self.dial(address).await?;
+        if !self.is_primary(&mut connection).await? {
+            return Ok(false);
+        }
+        let database = self.quoted_database();
+        if self.database == self.run_name {
+            connection
+                .query_drop(format!("DROP DATABASE IF EXISTS {database}"))
+                .await
+                .map_err(client_error)?;
+            return Ok(true);
+        }
+        connection.query_drop(format!("USE {database}")).await.map_err(client_error)?;
+        let prefix = format!("{}_", self.run_name);
+        let rows: Vec<Row> =
+            connection.exec(OWN_TABLES, parameters(&[&prefix])).await.map_err(client_error)?;
+        for table in rows.into_iter().filter_map(|row| text(row, 0)) {
+            connection
+                .query_drop(format!("DROP TABLE IF EXISTS {}", quoted(&table)))
+                .await
+                .map_err(client_error)?;
+        }
+        Ok(true)
     }
 
     async fn describe(&self, address: &str) -> Option<ServerInfo> {
@@ -153,7 +289,7 @@ impl Protocol for MySql {
     }
 
     fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
-        Some(Arc::new(self.clone()))
+        Some(Arc::new(MySql { roles: Roles::Ignored, ..self.clone() }))
     }
 
     fn supports_custom(&self, op: &Op) -> bool {
@@ -164,6 +300,7 @@ impl Protocol for MySql {
 struct MySqlConnection {
     connection: Conn,
     is_galera: bool,
+    run_name: String,
 }
 
 impl MySqlConnection {
@@ -189,17 +326,20 @@ impl Sql for MySqlConnection {
     const DIALECT: Dialect = DIALECT;
 
     async fn select(&mut self, statement: &'static str, texts: &[&str]) -> Result<Vec<String>, SqlError> {
-        let rows: Result<Vec<Row>, _> = self.connection.exec(statement, parameters(texts)).await;
+        let statement = sql::for_run(statement, &self.run_name);
+        let rows: Result<Vec<Row>, _> = self.connection.exec(statement.as_ref(), parameters(texts)).await;
         Ok(self.checked(rows).await?.into_iter().map(|row| text(row, 0).unwrap_or_default()).collect())
     }
 
     async fn change(&mut self, statement: &'static str, texts: &[&str]) -> Result<u64, SqlError> {
-        let done = self.connection.exec_drop(statement, parameters(texts)).await;
+        let statement = sql::for_run(statement, &self.run_name);
+        let done = self.connection.exec_drop(statement.as_ref(), parameters(texts)).await;
         self.checked(done).await.map(|()| self.connection.affected_rows())
     }
 
     async fn batch(&mut self, statements: &str) -> Result<(), ClientError> {
-        let done = self.connection.query_drop(statements).await;
+        let statements = sql::for_run(statements, &self.run_name);
+        let done = self.connection.query_drop(statements.as_ref()).await;
         self.checked(done).await.map_err(|failure| failure.error)
     }
 
@@ -222,6 +362,15 @@ fn text(mut row: Row, column: usize) -> Option<String> {
 
 fn code(error: Option<&Error>) -> Option<u16> {
     if let Some(Error::Server(error)) = error { Some(error.code) } else { None }
+}
+
+fn rebuff(error: Error) -> Rebuff {
+    match error {
+        Error::Server(error) if LOGIN_ERRORS.contains(&error.code) => {
+            Rebuff::Login(format!("{} (error {})", error.message, error.code))
+        }
+        other => client_error(other).into(),
+    }
 }
 
 fn client_error(error: Error) -> ClientError {

@@ -18,9 +18,10 @@ use tokio::time::timeout;
 use workloads::{Action, Capability, Op};
 
 use super::definite::{ErrorClass, NATS};
-use super::driver::{Driver, Settings, one_of};
+use super::driver::{Driver, Security, Settings, one_of};
 use super::error::ClientError;
 use super::protocol::{Connection, Protocol};
+use super::standing::{Part, Rebuff, Standing};
 use super::store::{Request, from_text, plain, to_text};
 use crate::types::{NodeStatus, ServerInfo};
 use wire::Wire;
@@ -28,7 +29,7 @@ use wire::Wire;
 pub(crate) const DRIVER: Driver = Driver {
     name: "nats",
     capabilities: &[Capability::Set, Capability::Registers, Capability::Logs],
-    fields: &["user", "password", "replicas"],
+    fields: &["user", "password", "token", "replicas"],
     check_field: |name, value| {
         if name == "replicas" { one_of(value, &["1", "2", "3", "4", "5"]) } else { Ok(()) }
     },
@@ -40,8 +41,7 @@ pub(crate) const DRIVER: Driver = Driver {
     build: |settings| Arc::new(Nats::of(settings)),
 };
 
-const STREAM: &str = "KV_stormglass";
-const BUCKET: &str = "$KV.stormglass";
+const NOT_ENABLED_FOR_ACCOUNT: i64 = 10039;
 const NO_MESSAGE: i64 = 10037;
 const NO_STREAM: i64 = 10059;
 /// Each message of a poll costs one request.
@@ -53,6 +53,9 @@ const CREATE_TIMEOUT: Duration = Duration::from_secs(2);
 
 struct Nats {
     login: Option<(String, String)>,
+    token: Option<String>,
+    security: Security,
+    run_name: String,
     replicas: u8,
     /// Whether any replica may answer the read of a register.
     direct: bool,
@@ -62,14 +65,37 @@ impl Nats {
     fn of(settings: &Settings) -> Self {
         Nats {
             login: settings.get("user").map(|user| (user, settings.get("password").unwrap_or_default())),
+            token: settings.get("token"),
+            security: settings.security(),
+            run_name: settings.run_name(),
             replicas: settings.get("replicas").and_then(|text| text.parse().ok()).unwrap_or(1),
             direct: settings.reads == "direct",
         }
     }
 
     async fn dial(&self, address: &str) -> Result<NatsConnection, ClientError> {
-        let wire = Wire::open(address, self.login.as_ref()).await?;
-        Ok(NatsConnection { wire, replicas: self.replicas, direct: self.direct, has_published: false })
+        Ok(self.reach(address).await?)
+    }
+
+    async fn reach(&self, address: &str) -> Result<NatsConnection, Rebuff> {
+        let mut login = json!({});
+        if let Some((user, password)) = &self.login {
+            login = json!({"user": user, "pass": password});
+        }
+        if let Some(token) = &self.token {
+            login["auth_token"] = json!(token);
+        }
+        let wire = Wire::open(address, login, self.security.tls()?).await?;
+        let stream = format!("KV_{}", self.run_name);
+        let bucket = format!("$KV.{}", self.run_name);
+        Ok(NatsConnection {
+            wire,
+            stream,
+            bucket,
+            replicas: self.replicas,
+            direct: self.direct,
+            has_published: false,
+        })
     }
 }
 
@@ -104,6 +130,34 @@ impl Protocol for Nats {
         })
     }
 
+    async fn standing(&self, address: &str) -> Result<Standing, Rebuff> {
+        let mut connection = self.reach(address).await?;
+        let info = connection.wire.info.clone();
+        if info["jetstream"] != true {
+            return Err(Rebuff::Unfit(
+                "JetStream is off, and without it NATS stores nothing that a workload could check; add `--jetstream` \
+                 to the command of the server"
+                    .to_owned(),
+            ));
+        }
+        let account = timeout(CREATE_TIMEOUT, connection.call("$JS.API.INFO", "", "")).await;
+        let account = account.map_err(|_| Rebuff::Starting("JetStream does not answer".to_owned()))??;
+        if account["error"]["err_code"] == NOT_ENABLED_FOR_ACCOUNT {
+            return Err(Rebuff::Rights("JetStream is off for the account of this user".to_owned()));
+        }
+        checked(account)?;
+        Ok(Standing::in_system(info["cluster"].as_str().unwrap_or(address), Part::Writable))
+    }
+
+    async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
+        let mut connection = self.dial(address).await?;
+        let answer = connection.call(&format!("$JS.API.STREAM.DELETE.{}", connection.stream), "", "").await?;
+        if answer["error"]["err_code"] != NO_STREAM {
+            checked(answer)?;
+        }
+        Ok(true)
+    }
+
     async fn describe(&self, address: &str) -> Option<ServerInfo> {
         Some(
             ServerInfo::new("NATS")
@@ -127,6 +181,9 @@ impl Protocol for Nats {
 
 struct NatsConnection {
     wire: Wire,
+    stream: String,
+    /// The start of the stream's subjects.
+    bucket: String,
     replicas: u8,
     direct: bool,
     has_published: bool,
@@ -157,17 +214,17 @@ fn unexpected(answer: impl std::fmt::Display) -> ClientError {
     ClientError::unanswered(format!("unexpected answer {answer}"))
 }
 
-fn register(key: &str) -> Result<String, ClientError> {
-    Ok(format!("{BUCKET}.register.{}", plain(key)?))
-}
-
 impl NatsConnection {
+    fn register(&self, key: &str) -> Result<String, ClientError> {
+        Ok(format!("{}.register.{}", self.bucket, plain(key)?))
+    }
+
     async fn call(&mut self, subject: &str, header: &str, body: &str) -> Result<Json, ClientError> {
         serde_json::from_slice(&self.wire.request(subject, header, body).await?.body).map_err(unexpected)
     }
 
     async fn api(&mut self, method: &str, request: &Json) -> Result<Json, ClientError> {
-        self.call(&format!("$JS.API.STREAM.{method}.{STREAM}"), "", &request.to_string()).await
+        self.call(&format!("$JS.API.STREAM.{method}.{}", self.stream), "", &request.to_string()).await
     }
 
     async fn state(&mut self) -> Result<Json, ClientError> {
@@ -177,8 +234,8 @@ impl NatsConnection {
 
     async fn create_bucket(&mut self) -> Result<(), ClientError> {
         let bucket = json!({
-            "name": STREAM, "subjects": [format!("{BUCKET}.>")], "storage": "file", "num_replicas": self.replicas,
-            "max_msgs_per_subject": 1, "discard": "new", "allow_direct": true,
+            "name": self.stream, "subjects": [format!("{}.>", self.bucket)], "storage": "file",
+            "num_replicas": self.replicas, "max_msgs_per_subject": 1, "discard": "new", "allow_direct": true,
         });
         let created = timeout(CREATE_TIMEOUT, self.api("CREATE", &bucket)).await;
         checked(created.map_err(|_| ClientError::unanswered("JetStream does not answer"))??).map(drop)
@@ -218,11 +275,12 @@ impl NatsConnection {
     }
 
     async fn read(&mut self, key: &str) -> Result<Option<(i64, Value)>, ClientError> {
-        let subject = register(key)?;
+        let subject = self.register(key)?;
         if !self.direct {
             return self.message(json!({"last_by_subj": subject})).await;
         }
-        let reply = self.wire.request(&format!("$JS.API.DIRECT.GET.{STREAM}.{subject}"), "", "").await?;
+        let reply =
+            self.wire.request(&format!("$JS.API.DIRECT.GET.{}.{subject}", self.stream), "", "").await?;
         match (reply.status(), reply.header("Nats-Sequence").and_then(|text| text.parse().ok())) {
             (Some(404), _) => Ok(None),
             (None, Some(sequence)) => Ok(Some((sequence, from_text(&String::from_utf8_lossy(&reply.body))))),
@@ -235,7 +293,7 @@ impl NatsConnection {
         let mut elements = std::collections::BTreeSet::new();
         loop {
             let offset = elements.len();
-            let request = json!({"subjects_filter": format!("{BUCKET}.set.*"), "offset": offset});
+            let request = json!({"subjects_filter": format!("{}.set.*", self.bucket), "offset": offset});
             let page = with_leader(self.api("INFO", &request).await?)?;
             let subjects = page["state"]["subjects"].as_object().into_iter().flatten();
             elements.extend(subjects.filter_map(|(subject, _)| subject.rsplit('.').next()).map(from_text));
@@ -249,7 +307,7 @@ impl NatsConnection {
     }
 
     async fn poll(&mut self, key: &str, from: i64) -> Result<Value, ClientError> {
-        let (subjects, mut next) = (format!("{BUCKET}.log.{}.*", plain(key)?), from.max(1));
+        let (subjects, mut next) = (format!("{}.log.{}.*", self.bucket, plain(key)?), from.max(1));
         let mut messages = Vec::new();
         while messages.len() < MESSAGES_PER_POLL
             && let Some((sequence, message)) =
@@ -266,15 +324,16 @@ impl NatsConnection {
         match request {
             Request::Read { key } => return Ok(self.read(key).await?.unwrap_or_default().1),
             Request::Elements => return self.elements().await,
-            Request::Write { key, value } => self.publish(&register(key)?, "", value).await?,
+            Request::Write { key, value } => self.publish(&self.register(key)?, "", value).await?,
             Request::CompareAndSet { key, from, to } => {
                 let found = self.read(key).await?.filter(|(_, found)| found == from);
                 let (sequence, _) = found.ok_or_else(ClientError::cas_mismatch)?;
                 let header = format!("Nats-Expected-Last-Subject-Sequence: {sequence}");
-                self.publish(&register(key)?, &header, to).await?
+                self.publish(&self.register(key)?, &header, to).await?
             }
             Request::Add { element } => {
-                self.publish(&format!("{BUCKET}.set.{}", plain(&to_text(element))?), "", element).await?
+                self.publish(&format!("{}.set.{}", self.bucket, plain(&to_text(element))?), "", element)
+                    .await?
             }
             _ => return Err(request.refusal()),
         };
@@ -285,7 +344,7 @@ impl NatsConnection {
         self.has_published = false;
         match Action::of(op) {
             Some(Action::Send { key, message }) => {
-                let subject = format!("{BUCKET}.log.{}.{message}", plain(key)?);
+                let subject = format!("{}.log.{}.{message}", self.bucket, plain(key)?);
                 self.publish(&subject, "", &message.into()).await.map(Value::Int)
             }
             Some(Action::Poll { key, from }) => self.poll(key, from).await,

@@ -1,5 +1,6 @@
 //! A client for PostgreSQL and compatible servers.
 
+mod connector;
 mod drills;
 pub mod lock;
 
@@ -8,20 +9,21 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use checkers::Name;
 use tokio::task::JoinHandle;
+use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{Client, Config, NoTls};
 use workloads::{Capability, Op};
 
-use super::address::host_and_port;
-use super::driver::{ANY_OR_PRIMARY, Driver};
+use super::driver::{ANY_OR_PRIMARY, Driver, POOLED};
 use super::error::ClientError;
 use super::interactive::{self, Interactive};
 use super::protocol::{Connection, Protocol};
 use super::sql::{self, Dialect, Sql, SqlError, SqlSession};
+use super::standing::{Rebuff, Standing};
 use crate::clients::lock_service::LockService;
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::{NodeStatus, ServerInfo};
+use connector::Connector;
 use lock::RowLock;
 
 pub(crate) const DRIVER: Driver = Driver {
@@ -53,7 +55,16 @@ pub(crate) const DRIVER: Driver = Driver {
             database: settings.get("database").unwrap_or(default.database),
         };
         let level = sql::level(settings.get("isolation"));
-        Arc::new(Configured { postgres, level, primary_only: settings.reads == "primary" })
+        Arc::new(Configured {
+            postgres: Connector {
+                login: postgres,
+                security: settings.security(),
+                run_name: settings.run_name(),
+            },
+            level,
+            primary_only: settings.reads == "primary",
+            is_pooled: settings.get(POOLED).is_some(),
+        })
     },
 };
 
@@ -105,20 +116,15 @@ impl Default for Postgres {
 #[async_trait]
 impl Protocol for Postgres {
     async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
-        Ok(Interactive::boxed(SqlSession::new(self.dial(address).await?)))
+        Ok(Interactive::boxed(SqlSession::new(Connector::of(self).dial(address).await?)))
     }
 
     async fn describe(&self, address: &str) -> Option<ServerInfo> {
-        let connection = self.dial(address).await.ok()?;
-        let rows = connection.client.query_typed("SELECT version()", &[]).await.ok()?;
-        let server = super::describe::postgres(rows.first()?.try_get(0).ok()?)?;
-        Some(server.with_role(if connection.is_primary().await.ok()? { "primary" } else { "standby" }))
+        Connector::of(self).describe(address).await
     }
 
-    /// A server is primary unless it is in recovery.
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
-        let primary = self.dial(address).await?.is_primary().await?;
-        Ok(NodeStatus { primary, term: None, leader: None, applied: None })
+        Connector::of(self).status(address).await
     }
 
     fn supports_custom(&self, op: &Op) -> bool {
@@ -131,11 +137,14 @@ impl Protocol for Postgres {
 }
 
 /// A PostgreSQL client with the settings of a target file.
+#[derive(Clone)]
 struct Configured {
-    postgres: Postgres,
+    postgres: Connector,
     /// The isolation level in SQL, or `None` for the server's default.
     level: Option<String>,
     primary_only: bool,
+    /// Whether a setting of the session would miss later transactions, and reach those of other applications.
+    is_pooled: bool,
 }
 
 #[async_trait]
@@ -146,7 +155,9 @@ impl Protocol for Configured {
         if self.primary_only && !connection.is_primary().await.map_err(ClientError::unsent)? {
             return Err(ClientError::unsent("the server is a standby"));
         }
-        if let Some(level) = &self.level {
+        if self.is_pooled {
+            connection.level.clone_from(&self.level);
+        } else if let Some(level) = &self.level {
             let statement = format!("SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL {level}");
             connection.batch(&statement).await.map_err(ClientError::unsent)?;
         }
@@ -161,10 +172,18 @@ impl Protocol for Configured {
         self.postgres.status(address).await
     }
 
+    async fn standing(&self, address: &str) -> Result<Standing, Rebuff> {
+        self.postgres.standing(address).await
+    }
+
+    async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
+        self.postgres.drop_tables(address).await
+    }
+
     /// A standby refuses `serializable`, which may also be the server's default.
     fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
         let level = Some("READ COMMITTED".to_owned());
-        Some(Arc::new(Configured { postgres: self.postgres.clone(), level, primary_only: false }))
+        Some(Arc::new(Configured { level, primary_only: false, ..self.clone() }))
     }
 
     fn drills(&self) -> &'static [Drill] {
@@ -176,30 +195,11 @@ impl Protocol for Configured {
     }
 
     fn supports_custom(&self, op: &Op) -> bool {
-        self.postgres.supports_custom(op)
+        interactive::supports(op)
     }
 
     fn lock(&self, address: &str, name: &str) -> Option<Box<dyn LockService>> {
-        self.postgres.lock(address, name)
-    }
-}
-
-impl Postgres {
-    async fn dial(&self, address: &str) -> Result<PostgresConnection, ClientError> {
-        let address = super::socket::address_for_driver(address).await?;
-        let (host, port) = host_and_port(&address)?;
-        let mut config = Config::new();
-        config.host(host).port(port).user(&self.user).dbname(&self.database).application_name("stormglass");
-        if let Some(password) = &self.password {
-            config.password(password);
-        }
-        let (client, connection) =
-            config.connect(NoTls).await.map_err(|e| ClientError::unsent(client_error(e)))?;
-        let driver = tokio::spawn(async move {
-            // A connection error surfaces in the next request.
-            let _ = connection.await;
-        });
-        Ok(PostgresConnection { client, driver })
+        Some(Box::new(RowLock::through(address, name, self.postgres.clone())))
     }
 }
 
@@ -207,6 +207,9 @@ struct PostgresConnection {
     client: Client,
     /// The task that performs the connection's I/O. It is aborted on drop.
     driver: JoinHandle<()>,
+    run_name: String,
+    /// The isolation level that each transaction must state.
+    level: Option<String>,
 }
 
 impl Drop for PostgresConnection {
@@ -220,16 +223,23 @@ impl Sql for PostgresConnection {
     const DIALECT: Dialect = DIALECT;
 
     async fn select(&mut self, statement: &'static str, arguments: &[&str]) -> Result<Vec<String>, SqlError> {
-        let rows = self.client.query_typed(statement, &texts(arguments)).await.map_err(sql_error)?;
+        let statement = sql::for_run(statement, &self.run_name);
+        let rows = self.client.query_typed(&statement, &texts(arguments)).await.map_err(sql_error)?;
         rows.iter().map(|row| row.try_get(0).map_err(sql_error)).collect()
     }
 
     async fn change(&mut self, statement: &'static str, arguments: &[&str]) -> Result<u64, SqlError> {
-        self.client.execute_typed(statement, &texts(arguments)).await.map_err(sql_error)
+        let statement = sql::for_run(statement, &self.run_name);
+        self.client.execute_typed(&statement, &texts(arguments)).await.map_err(sql_error)
     }
 
     async fn batch(&mut self, statements: &str) -> Result<(), ClientError> {
-        self.client.batch_execute(statements).await.map_err(client_error)
+        self.client.batch_execute(&sql::for_run(statements, &self.run_name)).await.map_err(client_error)
+    }
+
+    async fn begin(&mut self) -> Result<(), ClientError> {
+        let level = self.level.as_ref().map(|level| format!(" ISOLATION LEVEL {level}"));
+        self.batch(&format!("BEGIN{}", level.unwrap_or_default())).await
     }
 
     fn is_connected(&self) -> bool {

@@ -8,6 +8,7 @@ use workloads::Op;
 
 use super::error::ClientError;
 use super::lock_service::LockService;
+use super::standing::{Part, Rebuff, Standing};
 use super::store::Request;
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::{NodeStatus, ServerInfo};
@@ -26,6 +27,15 @@ pub trait Protocol: Send + Sync {
     /// # Errors
     /// Fails if the server does not respond or is not ready to serve.
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError>;
+
+    /// Logs in at a server that a platform has started, and asks for its place in the system. It changes nothing.
+    ///
+    /// # Errors
+    /// Says whether waiting or another login could help.
+    async fn standing(&self, address: &str) -> Result<Standing, Rebuff> {
+        self.status(address).await?;
+        Ok(Standing { system: None, part: Part::Writable })
+    }
 
     /// Creates what clients need in a new cluster, such as tables or a queue. It can be repeated, also at
     /// another server.

@@ -8,23 +8,25 @@ use async_trait::async_trait;
 use checkers::Value;
 use workloads::Capability;
 
-use super::driver::{ANY_OR_PRIMARY, Driver, one_of};
+use super::driver::{ANY_OR_PRIMARY, Driver, Security, one_of};
 use super::error::ClientError;
 use super::protocol::{Connection, Protocol};
+use super::socket;
+use super::standing::{Part, Rebuff, Standing};
 use super::store::{Request, from_text, to_text};
 use crate::types::{NodeStatus, ServerInfo};
-use wire::{Arguments, Channel, Method};
+use wire::{Arguments, Channel, Login, Method};
 
 pub(crate) const DRIVER: Driver = Driver {
     name: "rabbitmq",
     capabilities: &[Capability::Queue],
-    fields: &["user", "password", "queue", "ack"],
+    fields: &["user", "password", "vhost", "queue", "ack"],
     check_field: |name, value| match name {
         "queue" => one_of(value, &["quorum", "classic"]),
         "ack" => one_of(value, &["manual", "auto"]),
         _ => Ok(()),
     },
-    setup_fields: Some(&["queue"]),
+    setup_fields: Some(&["vhost", "queue"]),
     read_modes: ANY_OR_PRIMARY,
     // AMQP does not tell which node leads a queue.
     reports_primary: false,
@@ -32,17 +34,21 @@ pub(crate) const DRIVER: Driver = Driver {
     etcd_membership: false,
     build: |settings| {
         Arc::new(RabbitMq {
-            user: settings.get("user").unwrap_or_else(|| "guest".to_owned()),
-            password: settings.get("password").unwrap_or_else(|| "guest".to_owned()),
+            login: Login {
+                user: settings.get("user").unwrap_or_else(|| "guest".to_owned()),
+                password: settings.get("password").unwrap_or_else(|| "guest".to_owned()),
+                virtual_host: settings.get("vhost").unwrap_or_else(|| "/".to_owned()),
+            },
+            security: settings.security(),
+            queue: settings.run_name(),
             queue_type: settings.get("queue").unwrap_or_else(|| "quorum".to_owned()),
             auto_ack: settings.get("ack").is_some_and(|ack| ack == "auto"),
         })
     },
 };
 
-const QUEUE: &str = "stormglass";
-
 const DECLARE: Method = (50, 10);
+const DELETE: Method = (50, 40);
 const PUBLISH: Method = (60, 40);
 const RETURN: Method = (60, 50);
 const GET: Method = (60, 70);
@@ -56,16 +62,17 @@ const DURABLE: u8 = 0b10;
 const MANDATORY: u8 = 0b1;
 
 struct RabbitMq {
-    user: String,
-    password: String,
+    login: Login,
+    security: Security,
+    queue: String,
     queue_type: String,
     /// Whether the server removes a message when it sends it.
     auto_ack: bool,
 }
 
 impl RabbitMq {
-    async fn dial(&self, address: &str) -> Result<Channel, ClientError> {
-        Channel::open(address, &self.user, &self.password).await.map_err(ClientError::unsent)
+    async fn dial(&self, address: &str) -> Result<Channel, Rebuff> {
+        Channel::open(socket::reach(address, self.security.tls()?).await?, &self.login).await
     }
 }
 
@@ -74,7 +81,12 @@ impl Protocol for RabbitMq {
     async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
         let mut channel = self.dial(address).await?;
         channel.call(CONFIRM_SELECT, Arguments::default().raw(&[0])).await.map_err(ClientError::unsent)?;
-        Ok(Box::new(RabbitMqConnection { channel, auto_ack: self.auto_ack, may_have_effect: false }))
+        Ok(Box::new(RabbitMqConnection {
+            channel,
+            queue: self.queue.clone(),
+            auto_ack: self.auto_ack,
+            may_have_effect: false,
+        }))
     }
 
     async fn prepare(&self, address: &str) -> Result<(), ClientError> {
@@ -84,13 +96,26 @@ impl Protocol for RabbitMq {
             // By default, RabbitMQ 4 drops a message after 20 deliveries without an acknowledgment.
             options = options.short("x-delivery-limit").raw(b"I").raw(&i32::MAX.to_be_bytes());
         }
-        let queue = Arguments::default().raw(RESERVED).short(QUEUE).raw(&[DURABLE]).table(options);
+        let queue = Arguments::default().raw(RESERVED).short(&self.queue).raw(&[DURABLE]).table(options);
         self.dial(address).await?.call(DECLARE, queue).await
     }
 
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         self.dial(address).await?;
         Ok(NodeStatus { primary: false, term: None, leader: None, applied: None })
+    }
+
+    async fn standing(&self, address: &str) -> Result<Standing, Rebuff> {
+        Ok(Standing {
+            system: self.dial(address).await?.server_property("cluster_name"),
+            part: Part::Writable,
+        })
+    }
+
+    /// Deleting a queue that does not exist is no error.
+    async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
+        let queue = Arguments::default().raw(RESERVED).short(&self.queue).raw(&[0]);
+        self.dial(address).await?.call(DELETE, queue).await.map(|()| true)
     }
 
     async fn describe(&self, address: &str) -> Option<ServerInfo> {
@@ -104,6 +129,7 @@ impl Protocol for RabbitMq {
 
 struct RabbitMqConnection {
     channel: Channel,
+    queue: String,
     auto_ack: bool,
     may_have_effect: bool,
 }
@@ -111,7 +137,7 @@ struct RabbitMqConnection {
 impl RabbitMqConnection {
     async fn enqueue(&mut self, element: &Value) -> Result<Value, ClientError> {
         self.may_have_effect = true;
-        let route = Arguments::default().raw(RESERVED).short("").short(QUEUE).raw(&[MANDATORY]);
+        let route = Arguments::default().raw(RESERVED).short("").short(&self.queue).raw(&[MANDATORY]);
         self.channel.send_message(PUBLISH, route, to_text(element).as_bytes()).await?;
         match self.channel.receive().await?.0 {
             ACK => Ok(Value::Nil),
@@ -130,7 +156,7 @@ impl RabbitMqConnection {
     async fn dequeue(&mut self) -> Result<Value, ClientError> {
         self.may_have_effect = self.auto_ack;
         self.channel
-            .send(GET, Arguments::default().raw(RESERVED).short(QUEUE).raw(&[self.auto_ack.into()]))
+            .send(GET, Arguments::default().raw(RESERVED).short(&self.queue).raw(&[self.auto_ack.into()]))
             .await?;
         let (method, delivery) = self.channel.receive().await?;
         let tag = match (method, delivery.get(..8)) {

@@ -9,6 +9,7 @@ use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::Error as TlsError;
 
 use super::error::ClientError;
+use super::standing::Rebuff;
 use super::stream::{TlsConfig, handshake_error, lacks_tls, tls_error};
 use crate::io::proxy;
 use crate::io::transport::{self, Transport, Unread};
@@ -26,9 +27,24 @@ pub(crate) type Socket = Box<dyn Transport>;
 /// Connects to `host:port`, `unix:PATH` or an absolute path. The caller limits the time.
 pub(crate) async fn connect(address: &str, tls: Option<&TlsConfig>) -> Result<Socket, ClientError> {
     let stream = proxy::connect(address).await.map_err(ClientError::unsent)?;
+    Ok(secure(address, stream, tls).await?)
+}
+
+/// Like [`connect`], with an error that tells a refused certificate from a server that is down.
+pub(super) async fn reach(address: &str, tls: Option<&TlsConfig>) -> Result<Socket, Rebuff> {
+    secure(address, connect(address, None).await?, tls).await
+}
+
+/// Begins TLS on an open connection, if there are settings for it.
+pub(super) async fn secure(address: &str, stream: Socket, tls: Option<&TlsConfig>) -> Result<Socket, Rebuff> {
     let Some(tls) = tls else { return Ok(stream) };
-    let secured = tls.handshake(address, stream).await;
-    Ok(Box::new(secured.map_err(|error| handshake_error(address, &error))?))
+    match tls.handshake(address, stream).await {
+        Ok(secured) => Ok(Box::new(secured)),
+        Err(error) if tls_error(&error).is_some() => {
+            Err(Rebuff::Login(handshake_error(address, &error).reason))
+        }
+        Err(error) => Err(handshake_error(address, &error).into()),
+    }
 }
 
 /// Returns the address to give a driver that opens its own socket, so that it too passes through the proxy.

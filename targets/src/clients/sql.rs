@@ -1,9 +1,11 @@
 //! The tables and statements that the SQL clients share. Keys and values are always parameters.
 
+use std::borrow::Cow;
+
 use async_trait::async_trait;
 use checkers::Value;
 
-use super::driver::one_of;
+use super::driver::{USUAL_NAME, one_of};
 use super::error::ClientError;
 use super::interactive::Session;
 use super::store::{Request, Step, from_text, to_text};
@@ -18,6 +20,11 @@ pub(super) fn check_field(name: &str, value: &str) -> Result<(), String> {
 /// Returns the SQL name of an isolation level.
 pub(super) fn level(name: Option<String>) -> Option<String> {
     name.filter(|name| LEVELS.contains(&name.as_str())).map(|name| name.replace('-', " ").to_uppercase())
+}
+
+/// Gives the tables of a statement the name of a run. It consists of letters, digits and `_`.
+pub(super) fn for_run<'a>(statement: &'a str, run_name: &str) -> Cow<'a, str> {
+    if run_name == USUAL_NAME { statement.into() } else { statement.replace(USUAL_NAME, run_name).into() }
 }
 
 /// The statements of one database. The comments give the order of the parameters.
@@ -65,6 +72,10 @@ pub(super) trait Sql: Send {
 
     /// Runs statements without parameters.
     async fn batch(&mut self, statements: &str) -> Result<(), ClientError>;
+
+    async fn begin(&mut self) -> Result<(), ClientError> {
+        self.batch("BEGIN").await
+    }
 
     fn is_connected(&self) -> bool;
 }
@@ -127,7 +138,7 @@ impl<C: Sql> Session for SqlSession<C> {
 
     async fn begin(&mut self) -> Result<(), ClientError> {
         self.lacks_tables = false;
-        self.connection.batch("BEGIN").await
+        self.connection.begin().await
     }
 
     async fn commit(&mut self) -> Result<(), ClientError> {

@@ -1,5 +1,7 @@
 //! The TLS settings and handshakes of clients.
 
+mod members;
+
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -7,14 +9,18 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::client::WantsClientCert;
+use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, Error as TlsError, InvalidMessage, RootCertStore};
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
+use tokio_rustls::rustls::{
+    ClientConfig, ConfigBuilder, Error as TlsError, InvalidMessage, RootCertStore, WantsVerifier,
+};
 
 use super::error::ClientError;
 use crate::io::transport::unix_path;
 use crate::io::user_file::{self, CONFIG_MIB};
+use members::MemberVerifier;
 
 #[doc(hidden)]
 pub use crate::compat::stream::*;
@@ -50,14 +56,16 @@ impl TlsConfig {
     pub fn new(authorities: Option<&Path>, identity: Option<(&Path, &Path)>) -> Result<Self, String> {
         let from = authorities.unwrap_or(Path::new(SYSTEM_CA_BUNDLE));
         let mut roots = RootCertStore::empty();
-        for authority in certificates(from)? {
+        let trusted = certificates(from)?;
+        for authority in &trusted {
             // Skip invalid certificates, since the others are still usable.
-            let _ = roots.add(authority);
+            let _ = roots.add(authority.clone());
         }
         if roots.is_empty() {
             return Err(format!("{}: the file contains no usable CA certificate", from.display()));
         }
-        let builder = trusting(roots)?;
+        let verifier = MemberVerifier::new(roots, trusted, provider())?;
+        let builder = with_usual_versions()?.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
         let config = match identity {
             None => builder.with_no_client_auth(),
             Some((certificate, key)) => {
@@ -65,7 +73,8 @@ impl TlsConfig {
                     .map_err(|error| format!("{}: {error}", key.display()))?;
                 let chain = certificates(certificate)?;
                 let invalid = |error| format!("{}: {error}", certificate.display());
-                builder.with_client_auth_cert(chain, secret).map_err(invalid)?
+                let identity = certified_key(chain, secret).map_err(invalid)?;
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))
             }
         };
         Ok(TlsConfig(Arc::new(config)))
@@ -73,7 +82,8 @@ impl TlsConfig {
 
     /// Returns settings that reject every server.
     pub(super) fn without_authorities() -> Result<Self, String> {
-        Ok(TlsConfig(Arc::new(trusting(RootCertStore::empty())?.with_no_client_auth())))
+        let builder = with_usual_versions()?.with_root_certificates(RootCertStore::empty());
+        Ok(TlsConfig(Arc::new(builder.with_no_client_auth())))
     }
 
     /// Returns the same settings, offering these application protocols.
@@ -96,12 +106,28 @@ impl TlsConfig {
     }
 }
 
-fn trusting(roots: RootCertStore) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, String> {
+fn provider() -> Arc<CryptoProvider> {
     // The other provider is written in C and needs CMake, and no database uses its extra algorithms yet.
     #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
-    let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
-    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    Ok(builder.map_err(|error| error.to_string())?.with_root_certificates(roots))
+    let provider = tokio_rustls::rustls::crypto::ring::default_provider();
+    Arc::new(provider)
+}
+
+fn with_usual_versions() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, String> {
+    let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+    builder.map_err(|error| error.to_string())
+}
+
+fn certified_key(
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+) -> Result<CertifiedKey, TlsError> {
+    let identity = CertifiedKey::new(chain, provider().key_provider.load_private_key(key)?);
+    // Servers accept the certificates without extensions that `openssl x509 -req` writes, but rustls cannot read them.
+    if identity.end_entity_cert().is_ok_and(|certificate| members::is_version_1(certificate)) {
+        return Ok(identity);
+    }
+    identity.keys_match().map(|()| identity)
 }
 
 fn pem(file: &Path) -> Result<Vec<u8>, String> {

@@ -14,9 +14,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use workloads::Capability;
 
 use super::definite::ErrorClass;
-use super::driver::Driver;
+use super::driver::{Driver, RUN_NAME};
 use super::error::ClientError;
 use super::protocol::{Connection, Protocol};
+use super::standing::{Part, Rebuff, Standing};
 use super::store::{Request, from_text, to_text};
 use crate::clients::lock_service::LockService;
 use crate::types::{NodeStatus, ServerInfo};
@@ -41,7 +42,13 @@ pub(crate) const DRIVER: Driver = Driver {
     read_modes: ["plain", "sync"],
     endpoints: None,
     etcd_membership: false,
-    build: |settings| Arc::new(ZooKeeper { sync: settings.reads == "sync" }),
+    build: |settings| {
+        let zookeeper = ZooKeeper { sync: settings.reads == "sync" };
+        match settings.get(RUN_NAME) {
+            Some(name) => Arc::new(Rooted { zookeeper, root: format!("/{name}") }),
+            None => Arc::new(zookeeper),
+        }
+    },
 };
 
 /// The parent of the set's elements.
@@ -63,7 +70,7 @@ pub struct ZooKeeper {
 #[async_trait]
 impl Protocol for ZooKeeper {
     async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
-        let session = Session::open(address, SESSION_MS).await?;
+        let session = Session::open(address, "", SESSION_MS).await?;
         Ok(Box::new(ZooKeeperConnection { session, sync: self.sync }))
     }
 
@@ -87,12 +94,69 @@ impl Protocol for ZooKeeper {
         })
     }
 
+    async fn standing(&self, address: &str) -> Result<Standing, Rebuff> {
+        let answer = srvr(address).await?;
+        if answer.contains("not in the whitelist") {
+            let advice = "the server refuses the command `srvr`; add it to 4lw.commands.whitelist";
+            return Err(Rebuff::Unfit(advice.to_owned()));
+        }
+        match answer.lines().find_map(|line| line.strip_prefix("Mode: ")) {
+            // Each ensemble has one leader.
+            Some("leader" | "standalone") => Ok(Standing::in_system(address, Part::Writable)),
+            Some(_) => Ok(Standing { system: None, part: Part::Writable }),
+            None => {
+                Err(Rebuff::Starting(answer.lines().next().unwrap_or("the response is empty").to_owned()))
+            }
+        }
+    }
+
     fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
         Some(Arc::new(ZooKeeper { sync: false }))
     }
 
     fn lock(&self, address: &str, name: &str) -> Option<Box<dyn LockService>> {
         Some(Box::new(ZooKeeperLock::new(address, name)))
+    }
+}
+
+/// A client whose znodes all lie below one of its own.
+struct Rooted {
+    zookeeper: ZooKeeper,
+    root: String,
+}
+
+#[async_trait]
+impl Protocol for Rooted {
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
+        let session = Session::open(address, &self.root, SESSION_MS).await?;
+        Ok(Box::new(ZooKeeperConnection { session, sync: self.zookeeper.sync }))
+    }
+
+    async fn describe(&self, address: &str) -> Option<ServerInfo> {
+        self.zookeeper.describe(address).await
+    }
+
+    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
+        self.zookeeper.status(address).await
+    }
+
+    async fn standing(&self, address: &str) -> Result<Standing, Rebuff> {
+        self.zookeeper.standing(address).await
+    }
+
+    async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
+        let mut session = Session::open(address, "", SESSION_MS).await?;
+        session.sync("/").await?;
+        session.delete_tree(&self.root).await?;
+        session.close().await.map(|()| true)
+    }
+
+    fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
+        Some(Arc::new(Rooted { zookeeper: ZooKeeper { sync: false }, root: self.root.clone() }))
+    }
+
+    fn lock(&self, address: &str, name: &str) -> Option<Box<dyn LockService>> {
+        Some(Box::new(ZooKeeperLock::new(address, name).below(&self.root)))
     }
 }
 

@@ -6,6 +6,7 @@
 //! its first write: always in a local journal, and on the servers whenever they accept it.
 
 mod keyspace;
+mod named;
 mod preflight;
 mod primaries;
 mod record;
@@ -26,6 +27,7 @@ use crate::clients::redis::keys::keys;
 use crate::existing_servers::discovery::{System, Topology};
 use crate::types::Kind;
 use keyspace::Keyspace;
+use named::{Holder, Holders};
 pub use preflight::Memory;
 pub use record::Record;
 
@@ -43,7 +45,7 @@ const SAMPLE_KEYS: usize = 100;
 
 /// The keys of one run on existing servers. It also finds and removes those of other runs.
 pub struct Footprint {
-    system: Arc<System>,
+    servers: Servers,
     state: Mutex<State>,
     /// Opened on first use, because the first contact decides which login applies.
     keyspace: OnceLock<tokio::sync::Mutex<Box<dyn Keyspace>>>,
@@ -52,6 +54,42 @@ pub struct Footprint {
     sent: watch::Sender<Option<Record>>,
     /// How long an operation waits for the record to be sent.
     max_wait: Duration,
+}
+
+enum Servers {
+    /// Redis or etcd.
+    WithKeys(Arc<System>),
+    /// Any other product.
+    WithNames(Holders),
+}
+
+impl Servers {
+    fn system(&self) -> Option<&Arc<System>> {
+        match self {
+            Servers::WithKeys(system) => Some(system),
+            Servers::WithNames(_) => None,
+        }
+    }
+
+    fn kind(&self) -> Option<Kind> {
+        self.system().map(|system| system.kind())
+    }
+
+    async fn rediscover(&self) {
+        if let Some(system) = self.system() {
+            system.rediscover().await;
+        }
+    }
+
+    fn can_fail_over(&self) -> bool {
+        match self {
+            Servers::WithKeys(system) => {
+                system.servers().len() > 1 && system.topology() != Topology::Independent
+            }
+            // One address may be that of a proxy.
+            Servers::WithNames(_) => true,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -94,9 +132,40 @@ fn is_permanent(error: &str) -> bool {
 
 impl Footprint {
     pub(crate) fn new(system: Arc<System>, op_timeout: Duration) -> Self {
+        let record = Record::new(system.prefix());
+        Footprint::on(Servers::WithKeys(system), record, op_timeout)
+    }
+
+    /// Creates the footprint of clients whose data has the [name of the run](Record::run_name).
+    pub(crate) fn of_named_data(seed: u64) -> Self {
+        let record = Record::new(&Record::unique_prefix(seed));
+        Footprint::on(Servers::WithNames(Holders::default()), record, Duration::ZERO)
+    }
+
+    /// Names the servers of such clients, before anything is created on them.
+    pub(crate) fn set_holders(&self, all: Vec<Holder>) {
+        if let Servers::WithNames(holders) = &self.servers {
+            holders.set(all);
+        }
+    }
+
+    /// Returns whether servers may have data of the run although no client has started.
+    #[doc(hidden)]
+    pub fn is_prepared(&self) -> bool {
+        matches!(&self.servers, Servers::WithNames(holders) if !holders.all().is_empty())
+    }
+
+    /// Describes the data of the run, if `stormglass clean` cannot remove it.
+    #[doc(hidden)]
+    pub fn named_data(&self) -> Option<String> {
+        let name = self.record().run_name();
+        self.servers.system().is_none().then(|| format!("the data with `{name}` in its name"))
+    }
+
+    fn on(servers: Servers, record: Record, op_timeout: Duration) -> Self {
         Footprint {
-            state: Mutex::new(State { record: Record::new(system.prefix()), ..State::default() }),
-            system,
+            state: Mutex::new(State { record, ..State::default() }),
+            servers,
             keyspace: OnceLock::new(),
             changed: Notify::new(),
             sent: watch::Sender::new(None),
@@ -110,7 +179,11 @@ impl Footprint {
     }
 
     async fn keyspace(&self) -> tokio::sync::MutexGuard<'_, Box<dyn Keyspace>> {
-        self.keyspace.get_or_init(|| keyspace::open(&self.system).into()).lock().await
+        let open = || match &self.servers {
+            Servers::WithKeys(system) => keyspace::open(system),
+            Servers::WithNames(holders) => Box::new(holders.clone()),
+        };
+        self.keyspace.get_or_init(|| open().into()).lock().await
     }
 
     /// Starts to append each version of the record to `journal`. The run takes at least `duration`.
@@ -148,9 +221,9 @@ impl Footprint {
 
     /// Returns a client that lists the keys of each operation before it performs it.
     pub fn track(self: Arc<Self>, client: Box<dyn Client>) -> Box<dyn Client> {
-        match self.system.kind() {
-            Kind::Redis => Box::new(Tracked { client, footprint: self }),
-            Kind::Etcd => client,
+        match self.servers.kind() {
+            Some(Kind::Redis) => Box::new(Tracked { client, footprint: self }),
+            Some(Kind::Etcd) | None => client,
         }
     }
 
@@ -163,7 +236,7 @@ impl Footprint {
             let mut all = record.names.clone();
             for name in names {
                 record.check_name(name)?;
-                if self.system.kind() == Kind::Etcd && !name.starts_with(&record.prefix) {
+                if self.servers.kind() == Some(Kind::Etcd) && !name.starts_with(&record.prefix) {
                     return Err(format!("the key `{name}` does not begin with the run's prefix"));
                 }
                 all.insert(name.clone());
@@ -191,7 +264,7 @@ impl Footprint {
 
     /// Returns whether the removal needs the names of keys, and no client program has declared any.
     pub fn lacks_declared_keys(&self) -> bool {
-        self.system.kind() == Kind::Redis && !self.state().has_declared_keys
+        self.servers.kind() == Some(Kind::Redis) && !self.state().has_declared_keys
     }
 
     /// Applies `edit`, which returns whether it changed the record.
@@ -230,7 +303,7 @@ impl Footprint {
             let _ = timeout(RENEWAL_INTERVAL, self.changed.notified()).await;
             if self.publish().await.is_err_and(|error| !is_permanent(&error) && !error.contains("OOM ")) {
                 // The primary may have changed.
-                self.system.rediscover().await;
+                self.servers.rediscover().await;
                 if self.publish().await.is_err() {
                     sleep(RENEWAL_INTERVAL).await;
                     self.changed.notify_one();
@@ -244,7 +317,8 @@ impl Footprint {
         self.state().is_leaving = true;
         let record = self.record();
         let removed = self.remove(&record).await;
-        removed.map_err(|error| format!("keys with the prefix `{}` may remain ({error})", record.prefix))?;
+        let data = self.named_data().unwrap_or_else(|| format!("keys with the prefix `{}`", record.prefix));
+        removed.map_err(|error| format!("{data} may remain ({error})"))?;
         let mut state = self.state();
         state.record.removed = true;
         // Without this line in the journal, the removal is only repeated.
@@ -258,7 +332,7 @@ impl Footprint {
     /// Fails if the servers refuse the request.
     pub async fn records(&self) -> Result<Vec<Result<Record, String>>, String> {
         let index = self.record().index();
-        let (mut keyspace, mut retries) = (self.keyspace().await, Retries::new(&self.system));
+        let (mut keyspace, mut retries) = (self.keyspace().await, Retries::new(&self.servers));
         let mut texts = loop {
             match keyspace.records(&index).await {
                 Ok(texts) => break texts,
@@ -281,7 +355,7 @@ impl Footprint {
     /// # Errors
     /// Fails if the servers refuse the request.
     pub async fn count(&self, record: &Record) -> Result<u64, String> {
-        let (mut keyspace, mut retries) = (self.keyspace().await, Retries::new(&self.system));
+        let (mut keyspace, mut retries) = (self.keyspace().await, Retries::new(&self.servers));
         loop {
             match keyspace.count(record).await {
                 Ok(count) => return Ok(count),
@@ -298,8 +372,8 @@ impl Footprint {
         let (mut keyspace, mut deleted) = (self.keyspace().await, 0);
         // A late write or a failover can bring keys back, so only a later pass that finds none is proof.
         let _ = keyspace.delete(record, &mut deleted).await;
-        self.system.rediscover().await;
-        let mut retries = Retries::new(&self.system);
+        self.servers.rediscover().await;
+        let mut retries = Retries::new(&self.servers);
         loop {
             let before = deleted;
             match keyspace.delete(record, &mut deleted).await {
@@ -324,16 +398,15 @@ impl Footprint {
 
 /// Paces the attempts at one request.
 struct Retries<'a> {
-    system: &'a System,
+    servers: &'a Servers,
     deadline: Instant,
     pause: Duration,
 }
 
 impl<'a> Retries<'a> {
-    fn new(system: &'a System) -> Self {
-        let can_fail_over = system.servers().len() > 1 && system.topology() != Topology::Independent;
-        let deadline = Instant::now() + if can_fail_over { FAILOVER_WAIT } else { SERVER_WAIT };
-        Retries { system, deadline, pause: Duration::ZERO }
+    fn new(servers: &'a Servers) -> Self {
+        let deadline = Instant::now() + if servers.can_fail_over() { FAILOVER_WAIT } else { SERVER_WAIT };
+        Retries { servers, deadline, pause: Duration::ZERO }
     }
 
     /// Prepares the next attempt, or returns `error` if there is none.
@@ -342,7 +415,7 @@ impl<'a> Retries<'a> {
             return Err(error);
         }
         sleep(std::mem::replace(&mut self.pause, RETRY_PAUSE)).await;
-        self.system.rediscover().await;
+        self.servers.rediscover().await;
         Ok(())
     }
 }

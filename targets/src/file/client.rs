@@ -163,9 +163,18 @@ impl ClientDefinition {
         fields.iter().map(|(_, text)| text).chain(&self.reads).map(|text| text.text.clone()).collect()
     }
 
-    /// Makes a field of a built-in protocol follow the option of its name, and returns the value that it had.
-    pub(super) fn take_from_option(&mut self, name: &'static str) -> String {
-        self.replace_field(name, format!("{{{{ opt.{name} }}}}"))
+    /// Replaces a built-in protocol by a variant with the same fields.
+    pub(super) fn replace_driver(&mut self, variant: &'static Driver) {
+        if let ProtocolDefinition::BuiltIn { driver, .. } = &mut self.protocol {
+            *driver = variant;
+        }
+    }
+
+    /// Lets the option `reads` choose the nodes for reads. Writes go to any node that accepts them.
+    pub(super) fn follow_option_reads(&mut self) {
+        self.reads =
+            Some(Text { text: "{{ opt.reads }}".to_owned(), location: self.address.location.clone() });
+        self.route = Route::Anywhere;
     }
 
     /// Gives a field of a built-in protocol another template, and returns the one that it had.

@@ -34,6 +34,9 @@ pub trait Router: Send + Sync {
 
     /// Returns the address that the node with this name had at the start.
     fn first_address(&self, node: &str) -> Option<IpAddr>;
+
+    /// Returns the names and addresses that the certificate of the node which `host` stands for may have.
+    fn names(&self, host: &str) -> Vec<String>;
 }
 
 /// Sends every later connection of a client through `router`. A process performs one such run.

@@ -12,10 +12,8 @@ mod access;
 mod drills;
 mod failover;
 
-use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use checkers::Process;
@@ -29,7 +27,7 @@ use crate::clients::driver::Driver;
 use crate::clients::locks::StoreAndLock;
 use crate::clients::store_client::{Route, StoreClient};
 use crate::clients::{etcd, redis};
-use crate::existing_servers::discovery::{Arguments, Settings, options};
+use crate::existing_servers::discovery::{Arguments, Settings, options, within};
 pub use crate::existing_servers::discovery::{FROM_ENVIRONMENT, System, redact};
 pub use crate::existing_servers::footprint::{Footprint, Memory, Record};
 use crate::systems::redis::own_client_defaults;
@@ -75,9 +73,6 @@ impl Endpoints {
     /// Fails if a value is malformed or a variable is not set.
     pub fn new(kind: Kind, addresses: &[String], seed: u64) -> Result<Self, OptionError> {
         let arguments = Arguments::parse(kind, addresses).or_else(reject)?;
-        // The seed alone could collide with a concurrent run, or with keys left by an aborted one.
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
-        let now = RandomState::new().hash_one(now);
         let mut capabilities = driver(kind).without_replica_reads();
         if kind == Kind::Redis {
             capabilities.extend([Capability::Lock, Capability::NamedLocks]);
@@ -90,7 +85,7 @@ impl Endpoints {
             workloads: workloads::supported_by(&capabilities),
             redlock: None,
             refers_to_secrets: true,
-            run_prefix: format!("stormglass-{seed}-{now:x}/"),
+            run_prefix: Record::unique_prefix(seed),
         })
     }
 
@@ -147,6 +142,21 @@ impl Endpoints {
         }
         let settings = self.resolve(options)?;
         Ok(Arc::clone(self.system.get_or_init(|| Arc::new(System::new(settings)))))
+    }
+
+    /// Returns a system of its own for options that may turn out to be wrong.
+    pub(crate) fn trial(&self, options: &TargetOptions) -> Result<System, OptionError> {
+        self.resolve(options).map(System::new)
+    }
+
+    /// Returns the status of a server that clients do not use.
+    pub(crate) async fn status_at(&self, address: &str) -> Result<NodeStatus, String> {
+        let system = self.known_system().ok_or("the login is not known yet")?;
+        within(system.limit(), system.protocol().status(address)).await.map_err(|error| error.reason)
+    }
+
+    pub(crate) async fn describe_at(&self, address: &str) -> Option<ServerInfo> {
+        self.known_system()?.protocol().describe(address).await
     }
 
     /// Returns the system once the options are known.

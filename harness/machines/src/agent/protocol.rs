@@ -108,7 +108,8 @@ impl RequestBody {
                 | Task::ReadLog { .. }
                 | Task::ClockOffset
                 | Task::Probe(_)
-                | Task::Member(MemberTask::Activity),
+                | Task::ReadFile(_)
+                | Task::Member(MemberTask::Activity | MemberTask::Invocation),
             ) => Changes::Nothing,
             RequestBody::Task(_) => Changes::Server,
         }

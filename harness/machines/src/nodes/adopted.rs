@@ -4,9 +4,11 @@
 //! |---|---|
 //! | `family` | finds the container's processes |
 //! | `tracer` | pauses and kills them through ptrace |
+//! | `settings` | reads their variables and files |
 //! | `sockets` | reads the ports and connections of the network namespace |
 
 mod family;
+mod settings;
 mod sockets;
 mod tracer;
 
@@ -146,10 +148,15 @@ impl Node for AdoptedNode {
             let own_sockets = self.processes.as_ref().and_then(ContainerProcesses::sockets);
             let mut activity = sockets::read(own_sockets.as_ref());
             activity.commands = self.processes.iter().flat_map(ContainerProcesses::commands).collect();
+            activity.written = self.processes.as_ref().map_or(0, settings::written_bytes);
             return Ok(Answer::Done(json!(activity)));
         }
         let Some(processes) = &self.processes else { return Ok(Answer::Cannot(NO_PROCESSES.to_owned())) };
-        let outcome = self.on_processes(processes, task).await;
+        let outcome = match task {
+            Task::Member(MemberTask::Invocation) => Ok(Answer::Done(json!(settings::invocation(processes)))),
+            Task::ReadFile(path) => Ok(Answer::Done(json!(settings::file(processes, &path)))),
+            task => self.on_processes(processes, task).await,
+        };
         outcome.map_err(|error| NodeError { node: self.name.clone(), reason: error.to_string() })
     }
 }

@@ -218,7 +218,7 @@ impl Node for LocalNode {
             Task::Incoming(_) | Task::Probe(_) => {
                 Ok(Answer::Cannot("the links of a local node are controlled by the switch".to_owned()))
             }
-            Task::Member(_) => Ok(Answer::Cannot(super::node::NO_PLATFORM.to_owned())),
+            Task::Member(_) | Task::ReadFile(_) => Ok(Answer::Cannot(super::node::NO_PLATFORM.to_owned())),
             Task::Clock(fault) => answer(state.processes.set_clock(fault).await),
             Task::ClockOffset => {
                 let offset = state.processes.clock_offset_ns();

@@ -135,6 +135,9 @@ pub enum Task {
     /// Acts on a container or a pod that a platform has started.
     #[doc(hidden)]
     Member(MemberTask),
+    /// Returns a small text file of a container. Only an agent beside one supports this.
+    #[doc(hidden)]
+    ReadFile(String),
 }
 
 /// What only a container or a pod of a platform can do.
@@ -144,6 +147,8 @@ pub enum Task {
 pub enum MemberTask {
     /// Returns its ports and programs, or [`Answer::Nothing`] if its work is done.
     Activity,
+    /// Returns the variables and the commands with which it runs.
+    Invocation,
     /// Waits until the platform calls it ready, and otherwise answers [`Answer::Nothing`] with the problem. The
     /// platform's own delays extend a limit above zero.
     AwaitReady { within_ms: u64 },

@@ -15,7 +15,7 @@ use tokio::task::LocalSet;
 use super::report::Report;
 use crate::engine::backend::PreparedBackend;
 use crate::engine::plan::Plan;
-use crate::engine::secrets::Secrets;
+use crate::engine::secrets::{Secrets, deployed};
 
 /// Starts the cluster of the first plan with its logs in `dir`, tests the clients, and removes the cluster.
 pub(crate) fn test_clients(
@@ -62,8 +62,12 @@ pub(crate) fn test_clients(
         report: Box::new(on_event),
     };
     // The setup adds to them.
-    let secrets =
-        || Secrets::of_setup(plan.target.as_ref()).and(Secrets::of_referred(&plan.referred, &plan.options));
+    let secrets = || {
+        let deployed = Secrets::of_deployment(&deployed::of(plan.target.as_ref()));
+        Secrets::of_setup(plan.target.as_ref())
+            .and(Secrets::of_referred(&plan.referred, &plan.options))
+            .and(deployed)
+    };
     let tried = interrupt.or(async {
         cluster
             .deploy_with(&deploy)

@@ -8,6 +8,7 @@ use machines::backend::attached::AttachError;
 use machines::backend::endpoints::with_proxy;
 use machines::exit::Exit;
 use machines::interrupt::{Interrupt, Interrupted};
+use machines::nodes::ClusterError;
 use results::compose::RunError;
 use results::internal::{EarlyEnd, WithCause};
 use results::nemesis::events::{HarnessFailureEvent, StrictString};
@@ -21,6 +22,7 @@ use crate::engine::patience::{Controls, Patience};
 use crate::engine::plan::Plan;
 use crate::engine::run::execute::{ExecuteError, crash_recorder, execute};
 use crate::engine::secrets::Secrets;
+use crate::engine::secrets::deployed::KnownSecrets;
 use crate::faults::runner::expected_crashes::ExpectedCrashes;
 use crate::faults::runner::record_event;
 use crate::recorder::RecorderError;
@@ -69,10 +71,10 @@ pub(super) fn perform(
     // The recorder takes its time from the runtime that is entered when it starts.
     let virtual_time = plan.backend.kind().has_virtual_time().then(|| runtime.enter());
     let recorder = storage.start_recorder(plan)?;
-    let given = Secrets::new(&plan.all_secrets());
+    let known = Arc::new(KnownSecrets::of(plan));
     recorder.mask_with(Box::new({
-        let given = given.clone();
-        move |event| given.mask_event(event)
+        let known = Arc::clone(&known);
+        move |event| known.now().mask_event(event)
     }));
     let crashes = Arc::new(ExpectedCrashes::default());
     let (sandbox, on_crash) = (backend.record(), crash_recorder(&recorder, &crashes));
@@ -125,7 +127,15 @@ pub(super) fn perform(
     let secrets = Secrets::of_setup(plan.target.as_ref());
     let masked = secrets.mask_files(&recorder.beside(""));
     let ran = masked.map_err(AnyError::from).and(ran).map_err(|error| secrets.mask_error(error));
-    let ran = storage.mask(plan, &given).and(ran).map_err(|error| given.mask_error(error));
+    let given = known.now();
+    // Masking an error loses its type.
+    let is_bad_input = ran.as_ref().is_err_and(|error| exit_after(error) == Exit::BadInput);
+    let ran = storage.mask(plan, &given).and(ran).map_err(|error| match given.mask_error(error) {
+        error if is_bad_input && exit_after(&error) != Exit::BadInput => {
+            AttachError::Refused(error.to_string()).into()
+        }
+        error => error,
+    });
 
     // Bad input gives no results. Any other failure is reported with the verdict on the history so far.
     let run_error = match ran {
@@ -154,6 +164,9 @@ pub(crate) fn exit_after(error: &AnyError) -> Exit {
     }
     match error.downcast_ref() {
         Some(ExecuteError::Program(_) | ExecuteError::Workload(_) | ExecuteError::Unsupported(_)) => {
+            Exit::BadInput
+        }
+        Some(ExecuteError::Deploy { source, .. }) if matches!(**source, ClusterError::Unusable { .. }) => {
             Exit::BadInput
         }
         _ => Exit::HarnessFailure,

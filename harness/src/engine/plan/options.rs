@@ -136,6 +136,9 @@ impl super::Plan {
         all.retain(|secret| secret.len() >= secrets::MIN_SECRET_BYTES);
         all.extend(self.secrets().into_iter().map(str::to_owned));
         all.extend(secrets::given::in_target_file(self.target.as_ref(), &self.options));
+        let deployed = secrets::deployed::of(self.target.as_ref());
+        all.retain(|secret| !deployed.ordinary.contains(secret));
+        all.extend(deployed.distinct.iter().cloned());
         all
     }
 

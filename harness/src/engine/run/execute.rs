@@ -159,7 +159,7 @@ pub(crate) fn execute(
     if has_written && shared.is_none() {
         cleaned = fault_runtime.block_on(plan.target.existing_servers().leave(&plan.options));
     }
-    let mut with_keys = shared.as_ref().filter(|_| has_written);
+    let mut with_keys = shared.as_ref().filter(|shared| has_written || shared.is_prepared());
     // The clients may reach containers only through their agents.
     if let Some(shared) = with_keys.take_if(|_| plan.backend.kind().capabilities().is_attached()) {
         cleaned = shared.leave(fault_runtime);

@@ -37,11 +37,14 @@ impl<'a> SharedServers<'a> {
     /// Returns `None` if the run starts its own servers.
     pub(super) fn of(plan: &'a Plan, recorder: &Arc<Recorder>, interrupt: &Interrupt) -> Option<Self> {
         let footprint = plan.target.existing_servers().footprint(&plan.options)?;
-        let exit = interrupt.delay_exit(format!(
-            "a background process is still removing the keys with the prefix `{}`; if it fails, remove them with: {}",
-            visible(&footprint.record().prefix),
-            clean_command(plan, &run_dir(recorder))
-        ));
+        let exit = interrupt.delay_exit(match footprint.named_data() {
+            Some(data) => format!("a background process is still removing {data}; if it fails, remove that by hand"),
+            None => format!(
+                "a background process is still removing the keys with the prefix `{}`; if it fails, remove them with: {}",
+                visible(&footprint.record().prefix),
+                clean_command(plan, &run_dir(recorder))
+            ),
+        });
         let is_lock = |needed: &Capability| matches!(needed, Capability::Lock | Capability::NamedLocks);
         let evictions = Evictions {
             footprint,
@@ -93,6 +96,11 @@ impl<'a> SharedServers<'a> {
         Ok(())
     }
 
+    /// Returns whether the run has created tables or queues, which it does before any client starts.
+    pub(super) fn is_prepared(&self) -> bool {
+        self.evictions.footprint.is_prepared()
+    }
+
     /// Waits for a second Ctrl-C.
     pub(super) async fn exit_requested(&self) {
         self.exit.requested.raised().await;
@@ -115,8 +123,10 @@ impl<'a> SharedServers<'a> {
             } else {
                 run_dir(recorder)
             };
-            let message =
-                format!("{}; remove them with: {}", visible(&error), clean_command(self.plan, &run));
+            let message = match footprint.named_data() {
+                Some(_) => format!("{}; remove it by hand", visible(&error)),
+                None => format!("{}; remove them with: {}", visible(&error), clean_command(self.plan, &run)),
+            };
             if self.exit.requested.is_raised() {
                 output::err(format_args!("warning: {message}"));
             }

@@ -66,6 +66,14 @@ impl Engine {
         Some(Engine { dir: TestDir::new(), script, init: children.trim().parse().unwrap() })
     }
 
+    /// Loads further images of `ci/stand-ins`, such as `python=python:3.11`.
+    #[track_caller]
+    pub fn load(&self, images: &str) {
+        let _ = Running::start(self.command(&format!("{CI}/stand-ins"), images))
+            .end_within(COMMAND_LIMIT)
+            .with_code(0);
+    }
+
     /// Returns a command in the engine's network. It keeps its pid, so a test can send it signals.
     fn command(&self, program: &str, args: &str) -> Command {
         let run = format!("/proc/{}/root/run", self.init);

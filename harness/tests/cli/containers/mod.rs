@@ -8,6 +8,8 @@
 //! | `outside` | networks and volumes that exist outside the project |
 //! | `commands` | `suite`, `shrink`, `confirm`, `try` and `new` with a project |
 //! | `running` | the rules for containers that have other users |
+//! | `stock`, `topologies` | each product as its image starts it; replicas, proxies, TLS and slow starts |
+//! | `shared_servers`, `secrets` | the data of built-in clients in running containers; what a run masks |
 //! | `endings` | no ending leaves a resource or a fault |
 
 mod awkward;
@@ -18,6 +20,10 @@ mod outside;
 mod private;
 mod refusals;
 mod running;
+mod secrets;
+mod shared_servers;
+mod stock;
+mod topologies;
 
 use serde_json::{Value as Json, json};
 

@@ -17,10 +17,6 @@ use crate::clients::error::ClientError;
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 use crate::clients::store::plain;
 
-const RESOURCE: &str = "/v1/kv/stormglass/resource";
-/// The catalog entry that owns the sessions. A server's own entry would end them before their TTL when the server
-/// fails or leaves, and no client could rely on its lease.
-const NODE: &str = "stormglass-clients";
 /// Consul keeps a session for this many times its TTL.
 const TTL_MULTIPLIER: u32 = 2;
 
@@ -48,7 +44,7 @@ impl ConsulLock {
 
     /// Returns the connection and the path of the lock's key.
     async fn open(&mut self) -> Result<(ConsulConnection, String), ClientError> {
-        let path = format!("/v1/kv/stormglass/lock/{}", plain(&self.name)?);
+        let path = format!("/v1/kv/{}/lock/{}", self.consul.run_name, plain(&self.name)?);
         let mut connection = match self.connection.take().filter(|connection| connection.web.is_open()) {
             Some(connection) => connection,
             None => connect_limit::within(&self.address, self.consul.dial(&self.address)).await?,
@@ -113,11 +109,11 @@ impl ConsulConnection {
         // The TTL alone protects a holder, so a delay after an expiry would only hide an early one. Consul 1.7
         // reads the first list of checks, and later versions the second.
         let session = json!({
-            "Node": NODE, "TTL": format!("{seconds}s"), "LockDelay": "1ms", "Checks": [], "NodeChecks": [],
+            "Node": self.node, "TTL": format!("{seconds}s"), "LockDelay": "1ms", "Checks": [], "NodeChecks": [],
         });
         let mut created = self.send("/v1/session/create".to_owned(), session.to_string()).await;
         if created.as_ref().is_err_and(|error| error.reason.contains("Missing node registration")) {
-            let node = json!({"Node": NODE, "Address": "127.0.0.1"});
+            let node = json!({"Node": self.node, "Address": "127.0.0.1"});
             self.send("/v1/catalog/register".to_owned(), node.to_string()).await?;
             created = self.send("/v1/session/create".to_owned(), session.to_string()).await;
         }
@@ -166,13 +162,14 @@ impl ConsulConnection {
 
     async fn write_resource(&mut self, write: ResourceWrite) -> Result<(), ClientError> {
         let value = Value::pair(write.token, write.value);
+        let resource = format!("{}/resource", self.keys);
         if !write.fenced {
-            return self.put(RESOURCE.to_owned(), &value).await.map(drop);
+            return self.put(resource, &value).await.map(drop);
         }
-        let found = self.entry(RESOURCE).await?;
+        let found = self.entry(&resource).await?;
         if found.value.as_pair().and_then(|(token, _)| token.as_int()) > Some(write.token) {
             return Err(stale_token());
         }
-        self.put(format!("{RESOURCE}?cas={}", found.index), &value).await.map(drop)
+        self.put(format!("{resource}?cas={}", found.index), &value).await.map(drop)
     }
 }

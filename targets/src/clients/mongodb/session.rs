@@ -12,13 +12,23 @@ use crate::clients::interactive::Session;
 use crate::clients::socket::Socket;
 use crate::clients::store::{Request, Step, from_text, to_text};
 
-const DATABASE: &str = "stormglass";
 const REGISTERS: &str = "registers";
 const SET: &str = "set";
 const LISTS: &str = "lists";
 const TABLES: [&str; 2] = ["table0", "table1"];
+const COLLECTIONS: [&str; 5] = [REGISTERS, SET, LISTS, TABLES[0], TABLES[1]];
+const NO_SUCH_COLLECTION: i64 = 26;
+
+/// Where the collections are.
+#[derive(Clone)]
+pub(super) struct Place {
+    pub(super) database: String,
+    /// The start of their names.
+    pub(super) prefix: String,
+}
 
 pub(super) struct MongoSession {
+    place: Place,
     socket: Socket,
     concerns: Concerns,
     id: Uuid,
@@ -50,8 +60,23 @@ fn decode(stored: Option<&Bson>) -> Value {
 }
 
 impl MongoSession {
-    pub(super) fn new(socket: Socket, concerns: Concerns) -> Self {
-        MongoSession { socket, concerns, id: Uuid::new(), transactions: 0, state: State::Outside }
+    pub(super) fn new(socket: Socket, concerns: Concerns, place: Place) -> Self {
+        MongoSession { place, socket, concerns, id: Uuid::new(), transactions: 0, state: State::Outside }
+    }
+
+    fn full_name(&self, collection: &str) -> String {
+        format!("{}{collection}", self.place.prefix)
+    }
+
+    pub(super) async fn drop_collections(&mut self) -> Result<(), ClientError> {
+        for collection in COLLECTIONS {
+            let command = doc! {"drop": self.full_name(collection)};
+            let answer = exchange(&mut self.socket, &self.place.database, command).await?;
+            if number(&answer, "code") != Some(NO_SUCH_COLLECTION) {
+                checked(answer)?;
+            }
+        }
+        Ok(())
     }
 
     fn transaction(&self) -> Document {
@@ -65,10 +90,11 @@ impl MongoSession {
             command.extend(doc! {"startTransaction": true, "readConcern": self.concerns.of_transactions()});
             self.state = State::Inside;
         }
-        checked(exchange(&mut self.socket, DATABASE, command).await?)
+        checked(exchange(&mut self.socket, &self.place.database, command).await?)
     }
 
     async fn find(&mut self, collection: &str, filter: Document) -> Result<Vec<Document>, ClientError> {
+        let collection = &self.full_name(collection);
         // Without a batch size, the first batch has only 101 documents.
         let command = doc! {"find": collection, "filter": filter, "batchSize": i32::MAX};
         let (mut answer, mut found) = (self.run(command, self.concerns.of_reads()).await?, Vec::new());
@@ -93,7 +119,7 @@ impl MongoSession {
 
     /// Returns the number of matching documents.
     async fn update(&mut self, collection: &str, update: Document) -> Result<i64, ClientError> {
-        let command = doc! {"update": collection, "updates": [update]};
+        let command = doc! {"update": self.full_name(collection), "updates": [update]};
         let answer = self.run(command, self.concerns.of_writes()).await?;
         number(&answer, "n").ok_or_else(|| ClientError::unanswered(format!("unexpected answer {answer}")))
     }
@@ -183,10 +209,10 @@ impl Session for MongoSession {
 
     /// An index also creates its collection, and asking for it again is no error.
     async fn create_tables(&mut self) -> Result<(), ClientError> {
-        for collection in [REGISTERS, SET, LISTS, TABLES[0], TABLES[1]] {
+        for collection in COLLECTIONS {
             let field = if TABLES.contains(&collection) { "value" } else { "_id" };
             let index = doc! {"key": {field: 1}, "name": format!("{field}_")};
-            let command = doc! {"createIndexes": collection, "indexes": [index]};
+            let command = doc! {"createIndexes": self.full_name(collection), "indexes": [index]};
             self.run(command, doc! {"writeConcern": {"w": "majority"}}).await?;
         }
         Ok(())

@@ -14,7 +14,7 @@ use checkers::Value;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{BUCKET, Nats, NatsConnection, STREAM, checked, unexpected};
+use super::{Nats, NatsConnection, checked, unexpected};
 use crate::clients::error::ClientError;
 
 /// How long the replicas may take to catch up in one round.
@@ -74,7 +74,8 @@ async fn round(
         let attempt = async {
             let mut connection = within(nats.dial(address)).await?;
             if !is_marked {
-                within(connection.publish(&marker_subject(), "", marker)).await?;
+                let subject = connection.marker_subject();
+                within(connection.publish(&subject, "", marker)).await?;
                 is_marked = true;
             }
             let (consumer, server) = within(connection.create_consumer()).await?;
@@ -97,19 +98,20 @@ async fn round(
     digests
 }
 
-fn marker_subject() -> String {
-    format!("{BUCKET}.marker")
-}
-
 impl NatsConnection {
+    fn marker_subject(&self) -> String {
+        format!("{}.marker", self.bucket)
+    }
+
     /// Returns the name of a new consumer of the whole stream, and that of its server.
     async fn create_consumer(&mut self) -> Result<(String, String), ClientError> {
         let config = json!({
             "ack_policy": "none", "num_replicas": 1, "mem_storage": true,
             "inactive_threshold": CONSUMER_LIFETIME.as_nanos() as u64,
         });
-        let request = json!({"stream_name": STREAM, "config": config}).to_string();
-        let info = checked(self.call(&format!("$JS.API.CONSUMER.CREATE.{STREAM}"), "", &request).await?)?;
+        let request = json!({"stream_name": self.stream, "config": config}).to_string();
+        let info =
+            checked(self.call(&format!("$JS.API.CONSUMER.CREATE.{}", self.stream), "", &request).await?)?;
         let names = info["name"].as_str().zip(info["cluster"]["leader"].as_str());
         names
             .map(|(consumer, server)| (consumer.to_owned(), server.to_owned()))
@@ -118,7 +120,8 @@ impl NatsConnection {
 
     /// Hashes the messages up to the marker, with their sequence numbers, on which compare-and-set relies.
     async fn hash(&mut self, consumer: &str, marker: &Value) -> Result<String, ClientError> {
-        let (next, end) = (format!("$JS.API.CONSUMER.MSG.NEXT.{STREAM}.{consumer}"), marker_subject());
+        let next = format!("$JS.API.CONSUMER.MSG.NEXT.{}.{consumer}", self.stream);
+        let end = self.marker_subject();
         let (mut hasher, mut count, mut empty) = (DefaultHasher::new(), 0, 0);
         let (marker, deadline) = (marker.to_string().into_bytes(), Instant::now() + CATCH_UP_TIMEOUT);
         while empty < EMPTY_BATCHES && Instant::now() < deadline {

@@ -55,7 +55,7 @@ impl Operator {
     pub(crate) fn new(settings: &Settings, system_login: (String, String)) -> Self {
         Operator {
             bucket: Nats::of(settings),
-            system: Nats { login: Some(system_login), ..Nats::of(settings) },
+            system: Nats { login: Some(system_login), token: None, ..Nats::of(settings) },
         }
     }
 

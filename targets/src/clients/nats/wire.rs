@@ -7,9 +7,12 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufR
 
 use crate::clients::error::ClientError;
 use crate::clients::socket::{self, Socket};
+use crate::clients::standing::Rebuff;
+use crate::clients::stream::TlsConfig;
 use crate::clients::web::MAX_BODY;
 
 const MAX_LINE_BYTES: u64 = 1 << 20;
+const LOGIN_ERROR: &str = "Authorization Violation";
 
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Message {
@@ -75,22 +78,34 @@ pub(super) struct Wire {
 }
 
 impl Wire {
-    pub(super) async fn open(address: &str, login: Option<&(String, String)>) -> Result<Self, ClientError> {
+    /// `hello` has the fields of the login.
+    pub(super) async fn open(
+        address: &str,
+        mut hello: Json,
+        tls: Option<&TlsConfig>,
+    ) -> Result<Self, Rebuff> {
         let mut socket = BufReader::new(socket::connect(address, None).await?);
-        let Frame::Info(info) = read_frame(&mut socket).await.map_err(ClientError::unsent)? else {
-            return Err(ClientError::unsent(format!("{address} is not a NATS server")));
+        let Frame::Info(info) = read_frame(&mut socket).await? else {
+            return Err(Rebuff::Starting(format!("{address} is not a NATS server")));
         };
+        if info["tls_required"] == true && tls.is_none() {
+            return Err(Rebuff::Login("the server requires TLS".to_owned()));
+        }
+        // The server sends nothing more until the client has spoken.
+        let socket = BufReader::new(socket::secure(address, socket.into_inner(), tls).await?);
         // A server draws a new id at each start, so a late reply never reaches another connection.
         let inbox = format!("_INBOX.{}.{}", info["server_id"].as_str().unwrap_or("_"), info["client_id"]);
-        let mut hello =
-            json!({"verbose": false, "headers": true, "no_responders": true, "name": "stormglass"});
-        if let Some((user, password)) = login {
-            (hello["user"], hello["pass"]) = (json!(user), json!(password));
-        }
+        hello["verbose"] = json!(false);
+        hello["headers"] = json!(true);
+        hello["no_responders"] = json!(true);
+        hello["name"] = json!("stormglass");
         let greeting = format!("CONNECT {hello}\r\nSUB {inbox}.* 1\r\nPING\r\n");
         let mut wire = Wire { socket, info, inbox, requests: 0 };
-        wire.exchange(&greeting, |frame| *frame == Frame::Pong).await.map_err(ClientError::unsent)?;
-        Ok(wire)
+        match wire.exchange(&greeting, |frame| *frame == Frame::Pong).await {
+            Ok(_) => Ok(wire),
+            Err(error) if error.reason.contains(LOGIN_ERROR) => Err(Rebuff::Login(error.reason)),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Publishes a message and waits for the reply. `header` is one line, or empty.

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::Postgres;
+use super::Connector;
 use crate::types::drill::{Drill, DrillOutcome};
 
 pub(super) const CANCEL_COMMITS: Drill = Drill::new(
@@ -25,7 +25,7 @@ const CANCEL: &str = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity \
     WHERE wait_event = 'SyncRep' AND application_name = 'stormglass' \
     AND clock_timestamp() - query_start > interval '200 ms'";
 
-pub(super) async fn cancel_commits(postgres: &Postgres, servers: &[(Name, String)]) -> DrillOutcome {
+pub(super) async fn cancel_commits(postgres: &Connector, servers: &[(Name, String)]) -> DrillOutcome {
     let asked: Vec<_> = servers.iter().map(|(_, address)| cancel_at(postgres, address)).collect();
     let (mut nodes, mut cancelled, mut unanswered) = (Vec::new(), 0, None);
     for ((name, _), count) in servers.iter().zip(join_all(asked).await) {
@@ -46,7 +46,7 @@ pub(super) async fn cancel_commits(postgres: &Postgres, servers: &[(Name, String
 }
 
 /// Returns the number of cancelled commits, or `None` if it is unknown.
-async fn cancel_at(postgres: &Postgres, address: &str) -> Option<usize> {
+async fn cancel_at(postgres: &Connector, address: &str) -> Option<usize> {
     let Ok(Ok(connection)) = timeout(REQUEST_LIMIT, postgres.dial(address)).await else { return Some(0) };
     let rows = timeout(REQUEST_LIMIT, connection.client.query_typed(CANCEL, &[])).await.ok()?.ok()?;
     Some(rows.iter().filter(|row| row.try_get(0).unwrap_or(false)).count())

@@ -7,10 +7,11 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures_util::TryFutureExt;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 
-use super::{Postgres, PostgresConnection, client_error, is_concurrent_creation};
+use super::{Connector, Postgres, PostgresConnection, client_error, is_concurrent_creation};
 use crate::clients::connect_limit;
 use crate::clients::definite::ErrorClass;
 use crate::clients::error::ClientError;
@@ -44,7 +45,7 @@ pub struct RowLock {
     address: String,
     /// The prefix of the table names.
     tables: String,
-    config: Postgres,
+    config: Connector,
     /// `None` during a request, so that cancelling the request drops the connection.
     connection: Option<PostgresConnection>,
     /// The fencing token, while this client believes that it holds the lock.
@@ -54,7 +55,11 @@ pub struct RowLock {
 impl RowLock {
     /// Creates a handle to the lock `name` on the server at `address`. Each lock has its own tables.
     pub fn new(address: &str, name: &str, config: Postgres) -> Self {
-        let tables = format!("stormglass_{name}");
+        RowLock::through(address, name, Connector::of(&config))
+    }
+
+    pub(super) fn through(address: &str, name: &str, config: Connector) -> Self {
+        let tables = format!("{}_{name}", config.run_name);
         RowLock { address: address.to_owned(), tables, config, connection: None, token: None }
     }
 
@@ -62,7 +67,10 @@ impl RowLock {
     async fn change(&mut self, statement: &str, numbers: &[i64]) -> Result<Option<i64>, ClientError> {
         let connection = match self.connection.take().filter(PostgresConnection::is_connected) {
             Some(connection) => connection,
-            None => connect_limit::within(&self.address, self.config.dial(&self.address)).await?,
+            None => {
+                let dialed = self.config.dial(&self.address).map_err(ClientError::from);
+                connect_limit::within(&self.address, dialed).await?
+            }
         };
         let with_table_prefix = |text: &str| text.replace("stormglass_", &self.tables);
         let statement = with_table_prefix(statement);

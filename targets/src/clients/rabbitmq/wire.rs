@@ -5,7 +5,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use crate::clients::definite::AMQP;
 use crate::clients::error::ClientError;
-use crate::clients::socket::{self, Socket};
+use crate::clients::socket::Socket;
+use crate::clients::standing::Rebuff;
 use crate::clients::web::MAX_BODY;
 
 /// A class and one of its methods.
@@ -35,6 +36,15 @@ const FRAME_OVERHEAD: u32 = 8;
 const HEARTBEAT_SECONDS: u16 = 3;
 /// The properties of a message: only `delivery-mode` is present, and it means persistent.
 const PERSISTENT: [u8; 3] = [0x10, 0, 2];
+
+/// The reply codes for a wrong password, and for a virtual host that is missing or forbidden.
+const LOGIN_CODES: [u16; 2] = [403, 530];
+
+pub(super) struct Login {
+    pub(super) user: String,
+    pub(super) password: String,
+    pub(super) virtual_host: String,
+}
 
 /// The arguments of a method.
 #[derive(Default)]
@@ -116,28 +126,39 @@ pub(super) struct Channel {
     socket: BufReader<Socket>,
     server: Vec<u8>,
     frame_limit: u32,
-    is_closed: bool,
+    /// The reply code with which the server has closed it.
+    closed_with: Option<u16>,
 }
 
 impl Channel {
-    pub(super) async fn open(address: &str, user: &str, password: &str) -> Result<Self, ClientError> {
-        let socket = BufReader::new(socket::connect(address, None).await?);
+    pub(super) async fn open(socket: Socket, login: &Login) -> Result<Self, Rebuff> {
+        let socket = BufReader::new(socket);
         let mut channel =
-            Channel { socket, server: Vec::new(), frame_limit: MIN_FRAME_BYTES, is_closed: false };
-        channel.write(b"AMQP\0\0\x09\x01").await?;
-        channel.server = channel.expect(START).await?;
+            Channel { socket, server: Vec::new(), frame_limit: MIN_FRAME_BYTES, closed_with: None };
+        match channel.log_in(login).await {
+            Ok(()) => Ok(channel),
+            Err(error) if channel.closed_with.is_some_and(|code| LOGIN_CODES.contains(&code)) => {
+                Err(Rebuff::Login(error.reason))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn log_in(&mut self, Login { user, password, virtual_host }: &Login) -> Result<(), ClientError> {
+        self.write(b"AMQP\0\0\x09\x01").await?;
+        self.server = self.expect(START).await?;
         // Without this capability, the server answers a wrong password by closing the socket.
         let capabilities = Arguments::default().short("authentication_failure_close").raw(b"t\x01");
         let client = Arguments::default().short("capabilities").raw(b"F").table(capabilities);
         let login = format!("\0{user}\0{password}");
         let login = Arguments::default().table(client).short("PLAIN").long(login.as_bytes()).short("en_US");
-        channel.send(START_OK, login).await?;
-        channel.frame_limit = frame_limit(&channel.expect(TUNE).await?).ok_or_else(malformed)?;
-        let limits = Arguments::default().raw(&[0, 1]).raw(&channel.frame_limit.to_be_bytes());
-        channel.send(TUNE_OK, limits.raw(&HEARTBEAT_SECONDS.to_be_bytes())).await?;
-        channel.call(OPEN, Arguments::default().short("/").short("").raw(&[0])).await?;
-        channel.call(CHANNEL_OPEN, Arguments::default().short("")).await?;
-        Ok(channel)
+        self.send(START_OK, login).await?;
+        self.frame_limit = frame_limit(&self.expect(TUNE).await?).ok_or_else(malformed)?;
+        let limits = Arguments::default().raw(&[0, 1]).raw(&self.frame_limit.to_be_bytes());
+        self.send(TUNE_OK, limits.raw(&HEARTBEAT_SECONDS.to_be_bytes())).await?;
+        self.call(OPEN, Arguments::default().short(virtual_host).short("").raw(&[0])).await?;
+        self.call(CHANNEL_OPEN, Arguments::default().short("")).await?;
+        Ok(())
     }
 
     pub(super) fn server_property(&self, name: &str) -> Option<String> {
@@ -186,7 +207,7 @@ impl Channel {
         let (mut numbers, arguments) = payload.split_at_checked(4).ok_or_else(malformed)?;
         let method = (numbers.get_u16(), numbers.get_u16());
         if [CLOSE, CHANNEL_CLOSE].contains(&method) {
-            self.is_closed = true;
+            self.closed_with = Some({ arguments }.try_get_u16().unwrap_or_default());
             return Err(closed(arguments).unwrap_or_else(malformed));
         }
         Ok((method, arguments.to_vec()))
@@ -213,7 +234,7 @@ impl Channel {
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        !self.is_closed && self.socket.buffer().is_empty() && self.socket.get_ref().is_idle()
+        self.closed_with.is_none() && self.socket.buffer().is_empty() && self.socket.get_ref().is_idle()
     }
 }
 

@@ -25,6 +25,7 @@ const SESSION_MS: i32 = 3_000;
 /// One client's handle to a lock in ZooKeeper.
 pub struct ZooKeeperLock {
     address: String,
+    root: String,
     /// The parent znode of the queue entries.
     queue: String,
     /// `None` during a request, so that cancelling the request drops the connection.
@@ -49,10 +50,16 @@ impl ZooKeeperLock {
         ZooKeeperLock {
             queue: format!("/{name}lock"),
             address: address.to_owned(),
+            root: String::new(),
             session: None,
             entry: None,
             leader_since: None,
         }
+    }
+
+    /// Puts all znodes below `root`.
+    pub(super) fn below(self, root: &str) -> Self {
+        ZooKeeperLock { root: root.to_owned(), ..self }
     }
 
     /// Takes the session if it is certainly alive.
@@ -73,7 +80,7 @@ impl ZooKeeperLock {
             _ => {}
         }
         (self.entry, self.leader_since) = (None, None);
-        connect_limit::within(&self.address, Session::open(&self.address, SESSION_MS)).await
+        connect_limit::within(&self.address, Session::open(&self.address, &self.root, SESSION_MS)).await
     }
 
     /// Puts the session back, unless a late response may still arrive on it.

@@ -85,6 +85,8 @@ pub(super) struct Node {
 /// A session and its connection. The server expires the session after `lease` without contact.
 pub(super) struct Session {
     stream: TcpStream,
+    /// The znode at which all paths start, or empty.
+    root: String,
     last_request: i32,
     /// The negotiated session timeout.
     pub(super) lease: Duration,
@@ -94,11 +96,16 @@ pub(super) struct Session {
 
 impl Session {
     /// Opens a session. The server may grant a different timeout than requested.
-    pub(super) async fn open(address: &str, timeout_ms: i32) -> Result<Self, ClientError> {
+    pub(super) async fn open(address: &str, root: &str, timeout_ms: i32) -> Result<Self, ClientError> {
         let address = crate::clients::socket::address_for_driver(address).await?;
         let stream = connect_tcp(&address).await.map_err(ClientError::unsent)?;
-        let mut session =
-            Session { stream, last_request: 0, lease: Duration::default(), last_contact: Instant::now() };
+        let mut session = Session {
+            stream,
+            root: root.to_owned(),
+            last_request: 0,
+            lease: Duration::default(),
+            last_contact: Instant::now(),
+        };
         let hello = Writer::default().int(0).long(0).int(timeout_ms).long(0).bytes(&[0; 16]).flag(false);
         let begun = async {
             session.send(&hello.0).await?;
@@ -122,17 +129,40 @@ impl Session {
         self.stream.is_idle()
     }
 
-    /// Creates a znode and returns its path.
+    /// Begins a request with the full path of a znode.
+    fn at(&self, path: &str) -> Writer {
+        let below = if path == "/" && !self.root.is_empty() { "" } else { path };
+        Writer::default().text(&format!("{}{below}", self.root))
+    }
+
+    /// Creates a znode and returns its path. The root is created on first use, also after a loss of all data.
     pub(super) async fn create(
         &mut self,
         path: &str,
         data: &[u8],
         kind: CreateMode,
     ) -> Result<String, ClientError> {
+        match self.create_once(path, data, kind).await {
+            Err(error) if Code::NoNode.is(&error) && !self.root.is_empty() => {}
+            done => return done,
+        }
+        match self.create_once("/", b"", CreateMode::Persistent).await {
+            Err(error) if !Code::NodeExists.is(&error) => Err(error),
+            _ => self.create_once(path, data, kind).await,
+        }
+    }
+
+    async fn create_once(
+        &mut self,
+        path: &str,
+        data: &[u8],
+        kind: CreateMode,
+    ) -> Result<String, ClientError> {
         let acl = |writer: Writer| writer.int(1).int(ALL_PERMISSIONS).text("world").text("anyone");
-        let body = acl(Writer::default().text(path).bytes(data)).int(kind as i32);
+        let body = acl(self.at(path).bytes(data)).int(kind as i32);
         let answer = self.call(OpCode::Create, body).await?;
-        Reader(&answer).text()
+        let created = Reader(&answer).text()?;
+        Ok(created.strip_prefix(&self.root).unwrap_or(&created).to_owned())
     }
 
     /// Creates an empty znode unless it exists.
@@ -144,11 +174,29 @@ impl Session {
     }
 
     pub(super) async fn delete(&mut self, path: &str) -> Result<(), ClientError> {
-        self.call(OpCode::Delete, Writer::default().text(path).int(ANY_VERSION)).await.map(drop)
+        self.call(OpCode::Delete, self.at(path).int(ANY_VERSION)).await.map(drop)
+    }
+
+    /// Deletes a znode with its descendants, if it exists.
+    pub(super) async fn delete_tree(&mut self, path: &str) -> Result<(), ClientError> {
+        let mut pending = vec![path.to_owned()];
+        while let Some(path) = pending.pop() {
+            let done = match self.children(&path).await {
+                Ok(children) if children.is_empty() => self.delete(&path).await,
+                Ok(children) => {
+                    pending.push(path.clone());
+                    pending.extend(children.iter().map(|child| format!("{path}/{child}")));
+                    Ok(())
+                }
+                Err(error) => Err(error),
+            };
+            done.or_else(|error| if Code::NoNode.is(&error) { Ok(()) } else { Err(error) })?;
+        }
+        Ok(())
     }
 
     pub(super) async fn get(&mut self, path: &str) -> Result<Node, ClientError> {
-        let answer = self.call(OpCode::GetData, Writer::default().text(path).flag(false)).await?;
+        let answer = self.call(OpCode::GetData, self.at(path).flag(false)).await?;
         let mut answer = Reader(&answer);
         let data = answer.bytes()?.to_vec();
         // czxid, mzxid, ctime, mtime, version, …
@@ -161,20 +209,20 @@ impl Session {
 
     /// Sets the data of a znode if its version matches.
     pub(super) async fn set(&mut self, path: &str, data: &[u8], version: i32) -> Result<(), ClientError> {
-        let body = Writer::default().text(path).bytes(data).int(version);
+        let body = self.at(path).bytes(data).int(version);
         self.call(OpCode::SetData, body).await.map(drop)
     }
 
     /// Returns the names of a znode's children.
     pub(super) async fn children(&mut self, path: &str) -> Result<Vec<String>, ClientError> {
-        let answer = self.call(OpCode::GetChildren, Writer::default().text(path).flag(false)).await?;
+        let answer = self.call(OpCode::GetChildren, self.at(path).flag(false)).await?;
         let mut answer = Reader(&answer);
         (0..answer.int()?).map(|_| answer.text()).collect()
     }
 
     /// Waits until the server has caught up with the leader's state at the time of the call.
     pub(super) async fn sync(&mut self, path: &str) -> Result<(), ClientError> {
-        self.call(OpCode::Sync, Writer::default().text(path)).await.map(drop)
+        self.call(OpCode::Sync, self.at(path)).await.map(drop)
     }
 
     /// Closes the session, which deletes its ephemeral znodes.

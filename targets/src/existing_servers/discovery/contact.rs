@@ -7,6 +7,7 @@ use super::report::{Peer, Problem, Report, Role, within};
 use super::sentinel::{Sentinels, View};
 use super::settings::{Access, Settings};
 use super::survey::{Survey, is_foreign_loopback, peers, resolve};
+use super::system::System;
 use super::{probe_etcd, probe_redis};
 use crate::clients::connect_limit;
 use crate::clients::socket::tls_mismatch;
@@ -157,7 +158,7 @@ async fn check_answers(
     }
 }
 
-async fn diagnose_tls(address: &str, problem: &mut Problem, tls: bool) {
+pub(super) async fn diagnose_tls(address: &str, problem: &mut Problem, tls: bool) {
     let text = problem.text();
     let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
     let diagnosis = if matches!(problem, Problem::Refused(_)) && !has(&["not a", "HTTP"])
@@ -296,8 +297,10 @@ async fn admit_given(survey: &mut Survey<'_>, given: Vec<Report>) -> Result<(), 
             Store::Etcd(_) => ids("cluster").unwrap_or_default(),
         };
         return Err(format!(
-            "{} and {} do not belong to one system ({evidence}); test each in its own run",
-            anchor.address, other.address
+            "{} and {} do not belong to one system ({evidence}){}",
+            anchor.address,
+            other.address,
+            System::ADVICE_FOR_STRANGERS
         ));
     }
     (survey.members, survey.aliases) = Default::default();

@@ -91,10 +91,15 @@ pub(super) fn host_and_port(items: &[Reply], from: &str) -> Option<String> {
     address::announced(&text(items.first()).unwrap_or_default(), &text(items.get(1))?, from)
 }
 
-/// Returns the names that a Sentinel monitors, for an error message.
-pub(super) async fn monitored(session: &mut Session<'_>) -> String {
+/// Returns the names that a Sentinel monitors.
+pub(super) async fn monitored_names(session: &mut Session<'_>) -> Vec<String> {
     let all = session.ask(&["SENTINEL", "MASTERS"]).await.unwrap_or(Reply::Nil);
-    let names: Vec<_> = items(&all).iter().filter_map(|primary| field(primary, "name")).take(20).collect();
+    items(&all).iter().filter_map(|primary| field(primary, "name")).take(20).map(str::to_owned).collect()
+}
+
+/// The same for an error message.
+pub(super) async fn monitored(session: &mut Session<'_>) -> String {
+    let names = monitored_names(session).await;
     if names.is_empty() { "NAME".to_owned() } else { names.join(" or ") }
 }
 

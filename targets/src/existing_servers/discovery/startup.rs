@@ -2,7 +2,12 @@
 
 use futures_util::future::join_all;
 
-use super::report::Problem;
+use super::contact::diagnose_tls;
+use super::login::Login;
+use super::options::Store;
+use super::probe_etcd;
+use super::probe_redis::{Session, monitored_names};
+use super::report::{Problem, Report, within};
 use super::settings::Access;
 use super::survey::{Survey, peers};
 use super::system::System;
@@ -16,6 +21,58 @@ pub(crate) enum Obstacle {
 }
 
 impl System {
+    /// Succeeds if a server answers and none refuses the login. The error has the address of one that does not answer.
+    pub(crate) async fn check_login(&self, servers: &[String]) -> Result<(), (String, Obstacle)> {
+        let checked = self.check_access(self.access(), servers).await;
+        match self.fallback() {
+            Some(fallback) if checked.is_err() => self.check_access(fallback, servers).await.or(checked),
+            _ => checked,
+        }
+    }
+
+    async fn check_access(&self, access: &Access, servers: &[String]) -> Result<(), (String, Obstacle)> {
+        let mut survey = Survey::new(&access.store, self.limit());
+        let reports = survey.ask(peers(servers.iter().cloned())).await;
+        let mut problems =
+            Vec::from_iter(survey.problems.into_iter().map(|(peer, problem)| (peer.address, problem)));
+        for (address, problem) in &mut problems {
+            diagnose_tls(address, problem, access.login.tls).await;
+        }
+        // The member list needs no login in some versions.
+        if let (Store::Etcd(etcd), Some(Report { address, .. })) = (&access.store, reports.first()) {
+            let read = within(self.limit(), etcd.count_keys(address)).await;
+            problems.extend(read.err().map(|error| (address.clone(), probe_etcd::problem(error))));
+        }
+        match problems.into_iter().max_by_key(|(_, problem)| matches!(problem, Problem::Refused(_))) {
+            Some((address, Problem::Refused(text))) => {
+                // The remedy is that for endpoints.
+                let error = text.rsplit_once("; ").map_or(text.as_str(), |(error, _remedy)| error);
+                Err((address, Obstacle::Refused(error.to_owned())))
+            }
+            Some((address, Problem::Down(text))) if reports.is_empty() => {
+                Err((address, Obstacle::Starting(text)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the names of the primaries that a Sentinel monitors. An empty `password` means none.
+    pub(crate) async fn monitored_names(
+        &self,
+        sentinel: &str,
+        password: &str,
+    ) -> Result<Vec<String>, Obstacle> {
+        let password = Some(password.to_owned()).filter(|password| !password.is_empty());
+        let login = Login { user: None, password, database: 0, ..self.login().clone() };
+        let dialer = login.dialer().map_err(Obstacle::Refused)?;
+        let session = Session::open(&dialer, sentinel, self.limit()).await;
+        let names = monitored_names(&mut session.map_err(|problem| obstacle(sentinel, &problem))?).await;
+        if names.is_empty() {
+            return Err(Obstacle::Starting(format!("the Sentinel {sentinel} monitors no primary")));
+        }
+        Ok(names)
+    }
+
     /// Tests whether all servers answer and know each other. The first contact remembers only those that do.
     pub(crate) async fn check_started(
         &self,

@@ -1,7 +1,7 @@
 //! The existing servers of a run: how to log in, and which servers are known so far.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -56,6 +56,8 @@ pub(crate) struct Server {
 /// A system of existing servers.
 pub struct System {
     settings: Settings,
+    /// The login that the servers in containers have accepted. It replaces that of the settings.
+    adopted: OnceLock<Access>,
     contact: OnceCell<Contact>,
     known: Mutex<Known>,
 }
@@ -115,12 +117,15 @@ impl Known {
 }
 
 impl System {
+    /// How the error for servers of different systems ends.
+    pub(crate) const ADVICE_FOR_STRANGERS: &str = "; test each in its own run";
+
     pub(crate) fn new(settings: Settings) -> Self {
         let mut known = Known::default();
         for (index, address) in settings.addresses().iter().enumerate() {
             known.add(&format!("n{}", index + 1), address);
         }
-        System { settings, contact: OnceCell::new(), known: Mutex::new(known) }
+        System { settings, adopted: OnceLock::new(), contact: OnceCell::new(), known: Mutex::new(known) }
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
@@ -130,8 +135,21 @@ impl System {
     pub(super) fn access(&self) -> &Access {
         match &self.settings.fallback {
             Some(Ok(fallback)) if self.known().uses_fallback => fallback,
-            _ => &self.settings.access,
+            _ => self.adopted.get().unwrap_or(&self.settings.access),
         }
+    }
+
+    /// Takes the login of a `trial`, and the `addresses` at which that has begun.
+    pub(crate) fn adopt(&self, trial: System, addresses: Vec<String>) {
+        let uses_fallback = trial.known().uses_fallback;
+        let fallback = trial.settings.fallback.and_then(Result::ok).filter(|_| uses_fallback);
+        let _ = self.adopted.set(fallback.unwrap_or(trial.settings.access));
+        self.begin_at(addresses);
+    }
+
+    /// Returns the login with the variables of `redis-cli` or `etcdctl`, if any is set.
+    pub(super) fn fallback(&self) -> Option<&Access> {
+        self.settings.fallback.as_ref()?.as_ref().ok()
     }
 
     /// Makes the first contact begin at containers, each given as `NODE:PORT`. The servers get the names of the nodes.
@@ -154,7 +172,8 @@ impl System {
 
     async fn first_contact(&self) -> Result<Contact, String> {
         let settings = &self.settings;
-        let (mut access, mut known) = (&settings.access, Known::default());
+        let mut access = self.adopted.get().unwrap_or(&settings.access);
+        let mut known = Known::default();
         let mut found = contact::first(settings, access).await;
         if let (Err(error), Some(fallback)) = (&found, &settings.fallback)
             && asks_for_login(settings.kind, error)

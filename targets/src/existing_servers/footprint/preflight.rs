@@ -118,20 +118,21 @@ impl Footprint {
     /// Returns what the user should know before the run. `workload` is `None` for a client program, whose
     /// commands are unknown.
     pub async fn preflight(&self, workload: Option<&str>) -> Vec<String> {
+        let Some(system) = self.servers.system() else { return Vec::new() };
         let mut needed = Vec::new();
-        if let Some((redis, workload)) = self.system.redis().zip(workload) {
+        if let Some((redis, workload)) = system.redis().zip(workload) {
             needed = redis.usage.commands(workload);
             // Redlock takes its fencing tokens from the harness.
-            needed.retain(|name| *name != "INCRBY" || self.system.topology() != Topology::Independent);
+            needed.retain(|name| *name != "INCRBY" || system.topology() != Topology::Independent);
         }
         let mut probes: Vec<Command> = Vec::new();
         let mut warnings = Vec::new();
-        for probe in PROBES.iter().filter(|_| self.system.redis().is_some()) {
+        for probe in PROBES.iter().filter(|_| system.redis().is_some()) {
             let words: Vec<_> = probe.split(' ').collect();
             let keys: Vec<_> =
                 words.iter().filter_map(|word| Some(word.strip_prefix('@')?.to_owned())).collect();
             if (needed.contains(&words[0]) || REMOVALS.contains(&words[0])) && self.add(&keys).is_ok() {
-                probes.push(words.iter().map(|word| word.replace('@', self.system.prefix())).collect());
+                probes.push(words.iter().map(|word| word.replace('@', system.prefix())).collect());
             }
         }
         if let Err(error) = self.publish().await {
@@ -145,14 +146,14 @@ impl Footprint {
         warnings.extend(memory.into_iter().find_map(Result::err).map(|error| {
             format!("cannot tell whether the server evicts keys ({error}), so an evicted key would count as lost; allow INFO")
         }));
-        if let Some(redis) = self.system.redis() {
-            let mut primaries = Primaries::new(&self.system, &redis.dialer);
+        if let Some(redis) = system.redis() {
+            let mut primaries = Primaries::new(system, &redis.dialer);
             warnings.extend(forbidden(&mut primaries, &probes, &needed).await);
         }
-        if let Some(etcd) = self.system.etcd() {
-            let (servers, mut asked) = (self.system.servers(), Vec::new());
+        if let Some(etcd) = system.etcd() {
+            let (servers, mut asked) = (system.servers(), Vec::new());
             for server in &servers {
-                asked.push(timeout(2 * self.system.limit(), etcd.warnings(&server.address)));
+                asked.push(timeout(2 * system.limit(), etcd.warnings(&server.address)));
             }
             for warning in join_all(asked).await.into_iter().flatten().flatten() {
                 if !warnings.contains(&warning) {

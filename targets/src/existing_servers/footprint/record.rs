@@ -1,6 +1,8 @@
 //! The record that lists the keys of a run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, RandomState};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +46,18 @@ fn in_series(name: &str) -> Option<(&str, u32)> {
 impl Record {
     pub(super) fn new(prefix: &str) -> Self {
         Record { prefix: prefix.to_owned(), ..Record::default() }
+    }
+
+    /// Returns the prefix of a new run.
+    pub(crate) fn unique_prefix(seed: u64) -> String {
+        // The seed alone could collide with a concurrent run, or with keys left by an aborted one.
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
+        format!("{ID_START}{seed}-{:x}/", RandomState::new().hash_one(now))
+    }
+
+    /// Returns the run's name in a form that suits every table, stream and queue.
+    pub(crate) fn run_name(&self) -> String {
+        format!("stormglass_{}", self.id().rsplit('-').next().unwrap_or_default())
     }
 
     /// Parses a record from a server or a file.

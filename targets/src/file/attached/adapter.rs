@@ -13,8 +13,8 @@ use super::{AttachedTarget, Clients};
 use crate::adapter::secrets::Referred;
 use crate::adapter::service::{RestartPolicy, Role, Service, StartStep};
 use crate::adapter::{
-    About, Adapter, Capabilities, Drills, ExistingServers, HuntSettings, Hunting, Inspection, Lifecycle,
-    Processes, UserPrograms,
+    About, Adapter, Basis, Capabilities, Drills, ExistingServers, Guarantees, HuntSettings, Hunting,
+    Inspection, Lifecycle, Processes, UserPrograms, WorkloadDefault,
 };
 use crate::existing_servers::footprint::Footprint;
 use crate::file::service::tune_for_backlogs;
@@ -35,11 +35,22 @@ impl AttachedTarget {
         self.clients.adapter()
     }
 
-    /// Returns the options of a cluster that has only the servers.
+    /// Returns the options of a cluster that has only the servers, with the login that was found.
     fn for_servers(&self, options: &TargetOptions) -> TargetOptions {
         let sizes = self.inner().about().nodes;
         let nodes = self.serving_nodes().len().clamp(*sizes.start(), *sizes.end());
-        TargetOptions { nodes, ..options.clone() }
+        let found = self.found.get().map(|found| found.options.clone()).unwrap_or_default();
+        TargetOptions { nodes, ..self.completed(&found, options) }
+    }
+
+    /// Adds options that were `found`. Those that the user has `given` win.
+    pub(super) fn completed(&self, found: &[(String, String)], given: &TargetOptions) -> TargetOptions {
+        let mut options = [found, &given.options].concat();
+        if !self.entrances.is_empty() && matches!(self.clients, Clients::Discovered(_)) {
+            // Clients would go past the proxy to the addresses that the servers announce.
+            options.insert(0, ("discover".to_owned(), "false".to_owned()));
+        }
+        TargetOptions { options, ..given.clone() }
     }
 }
 
@@ -71,10 +82,16 @@ impl Adapter for AttachedTarget {
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        if self.serves(node) {
-            return self.inner().status(node).await;
+        match (self.address_behind(node), &self.clients) {
+            (Some(address), Clients::Discovered(endpoints)) => endpoints.status_at(address).await,
+            (Some(_), Clients::OfFile(target)) => target.status(node).await,
+            // A proxy answers with the role of a server behind it.
+            (None, _) if self.serves(node) && self.is_entrance(&node.name) => {
+                Ok(NodeStatus { primary: false, ..self.inner().status(node).await? })
+            }
+            (None, _) if self.serves(node) => self.inner().status(node).await,
+            (None, _) => Ok(NodeStatus { primary: false, term: None, leader: None, applied: None }),
         }
-        Ok(NodeStatus { primary: false, term: None, leader: None, applied: None })
     }
 
     async fn open(
@@ -103,11 +120,12 @@ impl Adapter for AttachedTarget {
     }
 
     fn capabilities(&self) -> Capabilities<'_> {
-        let has_keys = self.is_shared && matches!(self.clients, Clients::Discovered(_));
+        let has_keys =
+            self.footprint.is_some() || self.is_shared && matches!(self.clients, Clients::Discovered(_));
         Capabilities {
             service: Some(self),
             attachment: Some(self),
-            guarantees: self.inner().capabilities().guarantees,
+            guarantees: Some(self),
             hunting: Some(self),
             existing_servers: has_keys.then_some(self),
             processes: Some(self),
@@ -127,7 +145,7 @@ impl Service for AttachedTarget {
     }
 
     fn serving_nodes(&self) -> &[String] {
-        self.serving.get().unwrap_or(&self.likely)
+        self.found.get().map_or(&self.likely, |found| &found.serving)
     }
 
     /// The platform has started every service.
@@ -137,6 +155,25 @@ impl Service for AttachedTarget {
 
     async fn run_once(&self, role: &str, _: &TargetOptions, _: Option<&Path>) -> Result<(), String> {
         Err(format!("the platform runs `{role}`"))
+    }
+}
+
+impl Guarantees for AttachedTarget {
+    fn workload_defaults(&self, workload: &str, options: &TargetOptions) -> Vec<WorkloadDefault> {
+        let mut defaults = self.inner().guarantees().workload_defaults(workload, options);
+        if self.shows_uncommitted && workload == "set" {
+            defaults.retain(|default| default.name != "promise");
+            defaults.push(WorkloadDefault::new("promise", "acknowledged", Basis::Configuration));
+        }
+        defaults
+    }
+
+    fn validate_workload(&self, workload: &str, options: &TargetOptions) -> Result<(), OptionError> {
+        self.inner().guarantees().validate_workload(workload, options)
+    }
+
+    fn compares_and_sets(&self, options: &TargetOptions) -> bool {
+        self.inner().guarantees().compares_and_sets(options)
     }
 }
 
@@ -167,7 +204,7 @@ impl Processes for AttachedTarget {
     }
 
     fn restart_policies(&self, node: &str) -> Vec<(String, RestartPolicy)> {
-        let service = self.services.iter().find(|service| service.nodes.iter().any(|own| own == node));
+        let service = self.service_of(node);
         Vec::from_iter(
             service.and_then(|service| service.restart).map(|policy| (Launch::SERVER.to_owned(), policy)),
         )
@@ -209,18 +246,27 @@ impl ExistingServers for AttachedTarget {
     }
 
     fn footprint(&self, options: &TargetOptions) -> Option<Arc<Footprint>> {
-        self.inner().existing_servers().footprint(options)
+        self.footprint
+            .clone()
+            .or_else(|| self.inner().existing_servers().footprint(&self.for_servers(options)))
     }
 
     async fn leave(&self, options: &TargetOptions) -> Result<(), String> {
-        self.inner().existing_servers().leave(options).await
+        match &self.footprint {
+            Some(footprint) => footprint.leave().await,
+            None => self.inner().existing_servers().leave(options).await,
+        }
     }
 }
 
 #[async_trait]
 impl Inspection for AttachedTarget {
     async fn describe(&self, node: &NodeAddress, options: &TargetOptions) -> Option<ServerInfo> {
-        if self.serves(node) { self.inner().inspection().describe(node, options).await } else { None }
+        match (self.address_behind(node), &self.clients) {
+            (Some(address), Clients::Discovered(endpoints)) => endpoints.describe_at(address).await,
+            (None, _) if !self.serves(node) || self.is_entrance(&node.name) => None,
+            _ => self.inner().inspection().describe(node, options).await,
+        }
     }
 
     async fn digests(&self, cluster: &[NodeAddress]) -> Option<BTreeMap<Name, Result<String, String>>> {

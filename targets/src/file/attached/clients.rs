@@ -7,6 +7,9 @@ use std::sync::PoisonError;
 use workloads::internal::{Field, FileError};
 
 use super::products::Product;
+use super::tls;
+use crate::clients::driver::{ANY_OR_PRIMARY, POOLED, RUN_NAME, TLS_FIELDS};
+use crate::clients::mysql;
 use crate::file::changed_settings::ChangedSettings;
 use crate::file::client::ClientDefinition;
 use crate::file::cluster::ClusterDefinition;
@@ -33,13 +36,109 @@ const TOP_FIELDS: &[&str] = &[
     "hunt",
     "availability",
 ];
-/// The fields of `[client]` in which containers differ from the servers of a built-in target.
-const LOGIN: [(&str, &str); 3] =
-    [("user", "user name"), ("password", "password"), ("database", "name of the database")];
+/// The fields of `[client]` in which containers differ from the servers of a built-in target, with their summaries.
+const FOUND_FIELDS: [(&str, &str); 7] = [
+    ("user", "user name; by default, that in the server's settings"),
+    ("password", "password, or env:NAME or file:PATH; by default, that in the server's settings"),
+    ("token", "token, or env:NAME or file:PATH; by default, that in the server's settings"),
+    ("database", "name of the database"),
+    ("auth_database", "database that has the user; by default, admin"),
+    ("vhost", "virtual host"),
+    ("replicas", "number of replicas of the clients' data; by default, up to 3"),
+];
+const TLS_SUMMARIES: [&str; 4] = [
+    "whether to use TLS: true or false; by default, only if the server requires it",
+    "PEM file of trusted CA certificates; by default, those in the server's settings",
+    "PEM file with the client certificate",
+    "PEM file with the client's private key",
+];
+/// The fields that suit only the servers which a built-in target configures.
+const OWN_FIELDS: [&str; 2] = ["election_timeout_ms", "session_seconds"];
+/// The workloads that need no fixed server, as the locks of PostgreSQL do.
+const REPLICATED_WORKLOADS: [&str; 9] =
+    ["set", "register", "counter", "append", "rw-register", "bank", "write-skew", "long-fork", "convergence"];
+/// A MongoDB without a replica set has no transactions.
+const STANDALONE_WORKLOADS: [&str; 3] = ["set", "register", "counter"];
 
-const REPLICAS: &str = "replicas";
-/// In a larger deployment, often only some servers store data.
-const USUAL_REPLICAS: &str = "{{ opt.replicas or (3 if nodes | length > 3 else nodes | length) }}";
+/// What the outline of a deployment shows of its servers.
+#[derive(Default)]
+pub(super) struct Shape {
+    pub(super) is_replicated: bool,
+    /// Whether the only server is certainly no cluster of one.
+    pub(super) is_standalone: bool,
+    pub(super) has_entrance: bool,
+    /// The name for the clients' data, if the servers have other users.
+    pub(super) run_name: Option<String>,
+}
+
+impl Shape {
+    /// Returns whether a read can show a write before that is safe. Its client has no acknowledgment then.
+    pub(super) fn shows_uncommitted(&self, protocol: &str) -> bool {
+        match protocol {
+            "postgres" | "mysql" => self.is_replicated,
+            "mongodb" => !self.is_replicated,
+            _ => false,
+        }
+    }
+}
+
+fn built_in(name: &str) -> Option<Definition> {
+    let (file, text) =
+        BUILT_IN.iter().find(|(file, _)| Path::new(file).file_stem() == Some(name.as_ref()))?;
+    let top = Field::from_toml(Path::new(file), text).ok()?;
+    Some(FileTarget::clients_of(&top, text, PathBuf::new()).ok()?.definition)
+}
+
+pub(super) fn protocol_of_built_in(name: &str) -> Option<&'static str> {
+    Some(built_in(name)?.client.driver()?.name)
+}
+
+/// Makes a field of `[client]` follow a new option.
+fn add_option(definition: &mut Definition, field: &'static str, summary: &str) {
+    let name = field.replace('_', "-");
+    let earlier = definition.client.replace_field(field, format!("{{{{ opt['{name}'] }}}}"));
+    definition.options.push(OptionDefinition {
+        default: if earlier.contains("{{") { String::new() } else { earlier },
+        summary: summary.to_owned(),
+        values: if field == "tls" { ["", "true", "false"].map(str::to_owned).to_vec() } else { Vec::new() },
+        secret: matches!(field, "password" | "token"),
+        name,
+    });
+}
+
+/// Chooses the workloads and the reads for the servers that the deployment has.
+fn suit_shape(definition: &mut Definition, protocol: &str, shape: &Shape) {
+    if protocol == "mysql" {
+        definition.client.replace_driver(&mysql::WITH_ROLES);
+        // Stock servers allow anomalies at their default isolation level, so transactions must be asked for.
+        definition.workloads.sort_by_key(|workload| *workload != "set");
+    }
+    if matches!(protocol, "postgres" | "mysql") && shape.is_replicated {
+        definition.workloads = REPLICATED_WORKLOADS.to_vec();
+        definition.client.follow_option_reads();
+        definition.options.retain(|option| option.name != "reads");
+        definition.options.push(OptionDefinition {
+            name: "reads".to_owned(),
+            default: "primary".to_owned(),
+            summary: "whether replicas serve reads: primary (default) or any".to_owned(),
+            values: ANY_OR_PRIMARY.map(str::to_owned).to_vec(),
+            secret: false,
+        });
+    }
+    if protocol == "mongodb" {
+        // The first contact sets this for a replica set that nothing initiates.
+        definition.client.replace_field("members", "{{ opt.members | default('') }}".to_owned());
+    }
+    if protocol == "mongodb" && shape.is_standalone {
+        definition.workloads = STANDALONE_WORKLOADS.to_vec();
+    }
+    if shape.has_entrance {
+        definition.client.replace_field(POOLED, "true".to_owned());
+    }
+    if let Some(name) = &shape.run_name {
+        definition.client.replace_field(RUN_NAME, name.clone());
+    }
+}
 
 /// Returns whether a file describes containers, and so starts no server.
 pub(in crate::file) fn describes_containers(top: &Field) -> bool {
@@ -73,15 +172,15 @@ impl FileTarget {
     }
 
     /// The same for a built-in file. Its clients get a login, and use the ports that are found.
-    pub(super) fn clients_of_built_in(name: &str) -> Option<Self> {
-        let (file, text) =
-            BUILT_IN.iter().find(|(file, _)| Path::new(file).file_stem() == Some(name.as_ref()))?;
-        let top = Field::from_toml(Path::new(file), text).ok()?;
-        let mut definition = FileTarget::clients_of(&top, text, PathBuf::new()).ok()?.definition;
+    pub(super) fn clients_of_built_in(name: &str, shape: &Shape) -> Option<Self> {
+        let mut definition = built_in(name)?;
         let driver = definition.client.driver()?;
         let port = Product::of(driver.name)?.port;
         let address = &mut definition.client.address;
         address.text = format!("{{{{ node.client_ip }}}}:{{{{ found_ports[node.name] | default({port}) }}}}");
+        for field in OWN_FIELDS {
+            definition.client.replace_field(field, String::new());
+        }
 
         // The other options configure the servers.
         let client_options = definition.client.template_texts();
@@ -90,29 +189,17 @@ impl FileTarget {
             definition.options.into_iter().partition(|option| is_for_clients(&option.name));
         definition.options = options;
         definition.hunt.vary.retain(|(name, _)| is_for_clients(name));
-        for (name, summary) in LOGIN.into_iter().filter(|(name, _)| driver.fields.contains(name)) {
-            definition.options.push(OptionDefinition {
-                name: name.to_owned(),
-                default: definition.client.take_from_option(name),
-                summary: summary.to_owned(),
-                values: Vec::new(),
-                secret: name == "password",
-            });
+        for (field, summary) in FOUND_FIELDS.into_iter().filter(|(field, _)| driver.fields.contains(field)) {
+            add_option(&mut definition, field, summary);
         }
-        if driver.fields.contains(&REPLICAS) {
-            definition.client.replace_field(REPLICAS, USUAL_REPLICAS.to_owned());
-            definition.options.push(OptionDefinition {
-                name: REPLICAS.to_owned(),
-                default: String::new(),
-                summary: "number of replicas of the clients' data; by default, up to 3".to_owned(),
-                values: Vec::new(),
-                secret: false,
-            });
+        for (field, summary) in
+            TLS_FIELDS.into_iter().zip(TLS_SUMMARIES).filter(|_| tls::is_supported(driver.name))
+        {
+            add_option(&mut definition, field, summary);
         }
-        // The largest size is that of the clusters that the file can set up.
-        if *definition.nodes.end() > 1 {
-            definition.nodes = *definition.nodes.start()..=usize::MAX;
-        }
+        suit_shape(&mut definition, driver.name, shape);
+        // The sizes of the file are those of the clusters that it can set up.
+        definition.nodes = 1..=usize::MAX;
         let fixed: Vec<OptionDefinition> = fixed;
         let target = FileTarget::of(definition, std::env::current_dir().unwrap_or_default());
         target.set_found_ports(&BTreeMap::new());

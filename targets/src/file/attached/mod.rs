@@ -6,30 +6,49 @@
 //! | `clients` | a target file, read for its clients alone |
 //! | `products` | recognizes the servers of the built-in clients |
 //! | `selection` | which services a run has |
-//! | `servers` | which of their nodes serve clients |
+//! | `topology` | which servers seem to belong together, and the runs to suggest |
+//! | `settings`, `words` | the variables, commands and files of a container |
+//! | `logins`, `tls`, `secrets` | what clients and masks take from those |
+//! | `servers` | which nodes listen for clients, and how long a run waits for them |
+//! | `announcing`, `answering` | the first contact with Redis or etcd, and with the other products |
 //! | `adapter` | the interface to the harness |
 
 mod adapter;
+mod announcing;
+mod answering;
 pub(super) mod clients;
+mod logins;
 mod products;
+mod secrets;
 mod selection;
 mod servers;
+mod settings;
+mod tls;
+mod topology;
+mod words;
 
+use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use workloads::internal::Field;
 
 use super::{FileTarget, option_error, read_file};
 use crate::adapter::Adapter;
 use crate::adapter::attachment::ServiceOutline;
-use crate::adapter::service::Role;
+use crate::adapter::service::{Role, Service};
+use crate::existing_servers::footprint::Footprint;
 use crate::systems::endpoints::Endpoints;
 use crate::systems::redis_lock;
 use crate::types::{Kind, NodeAddress, OptionError};
+use clients::Shape;
+use logins::Options;
 use products::Product;
 pub use products::target_for;
 pub use selection::NamedService;
+use selection::System;
+use servers::Learned;
+pub use topology::{SuggestedRun, suggested_runs};
 
 /// The containers or pods that a target is to test.
 pub struct Deployment<'a> {
@@ -74,9 +93,29 @@ struct AttachedTarget {
     expected: Vec<String>,
     /// The nodes that seem to serve clients, before they run.
     likely: Vec<String>,
-    serving: OnceLock<Vec<String>>,
+    /// Those of them that are proxies.
+    entrances: Vec<String>,
+    /// The services that the run leaves out. Their URLs can have logins.
+    others: Vec<ServiceOutline>,
+    /// Whether a read can show a write that is lost later, although it was never acknowledged.
+    shows_uncommitted: bool,
+    /// The data of the clients on running containers, unless [`Endpoints`] has that.
+    footprint: Option<Arc<Footprint>>,
+    learned: Mutex<Learned>,
+    found: OnceLock<Found>,
     unfinished_steps: OnceLock<Vec<String>>,
     is_shared: bool,
+}
+
+/// What the first contact has found.
+#[derive(Default)]
+struct Found {
+    /// The nodes that clients use.
+    serving: Vec<String>,
+    /// The servers behind those, if they are proxies, each with its address.
+    behind: BTreeMap<String, String>,
+    /// The login and the other options that the user has not given.
+    options: Options,
 }
 
 /// Returns a target with the clients of `target`, which is built in or was read from `file`.
@@ -88,16 +127,17 @@ pub fn attach(
     file: Option<&Path>,
     deployment: &Deployment<'_>,
 ) -> Result<Attached, OptionError> {
-    let clients = clients_of(target, file, deployment)?;
     let all = deployment.services;
-    let (protocol, own_service) = match &clients {
-        Clients::Discovered(_) if target.about().endpoint_kind == Some(Kind::Etcd) => (Some("etcd"), None),
-        Clients::Discovered(_) => (Some("redis"), None),
-        Clients::OfFile(target) => {
-            let service = target.definition.containers.as_ref().and_then(|it| it.service.as_ref());
-            (target.definition.client.driver().map(|driver| driver.name), service)
+    let of_file = file.map(|path| clients_of_file(target, path)).transpose()?;
+    let protocol = match (&of_file, target.about().endpoint_kind) {
+        (Some(of_file), _) => of_file.definition.client.driver().map(|driver| driver.name),
+        (None, Some(Kind::Etcd)) => Some("etcd"),
+        (None, Some(Kind::Redis)) => Some("redis"),
+        (None, None) => {
+            Some(clients::protocol_of_built_in(target.name()).ok_or_else(|| without_clients(target))?)
         }
     };
+    let own_service = of_file.as_ref().and_then(|it| it.definition.containers.as_ref()?.service.as_ref());
     let product = protocol.and_then(Product::of);
     let mut named = deployment.named.to_vec();
     selection::check_names(&named, all)?;
@@ -109,31 +149,43 @@ pub fn attach(
     if file.is_some() && named.is_empty() && all.len() > 1 {
         return Err(OptionError { reason: "name the services that serve clients with --service".to_owned() });
     }
-    let is_named = |service: &&ServiceOutline| named.iter().any(|named| named.is(service));
-    let lasting = Vec::from_iter(all.iter().filter(|service| !selection::is_setup_step(service)).cloned());
-    let of_system = match named.is_empty() {
-        true => selection::of_product(product, &lasting),
-        false => all.iter().filter(is_named).map(|service| service.name.clone()).collect(),
+    let system = match named.is_empty() {
+        true => System::of_product(product, all),
+        // A target file has the addresses of only the services that it names.
+        false => System::of_named(product.filter(|_| file.is_none()), &named, all),
     };
+    let is_redlock = target.name() == redis_lock::NAME && target.about().has_independent_servers;
+    // Running servers can be asked at once.
+    if let Some(product) = product.filter(|_| named.is_empty() && !is_redlock && !deployment.is_shared) {
+        system.check_related(product, all)?;
+    }
     // An application needs all its parts, and the containers of others are there in any case.
     let names = match file.is_some() || deployment.is_shared {
         true => all.iter().map(|service| service.name.clone()).collect(),
-        false => selection::with_setup_steps(selection::with_needs(of_system.clone(), all), all),
+        false => {
+            let members = all.iter().filter(|service| system.has(service));
+            let mut names = Vec::from_iter(members.map(|service| service.name.clone()));
+            names.extend(topology::coordinators(&system.servers, all));
+            selection::with_setup_steps(selection::with_needs(names, all), all)
+        }
     };
     let mut services = Vec::from_iter(all.iter().filter(|service| names.contains(&service.name)).cloned());
     services.retain(|service| !service.nodes.is_empty());
     let is_sentinel =
         |service: &ServiceOutline| product.is_some_and(|it| selection::is_sentinel(it, service));
-    // Servers come first, and their Sentinels next.
-    services.sort_by_key(|service| (!of_system.contains(&service.name), is_sentinel(service)));
+    let is_entrance = |service: &ServiceOutline| system.entrances.contains(&service.name);
+    // The nodes that clients use come first, and Sentinels follow their servers.
+    services.sort_by_key(|service| (!system.has(service), !is_entrance(service), is_sentinel(service)));
 
-    let members = services.iter().filter(|service| of_system.contains(&service.name));
-    let expected = Vec::from_iter(members.clone().flat_map(|service| service.nodes.clone()));
-    let mut likely =
-        Vec::from_iter(members.filter(|it| !is_sentinel(it)).flat_map(|service| service.nodes.clone()));
-    if likely.is_empty() {
-        likely.clone_from(&expected);
-    }
+    let nodes_of = |is_meant: &dyn Fn(&ServiceOutline) -> bool| {
+        let meant = services.iter().filter(|service| system.has(service) && is_meant(service));
+        Vec::from_iter(meant.flat_map(|service| service.nodes.clone()))
+    };
+    let expected = nodes_of(&|_| true);
+    let entrances = nodes_of(&is_entrance);
+    let servers = nodes_of(&|service| !is_entrance(service) && !is_sentinel(service));
+    let likely = [&entrances, &servers, &expected].into_iter().find(|nodes| !nodes.is_empty());
+    let likely = likely.cloned().unwrap_or_default();
     if likely.is_empty() {
         let reason = format!(
             "no service that keeps running seems to be a server for {}; name one with --service",
@@ -141,17 +193,42 @@ pub fn attach(
         );
         return Err(OptionError { reason });
     }
+    let footprint = (deployment.is_shared && file.is_none() && target.about().endpoint_kind.is_none())
+        .then(|| Arc::new(Footprint::of_named_data(deployment.seed)));
+    let may_be_clustered = |service: &ServiceOutline| {
+        service.is_built || product.is_some_and(|product| topology::is_clustered(product, service))
+    };
+    let shape = Shape {
+        is_replicated: servers.len() > 1,
+        is_standalone: servers.len() == 1 && !services.iter().any(may_be_clustered),
+        has_entrance: !entrances.is_empty(),
+        run_name: footprint.as_ref().map(|footprint| footprint.record().run_name()),
+    };
+    let clients = match (of_file, target.about().endpoint_kind) {
+        (Some(of_file), _) => Clients::OfFile(Box::new(of_file)),
+        (None, Some(kind)) => {
+            let endpoints = Endpoints::without_addresses(kind, deployment.seed)?.with_resolved_secrets();
+            Clients::Discovered(Box::new(if is_redlock { endpoints.with_redlock() } else { endpoints }))
+        }
+        (None, None) => {
+            let built_in = FileTarget::clients_of_built_in(target.name(), &shape);
+            Clients::OfFile(Box::new(built_in.ok_or_else(|| without_clients(target))?))
+        }
+    };
     let elects_primary = clients.adapter().about().elects_primary || clients.has_discovery();
     let role = |service: &ServiceOutline| Role {
         name: service.role.clone(),
         nodes: service.nodes.clone(),
         place: deployment.place.to_owned(),
         is_own: file.is_some() && target_for(service).is_none(),
-        is_spared: service.is_spared
-            || selection::is_setup_step(service) && !of_system.contains(&service.name),
+        is_spared: service.is_spared || selection::is_setup_step(service) && !system.has(service),
         has_readiness: true,
         has_data: service.takes_disk,
-        elects_primary: elects_primary && service.nodes.iter().any(|node| likely.contains(node)),
+        elects_primary: elects_primary
+            && service.nodes.iter().any(|node| match entrances.is_empty() {
+                true => likely.contains(node),
+                false => servers.contains(node),
+            }),
         ..Role::default()
     };
     let mut ports = Vec::from_iter(named.iter().filter_map(|named| named.port));
@@ -160,6 +237,10 @@ pub fn attach(
     let target = AttachedTarget {
         name: target.name().to_owned(),
         roles: services.iter().map(role).collect(),
+        others: all.iter().filter(|service| !names.contains(&service.name)).cloned().collect(),
+        shows_uncommitted: file.is_none()
+            && protocol.is_some_and(|protocol| shape.shows_uncommitted(protocol)),
+        learned: Mutex::new(Learned::of(all)),
         clients,
         product,
         has_own_addresses: file.is_some(),
@@ -167,54 +248,35 @@ pub fn attach(
         named,
         expected,
         likely,
-        serving: OnceLock::new(),
+        entrances,
+        footprint,
+        found: OnceLock::new(),
         unfinished_steps: OnceLock::new(),
         is_shared: deployment.is_shared,
     };
     Ok(Attached { target: Arc::new(target), services: names, ports })
 }
 
-fn clients_of(
-    target: &dyn Adapter,
-    file: Option<&Path>,
-    deployment: &Deployment<'_>,
-) -> Result<Clients, OptionError> {
+fn without_clients(target: &dyn Adapter) -> OptionError {
     let name = target.name();
-    let refuse = |reason: String| Err(OptionError { reason });
-    if let Some(path) = file {
-        if target.about().is_stepped || !target.roles().is_empty() {
-            return refuse(format!(
-                "{} starts its own servers; `stormglass new NAME --compose FILE` writes a file for containers",
-                path.display()
-            ));
-        }
-        let (text, base_dir) = read_file(path).map_err(option_error)?;
-        let top = Field::from_toml(path, &text).map_err(option_error)?;
-        let read = if clients::describes_containers(&top) {
-            FileTarget::of_containers
-        } else {
-            FileTarget::clients_of
-        };
-        return Ok(Clients::OfFile(Box::new(read(&top, &text, base_dir).map_err(option_error)?)));
+    OptionError {
+        reason: format!("{name} runs only on nodes that Stormglass starts; remove the flags for containers"),
     }
-    if let Some(kind) = target.about().endpoint_kind {
-        let endpoints = Endpoints::without_addresses(kind, deployment.seed)?.with_resolved_secrets();
-        let is_redlock = name == redis_lock::NAME && target.about().has_independent_servers;
-        return Ok(Clients::Discovered(Box::new(if is_redlock {
-            endpoints.with_redlock()
-        } else {
-            endpoints
-        })));
+}
+
+fn clients_of_file(target: &dyn Adapter, path: &Path) -> Result<FileTarget, OptionError> {
+    if target.about().is_stepped || !target.roles().is_empty() {
+        let reason = format!(
+            "{} starts its own servers; `stormglass new NAME --compose FILE` writes a file for containers",
+            path.display()
+        );
+        return Err(OptionError { reason });
     }
-    match FileTarget::clients_of_built_in(name) {
-        None => refuse(format!(
-            "{name} runs only on nodes that Stormglass starts; remove the flags for containers"
-        )),
-        Some(_) if deployment.is_shared => refuse(format!(
-            "the clients of {name} would leave their data in the containers; test a private copy with --compose"
-        )),
-        Some(target) => Ok(Clients::OfFile(Box::new(target))),
-    }
+    let (text, base_dir) = read_file(path).map_err(option_error)?;
+    let top = Field::from_toml(path, &text).map_err(option_error)?;
+    let read =
+        if clients::describes_containers(&top) { FileTarget::of_containers } else { FileTarget::clients_of };
+    read(&top, &text, base_dir).map_err(option_error)
 }
 
 impl Clients {
@@ -250,12 +312,25 @@ impl AttachedTarget {
 
     /// Returns whether a node is known to serve clients. None is before the servers are found.
     fn serves(&self, node: &NodeAddress) -> bool {
-        self.serving.get().is_some_and(|serving| serving.iter().any(|own| own == node.name.as_str()))
+        self.found.get().is_some_and(|found| found.serving.iter().any(|own| own == node.name.as_str()))
+    }
+
+    fn is_entrance(&self, node: &str) -> bool {
+        self.entrances.iter().any(|own| own == node)
+    }
+
+    /// Returns the address of a server that clients reach only through a proxy.
+    fn address_behind(&self, node: &NodeAddress) -> Option<&str> {
+        self.found.get()?.behind.get(node.name.as_str()).map(String::as_str)
+    }
+
+    fn service_of(&self, node: &str) -> Option<&ServiceOutline> {
+        self.services.iter().find(|service| service.nodes.iter().any(|own| own == node))
     }
 
     /// Returns the servers among `cluster`, in the order in which the clients know them.
     fn servers(&self, cluster: &[NodeAddress]) -> Vec<NodeAddress> {
-        let names = self.serving.get().unwrap_or(&self.likely).iter();
+        let names = self.serving_nodes().iter();
         names.filter_map(|name| cluster.iter().find(|node| node.name.as_str() == name).cloned()).collect()
     }
 }

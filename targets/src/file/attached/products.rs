@@ -17,7 +17,34 @@ pub(super) struct Product {
     images: &'static [&'static str],
     /// The file names of its server programs.
     programs: &'static [&'static str],
+    /// The file names of the programs that administer it.
+    tools: &'static [&'static str],
+    /// The settings and variables that choose another port.
+    pub(super) port_settings: &'static [&'static str],
+    /// The configuration that its images read without being told.
+    pub(super) usual_files: &'static [&'static str],
+    /// Parts of the words, in lower case, that show a server to be one of several.
+    pub(super) cluster_marks: &'static [&'static str],
 }
+
+/// Parts of the names of proxies and poolers, and of their images and programs.
+const PROXIES: [&str; 13] = [
+    "proxy",
+    "nginx",
+    "envoy",
+    "traefik",
+    "bouncer",
+    "pgpool",
+    "pgcat",
+    "odyssey",
+    "maxscale",
+    "mysql-router",
+    "mysqlrouter",
+    "predixy",
+    "nutcracker",
+];
+/// The programs with which the image of a product becomes a proxy.
+const PROXY_PROGRAMS: [&str; 6] = ["mongos", "grpc-proxy", "haproxy", "pgbouncer", "pgpool", "mysqlrouter"];
 
 const PRODUCTS: &[Product] = &[
     Product {
@@ -43,33 +70,211 @@ const PRODUCTS: &[Product] = &[
             "keydb-server",
             "dragonfly",
         ],
+        tools: &["redis-cli", "valkey-cli", "redis-benchmark"],
+        port_settings: &["port", "tls-port", "REDIS_PORT_NUMBER", "REDIS_TLS_PORT_NUMBER"],
+        usual_files: &[
+            "/usr/local/etc/redis/redis.conf",
+            "/etc/redis/redis.conf",
+            "/redis-stack.conf",
+            "/opt/bitnami/redis/etc/redis.conf",
+        ],
+        cluster_marks: &[
+            "replicaof",
+            "slaveof",
+            "cluster-enabled",
+            "--cluster",
+            "_nodes",
+            "replication_mode",
+            "master_host",
+        ],
     },
-    Product { protocol: "etcd", port: 2379, images: &["etcd"], programs: &["etcd"] },
-    Product { protocol: "nats", port: 4222, images: &["nats"], programs: &["nats-server"] },
+    Product {
+        protocol: "etcd",
+        port: 2379,
+        images: &["etcd"],
+        programs: &["etcd"],
+        tools: &["etcdctl"],
+        port_settings: &[],
+        usual_files: &[],
+        cluster_marks: &["initial-cluster", "initial_cluster", "discovery"],
+    },
+    Product {
+        protocol: "nats",
+        port: 4222,
+        images: &["nats"],
+        programs: &["nats-server"],
+        tools: &[],
+        port_settings: &["port", "p", "NATS_CLIENT_PORT_NUMBER"],
+        usual_files: &[],
+        cluster_marks: &["routes", "cluster"],
+    },
     Product {
         protocol: "postgres",
         port: 5432,
-        images: &["postgres", "postgresql", "postgresql-repmgr", "postgis", "timescaledb", "patroni"],
-        programs: &["postgres", "postmaster"],
+        images: &[
+            "postgres",
+            "postgresql",
+            "postgresql-repmgr",
+            "postgis",
+            "pgvector",
+            "timescaledb",
+            "timescaledb-ha",
+            "patroni",
+            "spilo",
+        ],
+        programs: &["postgres", "postmaster", "patroni"],
+        tools: &["psql", "pg_dump", "pg_dumpall", "pg_restore", "pgbench", "createdb"],
+        port_settings: &["port", "p", "PGPORT", "POSTGRESQL_PORT_NUMBER"],
+        usual_files: &["/var/lib/postgresql/data/postgresql.conf", "/home/postgres/postgres.yml"],
+        cluster_marks: &[
+            "pg_basebackup",
+            "primary_conninfo",
+            "patroni",
+            "spilo",
+            "repmgr",
+            "replicat",
+            "etcd",
+            "pg_autoctl",
+            "master_host",
+            "primary_host",
+        ],
     },
     Product {
         protocol: "mysql",
         port: 3306,
-        images: &["mysql", "mysql-server", "mariadb", "mariadb-galera", "percona", "percona-server"],
+        images: &[
+            "mysql",
+            "mysql-server",
+            "mariadb",
+            "mariadb-galera",
+            "percona",
+            "percona-server",
+            "percona-xtradb-cluster",
+        ],
         programs: &["mysqld", "mariadbd"],
+        tools: &["mysql", "mariadb", "mysqlsh", "mysqldump", "mysqladmin"],
+        port_settings: &["port", "MYSQL_TCP_PORT", "MYSQL_PORT_NUMBER", "MARIADB_PORT_NUMBER"],
+        usual_files: &[],
+        cluster_marks: &[
+            "wsrep",
+            "galera",
+            "replicat",
+            "server-id",
+            "server_id",
+            "master_host",
+            "source_host",
+            "cluster_join",
+        ],
     },
-    Product { protocol: "mongodb", port: 27017, images: &["mongo", "mongodb"], programs: &["mongod"] },
-    Product { protocol: "zookeeper", port: 2181, images: &["zookeeper", "cp-zookeeper"], programs: &[] },
-    Product { protocol: "rabbitmq", port: 5672, images: &["rabbitmq"], programs: &[] },
-    Product { protocol: "consul", port: 8500, images: &["consul"], programs: &["consul"] },
+    Product {
+        protocol: "mongodb",
+        port: 27017,
+        images: &[
+            "mongo",
+            "mongodb",
+            "mongodb-sharded",
+            "mongodb-community-server",
+            "mongodb-enterprise-server",
+            "percona-server-mongodb",
+        ],
+        programs: &["mongod"],
+        tools: &["mongosh", "mongo", "mongoimport", "mongorestore", "mongodump"],
+        port_settings: &["port", "MONGODB_PORT_NUMBER"],
+        usual_files: &[],
+        cluster_marks: &["replset", "replica_set", "rs.initiate", "configdb", "sharding"],
+    },
+    Product {
+        protocol: "zookeeper",
+        port: 2181,
+        images: &["zookeeper", "cp-zookeeper"],
+        programs: &[],
+        tools: &["zkCli.sh"],
+        port_settings: &["clientPort", "ZOO_PORT", "ZOO_PORT_NUMBER", "ZOOKEEPER_CLIENT_PORT"],
+        usual_files: &["/conf/zoo.cfg"],
+        cluster_marks: &["server.1", "zoo_servers", "zookeeper_servers"],
+    },
+    Product {
+        protocol: "rabbitmq",
+        port: 5672,
+        images: &["rabbitmq"],
+        programs: &[],
+        tools: &["rabbitmqadmin"],
+        port_settings: &[
+            "listeners.tcp.default",
+            "RABBITMQ_NODE_PORT",
+            "RABBITMQ_NODE_PORT_NUMBER",
+            "listeners.ssl.default",
+        ],
+        usual_files: &["/etc/rabbitmq/rabbitmq.conf"],
+        cluster_marks: &["cluster", "erl_cookie", "erlang_cookie"],
+    },
+    Product {
+        protocol: "consul",
+        port: 8500,
+        images: &["consul"],
+        programs: &["consul"],
+        tools: &[],
+        port_settings: &["http-port", "http", "https-port", "https", "CONSUL_HTTP_PORT_NUMBER"],
+        usual_files: &[],
+        cluster_marks: &["join", "bootstrap-expect", "bootstrap_expect"],
+    },
 ];
+
+/// Returns the last part of the name of an image, without its tag.
+fn short_name(image: &str) -> &str {
+    let last_part = image.rsplit('/').next().unwrap_or_default();
+    last_part.split([':', '@']).next().unwrap_or_default()
+}
+
+/// Returns the file name of each word in the command of a service.
+fn command_names(service: &ServiceOutline) -> impl Iterator<Item = &str> {
+    let words = service.command.iter().flat_map(|word| word.split_whitespace());
+    words.map(|word| word.rsplit('/').next().unwrap_or(word))
+}
+
+/// Returns the words of a command that stand where a shell expects a program.
+fn started_programs(service: &ServiceOutline) -> Vec<&str> {
+    let mut programs = Vec::new();
+    let mut expects_program = true;
+    for argument in &service.command {
+        for (number, line) in argument.lines().enumerate() {
+            expects_program |= number > 0;
+            for word in line.split_whitespace() {
+                programs.extend(expects_program.then_some(word));
+                expects_program = ["-c", "-ec", "--", "exec", "&&", "&"].contains(&word)
+                    || word.ends_with(';')
+                    || word.contains("entrypoint");
+            }
+        }
+    }
+    programs
+}
+
+/// Returns whether a service passes the connections of clients on to servers.
+pub(super) fn is_proxy(service: &ServiceOutline) -> bool {
+    let is_router = service.environment.get("MONGODB_SHARDING_MODE").is_some_and(|mode| mode == "mongos");
+    let own_name =
+        if target_of_image(service).is_none() || service.is_built { service.name.as_str() } else { "" };
+    let names = [short_name(&service.image), short_name(&service.base_image), own_name];
+    is_router
+        || command_names(service).take(2).chain(started_programs(service)).any(|name| PROXY_PROGRAMS.contains(&name))
+        || names.iter().any(|name| PROXIES.iter().any(|part| name.contains(part)))
+}
+
+fn target_of_image(service: &ServiceOutline) -> Option<&'static Product> {
+    PRODUCTS.iter().find(|product| product.has_image(service))
+}
 
 /// Returns the built-in target whose client suits a service, if its image or command shows one.
 pub fn target_for(service: &ServiceOutline) -> Option<&'static str> {
-    PRODUCTS.iter().find(|product| product.is_in(service)).map(|product| product.protocol)
+    Product::all().find(|product| product.is_in(service)).map(|product| product.protocol)
 }
 
 impl Product {
+    pub(super) fn all() -> impl Iterator<Item = &'static Product> {
+        PRODUCTS.iter()
+    }
+
     pub(super) fn of(protocol: &str) -> Option<&'static Product> {
         PRODUCTS.iter().find(|product| product.protocol == protocol)
     }
@@ -79,12 +284,47 @@ impl Product {
         self.programs.iter().any(|program| name == *program)
     }
 
-    /// Returns whether the image or the command of a service is this product's.
+    pub(super) fn has_image(&self, service: &ServiceOutline) -> bool {
+        // Spilo has the version of PostgreSQL in its name.
+        let without_version =
+            |name: &str| name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-').to_owned();
+        let names = [&service.image, &service.base_image].map(|image| without_version(short_name(image)));
+        names.iter().any(|name| self.images.contains(&name.as_str()))
+    }
+
+    /// Returns whether the image or the command of a service is this product's. One image can have several products.
     pub(super) fn is_in(&self, service: &ServiceOutline) -> bool {
-        let last_part = service.image.rsplit('/').next().unwrap_or_default();
-        let image = last_part.split([':', '@']).next().unwrap_or_default();
+        let first = command_names(service).next().unwrap_or_default();
+        if let Some(started) = Product::all().find(|product| product.is_program(first)) {
+            return started.protocol == self.protocol && !is_proxy(service);
+        }
+        let is_ours = match target_of_image(service) {
+            Some(product) => product.protocol == self.protocol,
+            None => self.is_started_by(service),
+        };
+        is_ours && !is_proxy(service)
+    }
+
+    /// Returns whether the command starts the server. A host or a user can have the name of an image.
+    pub(super) fn is_started_by(&self, service: &ServiceOutline) -> bool {
         let mut words = service.command.iter().flat_map(|word| word.split_whitespace());
-        self.images.contains(&image) || words.any(|word| self.is_program(word))
+        let is_unambiguous = |word: &str| word.contains("bin/") || !self.images.contains(&word) && !word.contains('/');
+        words.any(|word| self.is_program(word) && is_unambiguous(word))
+            || started_programs(service).iter().any(|program| self.is_program(program))
+    }
+
+    /// Returns whether a service only runs a tool of this product, such as its shell.
+    pub(super) fn is_tool_in(&self, service: &ServiceOutline) -> bool {
+        let mut words = service.command.iter().flat_map(|word| word.split_whitespace());
+        let has_tool = words.any(|word| self.tools.contains(&word.trim_start_matches("/usr/bin/")));
+        let may_start_server =
+            command_names(service).any(|name| name.contains("entrypoint") || ["run.sh", "pg_ctl", "pg_basebackup"].contains(&name));
+        let has_only_flags = service.command.first().is_some_and(|word| word.starts_with('-'));
+        has_tool
+            && !may_start_server
+            && !has_only_flags
+            && !self.is_started_by(service)
+            && service.ports.is_empty()
     }
 
     /// Returns whether the name or a port of a service suggests this product. So do those of its proxies and tools.
@@ -109,8 +349,8 @@ impl Product {
         self.servers_in(activity).next().is_some()
     }
 
-    /// Returns the ports of the server and of the Sentinel in a container.
-    pub(super) fn ports_in(&self, activity: &Activity) -> Ports {
+    /// Returns the ports of the server and of the Sentinel in a container. `configured` are those that its settings name.
+    pub(super) fn ports_in(&self, activity: &Activity, configured: &[u16]) -> Ports {
         let listens = |port: &u16| activity.listening.contains(port);
         let usual_server = Some(self.port).filter(listens);
         let usual_sentinel = Some(SENTINEL_PORT).filter(listens).filter(|_| self.has_sentinels());
@@ -118,10 +358,16 @@ impl Product {
         let has_server = self.servers_in(activity).any(|command| !is_sentinel(command));
         let has_sentinel = self.servers_in(activity).any(is_sentinel);
         // The ports for peers are conventionally above the one for clients.
+        let configured = configured.iter().copied().find(listens);
         let lowest = activity.listening.first().copied();
         match (has_server, has_sentinel) {
-            (true, false) => Ports { server: usual_server.or(lowest), sentinel: usual_sentinel },
+            (true, false) => Ports {
+                server: usual_server.or(configured.filter(|port| Some(*port) != usual_sentinel)).or(lowest),
+                sentinel: usual_sentinel,
+            },
             (false, true) => Ports { server: None, sentinel: usual_sentinel.or(lowest) },
+            // The server runs in a virtual machine, whose program says nothing.
+            _ if self.programs.is_empty() => Ports { server: usual_server.or(configured), sentinel: None },
             _ => Ports { server: usual_server, sentinel: usual_sentinel },
         }
     }

@@ -4,7 +4,8 @@ use std::str::FromStr;
 
 use workloads::nearest::did_you_mean;
 
-use super::products::{Product, looks_like_sentinel, target_for};
+use super::products::{Product, is_proxy, looks_like_sentinel, target_for};
+use super::topology::{self, refers_to};
 use crate::adapter::attachment::ServiceOutline;
 use crate::types::OptionError;
 
@@ -59,7 +60,7 @@ pub(super) fn check_names(named: &[NamedService], all: &[ServiceOutline]) -> Res
 }
 
 /// Returns the names of the services that seem to be part of a product, with its Sentinels and setup steps.
-pub(super) fn of_product(product: Option<&Product>, all: &[ServiceOutline]) -> Vec<String> {
+fn of_product(product: Option<&Product>, all: &[ServiceOutline]) -> Vec<String> {
     let names = |is_part: &dyn Fn(&ServiceOutline) -> bool| {
         Vec::from_iter(all.iter().filter(|service| is_part(service)).map(|service| service.name.clone()))
     };
@@ -70,16 +71,79 @@ pub(super) fn of_product(product: Option<&Product>, all: &[ServiceOutline]) -> V
     let has_servers = all.iter().any(|service| product.is_in(service) && !is_sentinel(product, service));
     let is_built_part = |service: &ServiceOutline| {
         let serves = service.ports.contains(&product.port) || is_sentinel(product, service) || !has_servers;
-        service.is_built && product.may_be_in(service) && serves
+        service.is_built && product.may_be_in(service) && serves && !is_proxy(service)
     };
     let likely = names(&|service| product.is_in(service) || is_built_part(service));
-    let possible = names(&|service| product.may_be_in(service));
+    let possible = names(&|service| product.may_be_in(service) && !is_proxy(service));
     match (certain.is_empty(), possible.is_empty()) {
         (false, _) => likely,
         (true, false) => possible,
         (true, true) => {
             names(&|service| target_for(service).is_none() && !is_client_of_replicas(service, all))
         }
+    }
+}
+
+/// The services of the system that a run tests.
+pub(super) struct System {
+    /// Those that run the product.
+    pub(super) servers: Vec<String>,
+    /// The proxies through which clients reach them, if any.
+    pub(super) entrances: Vec<String>,
+}
+
+impl System {
+    /// Takes the services that the user has named, and adds the servers behind those that are proxies.
+    pub(super) fn of_named(
+        product: Option<&Product>,
+        named: &[NamedService],
+        all: &[ServiceOutline],
+    ) -> Self {
+        let mut system = System { servers: Vec::new(), entrances: Vec::new() };
+        for service in all.iter().filter(|service| named.iter().any(|named| named.is(service))) {
+            let may_be_proxy =
+                |product: &&Product| !product.is_in(service) && (is_proxy(service) || !service.is_built);
+            let behind = product.filter(may_be_proxy).map(|product| topology::behind(product, service, all));
+            match behind.filter(|behind| !behind.is_empty()) {
+                Some(behind) => {
+                    system.entrances.push(service.name.clone());
+                    system.servers.extend(behind);
+                }
+                None => system.servers.push(service.name.clone()),
+            }
+        }
+        system
+    }
+
+    /// Takes the servers of a product. Clients use those themselves, except in a sharded MongoDB.
+    pub(super) fn of_product(product: Option<&Product>, all: &[ServiceOutline]) -> Self {
+        let lasting = Vec::from_iter(all.iter().filter(|service| !is_setup_step(service)).cloned());
+        let is_router = |service: &&ServiceOutline| {
+            product.is_some_and(|it| it.protocol == "mongodb" && it.has_image(service)) && is_proxy(service)
+        };
+        let entrances = lasting.iter().filter(is_router).map(|service| service.name.clone()).collect();
+        System { servers: of_product(product, &lasting), entrances }
+    }
+
+    pub(super) fn has(&self, service: &ServiceOutline) -> bool {
+        self.servers.contains(&service.name) || self.entrances.contains(&service.name)
+    }
+
+    /// Fails if the settings show servers that have nothing to do with each other.
+    pub(super) fn check_related(&self, product: &Product, all: &[ServiceOutline]) -> Result<(), OptionError> {
+        let mut certain = topology::servers_of(product, all);
+        certain.retain(|name| self.servers.contains(name));
+        let systems = topology::systems(product, &certain, all);
+        if systems.len() < 2 || !self.entrances.is_empty() {
+            return Ok(());
+        }
+        let reason = format!(
+            "the project has {} unrelated {} systems; choose one with {}",
+            systems.len(),
+            product.protocol,
+            topology::choices(&systems)
+        );
+        Err(OptionError { reason })
     }
 }
 
@@ -99,18 +163,27 @@ pub(super) fn is_sentinel(product: &Product, service: &ServiceOutline) -> bool {
 /// Returns whether a service seems to prepare others and exit, although no service waits for that.
 pub(super) fn is_setup_step(service: &ServiceOutline) -> bool {
     let has_name = SETUP_WORDS.iter().any(|word| service.name.contains(word));
-    let forms_cluster =
-        service.command.iter().any(|word| word == "--cluster" || word.contains("--cluster create"));
+    // NATS has a flag `--cluster` too.
+    let forms_cluster = service.command.join(" ").contains("--cluster create");
     let may_exit = !service.restart.is_some_and(|policy| policy.after_success);
-    (has_name || forms_cluster) && may_exit && service.ports.is_empty() && !service.needs.is_empty()
+    let product = target_for(service).and_then(Product::of);
+    let is_tool = product.is_some_and(|product| product.is_tool_in(service));
+    let follows_others =
+        !service.needs.is_empty() && !product.is_some_and(|product| product.is_started_by(service));
+    is_tool || (has_name || forms_cluster) && may_exit && service.ports.is_empty() && follows_others
 }
 
-/// Adds the setup steps that need only services in `names`.
+/// Adds the setup steps that need only services in `names`, or other such steps.
 pub(super) fn with_setup_steps(mut names: Vec<String>, all: &[ServiceOutline]) -> Vec<String> {
-    for step in all.iter().filter(|service| is_setup_step(service)) {
-        if !names.contains(&step.name) && step.needs.iter().all(|needed| names.contains(needed)) {
-            names.push(step.name.clone());
-        }
+    let is_due = |step: &ServiceOutline, names: &[String]| {
+        let chosen = Vec::from_iter(all.iter().filter(|service| names.contains(&service.name)));
+        let is_for_chosen = chosen.iter().any(|service| refers_to(step, service))
+            || step.needs.is_empty() && chosen.iter().any(|service| service.image == step.image);
+        is_for_chosen && step.needs.iter().all(|needed| names.contains(needed))
+    };
+    let steps = Vec::from_iter(all.iter().filter(|service| is_setup_step(service)));
+    while let Some(step) = steps.iter().find(|step| !names.contains(&step.name) && is_due(step, &names)) {
+        names.push(step.name.clone());
     }
     names
 }

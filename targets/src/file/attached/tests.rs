@@ -1,3 +1,6 @@
+mod logins;
+mod systems;
+
 use super::products::Ports;
 use super::*;
 use crate::adapter::attachment::Activity;
@@ -8,9 +11,24 @@ fn service(name: &str, image: &str, command: &str) -> ServiceOutline {
         role: name.to_owned(),
         nodes: vec![format!("{name}-1")],
         image: image.to_owned(),
-        command: vec![command.to_owned()],
+        command: shlex::split(command).unwrap(),
         ..ServiceOutline::default()
     }
+}
+
+/// `variables` has words of the form `NAME=value`.
+fn with_variables(variables: &str, service: ServiceOutline) -> ServiceOutline {
+    let pairs = variables.split_whitespace().filter_map(|word| word.split_once('='));
+    ServiceOutline { environment: pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(), ..service }
+}
+
+fn with_file(path: &str, text: &str, mut service: ServiceOutline) -> ServiceOutline {
+    service.files.insert(path.to_owned(), text.to_owned());
+    service
+}
+
+fn after(needed: &str, service: ServiceOutline) -> ServiceOutline {
+    ServiceOutline { needs: vec![needed.to_owned()], ..service }
 }
 
 fn attached(target: &str, services: &[ServiceOutline], named: &[&str]) -> Result<Attached, OptionError> {
@@ -47,7 +65,6 @@ fn among_unknown_images_the_one_that_waits_for_all_others_is_no_server() {
 
 #[test]
 fn a_setup_step_of_the_servers_runs_and_gets_no_fault() {
-    let after = |needed: &str, service| ServiceOutline { needs: vec![needed.to_owned()], ..service };
     let services = [
         service("db", "redis:7", ""),
         service("app", "own", ""),
@@ -85,7 +102,7 @@ fn ports_follow_the_programs_that_a_container_runs() {
     let ports = |listening: &[u16], commands: &[&str]| {
         let commands = commands.iter().map(|command| (*command).to_owned()).collect();
         let activity = Activity { listening: listening.to_vec(), commands, ..Activity::default() };
-        let Ports { server, sentinel } = Product::of("redis").unwrap().ports_in(&activity);
+        let Ports { server, sentinel } = Product::of("redis").unwrap().ports_in(&activity, &[]);
         (server, sentinel)
     };
     assert_eq!(ports(&[7001, 17001], &["redis-server *:7001 [cluster]"]), (Some(7001), None));

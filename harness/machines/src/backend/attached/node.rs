@@ -11,7 +11,7 @@ use disk::PowerFailure;
 use futures_util::future::select_all;
 use serde_json::json;
 use targets::internal::RestartPolicy;
-use targets::internal::attached::Activity;
+use targets::internal::attached::{Activity, Invocation};
 use targets::target::Launch;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
@@ -440,12 +440,25 @@ impl AttachedNode {
             };
             let seen: Activity = serde_json::from_value(seen).unwrap_or_default();
             activity.commands.extend(seen.commands);
+            activity.written += seen.written;
             if sidecar.duty.network {
                 activity.listening = seen.listening;
             }
         }
         self.life.send_modify(|life| life.has_listened |= !activity.listening.is_empty());
         Ok(Answer::Done(json!(activity)))
+    }
+
+    /// The platform comes first, because a server can overwrite what its agent sees.
+    async fn invocation(&self) -> Invocation {
+        let member = self.life.borrow().member.clone();
+        let mut invocation = self.platform.invocation(&member).await.unwrap_or_default();
+        if let Some(Answer::Done(seen)) = self.ask_present(Task::Member(MemberTask::Invocation)).await {
+            let seen: Invocation = serde_json::from_value(seen).unwrap_or_default();
+            invocation.words.extend(seen.words);
+            invocation.environment = seen.environment.into_iter().chain(invocation.environment).collect();
+        }
+        invocation
     }
 
     async fn state(&self) -> ServerState {
@@ -494,6 +507,8 @@ impl AttachedNode {
             }
             Task::ReadLog { from } => log_answer(&self.log(), from),
             Task::Member(MemberTask::Activity) => self.activity().await?,
+            Task::Member(MemberTask::Invocation) => Answer::Done(json!(self.invocation().await)),
+            Task::ReadFile(_) => self.ask_present(task).await.unwrap_or_else(not_running),
             Task::Member(MemberTask::AwaitReady { within_ms }) => {
                 self.await_ready(Duration::from_millis(within_ms)).await
             }

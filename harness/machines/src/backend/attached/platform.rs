@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use targets::internal::attached::Invocation;
 use tokio::sync::watch;
 
 use super::AttachError;
@@ -86,6 +87,11 @@ pub(super) trait Platform: Send + Sync {
 
     /// Appends the output of a node's containers to `log`, until the future is dropped.
     async fn copy_logs(&self, node: &str, member: watch::Receiver<Member>, log: &Path);
+
+    /// Returns the variables and the command of a member, with those of its image, if the platform knows them.
+    async fn invocation(&self, _member: &Member) -> Option<Invocation> {
+        None
+    }
 
     /// Returns the agent that serves the disk under a node's volumes.
     fn disk(&self, _node: &str) -> Option<&AgentNode> {

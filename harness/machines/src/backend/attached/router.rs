@@ -183,6 +183,18 @@ impl Router for MemberRouter {
         })
     }
 
+    fn names(&self, host: &str) -> Vec<String> {
+        let is_dialed = |it: &&Destination| it.node.name == host || host.parse() == Ok(it.identity);
+        let Some(Destination { node, .. }) = self.destinations.iter().find(is_dialed) else {
+            return Vec::new();
+        };
+        let life = node.life.borrow();
+        let addresses = life.addresses.values().flatten().map(IpAddr::to_string);
+        // Its owner reaches it through a published or forwarded port.
+        let others = [node.name.as_str(), "localhost", "127.0.0.1"].map(str::to_owned);
+        life.member.aliases.iter().cloned().chain(addresses).chain(others).collect()
+    }
+
     fn first_address(&self, node: &str) -> Option<IpAddr> {
         self.destinations.iter().find(|it| it.node.name == node).map(|it| it.identity)
     }

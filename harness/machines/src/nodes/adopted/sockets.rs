@@ -40,7 +40,7 @@ fn parse(table: &str, own: Option<&BTreeSet<u64>>) -> Activity {
     }
     let peers = peers.into_iter().take(MAX_PEERS).collect();
     let listening_elsewhere = listening.difference(&listening_here).copied().collect();
-    Activity { listening: Vec::from_iter(listening), listening_elsewhere, peers, commands: Vec::new() }
+    Activity { listening: Vec::from_iter(listening), listening_elsewhere, peers, ..Activity::default() }
 }
 
 /// The kernel prints each 32-bit word of an address in the machine's byte order.

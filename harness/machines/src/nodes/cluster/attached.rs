@@ -1,19 +1,23 @@
 //! The start of a test on containers or pods, which their platform has started.
 
+mod progress;
+
 use std::time::Duration;
 
+use async_trait::async_trait;
 use futures_util::future::try_join_all;
-use targets::internal::attached::{Activity, Attachment, Unready};
-use tokio::time::{Instant, sleep};
+use serde::de::DeserializeOwned;
+use targets::internal::attached::{Activity, Attachment, Inside, Invocation, Starting, Unready};
+use tokio::time::sleep;
 
 use super::deploy::apart;
 use super::{Cluster, ClusterError, DeployEvent, DeployOptions, NodeHandle, futures_all};
 use crate::nodes::node::{Answer, MemberTask, Task};
+use progress::{Progress, START_LIMIT};
 
-/// How long containers may take to become ready, and then their servers to answer.
-const START_LIMIT: Duration = Duration::from_secs(60);
-const NOTICE_AFTER: Duration = Duration::from_secs(8);
 const SEARCH_INTERVAL: Duration = Duration::from_millis(200);
+/// With any limit above zero, a member gets the time that its health check needs.
+const LAST_CHANCE: Duration = Duration::from_millis(1);
 
 impl Cluster {
     pub(super) async fn adopt(
@@ -21,18 +25,24 @@ impl Cluster {
         target: &dyn Attachment,
         options: &DeployOptions,
     ) -> Result<(), ClusterError> {
-        self.await_members().await?;
-        let began = Instant::now();
+        let mut progress = Progress::new();
+        self.await_members(&mut progress).await?;
+        progress.begin_stage();
         let warnings = loop {
-            let activities = try_join_all(self.nodes.iter().map(NodeHandle::activity)).await?;
-            let found =
-                target.find_servers(&self.addresses, &activities, began.elapsed(), &self.options).await;
+            let activities = self.observe(&mut progress).await?;
+            let quiet = progress.quiet();
+            let start = Starting { cluster: &self.addresses, activities: &activities, quiet, inside: self };
+            let found = target.find_servers(&start, &self.options).await;
             // A container that has exited explains any failure.
-            self.await_members().await?;
+            self.await_members(&mut progress).await?;
             match found {
                 Ok(warnings) => break warnings,
-                Err(Unready::NotYet(_)) if began.elapsed() < START_LIMIT => sleep(SEARCH_INTERVAL).await,
+                Err(Unready::NotYet(reason)) if quiet < progress::QUIET_LIMIT => {
+                    progress.announce(options, "the servers", &reason);
+                    sleep(SEARCH_INTERVAL).await;
+                }
                 Err(Unready::NotYet(reason) | Unready::Never(reason)) => return Err(apart(reason)),
+                Err(Unready::Refused(reason)) => return Err(ClusterError::Unusable { reason }),
             }
         };
         for warning in warnings {
@@ -47,35 +57,52 @@ impl Cluster {
         Ok(())
     }
 
-    async fn await_members(&self) -> Result<(), ClusterError> {
-        let ready = self.nodes.iter().map(async |handle| match handle.await_member(START_LIMIT).await {
-            Some(problem) => Err(handle.with_log(problem).await),
-            None => Ok(()),
-        });
-        try_join_all(ready).await?;
-        Ok(())
+    /// Returns the activity of each node, and notes what is new in it and in the logs.
+    async fn observe(&self, progress: &mut Progress) -> Result<Vec<Option<Activity>>, ClusterError> {
+        let activities = try_join_all(self.nodes.iter().map(NodeHandle::activity)).await?;
+        for (handle, activity) in self.nodes.iter().zip(&activities) {
+            progress.note(&handle.address.name, &handle.log, activity.as_ref());
+        }
+        Ok(activities)
+    }
+
+    async fn await_members(&self, progress: &mut Progress) -> Result<(), ClusterError> {
+        let all_within = async |limit| {
+            let ready = self.nodes.iter().map(async |handle| match handle.await_member(limit).await {
+                Some(problem) => Err(handle.with_log(problem).await),
+                None => Ok(()),
+            });
+            try_join_all(ready).await.map(drop)
+        };
+        let stalled = async {
+            while progress.quiet() < progress::QUIET_LIMIT {
+                sleep(SEARCH_INTERVAL).await;
+                self.observe(progress).await?;
+            }
+            Ok::<_, ClusterError>(())
+        };
+        tokio::select! {
+            biased;
+            ready = all_within(START_LIMIT) => return Ok(ready?),
+            stalled = stalled => stalled?,
+        }
+        Ok(all_within(LAST_CHANCE).await?)
     }
 
     /// A container may exit and be restarted until those that it needs are up.
     async fn await_answers(&self, options: &DeployOptions) -> Result<(), ClusterError> {
-        let began = Instant::now();
-        let deadline = began + START_LIMIT;
-        let mut has_said = false;
+        let mut progress = Progress::new();
         for handle in &self.nodes {
             while let Err(reason) = self.target.status(&handle.address).await {
-                self.await_members().await?;
+                self.await_members(&mut progress).await?;
                 if let Some(reason) = self.target.lifecycle().misconfigured() {
                     return Err(handle.error(reason).into());
                 }
+                self.observe(&mut progress).await?;
                 let reason = format!("{reason}{}", handle.open_ports().await);
-                if began.elapsed() >= NOTICE_AFTER && !std::mem::replace(&mut has_said, true) {
-                    (options.report)(DeployEvent::Notice(format!(
-                        "waiting for {}: {reason}",
-                        handle.address.name
-                    )));
-                }
-                if Instant::now() >= deadline {
-                    let seconds = START_LIMIT.as_secs();
+                progress.announce(options, &handle.address.name, &reason);
+                if progress.quiet() >= progress::QUIET_LIMIT {
+                    let seconds = progress.waited().as_secs();
                     return Err(handle
                         .with_log(format!("did not answer within {seconds} s ({reason})"))
                         .await
@@ -85,6 +112,11 @@ impl Cluster {
             }
         }
         Ok(())
+    }
+
+    async fn read<T: DeserializeOwned>(&self, node: &str, task: Task) -> Option<T> {
+        let Answer::Done(value) = self.handle(node).ok()?.node.perform(task).await.ok()? else { return None };
+        serde_json::from_value(value).ok()
     }
 
     /// Returns the setup steps that ran during the test. One with an unusual name is known only by its end.
@@ -119,6 +151,17 @@ impl Cluster {
         self.target.capabilities().attachment?;
         let problems = futures_all(self.nodes.iter().map(|handle| handle.await_member(limit))).await;
         self.names.iter().zip(problems).find_map(|(name, problem)| Some(format!("{name} {}", problem?)))
+    }
+}
+
+#[async_trait]
+impl Inside for Cluster {
+    async fn invocation(&self, node: &str) -> Invocation {
+        self.read(node, Task::Member(MemberTask::Invocation)).await.unwrap_or_default()
+    }
+
+    async fn file(&self, node: &str, path: &str) -> Option<String> {
+        self.read(node, Task::ReadFile(path.to_owned())).await
     }
 }
 

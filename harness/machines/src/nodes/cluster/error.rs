@@ -31,6 +31,13 @@ pub enum ClusterError {
         /// The target's description of the problem.
         reason: String,
     },
+    /// The containers run, but the user must give a login or choose other servers.
+    #[doc(hidden)]
+    #[error("{reason}")]
+    Unusable {
+        /// The cause and the remedy.
+        reason: String,
+    },
     /// All servers are running but none became primary.
     #[error("the cluster elected no primary within {} s: {states}", PRIMARY_LIMIT.as_secs())]
     NoPrimary {
@@ -107,7 +114,7 @@ impl ClusterError {
             ClusterError::Apart { .. } | ClusterError::NoPrimary { .. } => {
                 Some(NotStarted::Cluster { reason: self.to_string() })
             }
-            ClusterError::Node(_) | ClusterError::Start(_) => None,
+            ClusterError::Node(_) | ClusterError::Start(_) | ClusterError::Unusable { .. } => None,
         }
     }
 }

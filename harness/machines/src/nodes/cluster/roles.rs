@@ -79,6 +79,6 @@ fn in_role(error: ClusterError, role: &Role) -> ClusterError {
         ClusterError::NoPrimary { states } => {
             ClusterError::NoPrimary { states: format!("the role `{}` ({}): {states}", role.name, role.place) }
         }
-        ClusterError::Node(_) | ClusterError::Start(_) => error,
+        ClusterError::Node(_) | ClusterError::Start(_) | ClusterError::Unusable { .. } => error,
     }
 }

@@ -48,6 +48,9 @@ impl Environment {
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
         let mut secrets: Vec<String> =
             inherited.filter_map(|(name, value)| secret_in(&name, &value).map(str::to_owned)).collect();
+        if let Some(attachment) = target.capabilities().attachment {
+            secrets.extend(attachment.secrets().distinct.iter().cloned());
+        }
         let declared = target.options();
         for (name, value) in cluster.options().options.iter().cloned().chain(context.options.clone()) {
             if name.ends_with("password")

@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `outline` | the services of the resolved file |
+//! | `settings` | their variables, files and secrets |
 //! | `hazards` | what would let a copy reach the user's machine or data |
 //! | `stand_ins` | private networks and volumes in place of those outside the project |
 //! | `real_networks` | joins the real networks on request, without the names of the project |
@@ -17,6 +18,7 @@ mod hazards;
 mod outline;
 mod private;
 mod real_networks;
+mod settings;
 mod stand_ins;
 mod start;
 
@@ -116,7 +118,7 @@ impl Project {
         let resolved: Json = serde_json::from_slice(&output.stdout).map_err(|error| {
             AttachError::Failed(format!("Compose did not print JSON for {place}: {error}"))
         })?;
-        let services = outline::services(&resolved);
+        let services = settings::with_inserted_secrets(outline::services(&resolved), &resolved, files);
         if services.iter().all(|service| service.nodes.is_empty()) {
             return refused(format!(
                 "{place} has no service that keeps running; set COMPOSE_PROFILES if it has profiles"

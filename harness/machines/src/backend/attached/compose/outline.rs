@@ -6,7 +6,7 @@ use targets::internal::RestartPolicy;
 use targets::internal::attached::ServiceOutline;
 
 use super::disks::can_have_disk;
-use super::entries;
+use super::{entries, settings};
 use crate::backend::attached::names;
 use crate::backend::kubectl::{list, text};
 
@@ -29,7 +29,7 @@ pub(super) fn services(project: &Json) -> Vec<ServiceOutline> {
             role,
             image: text(&service["image"]).to_owned(),
             is_built: !service["build"].is_null(),
-            command: words.map(|word| text(word).to_owned()).collect(),
+            command: words.map(settings::literal).collect(),
             ports: ports(service),
             needs: needs(service),
             needs_healthy: entries(&service["depends_on"])
@@ -40,6 +40,7 @@ pub(super) fn services(project: &Json) -> Vec<ServiceOutline> {
             // Replicas cannot be given different volumes.
             takes_disk: count == 1 && !is_spared && can_have_disk(project, name, &runs_once),
             is_spared,
+            ..settings::of(project, service)
         }
     };
     entries(all).map(outline).collect()

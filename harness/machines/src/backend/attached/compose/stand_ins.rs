@@ -132,7 +132,8 @@ impl Project {
         if !allowed.contains(&Allowance::ExternalVolumes) {
             replaced.volumes = replace_volumes(&mut resolved);
         }
-        let services = outline::services(&resolved);
+        let services =
+            super::settings::with_inserted_secrets(outline::services(&resolved), &resolved, &self.files);
         Project { services, files: self.files.clone(), program: self.program, resolved, replaced }
     }
 

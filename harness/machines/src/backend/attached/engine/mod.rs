@@ -21,6 +21,7 @@ use async_trait::async_trait;
 use bollard::Docker;
 use bollard::errors::Error as EngineError;
 use bollard::query_parameters::{KillContainerOptions, StartContainerOptions, StopContainerOptionsBuilder};
+use targets::internal::attached::Invocation;
 use tokio::sync::watch::{Receiver, Sender};
 use tokio::task::JoinSet;
 
@@ -142,6 +143,10 @@ fn is_conflict(error: &EngineError) -> bool {
 impl Platform for Engine {
     fn duties(&self, node: &str) -> Vec<Duty> {
         Vec::from_iter(self.slots.get(node).and_then(|slot| slot.duty))
+    }
+
+    async fn invocation(&self, member: &Member) -> Option<Invocation> {
+        Some(selection::invocation(self.docker.inspect_container(&member.id, None).await.ok()?.config?))
     }
 
     async fn open_agent(

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 
 use bollard::Docker;
-use bollard::models::{ContainerInspectResponse, RestartPolicyNameEnum};
+use bollard::models::{ContainerConfig, ContainerInspectResponse, RestartPolicyNameEnum};
 use bollard::query_parameters::ListContainersOptionsBuilder;
 use targets::internal::RestartPolicy;
-use targets::internal::attached::ServiceOutline;
+use targets::internal::attached::{Invocation, ServiceOutline};
 use tokio::task::JoinSet;
 
 use super::agents::{self, AgentImage};
@@ -98,6 +98,12 @@ fn label<'a>(container: &'a ContainerInspectResponse, name: &str) -> Option<&'a 
     container.config.as_ref()?.labels.as_ref()?.get(name).map(String::as_str)
 }
 
+pub(super) fn invocation(config: ContainerConfig) -> Invocation {
+    let variables = config.env.iter().flatten().filter_map(|entry| entry.split_once('='));
+    let environment = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    Invocation { environment, words: config.entrypoint.into_iter().chain(config.cmd).flatten().collect() }
+}
+
 impl Containers {
     /// Asks the engine for the containers of a selector.
     ///
@@ -150,12 +156,15 @@ impl Containers {
         if let Some(problem) = problem {
             return Err(AttachError::Refused(format!("the container {name} {problem}")));
         }
+        let Invocation { environment, words } = invocation(config.clone());
         let at = self.services.iter().position(|known| known.name == service).unwrap_or_else(|| {
             self.services.push(ServiceOutline {
                 role: names::role(&service),
                 name: service,
                 image: config.image.unwrap_or_default(),
-                command: config.entrypoint.into_iter().chain(config.cmd).flatten().collect(),
+                command: words,
+                environment,
+                aliases: member.aliases.clone(),
                 ports: member.ports.clone(),
                 restart: restart.map(|after_success| RestartPolicy { after_success, delay: None }),
                 ..ServiceOutline::default()

@@ -12,6 +12,7 @@ mod cluster;
 mod ephemeral;
 mod permissions;
 mod read;
+mod settings;
 mod streams;
 
 use std::collections::BTreeMap;
@@ -87,7 +88,7 @@ impl Pods {
         }
         let outline = read::outline(pod);
         let at = self.services.iter().position(|known| known.name == outline.name).unwrap_or_else(|| {
-            self.services.push(outline);
+            self.services.push(settings::complete(outline, pod, &self.kubectl));
             self.services.len() - 1
         });
         let service = &mut self.services[at];

@@ -137,6 +137,7 @@ pub(super) fn member(pod: &Json, server_ports: &[u16], services: &[Json]) -> Mem
             [&service["metadata"]["name"], &service["spec"]["clusterIP"]].map(|it| text(it).to_owned()),
         );
     }
+    aliases.extend(super::settings::dns_names(pod, &aliases));
     let is_awaiting_restart = |container: &Json| {
         let status = statuses(pod).find(|status| status["name"] == container["name"]);
         // The kubelet does not always report that it waits.

@@ -1,0 +1,137 @@
+//! Each product as its image starts it, tested without an option.
+
+use super::assert_has;
+use super::engine::Engine;
+use crate::program::{Ended, is_ok};
+
+pub const SHORT: &str = "--faults none --time-limit 3s --rate 20 --op-timeout 10s --min-operations 1";
+
+/// Starts an engine with further `images`, and writes `compose.yaml`.
+pub fn with_project(images: &str, project: &str) -> Option<Engine> {
+    let engine = Engine::start()?;
+    if !images.is_empty() {
+        engine.load(images);
+    }
+    engine.dir.file("compose.yaml", project);
+    Some(engine)
+}
+
+/// Runs the first command that Stormglass suggests for `compose.yaml`.
+#[track_caller]
+pub fn run_suggested(engine: &Engine, flags: &str) -> Ended {
+    let overview = engine.execute("run compose.yaml").stderr;
+    let suggested = overview.lines().find_map(|line| line.trim().strip_prefix("stormglass run "));
+    engine.execute(&format!("run {} {flags}", suggested.expect(&overview)))
+}
+
+#[track_caller]
+pub fn assert_valid(images: &str, project: &str) {
+    let Some(engine) = with_project(images, project) else { return };
+    run_suggested(&engine, SHORT).with_code(0);
+    assert!(engine.dir.history().iter().any(is_ok));
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn postgres_has_the_login_of_its_variables_and_a_wrong_one_is_named() {
+    let project = "
+services:
+  db:
+    image: postgres:15
+    environment: { POSTGRES_USER: notes, POSTGRES_PASSWORD_FILE: /run/secrets/login }
+    secrets: [login]
+secrets: { login: { file: login.txt } }
+";
+    let Some(engine) = with_project("postgres=postgres:15", project) else { return };
+    engine.dir.file("login.txt", "made-up-password-1\n");
+    run_suggested(&engine, SHORT).with_code(0);
+    run_suggested(&engine, &format!("{SHORT} --opt user=notes --opt password=file:login.txt")).with_code(0);
+    let refused = run_suggested(&engine, "--opt password=another-one").with_code(254).stderr;
+    assert_has(&refused, "db-1 refuses the login: password authentication failed");
+    assert_has(&refused, "--opt user=…, --opt password=…");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn mongodb_needs_no_replica_set() {
+    assert_valid("mongo=mongo:8", "services: { db: { image: 'mongo:8' } }");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn mysql_has_its_root_password() {
+    assert_valid("mysql=mysql:8", "services: { db: { image: 'mysql:8', environment: [MYSQL_ROOT_PASSWORD=example] } }");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn mariadb_has_its_user_if_the_root_password_is_random() {
+    let variables = "MARIADB_RANDOM_ROOT_PASSWORD=1, MARIADB_USER=shop, MARIADB_PASSWORD=example, MARIADB_DATABASE=shop";
+    assert_valid("mariadb=mariadb:10", &format!("services: {{ db: {{ image: 'mariadb:10', environment: [{variables}] }} }}"));
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn rabbitmq_has_its_user_and_virtual_host() {
+    let variables = "RABBITMQ_DEFAULT_USER=shop, RABBITMQ_DEFAULT_PASS=example, RABBITMQ_DEFAULT_VHOST=orders";
+    assert_valid("rabbitmq=rabbitmq:3", &format!("services: {{ mq: {{ image: 'rabbitmq:3', environment: [{variables}] }} }}"));
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn nats_has_its_token_and_is_refused_without_jetstream() {
+    let project = "services: { bus: { image: 'nats:2', command: --jetstream --auth made-up-token-1 } }";
+    let Some(engine) = with_project("nats=nats:2", project) else { return };
+    run_suggested(&engine, SHORT).with_code(0);
+    engine.dir.file("compose.yaml", "services: { bus: { image: 'nats:2' } }");
+    assert_has(&run_suggested(&engine, SHORT).with_code(254).stderr, "add `--jetstream`");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn one_zookeeper_works() {
+    assert_valid("zookeeper=zookeeper:3.8", "services: { zk: { image: 'zookeeper:3.8' } }");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn consul_works_in_development_mode() {
+    let project = "services: { consul: { image: 'hashicorp/consul:1' } }";
+    let Some(engine) = with_project("consul=hashicorp/consul:1", project) else { return };
+    run_suggested(&engine, SHORT).with_code(0);
+    run_suggested(&engine, &format!("{SHORT} --workload lock")).with_code(0);
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn one_etcd_works_on_another_port() {
+    let command = "etcd --listen-client-urls http://0.0.0.0:12379 --advertise-client-urls http://kv:12379";
+    assert_valid("etcd=etcd:3", &format!("services: {{ kv: {{ image: 'etcd:3', command: '{command}' }} }}"));
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn redis_has_the_password_of_its_configuration_and_the_name_that_its_sentinel_monitors() {
+    let project = r#"
+services:
+  main:
+    image: redis:7
+    command: redis-server /etc/own.conf
+    configs: [{ source: own, target: /etc/own.conf }]
+  copy:
+    image: redis:7
+    command: --replicaof main 6379 --masterauth made-up-password-1
+  watcher:
+    image: redis:7
+    depends_on: [main, copy]
+    command:
+      - sh
+      - -c
+      - |
+        printf 'sentinel %s\n' 'resolve-hostnames yes' 'announce-hostnames yes' 'monitor shop main 6379 1' \
+          'auth-pass shop made-up-password-1' >s.conf
+        exec redis-sentinel s.conf
+configs: { own: { content: "requirepass made-up-password-1\nrepl-diskless-sync-delay 0\n" } }
+"#;
+    assert_valid("", project);
+}
