@@ -41,6 +41,9 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
     if let Some(flags) = doctor::missing_container_flags(&findings) {
         output::out(format_args!("\n{flags}"));
     }
+    if let Some(advice) = doctor::apparmor_advice(&findings) {
+        output::out(format_args!("\n{advice}"));
+    }
     Exit::Valid
 }
 

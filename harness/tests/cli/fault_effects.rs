@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::{Value as Json, json};
 
 use crate::file_points::lacks_fuse;
-use crate::program::{TestDir, finish, schedule, stormglass};
+use crate::program::{TestDir, finish, refuse_system_call, schedule, stormglass};
 
 const TARGET: &str = r#"
 max_nodes = 1
@@ -75,20 +75,7 @@ fn loss_names_the_calls_that_the_disk_could_not_observe() {
 
 /// Makes seccomp(2) fail in this process and its descendants.
 fn imitate_an_old_kernel() -> std::io::Result<()> {
-    let instruction = |code: u32, k, jf| libc::sock_filter { code: code as u16, jt: 0, jf, k };
-    let mut filter = [
-        instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
-        instruction(libc::BPF_JMP | libc::BPF_JEQ, libc::SYS_seccomp as u32, 1),
-        instruction(libc::BPF_RET, libc::SECCOMP_RET_ERRNO | libc::EINVAL as u32, 0),
-        instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0),
-    ];
-    let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
-    nix::sys::prctl::set_no_new_privs()?;
-    // SAFETY: the program and its instructions outlive the call.
-    let result =
-        unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, 0, &raw const program) };
-    nix::errno::Errno::result(result)?;
-    Ok(())
+    refuse_system_call(libc::SYS_seccomp, nix::errno::Errno::EINVAL)
 }
 
 #[test]

@@ -54,6 +54,7 @@
 //! | `documentation` | the commands in the docs parse |
 //! | `manual_tables` | the manual's tables of targets, workloads, options, faults, bugs and anomalies |
 //! | `environment` | a full disk, an unprivileged user, a closed pipe |
+//! | `restricted_namespaces` | the advice where AppArmor restricts user namespaces |
 
 mod answers;
 mod arguments;
@@ -93,6 +94,7 @@ mod pacing;
 mod program;
 mod reference;
 mod reports;
+mod restricted_namespaces;
 mod resume;
 mod run;
 mod scaffold;

@@ -406,3 +406,21 @@ pub fn skip_missing(program: &str) {
     assert!(!is_required, "{program} is not installed; run ci/setup.sh");
     println!("skipped: {program} is not installed");
 }
+
+/// Makes a system call fail in this process and its descendants.
+pub fn refuse_system_call(number: libc::c_long, error: nix::errno::Errno) -> std::io::Result<()> {
+    let instruction = |code: u32, k, jf| libc::sock_filter { code: code as u16, jt: 0, jf, k };
+    let mut filter = [
+        instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
+        instruction(libc::BPF_JMP | libc::BPF_JEQ, number as u32, 1),
+        instruction(libc::BPF_RET, libc::SECCOMP_RET_ERRNO | error as u32, 0),
+        instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0),
+    ];
+    let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
+    nix::sys::prctl::set_no_new_privs()?;
+    // SAFETY: the program and its instructions outlive the call.
+    let result =
+        unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, 0, &raw const program) };
+    nix::errno::Errno::result(result)?;
+    Ok(())
+}

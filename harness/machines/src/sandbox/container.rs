@@ -11,8 +11,3 @@ pub fn is_inside() -> bool {
     let has_file = ["/.dockerenv", "/run/.containerenv"].iter().any(|file| Path::new(file).exists());
     has_file || ["container", "KUBERNETES_SERVICE_HOST"].iter().any(|name| std::env::var_os(name).is_some())
 }
-
-/// Returns the remedy for a sandbox that lacks privileges.
-pub(super) fn remedy_or(on_a_machine: &'static str) -> &'static str {
-    if is_inside() { REMEDY } else { on_a_machine }
-}

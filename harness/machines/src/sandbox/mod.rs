@@ -27,6 +27,8 @@
 //! Ctrl-Z stops the stub and the controller until `fg`, while the nodes keep running.
 
 #[doc(hidden)]
+pub mod apparmor;
+#[doc(hidden)]
 pub mod container;
 mod namespaces;
 mod processes;
@@ -38,6 +40,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use network::NetlinkError;
+use nix::errno::Errno;
 use nix::sys::signal::SigmaskHow;
 use nix::unistd::ForkResult;
 use serde::Serialize;
@@ -99,10 +102,7 @@ pub enum SandboxError {
     #[error(
         "cannot create namespaces{}: {source}; {}",
         if *.with_user_namespace { " even with a user namespace" } else { "" },
-        container::remedy_or(
-            "run as root, or allow user namespaces (sysctl user.max_user_namespaces, \
-             kernel.unprivileged_userns_clone, kernel.apparmor_restrict_unprivileged_userns)"
-        )
+        unshare_remedy(*.source)
     )]
     Unshare {
         /// Whether a user namespace was tried as well.
@@ -111,12 +111,7 @@ pub enum SandboxError {
         source: nix::Error,
     },
     /// The user or group mapping of the user namespace could not be written.
-    #[error(
-        "could not write {content:?} to {path}: {source}; {}",
-        container::remedy_or(
-            "run as root, or on Ubuntu set the sysctl kernel.apparmor_restrict_unprivileged_userns to 0"
-        )
-    )]
+    #[error("could not write {content:?} to {path}: {source}; {}", remedy_or(ALLOW_NAMESPACES))]
     UserMap {
         /// The file below `/proc/self`.
         path: &'static str,
@@ -128,7 +123,7 @@ pub enum SandboxError {
     /// A mount inside the sandbox failed.
     #[error(
         "could not mount {what} in the sandbox: {source}; {}",
-        container::remedy_or("run as root, and with an unmasked /proc")
+        remedy_or("run as root, and with an unmasked /proc")
     )]
     Mount {
         /// A description of the mount.
@@ -138,9 +133,9 @@ pub enum SandboxError {
     },
     /// The loopback interface could not be brought up.
     #[error(
-        "could not bring up the loopback interface of the sandbox: {}{}",
+        "could not bring up the loopback interface of the sandbox: {}; {}",
         .0,
-        if container::is_inside() { format!("; {}", container::REMEDY) } else { String::new() }
+        remedy_or("run as root")
     )]
     Loopback(#[from] NetlinkError),
     /// A basic system call failed, usually for lack of resources.
@@ -159,6 +154,29 @@ impl SandboxError {
     fn system(action: &'static str) -> impl FnOnce(nix::Error) -> Self {
         move |source| Self::System { action, source }
     }
+}
+
+const SIMULATE: &str = "use `--backend simulated` for the built-in servers";
+const ALLOW_NAMESPACES: &str = "run as root, or allow user namespaces (sysctl user.max_user_namespaces, \
+                                kernel.unprivileged_userns_clone)";
+
+/// Returns the remedy for a sandbox that lacks privileges. `otherwise` applies if the cause is not known.
+fn remedy_or(otherwise: &str) -> String {
+    if container::is_inside() {
+        container::REMEDY.to_owned()
+    } else if apparmor::restricts_user_namespaces() {
+        apparmor::advice()
+    } else {
+        format!("{SIMULATE}, or {otherwise}")
+    }
+}
+
+fn unshare_remedy(error: Errno) -> String {
+    // AppArmor denies permission. Other errors come from a limit, or from a kernel without namespaces.
+    if matches!(error, Errno::EPERM | Errno::EACCES) || container::is_inside() {
+        return remedy_or(ALLOW_NAMESPACES);
+    }
+    format!("{SIMULATE}, or {ALLOW_NAMESPACES}")
 }
 
 /// Moves the rest of the program into a sandbox.

@@ -2,10 +2,7 @@
 
 use machines::sandbox::container::{self, REMEDY};
 
-use super::Finding;
-
-/// The capabilities whose probes create namespaces, and so fail for the same reason as the sandbox.
-const PROBED_IN_SANDBOX: [&str; 6] = ["TAP", "AF_PACKET", "nftables", "iptables", "packet queue", "FUSE"];
+use super::{Finding, PROBED_IN_SANDBOX};
 
 /// Each flag was found by trying. A container needs all of them at once, so the list is always complete.
 const FLAGS: &str = "\

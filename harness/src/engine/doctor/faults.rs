@@ -6,7 +6,7 @@ use machines::backend::endpoints::FAULTS_UNSUPPORTED;
 use machines::nodes::links::NO_MESSAGES;
 use serde::Serialize;
 
-use super::{Finding, missing_reason};
+use super::{Finding, has_sandbox, missing_reason};
 use crate::engine::backend::{BackendKind, LinkControl, POWER_FAILURES, SWITCH_ONLY_FAULTS, ServerPlace};
 use crate::faults::kinds::{network, shuffle};
 use crate::faults::{FaultClass, PartitionKind, simulated};
@@ -203,10 +203,13 @@ pub(crate) fn lack_of_machine(class: FaultClass, backend: BackendKind) -> Option
     // Containers may have privileges that an ordinary user lacks.
     let is_conclusive = place != ServerPlace::Containers || nix::unistd::geteuid().is_root();
     let needs = needs.filter(|any| is_conclusive || matches!(any, ["ptrace"]));
-    needs.filter(|any| !matches!(any, ["sandbox"] | ["Docker"])).find_map(|any| {
+    let lack = needs.filter(|any| !matches!(any, ["sandbox"] | ["Docker"])).find_map(|any| {
         let lacking: Option<Vec<String>> = any.iter().map(|name| missing_reason(name)).collect();
         lacking?.into_iter().next()
-    })
+    })?;
+    // Without a sandbox the other probes fail too, and their remedies would hide its error.
+    let run_fails_anyway = backend == BackendKind::Local && !has_sandbox();
+    (!run_fails_anyway).then_some(lack)
 }
 
 fn find(findings: &[Finding], fault: FaultClass, backend: Backend) -> FaultFinding {

@@ -8,9 +8,11 @@
 //! * `kernel`: probes for kernel features
 //! * `services`: probes for Docker and SSH
 //! * `container`: the remedies in a container
+//! * `apparmor`: the remedy for Ubuntu's restriction of user namespaces
 //! * `table`: formats the findings
 //! * `faults`: the faults that each backend supports
 
+mod apparmor;
 mod container;
 mod faults;
 mod kernel;
@@ -20,6 +22,7 @@ mod table;
 
 use serde::Serialize;
 
+pub(crate) use apparmor::apparmor_advice;
 pub(crate) use container::missing_container_flags;
 pub use faults::{Backend, FaultFinding, faults, faults_on_host, render_faults};
 pub(crate) use faults::{kinds_on_endpoints, lack_of_machine, never_available, unavailable_reason};
@@ -60,8 +63,7 @@ const CAPABILITIES: &[Capability] = &[
     Capability {
         name: "user namespaces",
         attempt: kernel::user_namespace,
-        fix: "set sysctl user.max_user_namespaces above 0, kernel.unprivileged_userns_clone=1 and \
-              kernel.apparmor_restrict_unprivileged_userns=0, where they exist",
+        fix: "set sysctl user.max_user_namespaces above 0, and kernel.unprivileged_userns_clone=1 if it exists",
         faults: &["every fault on local nodes, unless run as root"],
     },
     Capability {
@@ -122,6 +124,9 @@ const CAPABILITIES: &[Capability] = &[
     },
 ];
 
+/// The capabilities whose probes create namespaces, and so fail for the same reason as the sandbox.
+const PROBED_IN_SANDBOX: [&str; 6] = ["TAP", "AF_PACKET", "nftables", "iptables", "packet queue", "FUSE"];
+
 const ROOT: Capability = Capability {
     name: "root",
     attempt: kernel::root,
@@ -147,6 +152,10 @@ pub(crate) fn missing_reason(name: &str) -> Option<String> {
     finding.fix.map(|fix| format!("{}; to fix: {fix}", finding.detail))
 }
 
+fn has_sandbox() -> bool {
+    probe::in_child(kernel::sandbox).is_ok()
+}
+
 impl Capability {
     fn examine(&self) -> Finding {
         let outcome = probe::in_child(self.attempt);
@@ -159,7 +168,9 @@ impl Capability {
             faults: self.faults,
         };
         if !works && machines::sandbox::container::is_inside() {
-            container::advise(&mut finding, || probe::in_child(kernel::sandbox).is_ok());
+            container::advise(&mut finding, has_sandbox);
+        } else if !works && machines::sandbox::apparmor::restricts_user_namespaces() {
+            apparmor::advise(&mut finding, has_sandbox);
         }
         finding
     }
