@@ -51,7 +51,14 @@ jobs:
       fail-fast: false
       matrix:
         stage: ${{ fromJSON(needs.list.outputs.stages) }}
+        images: [stand-ins]
+        # Only here can the tests reach a registry. These stages run a second time, on the public images.
+        include:
+          - { stage: stand-ins, images: public }
+          - { stage: containers, images: public }
+          - { stage: kubernetes-applications, images: public }
     env:
+      STORMGLASS_REAL_IMAGES: ${{ matrix.images == 'public' && 1 || 0 }}
       CARGO_INCREMENTAL: 0
       STAGE: ${{ matrix.stage }}
     steps:
@@ -74,4 +81,11 @@ jobs:
           path: target/nightly
       # An artifact does not keep its permissions.
       - run: chmod +x target/nightly/stormglass
+      # The engines of the tests have no network, so the runner's engine pulls. Debian 12's client is too old for it.
+      - if: matrix.images == 'public'
+        run: |
+          ci/setup.sh
+          ci/servers docker-newest
+          ci/servers --stand-ins
+          PATH="$PWD/target/servers/docker-newest/bin:$PATH" ci/stand-ins --prepare
       - run: ci/nightly --program target/nightly/stormglass "$STAGE"
