@@ -52,4 +52,9 @@ class Package(unittest.TestCase):
 
         [deb] = folder.glob("stormglass_7.8.9_*.deb")
         self.assertRegex(run("dpkg-deb", "--contents", deb), r"-rwxr-xr-x root/root .* \./usr/bin/stormglass\n")
+        # AppArmor 3 would fail on a profile in /etc, so postinst decides. ci/stock-kernel/run installs the package.
+        run("dpkg-deb", "--raw-extract", deb, "deb")
+        self.assertFalse((folder / "deb/etc").exists())
+        profile = re.search(r"^profile=/(.*)", (folder / "deb/DEBIAN/postinst").read_text(), re.MULTILINE)[1]
+        self.assertRegex((folder / "deb" / profile).read_text(), r" /usr/bin/stormglass .*\{\s+userns,")
         self.assertEqual(run("sha256sum", "--check", "SHA256SUMS"), f"{name}: OK\n{deb.name}: OK\n")
