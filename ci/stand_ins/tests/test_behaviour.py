@@ -161,6 +161,12 @@ class Databases(ImageTest):
         old_mount = self.start("postgresql-18", flags=["--volume=/var/lib/postgresql/data"], POSTGRES_PASSWORD="p")
         self.assertEqual(old_mount.exit_code(), 1)
 
+    def test_scripts_can_become_the_user_of_postgres(self):
+        shell = self.start("postgres", "sleep", "infinity")
+        self.assertEqual(shell.output("su", "-", "postgres", "-c", "id -u"), "999")
+        self.assertEqual(shell.output("gosu", "postgres", "id", "-g"), "999")
+        self.assertEqual(shell.output("gosu", "123:456", "id", "-g"), "456")
+
     def test_postgres_demands_a_password(self):
         server = self.start("postgres")
         self.assertEqual(server.exit_code(), 1)
@@ -188,6 +194,14 @@ class Databases(ImageTest):
         server = self.mysql_creates_its_users("mariadb", "MARIADB", "mariadbd")
         server.output("healthcheck.sh", "--connect", "--innodb_initialized")
         self.assertEqual(server.stop(), 0)
+
+    def test_mariadb_replicates(self):
+        shared = {"MARIADB_ROOT_PASSWORD": "r00t", "MARIADB_REPLICATION_USER": "r", "MARIADB_REPLICATION_PASSWORD": "p"}
+        client = ["mariadb", "-h127.0.0.1", "-uroot", "-pr00t", "-e"]
+        primary = self.start("mariadb", "--log-bin", "--log-basename=db", **shared)
+        primary.eventually(*client, "CREATE DATABASE copied")
+        replica = self.start("mariadb", "--server-id=2", MARIADB_MASTER_HOST=primary.address(), **shared)
+        replica.eventually(*client, "USE copied")
 
     def test_mongo_demands_the_login_of_its_root(self):
         files = {"/docker-entrypoint-initdb.d/a.js": "db.items.insertOne({});"}
