@@ -3,10 +3,12 @@
 import sys
 
 import test_pod_faults
+import test_pod_links
 import test_pod_nodes
 import test_pod_safety
 import test_pod_servers
 import test_pod_shapes
+import test_pod_sidecars
 from cluster import ON_LAPTOP, add_namespace, load_agent_image, start_cluster
 from controller import PROGRAM
 from engine import run, run_tests, wait_for
@@ -65,8 +67,9 @@ def main() -> int:
     start_cluster(applications=True)
     load_agent_image(PROGRAM)
     load_stand_ins("etcd=localhost/etcd:test", "redis=localhost/redis:test")
-    of_pods = (test_pod_faults, test_pod_nodes, test_pod_safety, test_pod_servers, test_pod_shapes)
-    modules = (globals(), *map(vars, of_pods))
+    of_faults = (test_pod_faults, test_pod_links, test_pod_nodes, test_pod_sidecars)
+    of_pods = (test_pod_safety, test_pod_servers, test_pod_shapes)
+    modules = (globals(), *map(vars, of_faults), *map(vars, of_pods))
     named = [item for module in modules for name, item in module.items() if name.startswith("test_")]
     # The imported modules have such names too.
     tests = [item for item in named if callable(item)]

@@ -27,6 +27,7 @@ use super::names::Names;
 use super::pending::{Cause, PendingRequests};
 use super::remount;
 use super::watch::Watch;
+use super::witness::Sightings;
 
 /// The state of a disk that persists across power failures.
 #[derive(Debug)]
@@ -48,7 +49,8 @@ pub(super) struct Device {
     /// earlier one cannot hide the arrival of the next.
     pub delayed_probes: AtomicUsize,
     watch: Mutex<Watch>,
-    /// Whether a process was started whose `sync` and `syncfs` are not intercepted.
+    pub sightings: Sightings,
+    /// Whether a process may have called `sync` or `syncfs` unobserved.
     pub misses_syncfs: AtomicBool,
     /// Whether a sync has covered its whole file because its range could not be read.
     pub misses_ranges: AtomicBool,
@@ -69,6 +71,7 @@ impl Device {
             closer: HelperThread::start()?,
             delayed_probes: AtomicUsize::new(0),
             watch: Mutex::default(),
+            sightings: Sightings::default(),
             misses_syncfs: AtomicBool::new(false),
             misses_ranges: AtomicBool::new(false),
         })
@@ -263,6 +266,10 @@ impl Layer {
     /// Writes data, and makes it durable if the file was opened with `O_SYNC` or `O_DSYNC`.
     pub(super) fn write(&self, handle: u64, at: u64, data: &[u8], mode: WriteMode) -> io::Result<()> {
         let open = self.handle(handle)?;
+        if open.inode.is_scratch && matches!(mode, WriteMode::Mapped) {
+            self.note_write_back(data);
+            return Ok(());
+        }
         let _guard = self.begin_mutation()?;
         let conditions = self.device.state.conditions();
         self.device.state.before_write(&open.inode, conditions)?;

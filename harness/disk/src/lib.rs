@@ -57,6 +57,7 @@
 //! | `server`, `layer`, `tree` | FUSE requests; file operations; directory operations |
 //! | `sync`, `caller` | what a sync makes durable; its range, from `/proc` |
 //! | `hidden_calls`, `seccomp` | `sync`, `syncfs` and mapped pages |
+//! | `witness`, `dirty_page` | `sync` and `syncfs` of processes without that filter |
 //! | `inode`, `backing_file`, `attributes` | the inode table and the files underneath the mount |
 //! | `content`, `names` | undo logs of unsynced changes |
 //! | `power`, `survivors`, `undelete` | power failures |
@@ -75,6 +76,7 @@ mod compat;
 mod conditions;
 mod content;
 mod damage;
+mod dirty_page;
 mod disk;
 mod error;
 mod evidence;
@@ -102,6 +104,7 @@ mod tree;
 mod undelete;
 mod walk;
 mod watch;
+mod witness;
 
 pub use conditions::{DiskConditions, DiskCounts, FsyncError};
 pub use damage::Damaged;
@@ -122,4 +125,5 @@ pub mod internal {
     pub use crate::hidden_calls::{SyncObserver, Unobserved};
     pub use crate::point::{FilePoint, Operation, Since};
     pub use crate::trap_control::{Fate, LastCalls};
+    pub use crate::witness::SyncWitness;
 }

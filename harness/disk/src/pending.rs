@@ -31,6 +31,8 @@ pub(super) enum Cause {
     Caught,
     /// A trap has caught an earlier request.
     Behind,
+    /// An earlier `sync` or `syncfs` has not been applied yet.
+    Sync,
 }
 
 /// The callback that completes a request.
@@ -55,7 +57,7 @@ pub(super) struct PendingRequests {
 struct State {
     waiting: Vec<PendingRequest>,
     /// Whether each cause blocks requests now.
-    blocks: [bool; 3],
+    blocks: [bool; 4],
     closed: bool,
 }
 

@@ -105,6 +105,9 @@ impl Layer {
     fn admit(&self, change: &Change<'_>) -> Admission {
         // The kernel writes back mapped pages as caller 0, and a process cannot exit before that.
         let Some(call) = self.call_of(change).filter(|_| change.caller != 0) else { return Admission::Now };
+        if self.device.sightings.holds_changes() {
+            return Admission::Before(Cause::Sync, call);
+        }
         let Watch { calls, trap, .. } = &mut *self.device.watch();
         let trap = trap.as_mut().filter(|trap| match trap.caught {
             Some(_) => trap.holds_others,

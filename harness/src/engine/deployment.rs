@@ -13,6 +13,7 @@ use super::flags::RunArgs;
 use super::flags::containers::ContainerArgs;
 use super::flags::defaults::compose_files;
 use super::lookup::{PlanError, is_file_name, target_by_name};
+use crate::faults::place::named_places;
 
 /// A search plans thousands of runs, and must not ask Compose or the cluster each time.
 static KNOWN: Mutex<BTreeMap<Selection, Source>> = Mutex::new(BTreeMap::new());
@@ -122,6 +123,9 @@ impl Deployed {
         }
         let allowed = flags.allow.iter().copied().collect();
         let source = selection.source()?.with_stand_ins(&allowed);
+        let places = named_places(args.faults.as_deref(), args.schedule.as_deref());
+        let source = source.with_containers(&flags.service, &places);
+        let source = source.or_else(|error| bad(error.to_string()))?;
         let deployment = Deployment {
             services: source.services(),
             named: &flags.service,

@@ -1,5 +1,8 @@
 //! Narrows a fault to some nodes: a role, one node, or those that are not spared.
 
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use network::Partition;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -44,6 +47,23 @@ impl<'a> PlacedEntry<'a> {
     pub(crate) fn without_place(&self) -> String {
         self.selector.map_or_else(|| self.fault.to_owned(), |selector| format!("{}@{selector}", self.fault))
     }
+}
+
+/// Returns the roles and nodes that a value of `--faults` and a file of `--schedule` name. Planning reports their errors.
+pub(crate) fn named_places(faults: Option<&str>, schedule: Option<&Path>) -> BTreeSet<String> {
+    #[derive(Default, Deserialize)]
+    struct Stored {
+        steps: Vec<StoredStep>,
+    }
+    #[derive(Deserialize)]
+    struct StoredStep {
+        among: Option<Place>,
+    }
+    let entries = faults.unwrap_or_default().split(',').filter_map(|entry| PlacedEntry::parse(entry.trim()));
+    let mut names = Vec::from_iter(entries.map(|entry| entry.name.to_owned()));
+    let stored = schedule.and_then(|path| serde_json::from_slice::<Stored>(&std::fs::read(path).ok()?).ok());
+    names.extend(stored.unwrap_or_default().steps.into_iter().filter_map(|step| step.among?.name));
+    names.iter().flat_map(|name| name.split('+')).map(str::to_owned).collect()
 }
 
 /// A fault to draw, with the nodes that it may affect.

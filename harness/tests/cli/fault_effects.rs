@@ -61,7 +61,7 @@ fn mapped_pages_survive_a_power_failure_only_if_they_were_synced() {
 }
 
 #[test]
-fn loss_names_the_calls_that_the_disk_could_not_observe() {
+fn a_loss_that_an_unobserved_call_could_explain_is_unknown() {
     if lacks_fuse() {
         return;
     }
@@ -69,8 +69,9 @@ fn loss_names_the_calls_that_the_disk_could_not_observe() {
     let mut command = run(&dir, "syncfs", power_failure());
     // SAFETY: between fork and exec only system calls are made.
     unsafe { command.pre_exec(imitate_an_old_kernel) };
-    let results = finish(command).with_code(1).stdout;
-    assert!(results.contains("could not observe `sync` and `syncfs`"), "{results}");
+    let results = finish(command).with_code(2).stdout;
+    assert!(results.contains("may have lost durable data, which can explain this"), "{results}");
+    assert!(results.contains("use Linux 5.19 or later"), "{results}");
 }
 
 /// Makes seccomp(2) fail in this process and its descendants.

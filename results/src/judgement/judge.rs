@@ -15,7 +15,7 @@ use super::rules::progress::Service;
 use super::rules::{
     assertions, availability, broken_rules, corrupt_answers, crashes, early_end, fault_effect, final_reads,
     incomplete, interference, invariants, late_data, limits, log_errors, recovery, replicas, timeouts,
-    unfinished, unsettled,
+    unfinished, unobserved_sync, unsettled,
 };
 use crate::record::check_results::{CheckerResult, CheckerResults, HARNESS, SERVICE};
 use crate::record::coverage::Coverage;
@@ -75,6 +75,7 @@ pub fn judge(record: Record<'_>, mut checked: CheckerResults) -> RunResults {
     checked.0.extend(reported_by_servers(&exits, log, record.reports));
     let operations = record.before_loss.unwrap_or(history);
     checked.0.extend(broken_rules::check(history, operations, log, &plan).map(entry(broken_rules::NAME)));
+    unobserved_sync::retract(operations, log, &mut checked);
     // Last, because a violation of safety matters more than the outage around it.
     checked.0.extend(limits::check(operations, log, &plan, &exits).map(entry(limits::NAME)));
 

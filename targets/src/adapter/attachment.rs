@@ -50,6 +50,8 @@ pub struct ServiceOutline {
     pub takes_disk: bool,
     /// Whether a fault on it would reach beyond it.
     pub is_spared: bool,
+    /// Whether it is a further container in the pods of another service, which a fault has named.
+    pub is_part: bool,
 }
 
 /// What an agent sees in a container.

@@ -22,6 +22,8 @@ pub struct Role {
     pub is_own: bool,
     /// Whether it gets no faults.
     pub is_spared: bool,
+    /// Whether its nodes are further containers in the pods of another role. They get only the faults that name them.
+    pub is_part: bool,
     /// Whether anything shows that a node of it is ready, except that its process runs.
     pub has_readiness: bool,
     /// Whether it stores data in its nodes' data directories.

@@ -86,6 +86,10 @@ impl Firewall {
         }
     }
 
+    pub(super) fn has_filter(&self) -> bool {
+        !matches!(self.filter, PacketFilter::None(_))
+    }
+
     /// Replaces the faults for all peers.
     pub(super) fn set(&mut self, incoming: &BTreeMap<IpAddr, Incoming>) -> Result<(), FaultError> {
         let queued = queued(incoming)?;

@@ -189,8 +189,18 @@ impl AgentNode {
     /// # Errors
     /// Fails if no agent of the same version responds.
     pub(crate) async fn attach(pipe: Pipe, name: &str, on_crash: OnCrash) -> Result<Self, AgentError> {
+        Self::attach_within(HELLO_LIMIT, pipe, name, on_crash).await
+    }
+
+    /// Like [`attach`](Self::attach), with another timeout for the first message.
+    pub(crate) async fn attach_within(
+        limit: Duration,
+        pipe: Pipe,
+        name: &str,
+        on_crash: OnCrash,
+    ) -> Result<Self, AgentError> {
         let mut lines = Lines::new(pipe.reader);
-        let hello = match timeout(HELLO_LIMIT, await_hello(&mut lines, name)).await {
+        let hello = match timeout(limit, await_hello(&mut lines, name)).await {
             Ok(hello) => hello?,
             Err(_) => return Err(AgentError::Silent { node: name.to_owned(), said: None }),
         };

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use network::QueueCounts;
 use serde::{Deserialize, Serialize};
-use tokio::net::UdpSocket;
+use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
@@ -55,6 +55,44 @@ pub(crate) struct Dropped {
     pub(crate) from: BTreeMap<IpAddr, u64>,
     /// Outgoing packets, by receiver.
     pub(crate) to: BTreeMap<IpAddr, u64>,
+}
+
+/// How an attempt at a TCP connection has ended. It is the probe of links on which datagrams do not pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Handshake {
+    Accepted {
+        after_us: u64,
+    },
+    /// The server is down, or a firewall has answered for it.
+    Refused {
+        after_us: u64,
+    },
+    Unanswered,
+}
+
+impl Handshake {
+    /// Connects to `address`, and closes the connection at once.
+    pub(crate) async fn with(address: SocketAddr, limit: Duration) -> Self {
+        let began = Instant::now();
+        let connected = tokio::time::timeout(limit, TcpStream::connect(address)).await;
+        let after_us = began.elapsed().as_micros() as u64;
+        match connected {
+            Ok(Ok(_)) => Handshake::Accepted { after_us },
+            Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                Handshake::Refused { after_us }
+            }
+            Ok(Err(_)) | Err(_) => Handshake::Unanswered,
+        }
+    }
+
+    /// Returns the time until the answer, in microseconds.
+    pub(crate) fn round_trip_us(self) -> Option<u64> {
+        match self {
+            Handshake::Accepted { after_us } | Handshake::Refused { after_us } => Some(after_us),
+            Handshake::Unanswered => None,
+        }
+    }
 }
 
 /// Sends and answers probes.

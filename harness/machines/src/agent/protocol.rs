@@ -108,6 +108,7 @@ impl RequestBody {
                 | Task::ReadLog { .. }
                 | Task::ClockOffset
                 | Task::Probe(_)
+                | Task::Connect { .. }
                 | Task::ReadFile(_)
                 | Task::Member(MemberTask::Activity | MemberTask::Invocation),
             ) => Changes::Nothing,

@@ -23,14 +23,15 @@ use super::files;
 use super::firewall::{FaultError, Firewall};
 use super::home::Home;
 use super::host_clock::{HostClock, HostClockPermit, HostClockUse, ThisMachine};
-use super::prober::{self, Prober};
+use super::prober::{self, Handshake, Prober};
 use super::protocol::{
     AgentMessage, Changes, ControllerMessage, Hello, Lines, Notification, Outcome, Read, Reply, Report,
     Request, RequestBody, VERSION, heartbeat_interval, line, timeout_in_slices,
 };
 use super::relay::Streams;
-use super::sidecar_args::SidecarArgs;
-use crate::nodes::adopted::AdoptedNode;
+use super::sidecar_args::{HINDERED, SidecarArgs};
+use crate::nodes::adopted::{self, AdoptedNode};
+use crate::nodes::cluster::futures_all;
 use crate::nodes::local::PendingKill;
 use crate::nodes::volume_disk::VolumeDisk;
 use crate::nodes::{Answer, LocalNode, LocalNodeConfig, Node, NodeError, OnCrash, Task};
@@ -95,7 +96,7 @@ pub(super) async fn serve(
     let (outbox, lines) = mpsc::unbounded_channel();
     let writer = tokio::spawn(write_all(stream(io::stdout())?, lines));
     let agent = Arc::new(Agent::new(options, sidecar, home, outbox.clone()).await?);
-    let _ = outbox.send(Some(AgentMessage::Report(Report::Hello(agent.hello(options).await))));
+    let _ = outbox.send(Some(AgentMessage::Report(Report::Hello(agent.hello(options, sidecar).await))));
 
     let mut messages = read_all(stream(io::stdin())?);
     let mut guard = pipe::Receiver::from_owned_fd(guard)?;
@@ -256,18 +257,28 @@ impl Agent {
         self.prober.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::AddrInUse)
     }
 
-    async fn hello(&self, options: &AgentOptions) -> Hello {
+    /// Returns whether a sidecar lacks a permission that its faults need.
+    async fn is_hindered(&self, sidecar: &SidecarArgs) -> bool {
+        let lacks_filter = sidecar.network && !self.firewall.lock().await.has_filter();
+        lacks_filter || sidecar.container.as_deref().is_some_and(adopted::cannot_trace)
+    }
+
+    async fn hello(&self, options: &AgentOptions, sidecar: Option<&SidecarArgs>) -> Hello {
+        let mut facts = json!({
+            "kernel": host_info::kernel(),
+            "user": nix::unistd::geteuid().as_raw(),
+            "packet_filter": self.firewall.lock().await.name(),
+            (prober::PORT_TAKEN): self.is_port_taken(),
+        });
+        if let Some(sidecar) = sidecar {
+            facts[HINDERED] = json!(self.is_hindered(sidecar).await);
+        }
         Hello {
             version: VERSION.to_owned(),
             name: options.name.clone(),
             dir: self.home.dir().to_owned(),
             lease_ms: options.lease.as_millis() as u64,
-            facts: json!({
-                "kernel": host_info::kernel(),
-                "user": nix::unistd::geteuid().as_raw(),
-                "packet_filter": self.firewall.lock().await.name(),
-                (prober::PORT_TAKEN): self.is_port_taken(),
-            }),
+            facts,
         }
     }
 
@@ -310,6 +321,11 @@ impl Agent {
                 into_answer(set.map(|()| Answer::Done(json!({"addresses": incoming.len()}))))
             }
             Task::Probe(peers) => self.probe(&peers).await,
+            Task::Connect { addresses, within_ms } => {
+                let limit = Duration::from_millis(within_ms);
+                let attempts = addresses.into_iter().map(|address| Handshake::with(address, limit));
+                Ok(Answer::Done(json!(futures_all(attempts).await)))
+            }
             Task::Clock(fault) => self.set_clock(fault).await,
             Task::ClockOffset => {
                 let machine = self.host_clock.lock().await;

@@ -22,7 +22,7 @@ const LIFELINE: &str = "/tmp/stormglass-sidecar";
 /// The agent undoes its faults and exits after this long without a message from the controller.
 const LEASE: Duration = Duration::from_secs(5);
 /// How long the waiting process and the agent wait for each other.
-const MEETING_LIMIT_MS: u16 = 30_000;
+const MEETING_LIMIT_MS: u16 = 60_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs `stormglass sidecar`. Call this before starting any threads.

@@ -4,6 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+/// The key among a sidecar's facts that is true if it may not filter packets or trace its container.
+pub(crate) const HINDERED: &str = "hindered";
+
 /// Inject faults into the container whose namespaces this process shares
 #[derive(Clone, Debug, Default, Args)]
 pub struct SidecarArgs {

@@ -3,13 +3,14 @@
 
 pub(super) mod changing;
 mod conditions;
+mod connections;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use network::{CLIENTS, Endpoint, Evidence, Finding, LinkEvidence, LinkState, Partition, client_number};
@@ -20,10 +21,13 @@ use super::{LinkCheck, LinkConditions, LinkError, Links};
 use crate::agent::prober::{Dropped, PORT, ProbeResult, Prober};
 use crate::nodes::cluster::futures_all;
 use crate::nodes::{Answer, Incoming, Node, Task};
+use connections::{Admitted, Pair};
 
 /// The maximum number of probe rounds per verification. With a cut link, each round lasts until its
 /// probes time out.
-const MAX_ROUNDS: usize = 12;
+const MAX_ROUNDS: u32 = 12;
+/// Each round waits this much longer for a connection, because a delay may be in force too.
+const HANDSHAKE_STEP: Duration = Duration::from_millis(250);
 
 /// A host or container that runs an agent.
 #[derive(Clone)]
@@ -57,6 +61,8 @@ struct Mesh {
     secondary_links: BTreeSet<(usize, usize)>,
     /// The `(sender, receiver)` pairs that share a network, if not all use their peer addresses with each other.
     paths: Option<BTreeMap<(usize, usize), Path>>,
+    /// The pairs that are not in `paths` because a policy blocks their probes, but that can connect.
+    connections: BTreeMap<Pair, Admitted>,
 }
 
 /// The addresses of a link's ends.
@@ -115,6 +121,7 @@ impl AgentLinks {
             controller_host: None,
             secondary_links: BTreeSet::new(),
             paths: None,
+            connections: BTreeMap::new(),
         };
         mesh.discover_addresses().await?;
         let evidence = mesh.verify(&Partition::default()).await?;
@@ -356,15 +363,20 @@ impl Mesh {
     async fn verify(&self, partition: &Partition) -> Result<Evidence, LinkError> {
         let began = Instant::now();
         let before = self.counts().await?;
+        let mut answered = BTreeMap::new();
         let mut round = 1;
         loop {
             let asked = self.probe_all(|at| self.neighbours(at));
             let reachable = self.hosts.iter().zip(&self.clients).filter(|(_, link)| link.known_as.is_some());
             let addresses: Vec<IpAddr> = reachable.map(|(host, _)| host.client).collect();
-            let (asked, clients) = tokio::join!(asked, self.prober.probe(&addresses));
+            let unanswered = self.connections.keys().copied().filter(|pair| !answered.contains_key(pair));
+            let connected = self.connect_all(Vec::from_iter(unanswered), 1, HANDSHAKE_STEP * round);
+            let (asked, clients, connected) = tokio::join!(asked, self.prober.probe(&addresses), connected);
+            answered.extend(connected?);
             let after = self.counts().await?;
             let round_trips = Counts { hosts: asked?, clients };
-            let links = self.link_evidence(partition, &before, &round_trips, &after)?;
+            let mut links = self.link_evidence(partition, &before, &round_trips, &after)?;
+            links.extend(self.connection_evidence(partition, &before, &answered, &after));
             let evidence = Evidence::new(links, began.elapsed().as_micros() as u64);
             if evidence.holds() || round == MAX_ROUNDS {
                 return Ok(evidence);

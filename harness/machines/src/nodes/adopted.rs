@@ -133,6 +133,11 @@ impl AdoptedNode {
     }
 }
 
+/// Returns whether a security profile keeps this process from tracing the container with this id.
+pub(crate) fn cannot_trace(container: &str) -> bool {
+    ContainerProcesses::find(container).is_some_and(|processes| tracer::is_forbidden(&processes))
+}
+
 fn refusal(error: TraceError) -> Outcome {
     match error {
         TraceError::Gone => Ok(Answer::Nothing(NO_SERVER.to_owned())),

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use disk::internal::Fate;
-use disk::{Damage, Disk, DiskConditions, DiskCounts, DiskError, NameRule};
-use serde_json::json;
+use disk::{Damage, Disk, DiskConditions, DiskCounts, DiskError, NameRule, PowerFailure};
+use serde_json::{Value as Json, json};
 
 use super::node::{Answer, FileTask};
 
@@ -192,6 +192,16 @@ impl NodeDisk {
             ),
         }))
     }
+}
+
+/// Returns the evidence of the power failure: what it has lost, and which calls the disk could not observe.
+pub(super) fn fail_power(disk: &Disk, failure: PowerFailure) -> Result<Json, DiskError> {
+    let mut evidence = json!({"lost": disk.power_failure(failure)?});
+    let unobserved = disk.unobserved();
+    if !unobserved.is_empty() {
+        evidence["unobserved"] = json!(unobserved);
+    }
+    Ok(evidence)
 }
 
 /// Shows the disk what the server has written through `mmap`. Returns false if a trap holds a change of the server,

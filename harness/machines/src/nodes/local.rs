@@ -215,7 +215,7 @@ impl Node for LocalNode {
                 let done = task.perform(self.config.dir.clone(), &mut state.disk, processes).await;
                 done.map(Answer::Done).map_err(|error| self.error(error))
             }
-            Task::Incoming(_) | Task::Probe(_) => {
+            Task::Incoming(_) | Task::Probe(_) | Task::Connect { .. } => {
                 Ok(Answer::Cannot("the links of a local node are controlled by the switch".to_owned()))
             }
             Task::Member(_) | Task::ReadFile(_) => Ok(Answer::Cannot(super::node::NO_PLATFORM.to_owned())),
@@ -239,15 +239,7 @@ impl Node for LocalNode {
                 if let Some(reason) = state.disk.never_written().await {
                     return Ok(Answer::Cannot(reason));
                 }
-                self.without_server(&mut state, move |disk| {
-                    let mut evidence = json!({"lost": disk.power_failure(failure)?});
-                    let unobserved = disk.unobserved();
-                    if !unobserved.is_empty() {
-                        evidence["unobserved"] = json!(unobserved);
-                    }
-                    Ok(evidence)
-                })
-                .await
+                self.without_server(&mut state, move |disk| super::disk::fail_power(disk, failure)).await
             }
             Task::Damage(damage) => {
                 let nothing = state.disk.damage_skip_reason(&damage).await;

@@ -1,7 +1,7 @@
 //! The [`Node`] trait and the tasks that a node performs.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
 use async_trait::async_trait;
@@ -132,6 +132,10 @@ pub enum Task {
     /// Sends probes to these addresses and returns the round-trip times of the answered ones. Only
     /// agents support this.
     Probe(Vec<IpAddr>),
+    /// Opens and closes a TCP connection to each address, and returns how each attempt has ended. Only agents
+    /// support this.
+    #[doc(hidden)]
+    Connect { addresses: Vec<SocketAddr>, within_ms: u64 },
     /// Acts on a container or a pod that a platform has started.
     #[doc(hidden)]
     Member(MemberTask),

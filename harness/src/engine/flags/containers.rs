@@ -35,7 +35,7 @@ pub(crate) struct ContainerArgs {
     /// Image with this version of Stormglass, for the sidecars of pods
     #[arg(long, value_name = "NAME", help_heading = HEADING)]
     pub(crate) agent_image: Option<String>,
-    /// Service that serves clients (repeatable) [default: those that run the target's server]
+    /// Service that serves clients; for pods also NAME/CONTAINER (repeatable) [default: those that run the target's server]
     #[arg(long, value_name = "NAME[:PORT]", help_heading = HEADING)]
     pub(crate) service: Vec<NamedService>,
     /// Allow what a run refuses by default (comma-separated)

@@ -10,10 +10,13 @@
 //! | `running` | the rules for containers that have other users |
 //! | `stock`, `topologies` | each product as its image starts it; replicas, proxies, TLS and slow starts |
 //! | `shared_servers`, `secrets` | the data of built-in clients in running containers; what a run masks |
+//! | `disks` | a power failure keeps what it keeps on local nodes |
+//! | `sidecars` | their security options, and their restarts |
 //! | `endings` | no ending leaves a resource or a fault |
 
 mod awkward;
 mod commands;
+mod disks;
 mod endings;
 mod engine;
 mod outside;
@@ -22,6 +25,7 @@ mod refusals;
 mod running;
 mod secrets;
 mod shared_servers;
+mod sidecars;
 mod stock;
 mod topologies;
 

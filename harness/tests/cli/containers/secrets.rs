@@ -36,5 +36,7 @@ secrets: { login: { file: login.txt } }
     let ended = run_suggested(&engine, SHORT).with_code(0);
     let all = text_below(&engine.dir.latest()) + &ended.stdout + &ended.stderr;
     assert!(!all.contains("made-up"), "{:?}", all.lines().find(|line| line.contains("made-up")));
-    assert!(all.contains("logged ********* ********* redis://:*********@db ********* redis password=*****\n"));
+    assert!(
+        all.contains("logged ********* ********* redis://:*********@db ********* redis password=*****\n")
+    );
 }

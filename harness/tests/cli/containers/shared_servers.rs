@@ -8,7 +8,13 @@ use crate::program::{LIMIT, is_ok, send, wait_until};
 
 /// Starts `service` as `db`. The command `listing` in it shows its data, which `preparation` begins.
 #[track_caller]
-fn assert_nothing_stays(target: &str, images: &str, service: &str, [preparation, listing]: [&str; 2], flags: &[&str]) {
+fn assert_nothing_stays(
+    target: &str,
+    images: &str,
+    service: &str,
+    [preparation, listing]: [&str; 2],
+    flags: &[&str],
+) {
     let Some(engine) = with_project(images, "") else { return };
     engine.up("own", &format!("services: {{ db: {service} }}"));
     let inside = |engine: &Engine, command: &str| engine.try_docker(&format!("exec own-db-1 {command}"));
@@ -22,8 +28,10 @@ fn assert_nothing_stays(target: &str, images: &str, service: &str, [preparation,
         assert_eq!(inside(&engine, listing).unwrap(), before, "{flags}");
     }
     for signal in [Signal::SIGINT, Signal::SIGKILL] {
-        let run = engine.run_until(&format!("{args} -t 300s -r 20"), "out", |event| is_ok(event) && event["f"] != "read");
-        wait_until(LIMIT, || inside(&engine, listing).filter(|now| now.contains("stormglass_"))).expect("data of the run");
+        let run = engine
+            .run_until(&format!("{args} -t 300s -r 20"), "out", |event| is_ok(event) && event["f"] != "read");
+        wait_until(LIMIT, || inside(&engine, listing).filter(|now| now.contains("stormglass_")))
+            .expect("data of the run");
         send(run.controller(), signal);
         run.end_within(4 * LIMIT);
         let is_clean = wait_until(4 * LIMIT, || inside(&engine, listing).filter(|now| *now == before));
@@ -38,16 +46,25 @@ fn postgres_keeps_only_its_own_tables() {
     let psql = "psql -h 127.0.0.1 -U postgres -Atc";
     let commands = [
         format!("{psql} 'CREATE TABLE stormglass_set_foreign ()'"),
-        format!(r#"{psql} "SELECT replace(tablename, 'stormglass_set_', '') FROM pg_tables WHERE schemaname = 'public'""#),
+        format!(
+            r#"{psql} "SELECT replace(tablename, 'stormglass_set_', '') FROM pg_tables WHERE schemaname = 'public'""#
+        ),
     ];
     let flags = ["-w append", "-w lock"];
-    assert_nothing_stays("postgres", "postgres=postgres:15", service, commands.each_ref().map(String::as_str), &flags);
+    assert_nothing_stays(
+        "postgres",
+        "postgres=postgres:15",
+        service,
+        commands.each_ref().map(String::as_str),
+        &flags,
+    );
 }
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
 fn mariadb_keeps_only_its_own_tables() {
-    let service = "{ image: 'mariadb:10', environment: [MARIADB_ROOT_PASSWORD=example, MARIADB_DATABASE=shop] }";
+    let service =
+        "{ image: 'mariadb:10', environment: [MARIADB_ROOT_PASSWORD=example, MARIADB_DATABASE=shop] }";
     let commands = [
         "mariadb -h 127.0.0.1 -pexample shop -e 'CREATE TABLE foreigners (id INT)'",
         "mariadb -h 127.0.0.1 -pexample shop -e 'SHOW TABLES; SHOW DATABASES'",
@@ -79,7 +96,8 @@ fn rabbitmq_keeps_only_its_own_queues() {
 #[ignore = "slow: run by ci/nightly"]
 fn nats_keeps_only_its_own_streams() {
     let service = "{ image: 'nats:2', command: --jetstream --store_dir /tmp/store }";
-    let commands = ["sh -c 'test -d /tmp/store/jetstream && touch /tmp/store/foreign'", "find /tmp/store -type f"];
+    let commands =
+        ["sh -c 'test -d /tmp/store/jetstream && touch /tmp/store/foreign'", "find /tmp/store -type f"];
     assert_nothing_stays("nats", "nats=nats:2", service, commands, &[""]);
 }
 
@@ -88,7 +106,13 @@ fn nats_keeps_only_its_own_streams() {
 fn consul_keeps_only_its_own_keys_and_nodes() {
     let commands = ["consul kv put foreign 1", "sh -c 'consul kv get -recurse && consul catalog nodes'"];
     let flags = ["", "-w lock"];
-    assert_nothing_stays("consul", "consul=hashicorp/consul:1", "{ image: 'hashicorp/consul:1' }", commands, &flags);
+    assert_nothing_stays(
+        "consul",
+        "consul=hashicorp/consul:1",
+        "{ image: 'hashicorp/consul:1' }",
+        commands,
+        &flags,
+    );
 }
 
 #[test]
@@ -96,5 +120,11 @@ fn consul_keeps_only_its_own_keys_and_nodes() {
 fn zookeeper_keeps_only_its_own_znodes() {
     let commands = ["zkCli.sh create /foreign", r"sh -c 'zkCli.sh ls / 2>&1 | grep ^\\[.*foreign'"];
     let flags = ["-w set", "-w lock"];
-    assert_nothing_stays("zookeeper", "zookeeper=zookeeper:3.8", "{ image: 'zookeeper:3.8' }", commands, &flags);
+    assert_nothing_stays(
+        "zookeeper",
+        "zookeeper=zookeeper:3.8",
+        "{ image: 'zookeeper:3.8' }",
+        commands,
+        &flags,
+    );
 }

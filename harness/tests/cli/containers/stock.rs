@@ -60,21 +60,32 @@ fn mongodb_needs_no_replica_set() {
 #[test]
 #[ignore = "slow: run by ci/nightly"]
 fn mysql_has_its_root_password() {
-    assert_valid("mysql=mysql:8", "services: { db: { image: 'mysql:8', environment: [MYSQL_ROOT_PASSWORD=example] } }");
+    assert_valid(
+        "mysql=mysql:8",
+        "services: { db: { image: 'mysql:8', environment: [MYSQL_ROOT_PASSWORD=example] } }",
+    );
 }
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
 fn mariadb_has_its_user_if_the_root_password_is_random() {
-    let variables = "MARIADB_RANDOM_ROOT_PASSWORD=1, MARIADB_USER=shop, MARIADB_PASSWORD=example, MARIADB_DATABASE=shop";
-    assert_valid("mariadb=mariadb:10", &format!("services: {{ db: {{ image: 'mariadb:10', environment: [{variables}] }} }}"));
+    let variables =
+        "MARIADB_RANDOM_ROOT_PASSWORD=1, MARIADB_USER=shop, MARIADB_PASSWORD=example, MARIADB_DATABASE=shop";
+    assert_valid(
+        "mariadb=mariadb:10",
+        &format!("services: {{ db: {{ image: 'mariadb:10', environment: [{variables}] }} }}"),
+    );
 }
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
 fn rabbitmq_has_its_user_and_virtual_host() {
-    let variables = "RABBITMQ_DEFAULT_USER=shop, RABBITMQ_DEFAULT_PASS=example, RABBITMQ_DEFAULT_VHOST=orders";
-    assert_valid("rabbitmq=rabbitmq:3", &format!("services: {{ mq: {{ image: 'rabbitmq:3', environment: [{variables}] }} }}"));
+    let variables =
+        "RABBITMQ_DEFAULT_USER=shop, RABBITMQ_DEFAULT_PASS=example, RABBITMQ_DEFAULT_VHOST=orders";
+    assert_valid(
+        "rabbitmq=rabbitmq:3",
+        &format!("services: {{ mq: {{ image: 'rabbitmq:3', environment: [{variables}] }} }}"),
+    );
 }
 
 #[test]

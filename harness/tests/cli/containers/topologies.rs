@@ -59,7 +59,8 @@ configs:
   own: { content: "user nginx; events {} stream { server { listen 5000; proxy_pass db:5432; } }" }
 "#;
     let Some(engine) = with_project("postgres=postgres:15 nginx=nginx:1", project) else { return };
-    let flags = "--service proxy:5000 -w set --faults kill:primaries --fault-interval 3s -t 10s -r 30 --seed 1";
+    let flags =
+        "--service proxy:5000 -w set --faults kill:primaries --fault-interval 3s -t 10s -r 30 --seed 1";
     run_suggested(&engine, flags).with_code(1);
     let history = engine.dir.history();
     let kill = history.iter().find(|event| is_installed(event, "kill")).unwrap().to_string();
@@ -80,7 +81,8 @@ configs:
   own: { content: "user nginx; events {} stream { server { listen 6379; proxy_pass main:6379; } }" }
 "#;
     let Some(engine) = with_project("nginx=nginx:1", project) else { return };
-    run_suggested(&engine, "--service proxy -w set --faults kill:primaries --fault-interval 3s -t 8s -r 20").with_code(1);
+    run_suggested(&engine, "--service proxy -w set --faults kill:primaries --fault-interval 3s -t 8s -r 20")
+        .with_code(1);
     let history = engine.dir.history();
     let mut by_clients = history.iter().filter(|event| event["f"] == "add" && event["type"] == "ok");
     assert!(by_clients.clone().count() > 0 && by_clients.all(|event| event["node"] == "proxy-1"));
@@ -140,7 +142,10 @@ fn servers_that_only_seem_related_are_refused_with_the_choices() {
     let server = "{ image: 'postgres:15', environment: [POSTGRES_PASSWORD=example] }";
     let project = format!("services: {{ primary: {server}, replica: {server} }}");
     let Some(engine) = with_project("postgres=postgres:15", &project) else { return };
-    assert_has(&run_suggested(&engine, SHORT).with_code(254).stderr, "`--service primary` or `--service replica`");
+    assert_has(
+        &run_suggested(&engine, SHORT).with_code(254).stderr,
+        "`--service primary` or `--service replica`",
+    );
 }
 
 /// Writes `tls/ca.crt`, and `tls/db.crt` for `name` with its key.

@@ -33,9 +33,14 @@ pub(crate) fn retract(log: &NemesisLog, checker_results: &mut CheckerResults) {
             continue;
         };
         result.reason = proven.sentence().to_owned();
-        if let Some(Json::Object(totals)) = result.details.get_mut(checkers::violations::DETAIL) {
-            totals.retain(|name, _| result.evidence.iter().any(|evidence| anomaly(evidence) == name));
-        }
+        recount(result);
+    }
+}
+
+/// Removes the totals of the anomalies whose evidence was withdrawn.
+pub(super) fn recount(result: &mut CheckerResult) {
+    if let Some(Json::Object(totals)) = result.details.get_mut(checkers::violations::DETAIL) {
+        totals.retain(|name, _| result.evidence.iter().any(|evidence| anomaly(evidence) == name));
     }
 }
 

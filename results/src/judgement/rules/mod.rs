@@ -5,7 +5,7 @@
 //! | `replicas`, `availability`, `timeouts`, `limits`, `invariants`, `assertions`, `broken_rules` | violations beside those of the checkers |
 //! | `crashes`, `log_errors`, `corrupt_answers`, `recovery`, `early_end` | the other failures |
 //! | `fault_exit`, `lost_dependency`, `restart_policy`, `outages` | what is excused |
-//! | `lost_node`, `unfinished`, `late_data`, `interference` | which violations are not proven |
+//! | `lost_node`, `unfinished`, `late_data`, `interference`, `unobserved_sync` | which violations are not proven |
 //! | `coverage`, `progress`, `incomplete`, `unsettled`, `final_reads`, `fault_effect` | whether the run tested enough |
 //! | `gaps` | whether an `unknown` is harmless |
 
@@ -35,6 +35,7 @@ pub(crate) mod replicas;
 pub(crate) mod restart_policy;
 pub(crate) mod timeouts;
 pub(crate) mod unfinished;
+pub(crate) mod unobserved_sync;
 pub(crate) mod unsettled;
 
 use std::collections::BTreeSet;

@@ -142,17 +142,19 @@ pub fn attach(
     let mut named = deployment.named.to_vec();
     selection::check_names(&named, all)?;
     if let Some(service) = own_service.filter(|_| named.is_empty()) {
-        named.push(NamedService { name: service.text.clone(), port: None });
+        named.push(NamedService { name: service.text.clone(), container: None, port: None });
         selection::check_names(&named, all)
             .map_err(|error| option_error(service.location.error(error.reason)))?;
     }
-    if file.is_some() && named.is_empty() && all.len() > 1 {
+    named.iter_mut().for_each(|named| named.infer_port(product, all));
+    let wholes = Vec::from_iter(all.iter().filter(|service| !service.is_part).cloned());
+    if file.is_some() && named.is_empty() && wholes.len() > 1 {
         return Err(OptionError { reason: "name the services that serve clients with --service".to_owned() });
     }
     let system = match named.is_empty() {
-        true => System::of_product(product, all),
+        true => System::of_product(product, &wholes),
         // A target file has the addresses of only the services that it names.
-        false => System::of_named(product.filter(|_| file.is_none()), &named, all),
+        false => System::of_named(product.filter(|_| file.is_none()), &named, &wholes),
     };
     let is_redlock = target.name() == redis_lock::NAME && target.about().has_independent_servers;
     // Running servers can be asked at once.
@@ -222,6 +224,7 @@ pub fn attach(
         place: deployment.place.to_owned(),
         is_own: file.is_some() && target_for(service).is_none(),
         is_spared: service.is_spared || selection::is_setup_step(service) && !system.has(service),
+        is_part: service.is_part,
         has_readiness: true,
         has_data: service.takes_disk,
         elects_primary: elects_primary

@@ -257,7 +257,10 @@ pub(super) fn is_proxy(service: &ServiceOutline) -> bool {
         if target_of_image(service).is_none() || service.is_built { service.name.as_str() } else { "" };
     let names = [short_name(&service.image), short_name(&service.base_image), own_name];
     is_router
-        || command_names(service).take(2).chain(started_programs(service)).any(|name| PROXY_PROGRAMS.contains(&name))
+        || command_names(service)
+            .take(2)
+            .chain(started_programs(service))
+            .any(|name| PROXY_PROGRAMS.contains(&name))
         || names.iter().any(|name| PROXIES.iter().any(|part| name.contains(part)))
 }
 
@@ -308,7 +311,8 @@ impl Product {
     /// Returns whether the command starts the server. A host or a user can have the name of an image.
     pub(super) fn is_started_by(&self, service: &ServiceOutline) -> bool {
         let mut words = service.command.iter().flat_map(|word| word.split_whitespace());
-        let is_unambiguous = |word: &str| word.contains("bin/") || !self.images.contains(&word) && !word.contains('/');
+        let is_unambiguous =
+            |word: &str| word.contains("bin/") || !self.images.contains(&word) && !word.contains('/');
         words.any(|word| self.is_program(word) && is_unambiguous(word))
             || started_programs(service).iter().any(|program| self.is_program(program))
     }
@@ -317,8 +321,8 @@ impl Product {
     pub(super) fn is_tool_in(&self, service: &ServiceOutline) -> bool {
         let mut words = service.command.iter().flat_map(|word| word.split_whitespace());
         let has_tool = words.any(|word| self.tools.contains(&word.trim_start_matches("/usr/bin/")));
-        let may_start_server =
-            command_names(service).any(|name| name.contains("entrypoint") || ["run.sh", "pg_ctl", "pg_basebackup"].contains(&name));
+        let may_start_server = command_names(service)
+            .any(|name| name.contains("entrypoint") || ["run.sh", "pg_ctl", "pg_basebackup"].contains(&name));
         let has_only_flags = service.command.first().is_some_and(|word| word.starts_with('-'));
         has_tool
             && !may_start_server

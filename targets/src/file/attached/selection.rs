@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use workloads::nearest::did_you_mean;
 
-use super::products::{Product, is_proxy, looks_like_sentinel, target_for};
+use super::products::{Product, SENTINEL_PORT, is_proxy, looks_like_sentinel, target_for};
 use super::topology::{self, refers_to};
 use crate::adapter::attachment::ServiceOutline;
 use crate::types::OptionError;
@@ -13,10 +13,11 @@ use crate::types::OptionError;
 const SETUP_WORDS: [&str; 9] =
     ["init", "setup", "creat", "bootstrap", "provision", "configur", "join", "migrat", "seed"];
 
-/// The value of `--service`: `NAME` or `NAME:PORT`.
+/// The value of `--service`: `NAME` or `NAME:PORT`. For pods, `NAME/CONTAINER` can take the place of the name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedService {
     pub(super) name: String,
+    pub(super) container: Option<String>,
     pub(super) port: Option<u16>,
 }
 
@@ -31,18 +32,40 @@ impl FromStr for NamedService {
             }
             None => (text, None),
         };
-        if name.is_empty() { Err(malformed()) } else { Ok(NamedService { name: name.to_owned(), port }) }
+        let (name, container) = name.split_once('/').map_or((name, None), |(name, it)| (name, Some(it)));
+        if name.is_empty() || container == Some("") {
+            return Err(malformed());
+        }
+        Ok(NamedService { name: name.to_owned(), container: container.map(str::to_owned), port })
     }
 }
 
 impl std::fmt::Display for NamedService {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.name)?;
+        self.container.as_ref().map_or(Ok(()), |container| write!(f, "/{container}"))?;
         self.port.map_or(Ok(()), |port| write!(f, ":{port}"))
     }
 }
 
 impl NamedService {
+    /// Returns the service and the container of its pods, if one is named.
+    pub fn container(&self) -> Option<(&str, &str)> {
+        Some((&self.name, self.container.as_ref()?))
+    }
+
+    /// Takes the port that its container declares, since another container of the pod may have the usual one.
+    pub(super) fn infer_port(&mut self, product: Option<&Product>, all: &[ServiceOutline]) {
+        let Some((product, service)) = product.zip(all.iter().find(|service| self.is(service))) else {
+            return;
+        };
+        // A Sentinel leads clients to the server beside it.
+        let is_sentinel = is_sentinel(product, service) || service.ports == [SENTINEL_PORT];
+        if self.container.is_some() && !service.ports.contains(&product.port) && !is_sentinel {
+            self.port = self.port.or(service.ports.first().copied());
+        }
+    }
+
     pub(super) fn is(&self, service: &ServiceOutline) -> bool {
         self.name == service.name || self.name == service.role
     }

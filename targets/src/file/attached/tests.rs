@@ -19,7 +19,10 @@ fn service(name: &str, image: &str, command: &str) -> ServiceOutline {
 /// `variables` has words of the form `NAME=value`.
 fn with_variables(variables: &str, service: ServiceOutline) -> ServiceOutline {
     let pairs = variables.split_whitespace().filter_map(|word| word.split_once('='));
-    ServiceOutline { environment: pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(), ..service }
+    ServiceOutline {
+        environment: pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+        ..service
+    }
 }
 
 fn with_file(path: &str, text: &str, mut service: ServiceOutline) -> ServiceOutline {

@@ -3,11 +3,12 @@
 //! The rules in a container end with its network namespace. Its peers therefore take over its part while it has no
 //! agent, and it gets its rules again afterwards. A partition that was open in between does not count.
 
+mod policy;
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -18,14 +19,13 @@ use targets::internal::attached::Activity;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::{AgentHost, ClientLink, Mesh, Path, Rules};
+use super::{Admitted, AgentHost, ClientLink, Mesh, Path, Rules};
 use crate::agent::AgentNode;
-use crate::agent::prober::{PORT, Prober};
+use crate::agent::prober::Prober;
 use crate::backend::{LinkCheck, LinkConditions, LinkError, Links};
-use crate::nodes::Task;
 use crate::nodes::cluster::futures_all;
 use crate::nodes::links::ESCAPED;
-use crate::nodes::node::MemberTask;
+use policy::Policy;
 
 /// How long a change waits for agents that are being attached.
 const ATTACH_LIMIT: Duration = Duration::from_secs(20);
@@ -72,12 +72,21 @@ impl Presence {
     }
 }
 
-/// Returns all containers as they are now, always in the same order.
-type Census = Box<dyn Fn() -> Vec<Presence> + Send + Sync>;
+/// Knows the containers.
+#[async_trait]
+pub(in crate::backend) trait Census: Send + Sync {
+    /// Returns all containers as they are now, always in the same order.
+    fn now(&self) -> Vec<Presence>;
+
+    /// Finds the controller's route to each container that has a new network namespace. Its agent counts from then on.
+    async fn follow_moves(&self, prober: &Prober);
+}
 
 pub(in crate::backend) struct ChangingLinks {
-    census: Census,
+    census: Arc<dyn Census>,
     prober: Arc<Prober>,
+    /// Unset unless the run has network faults.
+    policy: OnceLock<Policy>,
     state: Mutex<State>,
 }
 
@@ -104,25 +113,32 @@ struct CutTraffic {
 }
 
 impl ChangingLinks {
-    pub(in crate::backend) fn new(census: Census, prober: Arc<Prober>) -> Self {
-        ChangingLinks { census, prober, state: Mutex::default() }
+    pub(in crate::backend) fn new(census: Arc<dyn Census>, prober: Arc<Prober>) -> Self {
+        ChangingLinks { census, prober, policy: OnceLock::new(), state: Mutex::default() }
     }
 
-    /// Fails if probes do not pass on some link, because faults on it could not be verified.
+    /// Finds out how faults on each link can be verified. Fails if there is no way.
     pub(in crate::backend) async fn check_probes(&self) -> Result<(), LinkError> {
         let Some((mesh, evidence)) = self.verified(&mut *self.state.lock().await).await.ok() else {
             return Ok(());
         };
-        let Some(link) = evidence.mismatches().next() else { return Ok(()) };
-        let name = |end| match end {
-            network::Endpoint::Node(at) => mesh.hosts[at].name.as_str(),
-            _ => CLIENTS,
-        };
-        Err(LinkError::Failed(format!(
-            "{} receives no probes from {}, so a network fault could not be verified; allow UDP port {PORT} between them",
-            name(link.destination),
-            name(link.source)
-        )))
+        let _ = self.policy.set(Policy::discover(&mesh, &evidence).await?);
+        Ok(())
+    }
+
+    /// Fails unless a new fault on these links would affect one on which it can be verified.
+    fn require_link<'a>(
+        &self,
+        now: &[Presence],
+        links: impl Iterator<Item = (&'a str, &'a str)>,
+    ) -> Result<(), LinkError> {
+        let existing = Vec::from_iter(links.filter(|(from, to)| rules::are_linked(now, from, to)));
+        let can_verify =
+            |(from, to): &(&str, &str)| self.policy.get().is_none_or(|it| it.can_verify(from, to));
+        if existing.iter().any(can_verify) {
+            return Ok(());
+        }
+        Err(LinkError::Cannot(if existing.is_empty() { NO_LINK } else { CLOSED_LINKS }.to_owned()))
     }
 
     /// Brings the rules up to date after a container or its agent has come or gone.
@@ -132,7 +148,8 @@ impl ChangingLinks {
     }
 
     async fn apply(&self, state: &mut State) -> Result<Vec<Presence>, LinkError> {
-        let now = (self.census)();
+        self.census.follow_moves(&self.prober).await;
+        let now = self.census.now();
         if state.escape.is_none() {
             state.escape = rules::open_link(&state.partition, &state.applied, &now);
         }
@@ -161,10 +178,18 @@ impl ChangingLinks {
     fn mesh(&self, now: &[Presence]) -> Mesh {
         let (members, hosts): (Vec<&Presence>, Vec<AgentHost>) =
             now.iter().filter_map(|member| Some((member, member.host()?))).unzip();
+        let open = Policy::default();
+        let policy = self.policy.get().unwrap_or(&open);
         let mut paths = BTreeMap::new();
+        let mut connections = BTreeMap::new();
         for (from, sender) in members.iter().enumerate() {
             for (to, receiver) in members.iter().enumerate() {
-                paths.extend(sender.path_to(receiver).map(|path| ((from, to), path)));
+                let Some(path) = sender.path_to(receiver) else { continue };
+                if policy.passes_probes(&sender.name, &receiver.name) {
+                    paths.insert((from, to), path);
+                } else if let Some(port) = policy.port(&sender.name, &receiver.name) {
+                    connections.insert((from, to), Admitted { path, port });
+                }
             }
         }
         let client_link = |member: &&Presence| ClientLink {
@@ -178,6 +203,7 @@ impl ChangingLinks {
             controller_host: None,
             secondary_links: BTreeSet::new(),
             paths: Some(paths),
+            connections,
         }
     }
 
@@ -188,7 +214,7 @@ impl ChangingLinks {
     {
         let deadline = Instant::now() + ATTACH_LIMIT;
         loop {
-            let before = (self.census)();
+            let before = self.census.now();
             let probed = match self.apply(state).await {
                 Ok(now) => probe(self.mesh(&now)).await,
                 Err(error) => Err(error),
@@ -197,7 +223,7 @@ impl ChangingLinks {
                 before.namespace == now.namespace
                     && (before.has_agent_of(&now) || now.agent.is_none() && before.agent.is_none())
             };
-            let has_changed = !before.iter().zip((self.census)()).all(is_same);
+            let has_changed = !before.iter().zip(self.census.now()).all(is_same);
             match probed {
                 Ok((_, false)) | Err(LinkError::Failed(_)) if has_changed && Instant::now() < deadline => {
                     sleep(POLL_INTERVAL).await;
@@ -223,7 +249,7 @@ impl ChangingLinks {
         let lacks_agent = |member: &Presence| {
             names.contains(member.name.as_str()) && member.namespace.is_some() && member.agent.is_none()
         };
-        while (self.census)().iter().any(lacks_agent) && Instant::now() < deadline {
+        while self.census.now().iter().any(lacks_agent) && Instant::now() < deadline {
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -276,8 +302,7 @@ impl ChangingLinks {
             let Some(host) = sender.host().filter(|_| !exposed.is_empty() && state.escape.is_none()) else {
                 continue;
             };
-            let activity = host.perform(Task::Member(MemberTask::Activity)).await.unwrap_or_default();
-            let Activity { peers, .. } = serde_json::from_value(activity).unwrap_or_default();
+            let Activity { peers, .. } = host.activity().await;
             state.escape = peers.iter().filter(|peer| !is_member(peer.ip())).find_map(|peer| {
                 let receiver = exposed.iter().find(|other| other.published.contains(&peer.port()))?;
                 Some(format!(
@@ -291,6 +316,7 @@ impl ChangingLinks {
 }
 
 const NO_LINK: &str = "no two running containers have such a link";
+const CLOSED_LINKS: &str = "a network policy admits neither probes nor connections on its links";
 
 #[async_trait]
 impl Links for ChangingLinks {
@@ -300,19 +326,22 @@ impl Links for ChangingLinks {
         let _ = self.apply(state).await;
         Self::count_traffic(state).await;
         Self::look_for_detours(state).await;
-        let now = (self.census)();
+        let now = self.census.now();
         let is_new = state.partition.is_empty() && !partition.is_empty();
-        if is_new && !partition.blocked().any(|(from, to)| rules::are_linked(&now, from, to)) {
-            return Err(LinkError::Cannot(NO_LINK.to_owned()));
+        if is_new {
+            self.require_link(&now, partition.blocked())?;
         }
         let before = std::mem::replace(&mut state.partition, partition.clone());
         if let Err(error @ LinkError::Cannot(_)) = self.send_rules(state, now).await {
             state.partition = before;
-            let _ = self.send_rules(state, (self.census)()).await;
+            let _ = self.send_rules(state, self.census.now()).await;
             return Err(error);
         }
         let (_, found) = self.verified(state).await?;
         let mut evidence = json!(found.summary());
+        if let Some(policy) = self.policy.get() {
+            policy.qualify(&mut evidence, partition.blocked().chain(before.blocked()).collect());
+        }
         if before.blocked().any(|link| partition.blocked().all(|other| other != link)) {
             let CutTraffic { packets, watched, is_incomplete, .. } = state.traffic;
             if packets > 0 {
@@ -339,23 +368,26 @@ impl Links for ChangingLinks {
         let state = &mut *self.state.lock().await;
         let _ = self.apply(state).await;
         Self::count_traffic(state).await;
-        let now = (self.census)();
-        let has_link = conditions.keys().any(|(from, to)| rules::are_linked(&now, from, to));
+        let now = self.census.now();
+        let links = conditions.keys().map(|(from, to)| (from.as_str(), to.as_str()));
+        let required = self.require_link(&now, links);
         let before = std::mem::replace(&mut state.conditions, conditions.clone());
-        let sent = match has_link || conditions.len() <= before.len() {
+        let sent = match required.is_ok() || conditions.len() <= before.len() {
             true => self.send_rules(state, now).await.map(drop),
-            false => Err(LinkError::Cannot(NO_LINK.to_owned())),
+            false => required,
         };
         let checked = if let Err(error @ LinkError::Cannot(_)) = sent {
             state.conditions = before;
-            let _ = self.send_rules(state, (self.census)()).await;
+            let _ = self.send_rules(state, self.census.now()).await;
             Err(error)
         } else {
             let partition = &state.partition.clone();
             let probe = async |mesh: Mesh| {
                 let mut existing = conditions.clone();
                 existing.retain(|(from, to), _| match (mesh.position(from), mesh.position(to)) {
-                    (Ok(from), Ok(to)) => mesh.path(from, to).is_some(),
+                    (Ok(from), Ok(to)) => {
+                        mesh.path(from, to).is_some() || mesh.connection_between(from, to).is_some()
+                    }
                     (_, to) => from == CLIENTS && to.is_ok(),
                 });
                 let check = mesh.verify_conditions(&existing, partition).await?;

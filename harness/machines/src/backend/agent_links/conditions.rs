@@ -2,15 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Duration;
 
 use network::{CLIENTS, Conditions, Partition, QueueCounts};
 use serde_json::json;
 
-use super::{Counts, Mesh};
+use super::{Counts, Mesh, Pair};
 use crate::backend::{LinkCheck, LinkConditions, LinkError};
 
 /// The number of probes per link and round.
 const SAMPLE: usize = 32;
+/// The number of connections in their place. Each costs the server more than a probe.
+const CONNECTION_SAMPLE: usize = 8;
+const HANDSHAKE_LIMIT: Duration = Duration::from_millis(500);
 /// Random effects may need several rounds to appear.
 const MAX_ROUNDS: usize = 10;
 
@@ -47,27 +51,39 @@ impl Mesh {
             return Ok(LinkCheck { holds: found.holds(), evidence: json!(found.summary()) });
         }
         let before = self.counts().await?;
+        let pairs = Vec::from_iter(links.iter().filter_map(|link| self.connection_for(link)));
         let mut rounds = 0;
         loop {
             rounds += 1;
-            let round_trips = self.sample(&links).await?;
+            let connected = self.connect_all(pairs.clone(), CONNECTION_SAMPLE, HANDSHAKE_LIMIT);
+            let (probed, connected) = tokio::join!(self.sample(&links), connected);
+            let round_trips = probed?.max(connected?.into_values().max());
             let after = self.counts().await?;
             let seen = total(links.iter().map(|link| link.fault_counts(&before, &after)));
             let arrived: u64 = links.iter().map(|link| link.received(&before, &after)).sum();
             let unseen: Vec<&str> = links.iter().flat_map(|link| unseen(&link.conditions, &seen)).collect();
             if unseen.is_empty() || rounds == MAX_ROUNDS {
                 let unseen: BTreeSet<&str> = unseen.into_iter().collect();
-                let evidence = json!({
+                let mut evidence = json!({
                     "links": links.len(),
-                    "sent": links.len() * SAMPLE * rounds,
+                    "sent": (links.len() - pairs.len()) * SAMPLE * rounds,
                     "arrived": arrived,
                     "seen": {"late": seen.late, "lost": seen.lost, "damaged": seen.damaged},
                     "unseen": unseen,
                     "slowest_round_trip_us": round_trips,
                 });
+                if !pairs.is_empty() {
+                    evidence["connections"] = json!(pairs.len() * CONNECTION_SAMPLE * rounds);
+                }
                 return Ok(LinkCheck { holds: unseen.is_empty(), evidence });
             }
         }
+    }
+
+    /// Returns the connection that tests a link on which probes do not pass.
+    fn connection_for(&self, link: &DegradedLink<'_>) -> Option<Pair> {
+        let from = self.position(link.from).ok().filter(|from| self.path(*from, link.to).is_none())?;
+        self.connection_between(from, link.to)
     }
 
     /// Sends one round of probes over each link and returns the highest median round-trip time.

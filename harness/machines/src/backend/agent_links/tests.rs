@@ -46,6 +46,7 @@ async fn links() -> (AgentLinks, Vec<Arc<RecordingNode>>) {
         hosts: nodes.iter().enumerate().map(host).collect(),
         prober: Arc::new(Prober::open(0).await.expect("a socket")),
         paths: None,
+        connections: BTreeMap::new(),
         clients: vec![ClientLink { known_as: Some(address(192, 8)), probes_controller: true }; 3],
         controller_host: None,
         secondary_links: BTreeSet::new(),
@@ -137,4 +138,32 @@ async fn link_to_clients_is_checked_only_if_observable() {
         |text| mesh.link_evidence(&partition(text), &counts(), &counts(), &counts()).expect(text).len();
     assert_eq!(checked("n1:clients;clients:n1"), 1, "a node that receives no probes sends no replies");
     assert_eq!(checked("clients:n1"), 2);
+}
+
+#[tokio::test]
+async fn a_connection_proves_a_cut_only_with_a_counted_drop() {
+    let (mut links, _) = links().await;
+    let mesh = Arc::get_mut(&mut links.mesh).expect("no other reference");
+    let path = Path { from: address(10, 0), to: address(10, 1) };
+    mesh.connections.insert((0, 1), Admitted { path, port: 6379 });
+    // `dropper` has dropped a packet of the other host.
+    let counts = |dropper: Option<usize>| {
+        let of_host = |at: usize| {
+            let from = BTreeMap::from([(address(10, 1 - at), u64::from(dropper == Some(at)))]);
+            ProbeResult { dropped: Some(Dropped { from, ..Dropped::default() }), ..ProbeResult::default() }
+        };
+        Counts { hosts: vec![of_host(0), of_host(1)], clients: ProbeResult::default() }
+    };
+    let holds = |cut: &Partition, is_answered: bool, dropper| {
+        let answered = BTreeMap::from_iter(is_answered.then_some(((0, 1), 100)));
+        mesh.connection_evidence(cut, &counts(None), &answered, &counts(dropper))[0].holds()
+    };
+    assert!(holds(&Partition::default(), true, None));
+    assert!(!holds(&Partition::default(), false, None));
+    for (cut, receiver) in [(partition("n2:n1"), 1), (partition("n1:n2"), 0)] {
+        assert!(holds(&cut, false, Some(receiver)));
+        assert!(!holds(&cut, false, Some(1 - receiver)));
+        assert!(!holds(&cut, false, None), "a policy can cause silence too");
+        assert!(!holds(&cut, true, Some(receiver)));
+    }
 }

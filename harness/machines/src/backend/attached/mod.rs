@@ -34,7 +34,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures_util::future::try_join_all;
 use targets::NodeAddress;
-use targets::internal::attached::{ServiceOutline, install_router};
+use targets::internal::attached::{NamedService, ServiceOutline, install_router};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
@@ -82,6 +82,33 @@ impl Source {
             Source::Compose(project) => Source::Compose(Arc::new(project.with_stand_ins(allowed))),
             Source::Containers(_) | Source::Pods(_) => self,
         }
+    }
+
+    /// Selects the containers of pods that `--service` and the `places` of faults name as `ROLE/CONTAINER`.
+    ///
+    /// # Errors
+    /// Fails if there is no such container.
+    pub fn with_containers(
+        self,
+        named: &[NamedService],
+        places: &BTreeSet<String>,
+    ) -> Result<Self, AttachError> {
+        let chosen = Vec::from_iter(named.iter().filter_map(NamedService::container));
+        let parts = Vec::from_iter(places.iter().filter_map(|place| place.split_once('/')));
+        let Some((service, container)) = chosen.first().or(parts.first()) else { return Ok(self) };
+        let Source::Pods(pods) = self else {
+            return Err(AttachError::Refused(format!(
+                "`{service}/{container}`: only pods have several containers; write `{service}`"
+            )));
+        };
+        let mut pods = Arc::unwrap_or_clone(pods);
+        for (service, container) in chosen {
+            pods.choose(service, container)?;
+        }
+        for (service, container) in parts {
+            pods.add_part(service, container)?;
+        }
+        Ok(Source::Pods(Arc::new(pods)))
     }
 
     /// Returns the heading of a list of the members.
@@ -173,6 +200,7 @@ impl Options {
             Source::Compose(project) => project.check(self),
             Source::Containers(_) => Ok(()),
             Source::Pods(pods) => {
+                pods.check_parts(&self.ports)?;
                 if !pods.check(self)? {
                     self.agent_image = None;
                 }
@@ -246,11 +274,7 @@ pub async fn create(
 
     let prober = Prober::open(0).await.map_err(|source| AttachError::local("send probes", source))?;
     let router = Arc::new(MemberRouter::explore(attached.clone(), &prober).await?);
-    let census = Box::new({
-        let router = Arc::clone(&router);
-        move || router.census()
-    });
-    let links = Arc::new(ChangingLinks::new(census, Arc::new(prober)));
+    let links = Arc::new(ChangingLinks::new(router.clone(), Arc::new(prober)));
     if options.needs.links {
         links.check_probes().await.map_err(|error| AttachError::Refused(error.reason().to_owned()))?;
     }

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use clock::ClockFault;
 use disk::PowerFailure;
 use futures_util::future::select_all;
-use serde_json::json;
+use serde_json::{Value as Json, json};
 use targets::internal::RestartPolicy;
 use targets::internal::attached::{Activity, Invocation};
 use targets::target::Launch;
@@ -21,7 +21,7 @@ use super::AttachError;
 use super::life::Life;
 use super::platform::{Duty, Member, Platform, append};
 use super::prerequisites::Prerequisites;
-use super::sidecar::{Attachment, Sidecar};
+use super::sidecar::{Attachment, MAX_STARTS, Sidecar};
 use crate::agent::AgentNode;
 use crate::backend::docker::AGENT_LOG;
 use crate::nodes::cluster::futures_all;
@@ -30,8 +30,8 @@ use crate::nodes::node::{LOG, MemberTask, ProcessAction, ProcessState, Survey};
 use crate::nodes::process::{log_tail, log_tail_before};
 use crate::nodes::{Answer, Crashed, Node, NodeError, NodeLoss, OnCrash, ServerState, Task};
 
-/// How long a task waits for an agent that is being attached. The host of a pod may have to pull the image.
-const AGENT_LIMIT: Duration = Duration::from_secs(150);
+/// How long a task waits for an agent that is being attached. At each start, the host of a pod may pull the image.
+const AGENT_LIMIT: Duration = Duration::from_secs(190).saturating_mul(MAX_STARTS);
 /// How long the platform may take to report an end that a fault has caused.
 const END_LIMIT: Duration = Duration::from_secs(20);
 /// The same for a pod that is deleted, beyond its grace period.
@@ -215,6 +215,9 @@ impl AttachedNode {
 
     /// Fails if the server runs in another container of the pod than the one that process faults would hit.
     pub(super) async fn check_container_serves(&self, ports: &[u16]) -> Result<(), AttachError> {
+        if self.life.borrow().member.is_named {
+            return Ok(());
+        }
         let Some(Answer::Done(seen)) = self.ask_present(Task::Member(MemberTask::Activity)).await else {
             return Ok(());
         };
@@ -223,7 +226,7 @@ impl AttachedNode {
         let Some(port) = served.filter(|port| seen.listening_elsewhere.contains(port)) else { return Ok(()) };
         Err(AttachError::Refused(format!(
             "the faults would miss the server of {}, because another container of the pod listens on port {port}; \
-             declare that port in the server's container",
+             name the server's container with --service NAME/CONTAINER",
             self.name
         )))
     }
@@ -354,8 +357,8 @@ impl AttachedNode {
             other => return Ok(other),
         };
         let _changing = self.changing.lock().await;
-        if let Answer::Done(lost) = ask(Task::PowerFailure(failure)).await? {
-            evidence["lost"] = lost["lost"].clone();
+        if let Answer::Done(Json::Object(of_disk)) = ask(Task::PowerFailure(failure)).await? {
+            of_disk.into_iter().for_each(|(name, value)| evidence[name] = value);
         }
         Ok(Answer::Done(evidence))
     }
@@ -426,7 +429,9 @@ impl AttachedNode {
 
     async fn activity(&self) -> Result<Answer, AttachError> {
         let life = self.life.borrow().clone();
-        if life.is_finished {
+        // A further container of a pod leaves the ports to the node of that pod.
+        let is_part = life.member.is_named && life.addresses.is_empty();
+        if life.is_finished || is_part {
             return Ok(not_running());
         }
         let mut activity = Activity::default();

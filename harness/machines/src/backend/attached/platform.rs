@@ -46,6 +46,10 @@ pub(super) struct Member {
     pub(super) ports: Vec<u16>,
     /// Maps ports of its host to its own.
     pub(super) published: BTreeMap<u16, u16>,
+    /// Whether its container has a seccomp or AppArmor profile that its owner has written.
+    pub(super) has_custom_profile: bool,
+    /// Whether its container was named, and may be another one than the server's.
+    pub(super) is_named: bool,
 }
 
 /// What one agent does for a member.
@@ -54,6 +58,14 @@ pub(super) struct Duty {
     pub(super) network: bool,
     /// Such an agent ends with the container.
     pub(super) processes: bool,
+}
+
+/// Which security settings of its container an agent takes. The kernel lets it trace only what is confined alike.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Profiles {
+    All,
+    /// All but the custom profiles, which were written for the server and can keep an agent from working.
+    Standard,
 }
 
 /// Acts on the members. Each method that changes one returns when the platform has accepted the request.
@@ -68,6 +80,7 @@ pub(super) trait Platform: Send + Sync {
         node: &str,
         member: &Member,
         duty: Duty,
+        profiles: Profiles,
         errors: &Path,
     ) -> Result<Pipe, AttachError>;
 

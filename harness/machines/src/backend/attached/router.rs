@@ -1,8 +1,9 @@
 //! The way of the clients to the members: direct where this machine has a route, and otherwise through the agents.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -14,10 +15,13 @@ use super::AttachError;
 use super::life::Life;
 use super::node::AttachedNode;
 use crate::agent::prober::Prober;
-use crate::backend::agent_links::changing::Presence;
+use crate::backend::agent_links::changing::{Census, Presence};
+use crate::nodes::cluster::futures_all;
 
 /// A busy machine can be late with a probe.
 const PROBE_ROUNDS: usize = 3;
+/// A member that was reached before probably still is.
+const LATER_PROBE_ROUNDS: usize = 12;
 /// How long a pod without an agent may take to answer a first connection.
 const REACH_LIMIT: Duration = Duration::from_secs(5);
 
@@ -36,7 +40,80 @@ struct Destination {
     node: Arc<AttachedNode>,
     /// Its address at the start, by which templates know it.
     identity: IpAddr,
+    /// The network in which its first agent has answered this machine.
+    answered_in: Option<String>,
+    route: Mutex<Route>,
+}
+
+struct Route {
+    /// The network namespace for which the way was found. A pod with another one may be on another machine.
+    namespace: Option<String>,
     way: Way,
+}
+
+impl Destination {
+    fn route(&self) -> MutexGuard<'_, Route> {
+        self.route.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn way(&self) -> Way {
+        self.route().way.clone()
+    }
+
+    /// Returns whether the way has to be found again for this namespace.
+    fn has_moved(&self, namespace: Option<&String>) -> bool {
+        self.answered_in.is_some() && self.route().namespace.as_ref() != namespace
+    }
+
+    async fn follow_move(&self, prober: &Prober) {
+        let life = self.node.life.borrow().clone();
+        let namespace = life.member.namespace.clone();
+        let Some(network) = self.answered_in.clone() else { return };
+        if !self.has_moved(namespace.as_ref()) || self.node.network_agent().is_none() {
+            return;
+        }
+        let addresses = Vec::from_iter(address_in(&life, &network));
+        let known_as = learn_own_addresses(prober, addresses, LATER_PROBE_ROUNDS).await.into_values().next();
+        // A container that has ended again says nothing about the route.
+        if known_as.is_none() && self.node.network_agent().is_none() {
+            return;
+        }
+        let way = if known_as.is_some() { Way::Direct { network, known_as } } else { Way::ThroughAgent };
+        *self.route() = Route { namespace, way };
+    }
+
+    fn presence(&self) -> Presence {
+        let node = &self.node;
+        let agent = node.network_agent();
+        let life = node.life.borrow();
+        let route = match self.way() {
+            Way::Direct { network, known_as } => address_in(&life, &network).zip(known_as),
+            Way::ThroughAgent => None,
+        };
+        Presence {
+            name: node.name.clone(),
+            namespace: life.member.namespace.clone().filter(|_| node.has_network_agent()),
+            // Its rules could drop the probes that find the way.
+            agent: agent.filter(|_| !self.has_moved(life.member.namespace.as_ref())),
+            addresses: life.addresses.clone(),
+            published: life.member.published.keys().copied().collect(),
+            route,
+        }
+    }
+}
+
+/// Returns the address of this machine as each agent that answers sees it.
+async fn learn_own_addresses(
+    prober: &Prober,
+    mut waiting: Vec<IpAddr>,
+    rounds: usize,
+) -> BTreeMap<IpAddr, IpAddr> {
+    let mut known_as = BTreeMap::new();
+    for _ in 0..rounds {
+        known_as.extend(prober.probe(&waiting).await.known_as);
+        waiting.retain(|address| !known_as.contains_key(address));
+    }
+    known_as
 }
 
 pub(super) struct MemberRouter {
@@ -54,15 +131,12 @@ impl MemberRouter {
             addresses.filter_map(|(network, all)| Some((network, *all.first()?))).collect()
         };
         let answering = nodes.iter().filter(|node| node.network_agent().is_some());
-        let mut waiting =
+        let namespaces = Vec::from_iter(nodes.iter().map(|node| node.life.borrow().member.namespace.clone()));
+        let waiting =
             Vec::from_iter(answering.flat_map(|node| first_addresses(node)).map(|(_, address)| address));
-        let mut known_as = std::collections::BTreeMap::new();
-        for _ in 0..PROBE_ROUNDS {
-            known_as.extend(prober.probe(&waiting).await.known_as);
-            waiting.retain(|address| !known_as.contains_key(address));
-        }
+        let known_as = learn_own_addresses(prober, waiting, PROBE_ROUNDS).await;
         let mut destinations = Vec::new();
-        for (number, node) in (0..).zip(nodes) {
+        for (number, (node, namespace)) in (0..).zip(nodes.into_iter().zip(namespaces)) {
             let addresses = first_addresses(&node);
             let reached = addresses.iter().find(|(_, address)| known_as.contains_key(address));
             let way = match (reached, addresses.first()) {
@@ -78,7 +152,9 @@ impl MemberRouter {
             // A member without an address gets one that no connection can use.
             let unusable = IpAddr::V4(Ipv4Addr::new(239, 0, 0, number));
             let identity = reached.or(addresses.first()).map_or(unusable, |(_, address)| *address);
-            destinations.push(Destination { node, identity, way });
+            let answered_in = reached.map(|(network, _)| network.clone());
+            let route = Mutex::new(Route { namespace, way });
+            destinations.push(Destination { node, identity, answered_in, route });
         }
         Ok(MemberRouter { destinations, runtime: Handle::current() })
     }
@@ -89,29 +165,8 @@ impl MemberRouter {
 
     /// Returns what to add to the description of the run.
     pub(super) fn describe(&self) -> &'static str {
-        let has_route = self.destinations.iter().any(|it| matches!(it.way, Way::Direct { .. }));
+        let has_route = self.destinations.iter().any(|it| matches!(it.way(), Way::Direct { .. }));
         if has_route { "" } else { ", reached through their agents" }
-    }
-
-    pub(super) fn census(&self) -> Vec<Presence> {
-        let presence = |destination: &Destination| {
-            let Destination { node, way, .. } = destination;
-            let agent = node.network_agent();
-            let life = node.life.borrow();
-            let route = match way {
-                Way::Direct { network, known_as } => address_in(&life, network).zip(*known_as),
-                Way::ThroughAgent => None,
-            };
-            Presence {
-                name: node.name.clone(),
-                namespace: life.member.namespace.clone().filter(|_| node.has_network_agent()),
-                agent,
-                addresses: life.addresses.clone(),
-                published: life.member.published.keys().copied().collect(),
-                route,
-            }
-        };
-        self.destinations.iter().map(presence).collect()
     }
 
     /// Returns the member that a server means by `host`.
@@ -130,6 +185,17 @@ impl MemberRouter {
                 only(&|life| life.member.aliases.iter().any(|alias| alias.eq_ignore_ascii_case(host)))
             })
             .or_else(|| only(&|life| life.member.aliases.iter().any(|alias| Some(alias.as_str()) == label)))
+    }
+}
+
+#[async_trait]
+impl Census for MemberRouter {
+    fn now(&self) -> Vec<Presence> {
+        self.destinations.iter().map(Destination::presence).collect()
+    }
+
+    async fn follow_moves(&self, prober: &Prober) {
+        futures_all(self.destinations.iter().map(|destination| destination.follow_move(prober))).await;
     }
 }
 
@@ -157,13 +223,13 @@ impl Router for MemberRouter {
     async fn connect(&self, host: &str, port: u16) -> io::Result<Routed> {
         let is_dialed = |it: &&Destination| it.node.name == host || host.parse() == Ok(it.identity);
         let found = self.destinations.iter().find(is_dialed).or_else(|| self.announced(host));
-        let Destination { node, way, .. } =
-            found.ok_or_else(|| io::Error::other("it is not among the selected containers"))?;
+        let destination = found.ok_or_else(|| io::Error::other("it is not among the selected containers"))?;
+        let node = &destination.node;
         // Another container may have the address of one that is down.
         let refused = || io::Error::from_raw_os_error(libc::ECONNREFUSED);
         let addresses = node.life.borrow().member.addresses.clone();
-        if let Way::Direct { network, .. } = way {
-            let address = addresses.get(network).and_then(|all| all.first()).ok_or_else(refused)?;
+        if let Way::Direct { network, .. } = destination.way() {
+            let address = addresses.get(&network).and_then(|all| all.first()).ok_or_else(refused)?;
             let stream = TcpStream::connect((*address, port)).await?;
             stream.set_nodelay(true)?;
             return Ok(Routed::Direct(stream));

@@ -8,16 +8,23 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
 use super::AttachError;
-use super::platform::{Duty, Member, Platform};
+use super::platform::{Duty, Member, Platform, Profiles};
 use crate::agent::prober::PORT_TAKEN;
+use crate::agent::sidecar_args::HINDERED;
 use crate::agent::{AgentError, AgentNode};
 use crate::nodes::Node;
 use crate::nodes::process::log_tail;
 
 /// A platform reports the end of a container up to this long after its agent has ended with it.
 const REPORT_DELAY: Duration = Duration::from_secs(3);
-/// After failing for this long on a running member, the node is lost.
+/// On a busy cluster, `kubectl exec` alone can take half of this.
+const HELLO_LIMIT: Duration = Duration::from_secs(60);
+/// After this many failed starts in a row, the node is lost.
+pub(super) const MAX_STARTS: u32 = 4;
+/// If an agent has worked before, the starts also go on for this long.
 const ATTACH_LIMIT: Duration = Duration::from_secs(60);
+/// After this many agents have ended beside one container that kept running, the node is lost.
+const MAX_LOSSES: u32 = 5;
 
 #[derive(Clone, Default)]
 pub(super) enum Attachment {
@@ -39,6 +46,48 @@ impl Attachment {
             Attachment::Failed(reason) => Some(AttachError::Failed(reason.clone())),
             Attachment::Absent | Attachment::Agent(..) => None,
         }
+    }
+}
+
+/// Decides whether another agent is started.
+#[derive(Default)]
+struct Attempts {
+    has_worked: bool,
+    /// The failed starts since the last agent, with the time of the first.
+    failures: Option<(u32, Instant)>,
+    /// The agents that have ended beside the present container.
+    losses: u32,
+}
+
+impl Attempts {
+    fn note_start(&mut self) {
+        self.has_worked = true;
+        self.failures = None;
+    }
+
+    /// Returns whether waiting cannot help. After a failed start, the agent that is in the way may be this run's.
+    fn is_refused(&self, error: &AttachError) -> bool {
+        matches!(error, AttachError::Refused(_)) && !self.has_worked && self.failures.is_none()
+    }
+
+    /// Returns the last state, if no further agent is started.
+    fn note_failure(&mut self, error: &AttachError) -> Option<Attachment> {
+        let (count, since) = self.failures.get_or_insert((0, Instant::now()));
+        *count += 1;
+        if *count < MAX_STARTS || self.has_worked && since.elapsed() < ATTACH_LIMIT {
+            return None;
+        }
+        Some(match error {
+            AttachError::Refused(reason) if !self.has_worked => Attachment::Refused(reason.clone()),
+            _ => Attachment::Failed(format!("{count} starts of a sidecar failed; the last: {error}")),
+        })
+    }
+
+    /// Like [`note_failure`](Self::note_failure), for an agent that has ended before its container.
+    fn note_loss(&mut self, node: &str, reason: &str) -> Option<Attachment> {
+        self.losses += 1;
+        let message = format!("the sidecar of {node} has ended {} times; the last: {reason}", self.losses);
+        (self.losses >= MAX_LOSSES).then_some(Attachment::Failed(message))
     }
 }
 
@@ -75,55 +124,66 @@ impl Sidecar {
         errors: &Path,
         changed: &Notify,
     ) {
-        let mut has_worked = false;
-        let mut failing_since = None;
+        let mut attempts = Attempts::default();
+        let mut profiles = Profiles::All;
+        let mut last_subject = None;
         loop {
             let present =
                 members.wait_for(|member| self.subject(member).is_some()).await.map(|it| it.clone());
             let Ok(member) = present else { return };
             let subject = self.subject(&member);
+            if std::mem::replace(&mut last_subject, subject.clone()) != subject {
+                attempts.losses = 0;
+            }
             let mut ending = members.clone();
             let mut ended = std::pin::pin!(async {
                 let _ = ending.wait_for(|member| self.subject(member) != subject).await;
             });
             let attached = tokio::select! {
-                attached = self.attach(node, platform, &member, errors) => attached,
+                attached = self.attach(node, platform, &member, profiles, errors) => attached,
                 () = &mut ended => continue,
             };
-            let failure = match attached {
+            let outcome = match attached {
                 Ok(agent) => {
-                    has_worked = true;
-                    failing_since = None;
+                    attempts.note_start();
                     let attachment =
                         Attachment::Agent(subject.clone().unwrap_or_default(), Arc::clone(&agent));
                     self.attachment.send_replace(attachment);
                     changed.notify_one();
-                    let is_replaced = tokio::select! {
-                        _ = agent.lost() => false,
-                        () = &mut ended => true,
+                    let loss = tokio::select! {
+                        loss = agent.lost() => Some(loss),
+                        () = &mut ended => None,
                     };
                     self.attachment.send_replace(Attachment::Absent);
                     changed.notify_one();
-                    if is_replaced {
-                        continue;
-                    }
-                    None
+                    let Some(loss) = loss else { continue };
+                    Ok(loss)
                 }
-                Err(error) => Some(error),
+                Err(error) if attempts.is_refused(&error) => {
+                    self.attachment.send_replace(Attachment::Refused(error.to_string()));
+                    return;
+                }
+                Err(error) => Err(error),
             };
-            if let Some(AttachError::Refused(reason)) = failure.as_ref().filter(|_| !has_worked) {
-                self.attachment.send_replace(Attachment::Refused(reason.clone()));
-                return;
-            }
             if timeout(REPORT_DELAY, &mut ended).await.is_ok() {
                 continue;
             }
-            let Some(error) = failure else { continue };
-            tracing::warn!(node, %error, "cannot attach an agent");
-            if !has_worked || failing_since.get_or_insert_with(Instant::now).elapsed() >= ATTACH_LIMIT {
-                self.attachment.send_replace(Attachment::Failed(error.to_string()));
+            let last = match outcome {
+                Ok(loss) => {
+                    tracing::warn!(node, reason = loss.reason, "an agent has ended");
+                    attempts.note_loss(node, &loss.reason)
+                }
+                Err(error) => {
+                    tracing::warn!(node, %error, "cannot attach an agent");
+                    attempts.note_failure(&error)
+                }
+            };
+            if let Some(last) = last {
+                self.attachment.send_replace(last);
                 return;
             }
+            // A custom profile can forbid an agent to start, or kill it later.
+            profiles = Profiles::Standard;
         }
     }
 
@@ -132,15 +192,24 @@ impl Sidecar {
         node: &str,
         platform: &dyn Platform,
         member: &Member,
+        profiles: Profiles,
         errors: &Path,
     ) -> Result<Arc<AgentNode>, AttachError> {
-        let pipe = platform.open_agent(node, member, self.duty, errors).await?;
+        let pipe = platform.open_agent(node, member, self.duty, profiles, errors).await?;
         let agent = greet(pipe, node, errors).await?;
         // An agent holds the port until it ends, which makes it a lock that no dead run can keep.
         if agent.hello().facts[PORT_TAKEN] == true {
             let _ = agent.shut_down().await;
             return Err(AttachError::Refused(format!(
                 "another run is testing {node}; wait until it has ended"
+            )));
+        }
+        let has_custom_profile =
+            member.has_custom_profile && profiles == Profiles::All && self.duty.processes;
+        if has_custom_profile && agent.hello().facts[HINDERED] == true {
+            let _ = agent.shut_down().await;
+            return Err(AttachError::Failed(format!(
+                "the security profile of {node} forbids the agent's faults"
             )));
         }
         Ok(Arc::new(agent))
@@ -154,7 +223,7 @@ pub(super) async fn greet(
     errors: &Path,
 ) -> Result<AgentNode, AttachError> {
     // The platform reports the exits of the container.
-    let greeted = AgentNode::attach(pipe, node, Arc::new(|_, _, _| {})).await;
+    let greeted = AgentNode::attach_within(HELLO_LIMIT, pipe, node, Arc::new(|_, _, _| {})).await;
     greeted.map_err(|error| {
         if let AgentError::Version { theirs, .. } = &error {
             return AttachError::Refused(format!(
@@ -166,4 +235,36 @@ pub(super) async fn greet(
             said => AttachError::Failed(format!("{error}; its standard error:\n{said}")),
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failed() -> AttachError {
+        AttachError::Failed("timeout".to_owned())
+    }
+
+    #[test]
+    fn a_first_start_is_repeated_a_few_times_unless_it_is_refused() {
+        let refused = AttachError::Refused("another run".to_owned());
+        let mut attempts = Attempts::default();
+        assert!(attempts.is_refused(&refused) && !attempts.is_refused(&failed()));
+        for _ in 1..MAX_STARTS {
+            assert!(attempts.note_failure(&failed()).is_none());
+        }
+        assert!(!attempts.is_refused(&refused));
+        let error = attempts.note_failure(&failed()).and_then(|last| last.error()).unwrap();
+        assert_eq!(error.to_string(), "4 starts of a sidecar failed; the last: timeout");
+    }
+
+    #[test]
+    fn agents_that_keep_ending_lose_the_node() {
+        let mut attempts = Attempts::default();
+        let is_lost = (0..MAX_LOSSES).map(|_| {
+            attempts.note_start();
+            attempts.note_loss("db-1", "closed").is_some()
+        });
+        assert_eq!(Vec::from_iter(is_lost), [false, false, false, false, true]);
+    }
 }

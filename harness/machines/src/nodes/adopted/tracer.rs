@@ -27,7 +27,8 @@ pub(super) enum TraceError {
     #[error("the container has ended")]
     Gone,
     #[error(
-        "cannot trace thread {thread} ({source}); the agent needs SYS_PTRACE, and no debugger may be attached"
+        "cannot trace thread {thread} ({source}); the agent needs SYS_PTRACE, the container's security profiles must allow \
+         ptrace, and no debugger may be attached"
     )]
     Denied { thread: i32, source: Errno },
     #[error("after {} s, some threads were still {state}", LIMIT.as_secs())]
@@ -126,6 +127,16 @@ pub(super) fn kill(processes: &ContainerProcesses) -> Result<(), TraceError> {
         }
     })?;
     tracer.join().unwrap_or(Err(TraceError::Gone))
+}
+
+/// Asks the kernel without stopping a thread.
+pub(super) fn is_forbidden(processes: &ContainerProcesses) -> bool {
+    let main = processes.pid();
+    // A request for a process that is not traced fails with ESRCH, unless a seccomp filter answers first.
+    let is_filtered = ptrace::getevent(Pid::from_raw(main)) != Err(Errno::ESRCH);
+    // Opening this file takes the same permission as attaching.
+    let memory = std::fs::File::open(format!("/proc/{main}/mem"));
+    is_filtered || memory.is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied)
 }
 
 fn threads_of(pid: i32) -> Vec<i32> {

@@ -141,6 +141,13 @@ impl<'a> Places<'a> {
         if nodes.is_empty() {
             return Err(format!("every {subject} is spared"));
         }
+        let hits_processes = matches!(class, FaultClass::Pause | FaultClass::Crash | FaultClass::Clock);
+        if !hits_processes || request.place_name().is_none() {
+            nodes.retain(|node| !self.role_of(node).is_some_and(|role| role.is_part));
+        }
+        if nodes.is_empty() {
+            return Err("one container of a pod can get only `pause`, `crash` and `clock`".to_owned());
+        }
         for (suits, lack) in self.conditions(class, &request.spec) {
             nodes.retain(|node| suits(node));
             if nodes.is_empty() {

@@ -11,10 +11,17 @@ fn given(options: &[(&str, &str)]) -> TargetOptions {
 }
 
 /// Returns each login as `name=value` words.
-fn tried(protocol: &str, server: &ServiceOutline, others: &[ServiceOutline], given: &TargetOptions) -> Vec<String> {
+fn tried(
+    protocol: &str,
+    server: &ServiceOutline,
+    others: &[ServiceOutline],
+    given: &TargetOptions,
+) -> Vec<String> {
     let others = Vec::from_iter(others.iter().map(Settings::of_outline));
     let all = logins::candidates(protocol, &[&Settings::of_outline(server)], &others, given);
-    let words = |login: &Options| Vec::from_iter(login.iter().map(|(name, value)| format!("{name}={value}"))).join(" ");
+    let words = |login: &Options| {
+        Vec::from_iter(login.iter().map(|(name, value)| format!("{name}={value}"))).join(" ")
+    };
     all.iter().map(words).collect()
 }
 
@@ -28,15 +35,31 @@ fn the_variables_of_the_official_and_the_bitnami_images_give_the_login() {
     for (protocol, variables, expected) in [
         ("postgres", "POSTGRES_PASSWORD=p", "user=postgres password=p database=postgres"),
         ("postgres", "POSTGRES_USER=u POSTGRES_PASSWORD=p", "user=u password=p database=u"),
-        ("postgres", "POSTGRESQL_USERNAME=u POSTGRESQL_PASSWORD=p POSTGRESQL_DATABASE=d", "user=u password=p database=d"),
+        (
+            "postgres",
+            "POSTGRESQL_USERNAME=u POSTGRESQL_PASSWORD=p POSTGRESQL_DATABASE=d",
+            "user=u password=p database=d",
+        ),
         ("postgres", "PATRONI_SUPERUSER_PASSWORD=p", "user=postgres password=p database=postgres"),
-        ("postgres", "POSTGRES_PASSWORD_FILE=/run/secrets/login", "user=postgres password=filed database=postgres"),
+        (
+            "postgres",
+            "POSTGRES_PASSWORD_FILE=/run/secrets/login",
+            "user=postgres password=filed database=postgres",
+        ),
         ("mysql", "MYSQL_ROOT_PASSWORD=p MYSQL_USER=u MYSQL_PASSWORD=q", "user=root password=p"),
         ("mysql", "MARIADB_USER=u MARIADB_PASSWORD=q MARIADB_DATABASE=d", "user=u password=q database=d"),
         ("mongodb", "MONGO_INITDB_ROOT_USERNAME=u MONGO_INITDB_ROOT_PASSWORD=p", "user=u password=p"),
         ("mongodb", "MONGODB_ROOT_PASSWORD_FILE=/run/secrets/login", "user=root password=filed"),
-        ("mongodb", "MONGODB_USERNAME=u MONGODB_PASSWORD=p MONGODB_DATABASE=d", "user=u password=p database=d auth-database=d"),
-        ("rabbitmq", "RABBITMQ_DEFAULT_USER=u RABBITMQ_DEFAULT_PASS=p RABBITMQ_DEFAULT_VHOST=v", "user=u password=p vhost=v"),
+        (
+            "mongodb",
+            "MONGODB_USERNAME=u MONGODB_PASSWORD=p MONGODB_DATABASE=d",
+            "user=u password=p database=d auth-database=d",
+        ),
+        (
+            "rabbitmq",
+            "RABBITMQ_DEFAULT_USER=u RABBITMQ_DEFAULT_PASS=p RABBITMQ_DEFAULT_VHOST=v",
+            "user=u password=p vhost=v",
+        ),
         ("rabbitmq", "RABBITMQ_PASSWORD=p", "user=user password=p"),
         ("redis", "REDIS_PASSWORD=p", "password=p"),
         ("etcd", "ETCD_ROOT_PASSWORD=p", "user=root password=p"),
@@ -50,7 +73,9 @@ fn the_variables_of_the_official_and_the_bitnami_images_give_the_login() {
 
 #[test]
 fn commands_and_configurations_give_the_login() {
-    let started = |command| with_variables("WORD=v", with_file("/run/secrets/login", "filed\n", service("db", "", command)));
+    let started = |command| {
+        with_variables("WORD=v", with_file("/run/secrets/login", "filed\n", service("db", "", command)))
+    };
     for (protocol, command, expected) in [
         ("redis", "redis-server --requirepass 'a b'", "password=a b"),
         ("redis", "redis-server --requirepass pa$word", "password=pa$word"),
@@ -99,13 +124,16 @@ fn an_option_replaces_what_is_found() {
 
 #[test]
 fn tls_follows_plain_text_and_trusts_the_files_of_the_server() {
-    let mut server = service("db", "", "--tls-cert-file /t/db.crt --tls-key-file /t/db.key --tls-ca-cert-file /t/ca.crt");
+    let mut server =
+        service("db", "", "--tls-cert-file /t/db.crt --tls-key-file /t/db.key --tls-ca-cert-file /t/ca.crt");
     for (path, text) in [("/t/db.crt", "own"), ("/t/db.key", "PRIVATE KEY"), ("/t/ca.crt", "authority")] {
         server = with_file(path, text, server);
     }
     let settings = Settings::of_outline(&server);
     let ways = tls::candidates("redis", &[&settings], &given(&[]));
-    let contents = |way: usize, name| logins::value_of(&ways[way], name).map(|path| std::fs::read_to_string(path).unwrap());
+    let contents = |way: usize, name| {
+        logins::value_of(&ways[way], name).map(|path| std::fs::read_to_string(path).unwrap())
+    };
     assert_eq!(ways.iter().map(Vec::len).collect::<Vec<_>>(), [0, 2, 4]);
     assert_eq!(contents(1, "tls-ca").unwrap(), "authority\nown\n");
     assert_eq!(contents(2, "tls-key").unwrap(), "PRIVATE KEY");
@@ -117,7 +145,8 @@ fn secrets_are_found_in_every_setting_and_told_from_ordinary_words() {
     let variables = "POSTGRES_USER=shopkeeper POSTGRES_PASSWORD=postgres OTHER_PASSWORD=shopkeeper PIN_TOKEN=1234 \
                      SECRET_KEY_BASE=made-up-1 URL=amqp://u:made%2Dup-2@mq ALLOW_EMPTY_PASSWORD=yes \
                      DB_PASSWORD_FILE=/run/secrets/db PASSWORD_ENCRYPTION=scram-sha-256";
-    let command = "sh -c 'echo password changed; tool --token made-up-3 --db-password=made-up-4 redis://:made-up-5@db'";
+    let command =
+        "sh -c 'echo password changed; tool --token made-up-3 --db-password=made-up-4 redis://:made-up-5@db'";
     let mut app = with_variables(variables, service("app", "own", command));
     app = with_file("/run/secrets/db", "made-up-6\n", with_file("/a.conf", "requirepass made-up-7", app));
     app.secrets.push("made-up-8\n".to_owned());

@@ -11,22 +11,36 @@ fn suggested(services: &[ServiceOutline]) -> Vec<String> {
 }
 
 fn patroni() -> Vec<ServiceOutline> {
-    let member = |name| with_variables("PATRONI_ETCD3_HOSTS='etcd1:2379','etcd2:2379'", service(name, "patroni", ""));
-    let etcd = |name| service(name, "patroni", "etcd --initial-cluster etcd1=http://etcd1:2380,etcd2=http://etcd2:2380");
-    vec![etcd("etcd1"), etcd("etcd2"), service("haproxy", "patroni", "haproxy"), member("patroni1"), member("patroni2")]
+    let member =
+        |name| with_variables("PATRONI_ETCD3_HOSTS='etcd1:2379','etcd2:2379'", service(name, "patroni", ""));
+    let etcd = |name| {
+        service(name, "patroni", "etcd --initial-cluster etcd1=http://etcd1:2380,etcd2=http://etcd2:2380")
+    };
+    vec![
+        etcd("etcd1"),
+        etcd("etcd2"),
+        service("haproxy", "patroni", "haproxy"),
+        member("patroni1"),
+        member("patroni2"),
+    ]
 }
 
 #[test]
 fn unrelated_servers_are_refused_with_the_choices() {
-    let services = [service("cache", "redis:7", ""), service("queue", "redis:7", "redis-server --appendonly yes")];
+    let services =
+        [service("cache", "redis:7", ""), service("queue", "redis:7", "redis-server --appendonly yes")];
     let error = attached("redis", &services, &[]).err().unwrap();
     assert!(error.reason.ends_with("choose one with `--service cache` or `--service queue`"), "{error}");
     assert_eq!(suggested(&services), ["redis cache", "redis queue"]);
     assert_eq!(attached("redis", &services, &["queue"]).unwrap().services, ["queue"]);
 
     // The name of one service is the user and the program of the other.
-    let test = with_variables("POSTGRES_USER=postgres", service("test-db", "postgres:18", "postgres -c fsync=off"));
-    assert_eq!(suggested(&[service("postgres", "postgres:18", ""), test]), ["postgres postgres", "postgres test-db"]);
+    let test =
+        with_variables("POSTGRES_USER=postgres", service("test-db", "postgres:18", "postgres -c fsync=off"));
+    assert_eq!(
+        suggested(&[service("postgres", "postgres:18", ""), test]),
+        ["postgres postgres", "postgres test-db"]
+    );
 }
 
 #[test]
@@ -38,12 +52,26 @@ fn servers_that_name_each_other_or_have_a_common_step_are_one_system() {
         (vec![service("db", "postgres:18", ""), service("copy", "postgres:18", copy)], "postgres"),
         (vec![member("a"), member("b"), service("ui", "mongo-express", "")], "mongodb"),
         (vec![service("mysql-master", "mysql:8", ""), service("mysql-slave", "mysql:8", "")], "mysql"),
-        (vec![node("a"), node("b"), service("creator", "redis:7", "redis-cli --cluster create a:1 b:1")], "redis"),
-        (vec![node("a"), with_file("/node.conf", "replicaof a 6379", node("b")), service("sentinel", "redis:7", "")], "redis"),
+        (
+            vec![node("a"), node("b"), service("creator", "redis:7", "redis-cli --cluster create a:1 b:1")],
+            "redis",
+        ),
+        (
+            vec![
+                node("a"),
+                with_file("/node.conf", "replicaof a 6379", node("b")),
+                service("sentinel", "redis:7", ""),
+            ],
+            "redis",
+        ),
     ] {
         assert_eq!(suggested(&services), [expected]);
         let started = attached(expected, &services, &[]).unwrap().services;
-        assert_eq!(started.len(), services.iter().filter(|service| service.name != "ui").count(), "{started:?}");
+        assert_eq!(
+            started.len(),
+            services.iter().filter(|service| service.name != "ui").count(),
+            "{started:?}"
+        );
     }
 }
 
@@ -83,10 +111,14 @@ fn patroni_gets_its_coordinators_and_comes_before_them() {
 fn clients_enter_through_a_proxy_and_only_the_servers_behind_it_elect_a_primary() {
     let target = attached("patroni", &patroni(), &["haproxy:5000"]).unwrap().target;
     let roles = Vec::from_iter(target.roles().iter().map(|role| (role.name.as_str(), role.elects_primary)));
-    assert_eq!(roles, [("haproxy", false), ("patroni1", true), ("patroni2", true), ("etcd1", false), ("etcd2", false)]);
+    assert_eq!(
+        roles,
+        [("haproxy", false), ("patroni1", true), ("patroni2", true), ("etcd1", false), ("etcd2", false)]
+    );
     assert_eq!(target.serving_nodes(5), 1);
 
-    let services = [service("a", "redis:7", ""), service("b", "redis:7", ""), after("b", service("front", "own", ""))];
+    let services =
+        [service("a", "redis:7", ""), service("b", "redis:7", ""), after("b", service("front", "own", ""))];
     assert_eq!(attached("redis", &services, &["front"]).unwrap().services, ["b", "front"]);
 }
 
@@ -95,7 +127,8 @@ fn clients_promise_only_what_the_servers_do() {
     let defaults = |target, services: &[ServiceOutline]| {
         let target = attached(target, services, &[]).unwrap().target;
         let options = TargetOptions { nodes: 1, ..TargetOptions::default() };
-        let promise = target.workload_defaults("set", &options, Basis::Configuration).pop().map(|(_, value)| value);
+        let promise =
+            target.workload_defaults("set", &options, Basis::Configuration).pop().map(|(_, value)| value);
         let workloads = target.about().workloads;
         (workloads[0], promise, workloads.contains(&"append"))
     };

@@ -2,10 +2,11 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bollard::Docker;
 use bollard::models::{ContainerCreateBody, DeviceMapping, HostConfig, HostConfigLogConfig};
-use bollard::query_parameters::CreateContainerOptionsBuilder;
+use bollard::query_parameters::{CreateContainerOptionsBuilder, RemoveContainerOptionsBuilder};
 
 use super::Ownership;
 use crate::agent::Pipe;
@@ -15,14 +16,17 @@ use crate::backend::attached::platform::Duty;
 use crate::backend::docker::bundle::AgentBundle;
 use crate::backend::docker::container::{CAPABILITIES, attach_and_start, name};
 use crate::backend::docker::engine::engine_error;
-use crate::backend::docker::image;
 use crate::backend::docker::leftovers::UNDOES;
 use crate::backend::docker::owner::Owner;
 use crate::backend::docker::streams::Output;
+use crate::backend::docker::{DockerError, image};
+use crate::nodes::volume_disk::NO_PROPAGATION;
 
 const FUSE: &str = "/dev/fuse";
 /// Where the agent of a disk sees the directory with all disks.
 const DISKS: &str = "/disks";
+/// Docker says this about a directory from which no mount can propagate.
+const NOT_SHARED: &str = "not a shared";
 
 /// The image that has only this binary, for the containers of one run.
 pub(in crate::backend::attached) struct AgentImage {
@@ -31,6 +35,17 @@ pub(in crate::backend::attached) struct AgentImage {
     owner: Owner,
     /// The engine may still be removing an earlier sidecar of the same node.
     created: AtomicU32,
+    /// The id of each sidecar, after that of its container.
+    sidecars: Mutex<Vec<(String, String)>>,
+}
+
+/// Where a sidecar runs.
+pub(super) struct Placement<'a> {
+    /// The id of the container that it joins.
+    pub(super) container: &'a str,
+    pub(super) duty: Duty,
+    /// Its security options.
+    pub(super) security: Vec<String>,
 }
 
 /// Returns the agent that a container can have. One in a namespace of the host would reach far beyond it.
@@ -51,7 +66,13 @@ impl AgentImage {
         let bundle = bundle
             .map_err(|source| AttachError::local("pack the stormglass binary for a container", source))?;
         let name = image::of_this_program(docker, &bundle).await?;
-        Ok(AgentImage { name, command: bundle.command(), owner: owner.clone(), created: AtomicU32::new(0) })
+        Ok(AgentImage {
+            name,
+            command: bundle.command(),
+            owner: owner.clone(),
+            created: AtomicU32::new(0),
+            sidecars: Mutex::default(),
+        })
     }
 
     /// Creates a container that runs `stormglass` with these words, and returns its id.
@@ -94,16 +115,17 @@ impl AgentImage {
         &self,
         docker: &Docker,
         node: &str,
-        container: &str,
-        duty: Duty,
+        placement: Placement<'_>,
         ownership: Ownership,
         errors: &Path,
     ) -> Result<Pipe, AttachError> {
+        let Placement { container, duty, security } = placement;
         let shared = format!("container:{container}");
         let host = HostConfig {
             network_mode: Some(if duty.network { shared.clone() } else { "none".to_owned() }),
             pid_mode: Some(shared),
             cap_add: Some(CAPABILITIES.map(str::to_owned).to_vec()),
+            security_opt: Some(security),
             ..HostConfig::default()
         };
         let args = SidecarArgs {
@@ -114,7 +136,21 @@ impl AgentImage {
         };
         let purpose = format!("{node}.agent");
         let id = self.create(docker, &purpose, args.words(), host, ownership == Ownership::Others).await?;
-        open(docker, &id, &format!("the agent of {node}"), errors).await
+        self.sidecars().push((container.to_owned(), id.clone()));
+        Ok(open(docker, &id, &format!("the agent of {node}"), errors).await?)
+    }
+
+    fn sidecars(&self) -> MutexGuard<'_, Vec<(String, String)>> {
+        self.sidecars.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Removes the sidecars of a container that has ended. The engine may have done so already.
+    pub(super) async fn remove_sidecars(&self, docker: &Docker, container: &str) {
+        let own = Vec::from_iter(self.sidecars().extract_if(.., |(joined, _)| joined == container));
+        for (_, sidecar) in own {
+            let options = RemoveContainerOptionsBuilder::new().force(true).build();
+            let _ = docker.remove_container(&sidecar, Some(options)).await;
+        }
     }
 
     /// Starts an agent that mounts a disk on the directory `node` in the engine's directory `disks`.
@@ -149,11 +185,16 @@ impl AgentImage {
             ..SidecarArgs::default()
         };
         let id = self.create(docker, &format!("{node}.disk"), args.words(), host, true).await?;
-        open(docker, &id, &format!("the disk of {node}"), errors).await
+        open(docker, &id, &format!("the disk of {node}"), errors).await.map_err(|error| match error {
+            DockerError::Refused { message, .. } if message.contains(NOT_SHARED) => {
+                AttachError::Refused(format!("{NO_PROPAGATION}. The engine says: {message}"))
+            }
+            other => other.into(),
+        })
     }
 }
 
-async fn open(docker: &Docker, id: &str, what: &str, errors: &Path) -> Result<Pipe, AttachError> {
+async fn open(docker: &Docker, id: &str, what: &str, errors: &Path) -> Result<Pipe, DockerError> {
     let streams = attach_and_start(docker, id, what).await?;
     Ok(Pipe {
         reader: Box::new(Output::new(streams.output, errors.to_owned())),

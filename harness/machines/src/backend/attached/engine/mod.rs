@@ -5,9 +5,11 @@
 //! | `selection` | finds running containers |
 //! | `watch` | follows their state and their logs |
 //! | `agents` | the containers of the agents |
+//! | `security` | the security options that a sidecar takes |
 //! | `successor` | recreates a container |
 
 pub(super) mod agents;
+mod security;
 mod selection;
 pub(super) mod successor;
 mod watch;
@@ -26,12 +28,12 @@ use tokio::sync::watch::{Receiver, Sender};
 use tokio::task::JoinSet;
 
 use super::AttachError;
-use super::platform::{Duty, Member, Platform, Started};
+use super::platform::{Duty, Member, Platform, Profiles, Started};
 use crate::agent::{AgentNode, Pipe};
 use crate::backend::docker::CleanupProcess;
 use crate::backend::docker::cleanup::Note;
 use crate::backend::docker::engine::engine_error;
-use agents::AgentImage;
+use agents::{AgentImage, Placement};
 pub use selection::Containers;
 
 /// The labels that Compose gives its containers.
@@ -154,9 +156,14 @@ impl Platform for Engine {
         node: &str,
         member: &Member,
         duty: Duty,
+        profiles: Profiles,
         errors: &Path,
     ) -> Result<Pipe, AttachError> {
-        self.image.open_sidecar(&self.docker, node, &member.id, duty, self.ownership, errors).await
+        let found = self.docker.inspect_container(&member.id, None).await;
+        let host = found.map_err(engine_error(format!("inspect {node}")))?.host_config.unwrap_or_default();
+        let placement =
+            Placement { container: &member.id, duty, security: security::of_sidecar(&host, profiles) };
+        self.image.open_sidecar(&self.docker, node, placement, self.ownership, errors).await
     }
 
     async fn stop(&self, member: &Member, grace: Option<Duration>) -> Result<(), AttachError> {
@@ -207,6 +214,8 @@ impl Platform for Engine {
         watch::await_end(slot).await;
         let successor = successor::create(&self.docker, &member.id).await?;
         *slot.id() = successor;
+        // Podman removes no container whose namespaces another has joined.
+        self.image.remove_sidecars(&self.docker, &member.id).await;
         Ok(successor::remove_predecessor(&self.docker, &member.id).await?)
     }
 

@@ -16,7 +16,7 @@ use futures_util::stream::BoxStream;
 use tokio::sync::watch::Receiver;
 use tokio::time::{sleep, timeout};
 
-use super::{Engine, Ownership, Slot};
+use super::{Engine, Ownership, Slot, security};
 use crate::backend::attached::platform::{EARLIER_LINES, Member, append};
 use crate::backend::docker::engine::is_gone;
 
@@ -154,6 +154,8 @@ pub(super) fn describe(found: ContainerInspectResponse) -> Member {
         aliases,
         ports: config.exposed_ports.iter().flatten().filter_map(|port| tcp_port(port)).collect(),
         published,
+        has_custom_profile: found.host_config.as_ref().is_some_and(security::has_custom_profile),
+        is_named: false,
     }
 }
 

@@ -24,18 +24,17 @@ use super::streams::Stream;
 use super::{Listing, Pods, list_pods, path_of_pods, path_of_selection};
 use crate::agent::Pipe;
 use crate::agent::sidecar_args::SidecarArgs;
-use crate::backend::attached::platform::{Duty, EARLIER_LINES, Member, Platform, Started, append};
+use crate::backend::attached::platform::{Duty, EARLIER_LINES, Member, Platform, Profiles, Started, append};
 use crate::backend::attached::{AttachError, Options};
 use crate::backend::kubectl::{parse, text};
 
 /// The pause before a watch is opened again.
 const WATCH_PAUSE: Duration = Duration::from_millis(500);
 
-/// The pod of one node.
+/// The pod of one node, and of its parts.
 struct Slot {
     /// Its latest JSON, which stays when it is gone.
     pod: Sender<Json>,
-    member: Sender<Member>,
     /// The answer to the last addition of a sidecar, which the watch may not have reported yet.
     extended: Mutex<Json>,
 }
@@ -44,6 +43,7 @@ struct Cluster {
     pods: Arc<Pods>,
     options: Options,
     slots: BTreeMap<String, Slot>,
+    members: BTreeMap<String, Sender<Member>>,
     /// Locked while the first sidecar starts. No sidecar can be removed, so only one pod tries an unknown image.
     image: Mutex<ImageState>,
 }
@@ -65,17 +65,15 @@ impl Pods {
         tasks: &mut JoinSet<()>,
     ) -> Result<Started, AttachError> {
         let slot = |(node, pod): (&String, &Json)| {
-            (
-                node.clone(),
-                Slot { pod: Sender::new(pod.clone()), member: Sender::default(), extended: Mutex::default() },
-            )
+            (node.clone(), Slot { pod: Sender::new(pod.clone()), extended: Mutex::default() })
         };
         let slots = BTreeMap::from_iter(self.first.iter().map(slot));
         let image = Mutex::default();
-        let cluster = Arc::new(Cluster { pods: Arc::clone(self), options: options.clone(), slots, image });
+        let members = nodes.iter().map(|(node, _)| (node.clone(), Sender::default())).collect();
+        let cluster =
+            Arc::new(Cluster { pods: Arc::clone(self), options: options.clone(), slots, members, image });
         let listing = cluster.list().await?;
-        let members =
-            nodes.iter().filter_map(|(node, _)| Some(cluster.slots.get(node)?.member.subscribe())).collect();
+        let members = nodes.iter().map(|(node, _)| cluster.members[node].subscribe()).collect();
         tasks.spawn(Arc::clone(&cluster).follow(listing));
         let description = format!("the pods {} of the namespace {}", self.selector, self.kubectl.namespace);
         Ok(Started { platform: cluster, members, description })
@@ -84,7 +82,9 @@ impl Pods {
 
 impl Cluster {
     fn slot(&self, node: &str) -> Result<&Slot, AttachError> {
-        self.slots.get(node).ok_or_else(|| AttachError::Failed(format!("unknown node {node}")))
+        self.slots
+            .get(self.pods.host_of(node))
+            .ok_or_else(|| AttachError::Failed(format!("unknown node {node}")))
     }
 
     /// Runs calls of kubectl, which block. `doing` completes "cannot …".
@@ -127,16 +127,21 @@ impl Cluster {
         }
     }
 
-    async fn start_with_known_image(&self, node: &str, duty: Duty) -> Result<Ephemeral, AttachError> {
+    async fn start_with_known_image(
+        &self,
+        node: &str,
+        duty: Duty,
+        profiles: Profiles,
+    ) -> Result<Ephemeral, AttachError> {
         let mut image = self.image.lock().await;
         match &*image {
             ImageState::Refused(reason) => Err(AttachError::Refused(reason.clone())),
             ImageState::Works => {
                 drop(image);
-                self.start_sidecar(node, duty).await
+                self.start_sidecar(node, duty, profiles).await
             }
             ImageState::Untried => {
-                let started = self.start_sidecar(node, duty).await;
+                let started = self.start_sidecar(node, duty, profiles).await;
                 match &started {
                     Ok(_) => *image = ImageState::Works,
                     Err(AttachError::Refused(reason)) => *image = ImageState::Refused(reason.clone()),
@@ -147,13 +152,23 @@ impl Cluster {
         }
     }
 
-    async fn start_sidecar(&self, node: &str, duty: Duty) -> Result<Ephemeral, AttachError> {
-        let sidecar = self.add_sidecar(node, duty).await?;
+    async fn start_sidecar(
+        &self,
+        node: &str,
+        duty: Duty,
+        profiles: Profiles,
+    ) -> Result<Ephemeral, AttachError> {
+        let sidecar = self.add_sidecar(node, duty, profiles).await?;
         sidecar.await_start(self.slot(node)?.pod.subscribe()).await?;
         Ok(sidecar)
     }
 
-    async fn add_sidecar(&self, node: &str, duty: Duty) -> Result<Ephemeral, AttachError> {
+    async fn add_sidecar(
+        &self,
+        node: &str,
+        duty: Duty,
+        profiles: Profiles,
+    ) -> Result<Ephemeral, AttachError> {
         let slot = self.slot(node)?;
         let mut extended = slot.extended.lock().await;
         let watched = slot.pod.borrow().clone();
@@ -161,7 +176,10 @@ impl Cluster {
             && ephemeral::all_of(&extended).len() > ephemeral::all_of(&watched).len();
         let pod = if is_ahead { extended.clone() } else { watched };
         let image = self.options.agent_image.as_deref().unwrap_or_default();
-        let sidecar = Ephemeral::new(image, &pod, duty, &self.options.ports);
+        let mut sidecar = Ephemeral::new(image, &pod);
+        if duty.processes {
+            sidecar.join(self.pods.container_of(node, &pod, &self.options.ports), profiles);
+        }
         let added = sidecar.clone();
         let add = move |pods: &Pods| added.add(&pods.kubectl, pod, Effect::Real);
         *extended = self.call(&format!("add a sidecar to {node}"), add).await?;
@@ -185,41 +203,61 @@ impl Cluster {
     fn assign(&self, known: &BTreeMap<String, Json>) {
         let mut taken =
             BTreeSet::from_iter(self.slots.values().map(|slot| uid(&slot.pod.borrow()).to_owned()));
-        for slot in self.slots.values() {
+        for (host, slot) in &self.slots {
             let old = slot.pod.borrow().clone();
             let is_successor = |pod: &&Json| {
                 let has_name = pod["metadata"]["name"] == old["metadata"]["name"];
-                let has_owner =
-                    read::controller(pod).map(|it| &it["uid"]) == read::controller(&old).map(|it| &it["uid"]);
                 !taken.contains(uid(pod))
                     && !read::is_deleted(pod)
                     && !read::has_ended(pod)
-                    && has_owner
+                    && read::have_one_owner(pod, &old)
                     && (has_name || !read::keeps_its_name(&old))
             };
             // An evicted pod stays in the list although it has a successor.
             let own = known.get(uid(&old));
             let alive = own.filter(|pod| !read::has_ended(pod));
-            let member = match alive.or_else(|| known.values().find(is_successor)).or(own) {
-                Some(pod) => {
-                    taken.insert(uid(pod).to_owned());
-                    slot.pod.send_if_modified(|known| std::mem::replace(known, pod.clone()) != *known);
-                    read::member(pod, &self.options.ports, &self.pods.addressed)
-                }
-                None => Member { unready: Some("has no pod".to_owned()), ..Member::default() },
-            };
-            slot.member.send_if_modified(|known| std::mem::replace(known, member) != *known);
+            let present = alive.or_else(|| known.values().find(is_successor)).or(own);
+            if let Some(pod) = present {
+                taken.insert(uid(pod).to_owned());
+                slot.pod.send_if_modified(|known| std::mem::replace(known, pod.clone()) != *known);
+            }
+            for (node, described) in self.members.iter().filter(|(node, _)| self.pods.host_of(node) == host) {
+                let member = self.member(node, present);
+                described.send_if_modified(|known| std::mem::replace(known, member) != *known);
+            }
         }
+    }
+
+    fn is_part(&self, node: &str) -> bool {
+        self.pods.hosts.contains_key(node)
+    }
+
+    fn member(&self, node: &str, pod: Option<&Json>) -> Member {
+        let ports = &self.options.ports;
+        let mut member = match pod {
+            Some(pod) => {
+                read::member(pod, self.pods.container_of(node, pod, ports), ports, &self.pods.addressed)
+            }
+            None => Member { unready: Some("has no pod".to_owned()), ..Member::default() },
+        };
+        member.is_named = self.pods.named.contains_key(node);
+        if self.is_part(node) {
+            member.namespace = None;
+            member.addresses.clear();
+            member.aliases.clear();
+        }
+        member
     }
 }
 
 #[async_trait]
 impl Platform for Cluster {
-    fn duties(&self, _node: &str) -> Vec<Duty> {
+    fn duties(&self, node: &str) -> Vec<Duty> {
         if self.options.agent_image.is_none() {
             return Vec::new();
         }
-        let mut duties = vec![Duty { network: true, processes: false }];
+        let mut duties =
+            Vec::from_iter((!self.is_part(node)).then_some(Duty { network: true, processes: false }));
         duties.extend(self.options.needs.processes.then_some(Duty { network: false, processes: true }));
         duties
     }
@@ -229,9 +267,10 @@ impl Platform for Cluster {
         node: &str,
         member: &Member,
         duty: Duty,
+        profiles: Profiles,
         errors: &Path,
     ) -> Result<Pipe, AttachError> {
-        let sidecar = self.start_with_known_image(node, duty).await?;
+        let sidecar = self.start_with_known_image(node, duty, profiles).await?;
         let agent = SidecarArgs {
             name: node.to_owned(),
             network: duty.network,
@@ -259,6 +298,9 @@ impl Platform for Cluster {
     }
 
     async fn replace(&self, node: &str, member: &Member) -> Result<(), AttachError> {
+        if self.is_part(node) {
+            return Err(AttachError::Refused("only a whole pod can be replaced".to_owned()));
+        }
         let pod = self.slot(node)?.pod.borrow().clone();
         if read::controller(&pod).is_none() {
             return Err(AttachError::Refused("the pod has no controller that would recreate it".to_owned()));
@@ -280,9 +322,13 @@ impl Platform for Cluster {
         let mut tail = format!("--tail={EARLIER_LINES}");
         loop {
             let pod = pods.borrow_and_update().clone();
-            let main = &read::main_container(&pod, &self.options.ports)["name"];
+            let main = &self.pods.container_of(node, &pod, &self.options.ports)["name"];
+            let is_shown = |status: &&Json| !self.is_part(node) || status["name"] == *main;
             // A container that waits for its restart still has its last id, and kubectl gives that log.
-            for status in read::statuses(&pod).filter(|status| !text(&status["containerID"]).is_empty()) {
+            for status in read::statuses(&pod)
+                .filter(is_shown)
+                .filter(|status| !text(&status["containerID"]).is_empty())
+            {
                 if !followed.insert(text(&status["containerID"]).to_owned()) {
                     continue;
                 }

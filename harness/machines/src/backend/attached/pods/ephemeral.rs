@@ -1,15 +1,17 @@
 //! Adds the ephemeral container of an agent to a pod.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 use tokio::sync::watch::Receiver;
 use tokio::time::timeout;
 
-use super::read::{self, uid};
+use super::read::uid;
+use super::security;
 use crate::agent::sidecar_args::SidecarArgs;
 use crate::backend::attached::AttachError;
-use crate::backend::attached::platform::Duty;
+use crate::backend::attached::platform::Profiles;
 use crate::backend::docker::container::CAPABILITIES;
 use crate::backend::kubectl::{Kubectl, list, parse, text};
 
@@ -26,6 +28,11 @@ const IMAGE_FAILURES: [&str; 4] =
 /// The kubelet repeats such a start for ever.
 const CREATION_FAILURES: [&str; 3] =
     ["CreateContainerConfigError", "CreateContainerError", "RunContainerError"];
+
+/// The runtime says this about an image that lacks the program, or has one for another processor.
+const NO_PROGRAM: [&str; 2] = ["executable file not found", "exec format error"];
+/// The exit codes of a program that a signal or the runtime has ended.
+const FOREIGN_EXITS: Range<i64> = 128..254;
 
 /// Whether a request changes the pod.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,11 +54,12 @@ pub(super) fn all_of(pod: &Json) -> &[Json] {
 }
 
 impl Ephemeral {
-    pub(super) fn new(image: &str, pod: &Json, duty: Duty, ports: &[u16]) -> Self {
+    /// Returns a sidecar that shares only the network of the pod.
+    pub(super) fn new(image: &str, pod: &Json) -> Self {
         // Kubernetes keeps the record of an ended container, so no name can be used again.
         let name = format!("stormglass-{:08x}", rand::random::<u32>());
         let waiting = SidecarArgs { wait: true, ..SidecarArgs::default() };
-        let mut definition = json!({
+        let definition = json!({
             "name": name,
             "image": image,
             "imagePullPolicy": "IfNotPresent",
@@ -59,10 +67,15 @@ impl Ephemeral {
             "args": waiting.words(),
             "securityContext": {"runAsUser": 0, "runAsNonRoot": false, "capabilities": {"add": CAPABILITIES}},
         });
-        if duty.processes {
-            definition["targetContainerName"] = read::main_container(pod, ports)["name"].clone();
-        }
         Ephemeral { pod: text(&pod["metadata"]["name"]).to_owned(), name, definition }
+    }
+
+    /// Makes it share the processes and the security settings of a container.
+    pub(super) fn join(&mut self, container: &Json, profiles: Profiles) {
+        self.definition["targetContainerName"] = container["name"].clone();
+        for (name, setting) in security::of_sidecar(container, profiles) {
+            self.definition["securityContext"][name] = setting;
+        }
     }
 
     /// Returns `pod` with this container. Older versions of `kubectl patch` do not know the subresource, so the whole
@@ -115,18 +128,57 @@ impl Ephemeral {
                 "the sidecar of {pod} did not start within {seconds} s; see `kubectl describe pod {pod}`"
             )));
         }
+        Err(self.explain(&state))
+    }
+
+    /// Says why the container does not run. Only a refusal is about the image.
+    fn explain(&self, state: &Json) -> AttachError {
+        let pod = &self.pod;
         let detail = if state["waiting"].is_null() { &state["terminated"] } else { &state["waiting"] };
-        let reason = format!("{} {}", text(&detail["reason"]), text(&detail["message"]));
-        let message = format!(
-            "the sidecar of {pod} did not start ({}); --agent-image must name an image that the cluster can pull, \
-             with this version of `stormglass` in PATH and a writable /tmp",
-            reason.trim_end()
-        );
-        // A sidecar also fails if the container that it targets has just ended.
+        let said = text(&detail["message"]);
+        let reason = format!("{} {said}", text(&detail["reason"]));
+        let failure = format!("the sidecar of {pod} did not start ({})", reason.trim_end());
+        let has_failed_itself =
+            detail["exitCode"].as_i64().is_some_and(|it| it != 0 && !FOREIGN_EXITS.contains(&it));
+        // Beside a container, the cause can also be its profiles or its end.
         let has_target = !self.definition["targetContainerName"].is_null();
-        match waits_for(&state, &IMAGE_FAILURES) || !has_target {
-            true => Err(AttachError::Refused(message)),
-            false => Err(AttachError::Failed(message)),
+        let is_due_to_image = IMAGE_FAILURES.contains(&text(&detail["reason"]))
+            || NO_PROGRAM.iter().any(|words| said.contains(words))
+            || has_failed_itself && !has_target;
+        if !is_due_to_image {
+            return AttachError::Failed(format!("{failure}; see `kubectl describe pod {pod}`"));
+        }
+        AttachError::Refused(format!(
+            "{failure}; --agent-image must name an image that the cluster can pull, with this version of \
+             `stormglass` in PATH and a writable /tmp"
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_image_is_blamed_only_for_its_own_failures() {
+        let ended = |reason, code, message| json!({"terminated": {"reason": reason, "exitCode": code, "message": message}});
+        let waiting = |reason| json!({"waiting": {"reason": reason, "message": "context deadline exceeded"}});
+        let cases = [
+            (waiting("ErrImagePull"), true),
+            (ended("StartError", 128, r#"exec: "stormglass": executable file not found in $PATH"#), true),
+            (ended("Error", 255, ""), true),
+            (ended("Error", 2, ""), true),
+            (waiting("CreateContainerError"), false),
+            (ended("StartError", 128, "context deadline exceeded"), false),
+            (ended("OOMKilled", 137, ""), false),
+            // It has waited for its agent in vain.
+            (ended("Completed", 0, ""), false),
+        ];
+        let sidecar = Ephemeral::new("agent", &json!({"metadata": {"name": "db-0"}}));
+        for (state, is_blamed) in cases {
+            let error = sidecar.explain(&state);
+            assert_eq!(error.to_string().contains("--agent-image"), is_blamed, "{error}");
+            assert_eq!(matches!(error, AttachError::Refused(_)), is_blamed, "{error}");
         }
     }
 }

@@ -3,15 +3,19 @@
 //! | module | contents |
 //! |---|---|
 //! | `read` | what the JSON of a pod means |
+//! | `containers` | the containers of a pod that the user has named |
 //! | `permissions` | what the user must be allowed, and the smallest Role |
 //! | `cluster` | follows, joins and deletes pods |
 //! | `ephemeral` | adds the container of an agent to a pod |
+//! | `security` | the security settings that such a container takes |
 //! | `streams` | the kubectl processes that keep running |
 
 mod cluster;
+mod containers;
 mod ephemeral;
 mod permissions;
 mod read;
+mod security;
 mod settings;
 mod streams;
 
@@ -24,6 +28,7 @@ use super::{AttachError, names};
 use crate::backend::kubectl::{ClusterChoice, Kubectl, list, parse, text};
 
 /// The pods that a selector has matched. Only their successors are ever added.
+#[derive(Clone)]
 pub struct Pods {
     pub(super) services: Vec<ServiceOutline>,
     kubectl: Kubectl,
@@ -32,6 +37,10 @@ pub struct Pods {
     first: BTreeMap<String, Json>,
     /// The Services of the namespace.
     addressed: Vec<Json>,
+    /// The container of each node for which the user has named one.
+    named: BTreeMap<String, String>,
+    /// For each node that is a further container of a pod, the node of that pod.
+    hosts: BTreeMap<String, String>,
 }
 
 impl Pods {
@@ -56,6 +65,8 @@ impl Pods {
             selector: selector.to_owned(),
             first: BTreeMap::new(),
             addressed: list(&services.unwrap_or_default()["items"]).to_vec(),
+            named: BTreeMap::new(),
+            hosts: BTreeMap::new(),
             kubectl,
         };
         let mut found = Vec::from_iter(found.pods.values().filter(|pod| !read::has_ended(pod)));
@@ -108,9 +119,9 @@ impl Pods {
     /// Names the pod that a node is at the start, with the image of its server. Among several containers, it also
     /// names that one.
     pub(super) fn describe(&self, node: &str, ports: &[u16]) -> Option<String> {
-        let pod = self.first.get(node)?;
+        let pod = self.first.get(self.host_of(node))?;
         let name = text(&pod["metadata"]["name"]);
-        let main = read::main_container(pod, ports);
+        let main = self.container_of(node, pod, ports);
         let image = text(&main["image"]);
         Some(match read::containers(pod).count() {
             1 => format!("{name} ({image})"),

@@ -7,7 +7,6 @@ use serde_json::json;
 
 use super::Pods;
 use super::ephemeral::{Effect, Ephemeral};
-use crate::backend::attached::platform::Duty;
 use crate::backend::attached::{AttachError, Options};
 use crate::backend::kubectl::Kubectl;
 
@@ -51,7 +50,7 @@ impl Pods {
         if !needs_sidecars && !self.denied(&FOR_SIDECARS)?.is_empty() {
             return Ok(false);
         }
-        let sidecar = Ephemeral::new(image, pod, Duty { network: true, processes: false }, &options.ports);
+        let sidecar = Ephemeral::new(image, pod);
         match sidecar.add(&self.kubectl, pod.clone(), Effect::DryRun) {
             // The selection of a hunt can be older than the pod, so only a refusal says something about the policy.
             Err(reason) if is_gone(&reason) => Ok(true),

@@ -7,6 +7,7 @@ use serde_json::Value as Json;
 use targets::internal::RestartPolicy;
 use targets::internal::attached::{ServiceOutline, target_for};
 
+use super::security;
 use crate::backend::attached::names;
 use crate::backend::attached::platform::Member;
 use crate::backend::kubectl::{list, text};
@@ -44,12 +45,21 @@ fn ports_of(container: &Json) -> impl Iterator<Item = u16> {
     list(&container["ports"]).iter().filter_map(|port| u16::try_from(port["containerPort"].as_u64()?).ok())
 }
 
+/// Returns the name of a pod's Deployment. Its ReplicaSet has that name and a hash.
+fn deployment(pod: &Json) -> Option<&str> {
+    let hash = format!("-{}", pod["metadata"]["labels"]["pod-template-hash"].as_str()?);
+    controller(pod).filter(|owner| owner["kind"] == "ReplicaSet")?["name"].as_str()?.strip_suffix(&hash)
+}
+
+/// Returns whether one object manages both pods. A Deployment has a new controller after each rollout.
+pub(super) fn have_one_owner(one: &Json, other: &Json) -> bool {
+    let has_controller = controller(one).map(|it| &it["uid"]) == controller(other).map(|it| &it["uid"]);
+    has_controller || deployment(one).is_some() && deployment(one) == deployment(other)
+}
+
 /// Describes the service of a pod, without nodes.
 pub(super) fn outline(pod: &Json) -> ServiceOutline {
-    let name = text(&controller(pod).unwrap_or(&pod["metadata"])["name"]);
-    // The ReplicaSet of a Deployment has its name and a hash.
-    let hash = format!("-{}", text(&pod["metadata"]["labels"]["pod-template-hash"]));
-    let name = name.strip_suffix(&hash).unwrap_or(name);
+    let name = deployment(pod).unwrap_or_else(|| text(&controller(pod).unwrap_or(&pod["metadata"])["name"]));
     let main = main_container(pod, &[]);
     let after_success = match text(&pod["spec"]["restartPolicy"]) {
         "Never" => None,
@@ -64,6 +74,13 @@ pub(super) fn outline(pod: &Json) -> ServiceOutline {
         restart: after_success.map(|after_success| RestartPolicy { after_success, delay: None }),
         ..ServiceOutline::default()
     }
+}
+
+/// Makes a service that of one container of its pods.
+pub(super) fn describe_container(service: &mut ServiceOutline, container: &Json) {
+    text(&container["image"]).clone_into(&mut service.image);
+    service.command = command_of(container);
+    service.ports = ports_of(container).collect();
 }
 
 /// Returns the containers that keep running. An init container does so if it has a restart policy.
@@ -118,9 +135,8 @@ pub(super) fn unready(pod: &Json) -> Option<String> {
     Some(format!("is not ready ({})", of_container.unwrap_or_else(of_pod)))
 }
 
-/// `services` are those of the namespace.
-pub(super) fn member(pod: &Json, server_ports: &[u16], services: &[Json]) -> Member {
-    let main = main_container(pod, server_ports);
+/// Describes a pod by its container `main`. `services` are those of the namespace.
+pub(super) fn member(pod: &Json, main: &Json, server_ports: &[u16], services: &[Json]) -> Member {
     let status = statuses(pod).find(|status| status["name"] == main["name"]).unwrap_or(&Json::Null);
     let id = text(&status["containerID"]);
     let exit = [&status["state"], &status["lastState"]]
@@ -164,6 +180,8 @@ pub(super) fn member(pod: &Json, server_ports: &[u16], services: &[Json]) -> Mem
         aliases,
         ports,
         published: BTreeMap::new(),
+        has_custom_profile: security::has_custom_profile(main),
+        is_named: false,
     }
 }
 
@@ -202,7 +220,7 @@ mod tests {
             ]},
         });
         let service = |app| json!({"metadata": {"name": app}, "spec": {"clusterIP": "10.96.0.9", "selector": {"app": app}}});
-        let member = member(&pod, &[6379], &[service("db"), service("other")]);
+        let member = member(&pod, main_container(&pod, &[6379]), &[6379], &[service("db"), service("other")]);
         assert_eq!(
             (member.container.as_str(), member.is_running, member.last_exit),
             ("abc", false, Some(137))
@@ -211,6 +229,18 @@ mod tests {
         assert_eq!(member.aliases, ["db-5f-x", "db", "10.96.0.9"]);
         assert!(member.is_backing_off && !keeps_its_name(&pod));
         assert_eq!(outline(&pod).name, "db");
+    }
+
+    #[test]
+    fn the_pods_of_a_deployment_have_one_owner_across_rollouts() {
+        let pod = |deployment: &str, hash: &str| {
+            let name = format!("{deployment}-{hash}");
+            let owner = json!({"controller": true, "kind": "ReplicaSet", "name": name, "uid": name});
+            json!({"metadata": {"labels": {"pod-template-hash": hash}, "ownerReferences": [owner]}})
+        };
+        assert!(have_one_owner(&pod("db", "5f"), &pod("db", "6a")));
+        assert!(!have_one_owner(&pod("db", "5f"), &pod("web", "5f")));
+        assert!(!have_one_owner(&pod("db", "5f"), &json!({})));
     }
 
     #[test]
