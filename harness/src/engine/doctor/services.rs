@@ -7,15 +7,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
-const DOCKER_SOCKET: &str = "/var/run/docker.sock";
 
 pub(super) fn docker() -> Result<String, String> {
-    let host = std::env::var("DOCKER_HOST").unwrap_or_default();
-    let socket = match host.strip_prefix("unix://") {
-        Some(path) => path,
-        None if host.is_empty() => DOCKER_SOCKET,
-        // `doctor` examines only this machine and does not contact a remote daemon.
-        None => return Ok(format!("DOCKER_HOST is {host:?}; not probed")),
+    let host = machines::backend::docker::engine_address()?;
+    // `doctor` examines only this machine and does not contact a remote daemon.
+    let Some(socket) = host.strip_prefix("unix://") else {
+        return Ok(format!("the engine is at {host:?}; not probed"));
     };
     let client = match program("docker") {
         Some(path) => format!("client is {}", path.display()),

@@ -78,6 +78,8 @@ impl CleanupProcess {
         unsafe { signal(Signal::SIGCHLD, SigHandler::SigDfl) }.map_err(|error| local_error(error.into()))?;
         let owner = Owner::new().map_err(local_error)?;
         let (watch, pipe) = pipe2(OFlag::O_CLOEXEC).map_err(|error| local_error(error.into()))?;
+        // The child must inherit the choice, since the user can change the context during the run.
+        let _ = super::engine_address();
         // Otherwise both processes would write the buffered output.
         let _ = io::stdout().flush();
         // SAFETY: the process has one thread, so the child may do whatever the parent may.

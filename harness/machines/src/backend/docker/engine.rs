@@ -7,10 +7,9 @@ use bollard::errors::Error as EngineError;
 use thiserror::Error;
 use tokio::net::UnixStream;
 
+use super::context::engine_address;
 use crate::agent::AgentError;
 
-/// The engine's address if `DOCKER_HOST` is not set.
-const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
 /// The oldest tested API version, which belongs to Docker 20.10.
 const OLDEST_API: (usize, usize) = (1, 41);
 /// The architectures that Docker and Rust name differently, as `(Docker, Rust)`.
@@ -36,6 +35,9 @@ pub enum DockerError {
          reachable by IP address, so run stormglass on the engine's machine"
     )]
     Host(String),
+    /// The user's Docker context names no engine that can be used.
+    #[error("{0}")]
+    Context(String),
     /// The engine's API version is too old.
     #[error(
         "the Docker engine at {host} has API version {found}, but {}.{} is required; install Docker \
@@ -141,18 +143,17 @@ pub(in crate::backend) fn is_gone(error: &EngineError) -> bool {
     matches!(error, EngineError::DockerResponseServerError { status_code: 404, .. })
 }
 
-/// Connects to the engine in `DOCKER_HOST`, or to the default socket.
+/// Connects to the engine of `DOCKER_HOST` or of the user's context.
 ///
 /// # Errors
 /// Fails if the engine is missing, inaccessible or incompatible.
 pub(in crate::backend) async fn connect() -> Result<Docker, DockerError> {
-    connect_to(&host()).await
+    connect_to(&engine_address().map_err(DockerError::Context)?).await
 }
 
-/// Returns the address of the engine.
+/// Returns the address of the engine, or an empty text if [`connect`] will refuse the user's context.
 pub(in crate::backend) fn host() -> String {
-    let named = std::env::var("DOCKER_HOST").ok().filter(|host| !host.is_empty());
-    named.unwrap_or_else(|| DEFAULT_HOST.to_owned())
+    engine_address().unwrap_or_default()
 }
 
 async fn connect_to(host: &str) -> Result<Docker, DockerError> {

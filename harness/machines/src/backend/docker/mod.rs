@@ -23,6 +23,7 @@
 pub(super) mod bundle;
 pub mod cleanup;
 pub(super) mod container;
+mod context;
 pub(super) mod engine;
 pub(super) mod image;
 pub mod leftovers;
@@ -52,6 +53,8 @@ use crate::nodes::cluster::{NodeHandle, futures_all};
 use crate::nodes::node::{DATA, LOG};
 use crate::nodes::process::log_tail;
 pub use cleanup::CleanupProcess;
+#[doc(hidden)]
+pub use context::engine_address;
 pub use engine::DockerError;
 
 /// The file for the agent's standard error, in the node's local directory.
