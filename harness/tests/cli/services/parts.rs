@@ -3,7 +3,7 @@
 use serde_json::{Value as Json, json};
 
 use super::{assert_says, installed, run};
-use crate::program::{Ended, TestDir, schedule};
+use crate::program::{Ended, TestDir, finish, schedule, stormglass};
 use crate::verdicts::dir_with_redis;
 
 const TARGET: &str = r#"
@@ -55,6 +55,25 @@ fn worker_that_hangs_beside_a_working_one_has_not_recovered() {
     let failure = &dir.json("results.json")["failures"][0];
     assert_eq!(failure["fingerprint"], "not-recovered: a worker takes no jobs");
     assert_eq!(failure["nodes"], json!(["worker-1"]));
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn stuck_worker_and_broken_limit_fail_a_suite_a_merge_and_a_hunt() {
+    let Some(dir) = project() else { return };
+    let execute = |line: &str| {
+        let mut command = stormglass(line.split_whitespace());
+        command.current_dir(dir.path());
+        finish(command)
+    };
+    let case = format!("target.toml --opt flaws=worker-1-hangs {LOAD} {BROKER_KILL} {SHORT_LIMIT}");
+    dir.file("suite.toml", &format!("title = 'a'\n[[case]]\nname = 'a'\nrun = '{case}'\nexpect = 'valid'"));
+    assert_says(&execute("suite suite.toml --out suite").with_code(3), "worker-1 did not recover");
+    assert_says(&execute("merge suite --out merged").with_code(3), "worker-1 did not recover");
+
+    let hunt =
+        "hunt target.toml -w set -f kill@broker --max-outage 100ms --rate 30 --budget 90s --first --jobs 1";
+    assert_says(&execute(hunt).with_code(1), "outage");
 }
 
 #[test]
