@@ -15,14 +15,15 @@ pub mod attached {
     pub use crate::adapter::attachment::{
         Activity, Attachment, DeploymentSecrets, Inside, Invocation, ServiceOutline, Starting, Unready,
     };
+    pub use crate::file::ComposeFields;
     pub use crate::file::attached::{
         Attached, Deployment, NamedService, SuggestedRun, attach, suggested_runs, target_for,
     };
     pub use crate::io::route::{Routed, Router, install as install_router};
 
-    /// Returns the Compose file that a target file names.
-    pub fn compose_file(target_file: &std::path::Path) -> Option<std::path::PathBuf> {
-        crate::file::compose_file(target_file)
+    /// Returns what a target file says about its Compose project.
+    pub fn compose_fields(target_file: &std::path::Path) -> ComposeFields {
+        crate::file::compose_fields(target_file).unwrap_or_default()
     }
 }
 

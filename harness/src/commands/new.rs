@@ -1,6 +1,7 @@
 //! `stormglass new`: writes the files that bring a user's system under test.
 
 mod compose;
+mod entrance;
 mod project;
 mod simulated;
 
@@ -22,7 +23,8 @@ const MAX_NAME_LENGTH: usize = 40;
 
 /// Writes a project and prints the next steps. It never replaces a file.
 pub fn new(args: &NewArgs) -> Exit {
-    let subject = match args.compose.as_ref().map(|file| Subject::read(file, &args.dir)).transpose() {
+    let has_project = !args.compose.is_empty();
+    let subject = match has_project.then(|| Subject::read(&args.compose, &args.dir)).transpose() {
         Ok(subject) => subject,
         Err(error) => return print_error(Exit::BadInput, &error),
     };

@@ -81,6 +81,7 @@ fn plans(args: &TryArgs) -> Result<Vec<Plan>, PlanError> {
     defaults.client.clone_from(&args.client);
     defaults.containers.compose.clone_from(&args.compose);
     defaults.containers.service.clone_from(&args.service);
+    defaults.containers.without.clone_from(&args.without);
     defaults.containers.allow.clone_from(&args.allow);
     let target = target_of(&defaults)?;
     if target.about().is_stepped {

@@ -3,25 +3,35 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use machines::backend::attached::Project;
+use machines::backend::attached::{Location, Project};
 use targets::internal::attached::{ServiceOutline, SuggestedRun, suggested_runs};
 
 use super::flags::shell::quote;
 
+/// Returns whether a word names a Compose file, or the directory of a project.
 pub(crate) fn is_compose_file(name: &str) -> bool {
-    name.ends_with(".yaml") || name.ends_with(".yml")
+    // A directory can have the name of a built-in target.
+    let is_path = name.contains('/') || name == "." || name == "..";
+    let is_project = || Path::new(name).is_dir() && Location::find(&[name.into()]).is_ok();
+    name.ends_with(".yaml") || name.ends_with(".yml") || is_path && is_project()
 }
 
 /// Returns the message for a Compose file in the place of a target.
 pub(super) fn explain(file: &str) -> String {
-    match Project::read(&[Path::new(file).to_owned()]) {
-        Ok(project) => overview(file, project.services()),
+    // The commands should test what the user deploys, and that includes an override file.
+    let incomplete = Location::find(&[file.into()]).ok().filter(|named| !named.unread_files().is_empty());
+    let path = incomplete.map_or_else(|| file.to_owned(), |named| named.main_dir().display().to_string());
+    match Project::read(&[path.clone().into()]) {
+        Ok(project) => {
+            overview(&project.location().files()[0].display().to_string(), &path, project.services())
+        }
         Err(error) => error.to_string(),
     }
 }
 
-fn overview(file: &str, services: &[ServiceOutline]) -> String {
-    let mut text = format!("{file} does not say which clients to use. Its services are:\n\n");
+/// `file` is the value of `--compose` in the commands.
+fn overview(name: &str, file: &str, services: &[ServiceOutline]) -> String {
+    let mut text = format!("{name} does not say which clients to use. Its services are:\n\n");
     let width = services.iter().map(|service| service.name.len()).max().unwrap_or_default();
     for service in services {
         let count = match service.nodes.len() {

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use machines::backend::attached::{AttachError, Containers, Needs, Options, Pods, Project, Source};
+use machines::backend::attached::{
+    AttachError, Containers, CopySettings, Data, LeftOut, Needs, Options, Pods, Project, Source,
+};
 use machines::backend::kubectl::ClusterChoice;
 use targets::adapter::Adapter;
-use targets::internal::attached::{Deployment, attach};
+use targets::internal::attached::{Deployment, attach, compose_fields};
 
 use super::flags::RunArgs;
 use super::flags::containers::ContainerArgs;
@@ -66,6 +68,7 @@ impl Selection {
     /// Names it in messages.
     fn place(&self) -> String {
         match self {
+            Selection::Compose(paths) if paths[0].is_dir() => format!("--compose {}", paths[0].display()),
             Selection::Compose(files) => files[0].display().to_string(),
             Selection::Containers(selector) => format!("--containers {selector}"),
             Selection::Pods { selector, .. } => format!("--pods {selector}"),
@@ -111,6 +114,9 @@ impl Deployed {
                     "--service, --allow and --dry-run apply only with --compose, --containers or --pods",
                 );
             }
+            if !flags.without.is_empty() {
+                return bad("--without applies only to a Compose project; add --compose");
+            }
             return Ok(None);
         };
         // The parser compares only flags, and the target file may have named the project.
@@ -122,7 +128,9 @@ impl Deployed {
             ));
         }
         let allowed = flags.allow.iter().copied().collect();
-        let source = selection.source()?.with_stand_ins(&allowed);
+        let (left_out, data) = wishes_for_copy(args)?;
+        let settings = CopySettings { allowed: &allowed, left_out: &left_out, data };
+        let source = selection.source()?.for_copy(&settings).or_else(|error| bad(error.to_string()))?;
         let places = named_places(args.faults.as_deref(), args.schedule.as_deref());
         let source = source.with_containers(&flags.service, &places);
         let source = source.or_else(|error| bad(error.to_string()))?;
@@ -156,6 +164,25 @@ impl Deployed {
         }
         Ok(Some(Deployed { target: attached.target, options }))
     }
+}
+
+/// Returns what the flags and the target file leave out of a copy.
+fn wishes_for_copy(args: &RunArgs) -> Result<(Vec<LeftOut>, Data), PlanError> {
+    let mut left_out = args.containers.without.clone();
+    let mut starts_empty = true;
+    if is_file_name(&args.target) {
+        let fields = compose_fields(args.target.as_ref());
+        starts_empty = fields.starts_empty;
+        for part in fields.without {
+            let parsed = part
+                .parse()
+                .or_else(|error| bad(format!("{}: `without` has `{part}`; {error}", args.target)));
+            left_out.push(parsed?);
+        }
+    }
+    // `--initial` describes the data that the user has.
+    let data = if starts_empty && args.initial.is_empty() { Data::Empty } else { Data::Copied };
+    Ok((left_out, data))
 }
 
 /// Returns the target of a run, with the roles of its containers if it has any.

@@ -99,11 +99,21 @@ pub(super) struct Servers {
     pub sizes_location: Location,
 }
 
+/// What a target file says about its Compose project.
+#[derive(Debug, Default)]
+pub struct ComposeFields {
+    /// The directory or the files, relative to the working directory.
+    pub paths: Vec<PathBuf>,
+    /// The services and mounts to leave out.
+    pub without: Vec<String>,
+    /// Whether the data in its bind mounts stays out of the copy.
+    pub starts_empty: bool,
+}
+
 /// What a target file says about its containers.
 #[derive(Debug, Default)]
 pub(super) struct Containers {
-    /// The Compose file, relative to the working directory.
-    pub(super) compose: Option<PathBuf>,
+    pub(super) project: ComposeFields,
     /// The service that the clients talk to.
     pub(super) service: Option<Text>,
 }

@@ -70,6 +70,7 @@ use crate::io::user_file::{self, CONFIG_MIB};
 pub use crate::types::Stage;
 use crate::types::{NodeAddress, OptionError, TargetOptions};
 use client::Transport;
+pub use definition::ComposeFields;
 use definition::Definition;
 pub use faults::load_faults;
 use node::NodeDefinition;
@@ -163,11 +164,12 @@ pub(crate) fn load_any(
     Ok(Arc::new(FileTarget::read(&top, &text, base_dir)?))
 }
 
-/// Returns the Compose file that a target file names.
-pub(crate) fn compose_file(path: &Path) -> Option<PathBuf> {
-    let (text, base_dir) = read_file(path).ok().filter(|(text, _)| text.contains("compose"))?;
+/// Returns what a target file says about its Compose project.
+pub(crate) fn compose_fields(path: &Path) -> Option<ComposeFields> {
+    let may_have = |text: &str| ["compose", "service"].iter().any(|field| text.contains(field));
+    let (text, base_dir) = read_file(path).ok().filter(|(text, _)| may_have(text))?;
     let top = Field::from_toml(path, &text).ok()?;
-    FileTarget::of_containers(&top, &text, base_dir).ok()?.definition.containers?.compose
+    Some(FileTarget::of_containers(&top, &text, base_dir).ok()?.definition.containers?.project)
 }
 
 /// Returns whether a target file has a `[simulation]` table.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use machines::backend::attached::Allowance;
+use machines::backend::attached::{Allowance, LeftOut};
 use targets::internal::attached::NamedService;
 
 use crate::engine::flags::duration;
@@ -14,7 +14,7 @@ use crate::engine::flags::duration;
 #[non_exhaustive]
 #[command(after_help = "Examples:
   stormglass new my-store --client go --ci gitlab
-  stormglass new tests/shop --compose compose.yaml
+  stormglass new tests/shop --compose .
   stormglass new my-raft --simulated rust")]
 pub struct NewArgs {
     /// The directory to write to; its last part names the system
@@ -29,9 +29,9 @@ pub struct NewArgs {
     /// Write a job queue with workers, in Python
     #[arg(long, conflicts_with_all = ["client", "simulated"])]
     pub(crate) service: bool,
-    /// Write the files that test this Compose project
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["client", "simulated", "service"])]
-    pub(crate) compose: Option<PathBuf>,
+    /// Write the files that test the Compose project in this directory or file (repeat for override files)
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["client", "simulated", "service"])]
+    pub(crate) compose: Vec<PathBuf>,
     /// Write a program for the simulator, with a test
     #[arg(long, value_name = "LANGUAGE", conflicts_with_all = ["client", "ci"])]
     pub(crate) simulated: Option<SimulatedLanguage>,
@@ -76,12 +76,15 @@ pub struct TryArgs {
     /// Number of nodes [default: 3, or the nearest number that the target supports]
     #[arg(short, long, value_name = "N")]
     pub nodes: Option<usize>,
-    /// Start a private copy of this Compose project (repeat for override files)
-    #[arg(long, value_name = "FILE")]
+    /// Start a private copy of the Compose project in this directory or file (repeat for override files)
+    #[arg(long, value_name = "PATH")]
     pub(crate) compose: Vec<PathBuf>,
     /// Service of the project that serves clients (repeatable)
     #[arg(long, value_name = "NAME[:PORT]")]
     pub(crate) service: Vec<NamedService>,
+    /// Leave a service, or its mount at PATH, out of the copy (comma-separated)
+    #[arg(long, value_name = "SERVICE[:PATH]", value_delimiter = ',')]
+    pub(crate) without: Vec<LeftOut>,
     /// Allow what the copy of a project may not do by default (comma-separated)
     #[arg(long, value_enum, value_name = "WHAT", value_delimiter = ',')]
     pub(crate) allow: Vec<Allowance>,

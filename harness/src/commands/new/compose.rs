@@ -3,9 +3,12 @@
 use std::path::{Component, Path, PathBuf};
 
 use machines::backend::attached::Project;
+use machines::output;
+use results::text::visible;
 use serde_json::json;
-use targets::internal::attached::{ServiceOutline, target_for};
+use targets::internal::attached::target_for;
 
+use super::entrance::{self, Entrance};
 use super::project;
 use crate::commands::cli::Pipeline;
 use crate::engine::flags::shell::shell_words;
@@ -16,8 +19,11 @@ const USUAL_PORT: u16 = 8080;
 
 /// What the tests of a project talk to.
 pub(super) struct Subject {
-    /// The Compose file, relative to the new directory.
-    file: PathBuf,
+    /// The values of `--compose`, relative to the new directory.
+    paths: Vec<String>,
+    /// Where a pipeline runs Compose, and the files that it must name there.
+    pipeline_dir: String,
+    pipeline_files: Vec<String>,
     clients: Clients,
 }
 
@@ -25,40 +31,57 @@ enum Clients {
     /// The project has only servers that a built-in target knows.
     BuiltIn(&'static str),
     Application {
-        service: String,
-        port: Option<u16>,
+        entrance: Entrance,
+        /// The services that are as likely, if the user could not be asked.
+        rivals: Vec<Entrance>,
     },
 }
 
+impl Clients {
+    fn of(project: &Project) -> Self {
+        let mut likeliest = entrance::likeliest(project);
+        if likeliest.len() > 1
+            && let Some(entrance) = entrance::ask(&likeliest)
+        {
+            likeliest = vec![entrance];
+        }
+        if likeliest.is_empty() {
+            let mut running = project.services().iter().filter(|service| !service.nodes.is_empty());
+            return Clients::BuiltIn(running.find_map(target_for).unwrap_or_default());
+        }
+        Clients::Application { entrance: likeliest.remove(0), rivals: likeliest }
+    }
+}
+
 impl Subject {
-    /// Reads the Compose file. `dir` is the new directory, which need not exist.
-    pub(super) fn read(file: &Path, dir: &Path) -> Result<Self, String> {
-        let project = Project::read(&[file.to_owned()]).map_err(|error| error.to_string())?;
-        let running = Vec::from_iter(project.services().iter().filter(|service| !service.nodes.is_empty()));
-        let own = running.iter().filter(|service| target_for(service).is_none());
-        // Clients enter where nothing else depends on a service. Without a port, it is more likely a worker or a tool.
-        let is_needed =
-            |service: &ServiceOutline| running.iter().any(|other| other.needs.contains(&service.name));
-        let front =
-            own.min_by_key(|service| (service.ports.is_empty(), is_needed(service), !service.is_built));
-        let clients = match front {
-            Some(service) => {
-                Clients::Application { service: service.name.clone(), port: service.ports.first().copied() }
-            }
-            None => {
-                Clients::BuiltIn(running.iter().find_map(|service| target_for(service)).unwrap_or_default())
-            }
-        };
+    /// Reads the Compose project. `dir` is the new directory, which need not exist.
+    pub(super) fn read(paths: &[PathBuf], dir: &Path) -> Result<Self, String> {
+        let project = Project::read(paths).map_err(|error| error.to_string())?;
+        if let Some(warning) = project.file_warning() {
+            output::err(format!("warning: {}", visible(warning)));
+        }
         let absolute =
             |path: &Path| std::path::absolute(path).map_err(|error| format!("{}: {error}", path.display()));
-        Ok(Subject { file: relative(&absolute(file)?, &absolute(dir)?), clients })
+        let from_dir = |paths: &[PathBuf]| -> Result<Vec<String>, String> {
+            paths
+                .iter()
+                .map(|path| Ok(relative(&absolute(path)?, &absolute(dir)?).display().to_string()))
+                .collect()
+        };
+        let (pipeline_dir, pipeline_files) = match paths {
+            // A checkout may lack an override file that this directory has.
+            [only] if only.is_dir() => (from_dir(paths)?.concat(), Vec::new()),
+            _ => (".".to_owned(), from_dir(project.location().files())?),
+        };
+        Ok(Subject { paths: from_dir(paths)?, pipeline_dir, pipeline_files, clients: Clients::of(&project) })
     }
 
     /// Returns the arguments of a run in the new directory that name the system.
     fn target(&self) -> String {
         match self.clients {
             Clients::BuiltIn(name) => {
-                shell_words(&[name.to_owned(), "--compose".to_owned(), self.file.display().to_string()])
+                let flags = self.paths.iter().flat_map(|path| ["--compose".to_owned(), path.clone()]);
+                shell_words(&Vec::from_iter([name.to_owned()].into_iter().chain(flags)))
             }
             Clients::Application { .. } => TARGET_FILE.to_owned(),
         }
@@ -71,7 +94,7 @@ impl Subject {
             ("hunt.toml", include_str!("hunt.toml").replace(TARGET_FILE, "@target@")),
             (".gitignore", "/runs\n".to_owned()),
         ];
-        if let Clients::Application { service, port } = &self.clients {
+        if let Clients::Application { entrance: Entrance { service, port }, .. } = &self.clients {
             let text = include_str!("compose/target.toml")
                 .replace("@port@", &port.unwrap_or(USUAL_PORT).to_string());
             files.push((TARGET_FILE, text.replace("@service@", &json!(service).to_string())));
@@ -84,11 +107,16 @@ impl Subject {
             files.push((path, if at == 0 { own_pipeline } else { text }.to_owned()));
         }
         let in_string = self.target().replace('\\', "\\\\").replace('"', "\\\"");
-        let compose = json!(self.file.to_string_lossy()).to_string();
+        let compose = match &self.paths[..] {
+            [only] => json!(only),
+            several => json!(several),
+        };
         for (_, text) in &mut files {
             *text = project::with_places(text, name, place)
                 .replace("@target@", &in_string)
-                .replace("@compose@", &compose);
+                .replace("@project-dir@", &json!(self.pipeline_dir).to_string())
+                .replace("@project-files@", &json!(self.pipeline_files.join(":")).to_string())
+                .replace("@compose@", &compose.to_string());
         }
         files
     }
@@ -99,10 +127,17 @@ impl Subject {
             Clients::BuiltIn(name) => {
                 format!("The built-in target `{name}` has the clients; no target file is needed.")
             }
-            Clients::Application { service, port: Some(_) } => {
+            Clients::Application { entrance, rivals } if !rivals.is_empty() => {
+                let rivals = Vec::from_iter(rivals.iter().map(Entrance::to_string)).join(" or ");
+                format!(
+                    "Which service takes the requests that you want to test?\n     {TARGET_FILE} has {entrance}, but it \
+                     may be {rivals}.\n     Set the service and the port there, and write two requests."
+                )
+            }
+            Clients::Application { entrance: Entrance { service, port: Some(_) }, .. } => {
                 format!("In {TARGET_FILE}, write two requests for `{service}`.")
             }
-            Clients::Application { service, port: None } => {
+            Clients::Application { entrance: Entrance { service, port: None }, .. } => {
                 format!("In {TARGET_FILE}, write the port of `{service}` and two requests for it.")
             }
         };
@@ -128,5 +163,6 @@ fn relative(path: &Path, base: &Path) -> PathBuf {
     let base = crate::engine::inputs::references::normal(base);
     let shared = path.components().zip(base.components()).take_while(|(one, other)| one == other).count();
     let up = base.components().skip(shared).map(|_| Component::ParentDir);
-    up.chain(path.components().skip(shared)).collect()
+    let steps: PathBuf = up.chain(path.components().skip(shared)).collect();
+    if steps.as_os_str().is_empty() { PathBuf::from(".") } else { steps }
 }

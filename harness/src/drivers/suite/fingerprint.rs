@@ -6,6 +6,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
+use machines::backend::attached::Location;
 use sha2::{Digest, Sha256};
 use targets::internal::Availability;
 use targets::user_file;
@@ -90,6 +91,9 @@ impl Inputs {
             takes_turns: takes_one_run(&args),
             needs_consent: args.containers.is_shared() && !args.containers.yes,
         };
+        if let Ok(location) = Location::find(&args.containers.compose) {
+            args.containers.compose = location.files().to_vec();
+        }
         for path in &mut args.containers.compose {
             *path = self.digest(path, Part::Whole).into();
         }

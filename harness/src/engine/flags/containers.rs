@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use machines::backend::attached::Allowance;
+use machines::backend::attached::{Allowance, LeftOut};
 use targets::internal::attached::NamedService;
 
 /// The heading of these flags in the help.
@@ -14,8 +14,8 @@ const OF_OTHER_BACKENDS: [&str; 7] = ["endpoint", "hosts", "backend", "image", "
 /// Where the containers of a run come from, and what it may do with them.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct ContainerArgs {
-    /// Test a private copy of this Compose project (repeat for override files)
-    #[arg(long, value_name = "FILE", conflicts_with_all = OF_OTHER_BACKENDS, help_heading = HEADING)]
+    /// Test a private copy of the Compose project in this directory or file (repeat for override files)
+    #[arg(long, value_name = "PATH", conflicts_with_all = OF_OTHER_BACKENDS, help_heading = HEADING)]
     pub(crate) compose: Vec<PathBuf>,
     /// Test running containers: `project=NAME`, `service=NAME`, `LABEL=VALUE` or names, comma-separated
     #[arg(long, value_name = "SELECTOR", conflicts_with = "compose", conflicts_with_all = OF_OTHER_BACKENDS, help_heading = HEADING)]
@@ -38,10 +38,13 @@ pub(crate) struct ContainerArgs {
     /// Service that serves clients; for pods also NAME/CONTAINER (repeatable) [default: those that run the target's server]
     #[arg(long, value_name = "NAME[:PORT]", help_heading = HEADING)]
     pub(crate) service: Vec<NamedService>,
+    /// Leave a service, or its mount at PATH, out of the copy (comma-separated)
+    #[arg(long, value_name = "SERVICE[:PATH]", value_delimiter = ',', conflicts_with_all = ["containers", "pods"], help_heading = HEADING)]
+    pub(crate) without: Vec<LeftOut>,
     /// Allow what a run refuses by default (comma-separated)
     #[arg(long, value_enum, value_name = "WHAT", value_delimiter = ',', help_heading = HEADING)]
     pub(crate) allow: Vec<Allowance>,
-    /// List the containers and the faults, and change nothing
+    /// List the containers, the faults and how a copy differs, and change nothing
     #[arg(long, help_heading = HEADING)]
     pub(crate) dry_run: bool,
     /// Inject faults into running containers or pods without asking

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use targets::adapter::Adapter;
-use targets::internal::attached::compose_file;
+use targets::internal::attached::compose_fields;
 use targets::internal::{is_routed, is_stepped};
 
 use super::args::RunArgs;
@@ -22,7 +22,7 @@ pub(crate) fn default_nodes(target: &dyn Adapter) -> usize {
 /// Returns the files of the Compose project that the flags name, or else the target file.
 pub(crate) fn compose_files(args: &RunArgs) -> Vec<PathBuf> {
     if args.containers.compose.is_empty() && is_file_name(&args.target) {
-        return Vec::from_iter(compose_file(args.target.as_ref()));
+        return compose_fields(args.target.as_ref()).paths;
     }
     args.containers.compose.clone()
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use machines::agent::HostClockUse;
-use machines::backend::attached::Allowance;
+use machines::backend::attached::{Allowance, LeftOut};
 use machines::backend::ssh::SshHost;
 use network::Partition;
 use results::internal::TimeoutScope;
@@ -94,7 +94,7 @@ impl ToFields for LimitArgs {
 impl ToFields for ContainerArgs {
     fn to_fields(&self, _: &'static str) -> FieldValues {
         field_values!(self, ContainerArgs {
-            compose, containers, pods, context, namespace, kubeconfig, agent_image, service, allow,
+            compose, containers, pods, context, namespace, kubeconfig, agent_image, service, without, allow,
         } skip { dry_run, yes })
     }
 }
@@ -128,7 +128,7 @@ macro_rules! single_value {
     )*};
 }
 
-single_value!(String, bool, u32, u64, usize, f64, Partition, Trigger, NamedService, LatencyLimit => |value| value);
+single_value!(String, bool, u32, u64, usize, f64, Partition, Trigger, NamedService, LeftOut, LatencyLimit => |value| value);
 single_value!(Allowance, BackendKind, HostClockUse, Profile, TimeoutScope => |value| value.name());
 single_value!(PathBuf => |path| path.display());
 single_value!(SshHost => |host| host.typed());

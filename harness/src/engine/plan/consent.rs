@@ -39,15 +39,17 @@ impl Plan {
         }
         let refused = |reason: String| (Exit::BadInput, reason);
         self.refusal.clone().map_or(Ok(()), Err).map_err(refused)?;
-        options.clone().check().map_err(|error| refused(error.to_string()))?;
+        let missing = options.check_without_images().map_err(|error| refused(error.to_string()))?;
         if flags.dry_run {
             match args.json {
-                true => _ = print_json(&self.preview_json(options)),
-                false => output::out(format_args!("{}\nNothing was changed.", self.preview(options))),
+                true => _ = print_json(&self.preview_json(options, &missing)),
+                false => {
+                    output::out(format_args!("{}\nNothing was changed.", self.preview(options, &missing)))
+                }
             }
             return Ok(Consent::OnlyShown);
         }
-        output::err(self.preview(options));
+        output::err(self.preview(options, &missing));
         if !std::io::stdin().is_terminal() {
             return Err(refused(NO_TERMINAL.to_owned()));
         }
@@ -60,14 +62,25 @@ impl Plan {
         }
     }
 
-    fn preview(&self, options: &Options) -> String {
+    fn preview(&self, options: &Options, missing_images: &BTreeSet<String>) -> String {
         let mut text = format!("{}:\n", options.source.heading());
         let width = self.nodes.iter().map(String::len).max().unwrap_or_default();
         for node in &self.nodes {
             let _ = writeln!(text, "  {node:width$}  {}", options.describe(node));
         }
-        for line in options.differences() {
-            let _ = writeln!(text, "Note: {line}");
+        let differences =
+            Vec::from_iter(options.differences().into_iter().chain(options.routine_differences()));
+        if !differences.is_empty() {
+            text.push_str("Differences from the project:\n");
+        }
+        for line in differences {
+            text.push_str(&output::wrap("  - ", 4, &line));
+        }
+        if !missing_images.is_empty() {
+            text.push_str("Images to pull or build before a run:\n");
+        }
+        for image in missing_images {
+            let _ = writeln!(text, "  {image}");
         }
         let faults = self.fault_lines();
         text.push_str(if faults.is_empty() { "Faults: none\n" } else { "Faults:\n" });
@@ -80,9 +93,16 @@ impl Plan {
         visible_lines(text.trim_end()).to_string()
     }
 
-    fn preview_json(&self, options: &Options) -> serde_json::Value {
+    fn preview_json(&self, options: &Options, missing_images: &BTreeSet<String>) -> serde_json::Value {
         let members = self.nodes.iter().map(|node| json!({"node": node, "is": options.describe(node)}));
-        json!({"members": Vec::from_iter(members), "faults": self.fault_lines(), "schedule": self.schedule, "notes": options.differences()})
+        json!({
+            "members": Vec::from_iter(members),
+            "faults": self.fault_lines(),
+            "schedule": self.schedule,
+            "notes": options.differences(),
+            "other_differences": options.routine_differences(),
+            "missing_images": missing_images,
+        })
     }
 
     /// Names each kind of fault once. Another seed chooses other nodes, so the lines have selectors and places.

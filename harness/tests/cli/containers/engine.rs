@@ -128,6 +128,16 @@ impl Engine {
         self.docker(&format!("compose --project-name {name} --file {name}.yaml up --detach --wait"));
     }
 
+    /// Starts a program in the engine's network.
+    pub fn start_program(&self, program: &str, args: &str) -> Running {
+        Running::start(self.command(program, args))
+    }
+
+    /// Returns the pid of process 1 of the engine's namespaces.
+    pub fn init(&self) -> u32 {
+        self.init
+    }
+
     /// Returns when a container has last started.
     pub fn started_at(&self, container: &str) -> String {
         self.docker(&format!("inspect --format {{{{.State.StartedAt}}}} {container}"))

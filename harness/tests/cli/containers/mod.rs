@@ -5,6 +5,7 @@
 //! | `engine` | the engine of a test, and what a run may leave on it |
 //! | `refusals` | what is refused without an engine |
 //! | `private` | a private copy leaves the user's project alone |
+//! | `project`, `schema` | a copy is the project that Compose starts, without its data |
 //! | `outside` | networks and volumes that exist outside the project |
 //! | `commands` | `suite`, `shrink`, `confirm`, `try` and `new` with a project |
 //! | `running` | the rules for containers that have other users |
@@ -21,8 +22,10 @@ mod endings;
 mod engine;
 mod outside;
 mod private;
+mod project;
 mod refusals;
 mod running;
+mod schema;
 mod secrets;
 mod shared_servers;
 mod sidecars;

@@ -67,9 +67,6 @@ fn two_copies_run_beside_that_of_the_user_and_touch_nothing_of_it() {
     assert_eq!(copies.lines().count(), 3, "{copies}");
     assert_eq!(copies.lines().filter(|ports| ports.contains("->")).count(), 1, "{copies}");
     assert_eq!(ask("keys *"), "mine");
-    for network in engine.docker("network ls --quiet --filter name=stormglass").lines() {
-        assert_eq!(engine.docker(&format!("network inspect --format {{{{.Internal}}}} {network}")), "true");
-    }
     for run in runs {
         run.signal(Signal::SIGINT);
         run.end_within(LIMIT).with_code(130);

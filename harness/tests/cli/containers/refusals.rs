@@ -31,7 +31,6 @@ fn each_hazard_is_refused_with_a_safe_remedy_that_works_and_then_the_risk_of_all
         ("network_mode: host", "network_mode: !reset null", "host-namespaces"),
         ("pid: host", "pid: !reset null", "host-namespaces"),
         ("privileged: true", "privileged: !reset null", "privileged"),
-        ("volumes: [/var/run/docker.sock:/engine:ro]", "volumes: !override", "engine-socket"),
         ("external_links: [db]", "external_links: !reset null", "external-networks"),
         ("extra_hosts: [host.docker.internal:host-gateway]", "extra_hosts: !override", "internet"),
     ];
@@ -50,8 +49,72 @@ fn each_hazard_is_refused_with_a_safe_remedy_that_works_and_then_the_risk_of_all
             &format!("services:\n  other:\n    {}", remedy.replace("!override", "!override []")),
         );
         assert_refused(&dir, &compose, &format!("{RUN} --compose test.yaml --dry-run"), NO_ENGINE);
+        assert_has(safe, "`--without other`");
+        assert_refused(&dir, &compose, &format!("{RUN} --without other --dry-run"), NO_ENGINE);
         assert_refused(&dir, &compose, &format!("{RUN} --allow {allowance} --dry-run"), NO_ENGINE);
     }
+}
+
+#[test]
+fn one_command_leaves_out_all_mounts_that_cannot_be_copied() {
+    let Some(compose) = compose_dir() else { return };
+    let dir = TestDir::new();
+    dir.file(
+        "compose.yaml",
+        "services:
+           cache: { image: 'redis:7', volumes: ['/var/run/docker.sock:/engine:ro'], links: [other] }
+           other: { image: 'redis:7', volumes: ['/:/host:ro', /data] }
+           part: { image: own, network_mode: 'service:other' }",
+    );
+    let without = "--without cache:/engine,other:/host";
+    assert_refused(&dir, &compose, RUN, "`--without 'cache:/engine,other:/host'`");
+    let mistakes = [
+        (without, NO_ENGINE),
+        ("--without cache:/engine,other,part", NO_ENGINE),
+        ("--without other", "`part` uses its namespaces or volumes; leave out both"),
+        ("--without othr", "unknown service"),
+        ("--without other:/hots", "expected one of: /host, /data"),
+        ("--without other:host", "or a mount, such as"),
+    ];
+    for (flags, words) in mistakes {
+        assert_refused(&dir, &compose, &format!("{RUN} {flags}"), words);
+    }
+}
+
+#[test]
+fn a_directory_means_the_files_that_compose_up_reads() {
+    let Some(compose) = compose_dir() else { return };
+    let dir = TestDir::new();
+    assert_refused(&dir, &compose, "run redis --compose .", "has no compose.yaml");
+    dir.file("docker-compose.yml", "services: { cache: { image: 'redis:7' } }");
+    dir.file("docker-compose.override.yml", "services: { cache: { privileged: true } }");
+    dir.file("other.yml", "services: { cache: { pid: host } }");
+    dir.file("safe.yml", "services:\n  cache:\n    privileged: !reset null");
+    assert_refused(&dir, &compose, "run redis --compose .", "is privileged");
+    assert_refused(&dir, &compose, "run redis --compose . --compose safe.yml", NO_ENGINE);
+    assert_refused(&dir, &compose, "run docker-compose.yml", "stormglass run redis --compose . ");
+    let warning = execute(&dir, &compose, "new tests --compose docker-compose.yml").with_code(0).stderr;
+    assert_has(&warning, "also reads docker-compose.override.yml");
+
+    dir.file(".env", "export COMPOSE_FILE='docker-compose.yml:other.yml' # chosen");
+    assert_refused(&dir, &compose, "run redis --compose .", "has `pid: host`");
+}
+
+#[test]
+fn new_asks_which_service_to_test_if_two_look_alike() {
+    let Some(compose) = compose_dir() else { return };
+    let dir = TestDir::new();
+    dir.file(
+        "compose.yaml",
+        "services: { buy: { image: a, ports: ['1:80'] }, sell: { image: b, ports: ['2:81'] } }",
+    );
+    dir.file("more.yaml", "services: { sell: { privileged: true } }");
+    let steps = execute(&dir, &compose, "new tests --compose . --compose more.yaml").with_code(0).stdout;
+    assert_has(&steps, "target.toml has `buy` (port 80), but it may be `sell` (port 81)");
+    assert_refused(&dir, &compose, "run tests/target.toml", "`sell` is privileged");
+    let target = std::fs::read_to_string(dir.path().join("tests/target.toml")).unwrap();
+    dir.file("tests/target.toml", &format!("without = ['sell']\n{target}"));
+    assert_refused(&dir, &compose, "run tests/target.toml", NO_ENGINE);
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::clients::mysql;
 use crate::file::changed_settings::ChangedSettings;
 use crate::file::client::ClientDefinition;
 use crate::file::cluster::ClusterDefinition;
-use crate::file::definition::{Containers, Definition, Servers, sizes};
+use crate::file::definition::{ComposeFields, Containers, Definition, Servers, sizes};
 use crate::file::node::NodeDefinition;
 use crate::file::option::OptionDefinition;
 use crate::file::{BUILT_IN, FileTarget};
@@ -22,6 +22,8 @@ const COMPOSE: &str = "compose";
 const SERVICE: &str = "service";
 const TOP_FIELDS: &[&str] = &[
     COMPOSE,
+    "without",
+    "data",
     "name",
     "summary",
     "workloads",
@@ -157,10 +159,16 @@ impl FileTarget {
         client.entries()?;
         let service = client.required(SERVICE, "set it to the service that serves clients")?.text()?;
         let dir = top.at.file.parent().unwrap_or(Path::new(""));
-        let compose = top.optional(COMPOSE, |field| Ok(dir.join(field.string()?)))?;
+        let items = |name: &str| top.get(name).map_or(&[][..], Field::items).iter().map(Field::string);
+        let starts_empty = top.optional("data", |field| field.choice(&[("empty", true), ("copy", false)]))?;
+        let project = ComposeFields {
+            paths: items(COMPOSE).map(|path| Ok(dir.join(path?))).collect::<Result<_, FileError>>()?,
+            without: items("without").map(|part| part.map(str::to_owned)).collect::<Result<_, _>>()?,
+            starts_empty: starts_empty.unwrap_or(false),
+        };
         let client = ClientDefinition::read_of_service(client, SERVICE)?;
         let mut definition = without_servers(top, source, &base_dir, client)?;
-        definition.containers = Some(Containers { compose, service: Some(service) });
+        definition.containers = Some(Containers { project, service: Some(service) });
         Ok(FileTarget::of(definition, base_dir))
     }
 

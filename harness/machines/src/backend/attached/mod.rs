@@ -45,7 +45,7 @@ use crate::agent::prober::Prober;
 use crate::nodes::OnCrash;
 use crate::nodes::cluster::{NodeHandle, futures_all};
 use crate::nodes::node::LOG;
-pub use compose::{Allowance, Project};
+pub use compose::{Allowance, CopySettings, Data, LeftOut, Location, Project};
 pub use engine::Containers;
 pub use error::AttachError;
 use node::AttachedNode;
@@ -75,13 +75,15 @@ impl Source {
         }
     }
 
-    /// Gives a project private networks and volumes in place of those outside it.
-    #[must_use]
-    pub fn with_stand_ins(self, allowed: &BTreeSet<Allowance>) -> Self {
-        match self {
-            Source::Compose(project) => Source::Compose(Arc::new(project.with_stand_ins(allowed))),
+    /// Changes a project into what its copy will be.
+    ///
+    /// # Errors
+    /// Fails if a part of the project cannot be left out.
+    pub fn for_copy(self, settings: &CopySettings<'_>) -> Result<Self, AttachError> {
+        Ok(match self {
+            Source::Compose(project) => Source::Compose(Arc::new(project.for_copy(settings)?)),
             Source::Containers(_) | Source::Pods(_) => self,
-        }
+        })
     }
 
     /// Selects the containers of pods that `--service` and the `places` of faults name as `ROLE/CONTAINER`.
@@ -188,6 +190,33 @@ impl Options {
         match &self.source {
             Source::Compose(project) => project.differences(self),
             Source::Containers(_) | Source::Pods(_) => BTreeSet::new(),
+        }
+    }
+
+    /// Lists the other differences.
+    pub fn routine_differences(&self) -> Vec<String> {
+        match &self.source {
+            Source::Compose(project) => project.routine_differences(self),
+            Source::Containers(_) | Source::Pods(_) => Vec::new(),
+        }
+    }
+
+    /// Returns the places of the user's whose data a private copy starts with.
+    pub fn copied_data(&self) -> Vec<String> {
+        match &self.source {
+            Source::Compose(project) => project.copied_data(self),
+            Source::Containers(_) | Source::Pods(_) => Vec::new(),
+        }
+    }
+
+    /// Like [`check`](Self::check), but returns the missing images of a project.
+    ///
+    /// # Errors
+    /// Says what else is missing, and the remedy.
+    pub fn check_without_images(&self) -> Result<BTreeSet<String>, AttachError> {
+        match &self.source {
+            Source::Compose(project) => project.check_without_images(self),
+            Source::Containers(_) | Source::Pods(_) => self.clone().check().map(|()| BTreeSet::new()),
         }
     }
 

@@ -22,8 +22,11 @@ jobs:
       - name: Get the images
         working-directory: @dir@
         env:
-          COMPOSE_FILE: @compose@
+          PROJECT_DIR: @project-dir@
+          PROJECT_FILES: @project-files@
         run: |
+          cd "$PROJECT_DIR"
+          if [ -n "$PROJECT_FILES" ]; then export COMPOSE_FILE="$PROJECT_FILES"; fi
           docker compose build
           docker compose pull --ignore-buildable
       - uses: ./.github/actions/stormglass

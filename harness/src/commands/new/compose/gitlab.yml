@@ -18,11 +18,16 @@ stormglass-suite-shard:
   variables:
     DOCKER_HOST: tcp://docker:2375
     DOCKER_TLS_CERTDIR: ""
-    PROJECT_DIR: @dir@
-    PROJECT_FILE: @compose@
+    TEST_DIR: @dir@
+    PROJECT_DIR: @project-dir@
+    PROJECT_FILES: @project-files@
   # A run neither builds nor pulls.
   before_script:
     - apt-get update
     - apt-get install -y --no-install-recommends docker-cli docker-buildx docker-compose
-    - (cd "$PROJECT_DIR" && docker compose --file "$PROJECT_FILE" build)
-    - (cd "$PROJECT_DIR" && docker compose --file "$PROJECT_FILE" pull --ignore-buildable)
+    - |
+      (
+        cd "$TEST_DIR" && cd "$PROJECT_DIR"
+        if [ -n "$PROJECT_FILES" ]; then export COMPOSE_FILE="$PROJECT_FILES"; fi
+        docker compose build && docker compose pull --ignore-buildable
+      )

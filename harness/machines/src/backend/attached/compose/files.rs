@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
 
+use super::data::{Fate, Sieve};
 use super::hazards::{is_foreign_volume, of_bind};
 use super::{entries, private};
 use crate::backend::attached::AttachError;
@@ -32,6 +33,8 @@ pub(super) struct DiskUser {
 pub(super) struct Files {
     /// The place of the copy of each file or directory of the user's.
     copies: BTreeMap<PathBuf, PathBuf>,
+    /// The value of `--without` that leaves each of them out.
+    mounts: BTreeMap<PathBuf, String>,
     empty_dirs: Vec<PathBuf>,
     /// The nodes that have something on a disk.
     pub(super) disks: BTreeSet<String>,
@@ -47,12 +50,12 @@ pub(super) fn source_of(mount: &Json) -> PathBuf {
     resolved.unwrap_or_else(|| path.clone())
 }
 
-fn is_copyable(mount: &Json) -> bool {
+pub(super) fn is_copyable(mount: &Json) -> bool {
     mount["type"] == "bind" && of_bind(mount).is_none()
 }
 
 /// Returns whether a mount could change the user's files. The engine creates a missing source, even for reading.
-fn is_written(mount: &Json) -> bool {
+pub(super) fn is_written(mount: &Json) -> bool {
     let source = source_of(mount);
     // This process may run in a container that lacks the host's settings, such as its time zone.
     let is_missing = source.try_exists().is_ok_and(|exists| !exists) && !source.starts_with("/etc");
@@ -117,6 +120,9 @@ impl Files {
                 None => PathBuf::from(COPIES),
             };
             let place = dir.join(self.copies.len().to_string());
+            let own = binds.iter().filter(|(_, mount)| is_written(mount) && source_of(mount) == source);
+            let own = own.map(|(service, mount)| format!("{service}:{}", text(&mount["target"])));
+            self.mounts.insert(source.clone(), Vec::from_iter(own).join(","));
             self.copies.insert(source, place);
         }
     }
@@ -161,7 +167,7 @@ impl Files {
     }
 
     /// Returns the contents of the volume as a tar archive.
-    pub(super) fn archive(&self) -> Result<Vec<u8>, AttachError> {
+    pub(super) fn archive(&self, sieve: &Sieve) -> Result<Vec<u8>, AttachError> {
         let mut archive = tar::Builder::new(Vec::new());
         archive.follow_symlinks(false);
         archive.sparse(false);
@@ -171,16 +177,18 @@ impl Files {
         }
         for (source, place) in &self.copies {
             let added = match source.canonicalize() {
-                Ok(source) => add_tree(&mut archive, &source, place),
+                Ok(source) => add_tree(&mut archive, &source, place, sieve),
                 // The engine would create it.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => add_empty_dir(&mut archive, place),
                 Err(error) => Err(error),
             };
             added.map_err(|error| {
+                let mount = self.mounts.get(source).map_or("", String::as_str);
                 AttachError::Refused(format!(
-                    "cannot copy the writable bind mount {}: {error}; in a second --compose file, mount a volume at its \
-                     target. Or make it read-only with `:ro`, but the copy then reads your real files, and cannot write",
-                    source.display()
+                    "cannot copy the writable bind mount {}: {error}; leave it out with `--without {}`. Or make it \
+                     read-only with `:ro`, but the copy then reads your real files, and cannot write",
+                    source.display(),
+                    shlex::try_quote(mount).unwrap_or_default()
                 ))
             })?;
         }
@@ -196,23 +204,26 @@ fn add_empty_dir(archive: &mut tar::Builder<Vec<u8>>, place: &Path) -> io::Resul
     archive.append_data(&mut header, place, io::empty())
 }
 
-fn add_tree(archive: &mut tar::Builder<Vec<u8>>, source: &Path, place: &Path) -> io::Result<()> {
-    let mut waiting = vec![(source.to_owned(), place.to_owned())];
-    while let Some((source, place)) = waiting.pop() {
-        let found = source.symlink_metadata()?;
-        if archive.get_ref().len() as u64 + found.len() > MAX_BYTES {
-            return Err(io::Error::other(format!("the copies exceed {} MiB", MAX_BYTES >> 20)));
-        }
-        // A socket of an earlier start has no content.
-        if found.is_dir() || found.is_file() || found.is_symlink() {
-            archive.append_path_with_name(&source, &place)?;
-        }
-        if found.is_dir() {
-            for entry in source.read_dir()? {
-                let entry = entry?;
-                waiting.push((entry.path(), place.join(entry.file_name())));
+fn add_tree(archive: &mut tar::Builder<Vec<u8>>, root: &Path, place: &Path, sieve: &Sieve) -> io::Result<()> {
+    sieve.walk(root, |source, found, fate| {
+        let place = PathBuf::from_iter(place.join(source.strip_prefix(root).unwrap_or(source)).components());
+        match fate {
+            Fate::Omitted => {}
+            Fate::Emptied => {
+                let mut header = tar::Header::new_gnu();
+                header.set_metadata(found);
+                header.set_size(0);
+                archive.append_data(&mut header, place, io::empty())?;
             }
+            Fate::Kept if archive.get_ref().len() as u64 + found.len() > MAX_BYTES => {
+                return Err(io::Error::other(format!("the copies exceed {} MiB", MAX_BYTES >> 20)));
+            }
+            Fate::Kept if found.is_dir() || found.is_file() || found.is_symlink() => {
+                archive.append_path_with_name(source, place)?;
+            }
+            // A socket of an earlier start has no content.
+            Fate::Kept => {}
         }
-    }
-    Ok(())
+        Ok(true)
+    })
 }

@@ -81,18 +81,29 @@ struct Hazard {
     allowance: Allowance,
     /// Completes "the service …".
     what: String,
-    /// What a second Compose file must do to remove it.
-    remedy: String,
+    remedy: Remedy,
+}
+
+enum Remedy {
+    /// What a second Compose file must do to remove the setting.
+    SecondFile(String),
+    /// Leaving out the mount at this path.
+    WithoutMount(String),
 }
 
 impl Hazard {
     fn of_field(allowance: Allowance, field: &str, what: impl Into<String>) -> Self {
-        Hazard { allowance, what: what.into(), remedy: format!("give it `{field}: !reset null`") }
+        Hazard {
+            allowance,
+            what: what.into(),
+            remedy: Remedy::SecondFile(format!("give it `{field}: !reset null`")),
+        }
     }
 
-    /// The service needs the other entries of the list, such as the volume with its data.
+    /// The service needs the other entries of the list.
     fn of_entry(allowance: Allowance, field: &str, what: String) -> Self {
-        Hazard { allowance, what, remedy: format!("list only its other entries under `{field}: !override`") }
+        let remedy = Remedy::SecondFile(format!("list only its other entries under `{field}: !override`"));
+        Hazard { allowance, what, remedy }
     }
 }
 
@@ -102,6 +113,10 @@ pub(super) fn check(
     services: &[String],
     allowed: &BTreeSet<Allowance>,
 ) -> Result<(), AttachError> {
+    let refused = |name: &String| {
+        let found = of_service(&project["services"][name]).into_iter();
+        found.filter(|hazard| !allowed.contains(&hazard.allowance))
+    };
     for name in services {
         let service = &project["services"][name];
         // Its volumes would be indistinguishable from those of the copy, which the run removes.
@@ -111,13 +126,32 @@ pub(super) fn check(
                  give it `volumes_from: !reset null` and volumes of its own"
             )));
         }
-        let mut found = of_service(service).into_iter();
-        if let Some(Hazard { allowance, what, remedy }) = found.find(|it| !allowed.contains(&it.allowance)) {
-            return Err(AttachError::Refused(format!(
-                "the service `{name}` {what}, so its copy would not be private; in a second --compose file, {remedy}. {}",
-                allowance.offer()
-            )));
-        }
+        let Some(Hazard { allowance, what, remedy }) = refused(name).next() else { continue };
+        let remedy = match remedy {
+            Remedy::SecondFile(change) => {
+                format!(
+                    "leave the service out with `--without {name}`, or in a second --compose file, {change}"
+                )
+            }
+            Remedy::WithoutMount(_) => {
+                // One command should do for all mounts.
+                let mounts = services.iter().flat_map(|name| {
+                    refused(name).filter_map(move |hazard| match hazard.remedy {
+                        Remedy::WithoutMount(path) => Some(format!("{name}:{path}")),
+                        Remedy::SecondFile(_) => None,
+                    })
+                });
+                let mounts = Vec::from_iter(mounts).join(",");
+                let mounts = shlex::Quoter::new().quote(&mounts).unwrap_or_default().into_owned();
+                format!(
+                    "leave the mount out with `--without {mounts}`, or the service with `--without {name}`"
+                )
+            }
+        };
+        return Err(AttachError::Refused(format!(
+            "the service `{name}` {what}, so its copy would not be private; {remedy}. {}",
+            allowance.offer()
+        )));
     }
     Ok(())
 }
@@ -144,12 +178,17 @@ fn of_service(service: &Json) -> Vec<Hazard> {
     if service["use_api_socket"] == true {
         found.push(Hazard::of_field(Allowance::EngineSocket, "use_api_socket", "uses the engine"));
     }
+    if !service["models"].is_null() {
+        found.push(Hazard::of_field(Allowance::EngineSocket, "models", "uses the engine's models"));
+    }
     if !service["provider"].is_null() {
-        let remedy = "give it `provider: !reset null` and an `image`".to_owned();
+        let remedy = Remedy::SecondFile("give it `provider: !reset null` and an `image`".to_owned());
         found.push(Hazard { allowance: Allowance::EngineSocket, what: "uses the engine".to_owned(), remedy });
     }
     if !list(&service["external_links"]).is_empty() {
-        let remedy = "give it `external_links: !reset null`, and add the services that it needs".to_owned();
+        let remedy = Remedy::SecondFile(
+            "give it `external_links: !reset null`, and add the services that it needs".to_owned(),
+        );
         found.push(Hazard {
             allowance: Allowance::ExternalNetworks,
             what: "has external links".to_owned(),
@@ -158,7 +197,8 @@ fn of_service(service: &Json) -> Vec<Hazard> {
     }
     for mount in list(&service["volumes"]).iter().filter(|mount| mount["type"] == "bind") {
         let what = format!("mounts {}", text(&mount["source"]));
-        found.extend(of_bind(mount).map(|allowance| Hazard::of_entry(allowance, "volumes", what)));
+        let remedy = Remedy::WithoutMount(text(&mount["target"]).to_owned());
+        found.extend(of_bind(mount).map(|allowance| Hazard { allowance, what, remedy }));
     }
     found
 }
@@ -166,6 +206,12 @@ fn of_service(service: &Json) -> Vec<Hazard> {
 /// Returns whether `service` mounts the volumes of the service `name`.
 pub(super) fn borrows_volumes(service: &Json, name: &str) -> bool {
     list(&service["volumes_from"]).iter().any(|from| text(from).split(':').next() == Some(name))
+}
+
+/// Returns whether `service` has the volumes or a namespace of the service `name`.
+pub(super) fn uses_parts_of(service: &Json, name: &str) -> bool {
+    let reference = format!("service:{name}");
+    borrows_volumes(service, name) || NAMESPACES.iter().any(|field| service[field] == *reference)
 }
 
 /// Options of a driver name a directory or a server that has the user's data.

@@ -2,19 +2,31 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `location` | its files, and how Compose resolves them |
 //! | `outline` | the services of the resolved file |
 //! | `settings` | their variables, files and secrets |
+//! | `left_out` | the services and mounts of `--without` |
 //! | `hazards` | what would let a copy reach the user's machine or data |
 //! | `stand_ins` | private networks and volumes in place of those outside the project |
 //! | `real_networks` | joins the real networks on request, without the names of the project |
+//! | `dead_ends` | networks whose default route leads nowhere |
 //! | `private` | rewrites the file for one run |
+//! | `differences` | says what these have changed |
 //! | `files` | copies of writable bind mounts, and the directories of simulated disks |
+//! | `data` | which of those files are the user's data |
 //! | `disks` | which services can have such a disk |
+//! | `images` | the images that the engine lacks |
 //! | `start` | runs Compose |
 
+mod data;
+mod dead_ends;
+mod differences;
 mod disks;
 mod files;
 mod hazards;
+mod images;
+mod left_out;
+mod location;
 mod outline;
 mod private;
 mod real_networks;
@@ -22,46 +34,60 @@ mod settings;
 mod stand_ins;
 mod start;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use bollard::Docker;
 use results::text::shorten;
 use serde_json::Value as Json;
 use targets::internal::attached::ServiceOutline;
 
 use super::{AttachError, Options, names};
-use crate::backend::docker::engine::{connect, host};
-use crate::backend::docker::{DockerError, image};
+use crate::backend::docker::engine::connect;
 use crate::backend::kubectl::{list, text};
+pub use data::Data;
 pub use hazards::Allowance;
+use images::MissingImage;
+pub use left_out::LeftOut;
+pub use location::Location;
+use location::Program;
 
-const MAX_FILE_BYTES: u64 = 4 << 20;
+/// The sections whose entries Compose gives to services as files.
+const PROVIDED_KINDS: [&str; 2] = ["secrets", "configs"];
 const MAX_MESSAGE_CHARS: usize = 1500;
 /// How long a run waits for others that use the same subnets.
 const TURN_LIMIT: Duration = Duration::from_secs(3600);
 const TURN_INTERVAL: Duration = Duration::from_millis(100);
-/// The two ways in which Compose is installed.
-const PROGRAMS: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
 
 /// The files of a project, as Compose has resolved them.
+#[derive(Clone, Default)]
 pub struct Project {
     services: Vec<ServiceOutline>,
-    files: Vec<PathBuf>,
-    program: &'static [&'static str],
+    location: Location,
+    /// Says that `docker compose up` reads more files.
+    file_warning: Option<String>,
+    program: Program,
     /// It has the values of the environment, and must never be stored.
     resolved: Json,
+    /// The values of the secrets and configs that come from a variable. The resolved file has only its name.
+    variables: BTreeMap<String, String>,
     replaced: stand_ins::Replaced,
+    left_out: Vec<LeftOut>,
+    data: Data,
+    /// The places with data in each bind mount that was searched. A hunt plans thousands of runs.
+    stored_data: Arc<Mutex<BTreeMap<PathBuf, BTreeSet<PathBuf>>>>,
 }
 
-fn command(program: &[&str]) -> Command {
-    let mut command = Command::new(program[0]);
-    command.args(&program[1..]).args(["--ansi", "never"]);
-    // A context of the CLI could name another engine than the one that gets the agents.
-    command.env("DOCKER_HOST", host()).env_remove("DOCKER_CONTEXT").stdin(Stdio::null());
-    command
+/// How the user wants a copy to differ from its project.
+pub struct CopySettings<'a> {
+    /// The values of `--allow`.
+    pub allowed: &'a BTreeSet<Allowance>,
+    /// The values of `--without`.
+    pub left_out: &'a [LeftOut],
+    /// What becomes of the data in bind mounts.
+    pub data: Data,
 }
 
 /// Returns the end of what Compose has printed, without its warnings and its progress.
@@ -82,56 +108,74 @@ impl Project {
     ///
     /// # Errors
     /// Fails if Compose is missing or rejects a file.
-    pub fn read(files: &[PathBuf]) -> Result<Self, AttachError> {
-        let refused = |reason: String| Err(AttachError::Refused(reason));
-        for file in files {
-            match file.metadata() {
-                Ok(found) if found.is_file() && found.len() <= MAX_FILE_BYTES => {}
-                Ok(_) => {
-                    return refused(format!("{}: expected a Compose file of at most 4 MiB", file.display()));
-                }
-                Err(error) => {
-                    return refused(format!("cannot read the Compose file {}: {error}", file.display()));
+    pub fn read(paths: &[PathBuf]) -> Result<Self, AttachError> {
+        let location = Location::find(paths)?;
+        let (program, mut resolved) = location.resolve()?;
+        left_out::forget_absent_services(&mut resolved);
+        let provided = PROVIDED_KINDS.into_iter().flat_map(|kind| entries(&resolved[kind]));
+        let names = Vec::from_iter(provided.filter_map(|(_, entry)| entry["environment"].as_str()));
+        let variables = location.variables(&names);
+        let file_warning = location.warning();
+        let mut project =
+            Project { location, file_warning, program, resolved, variables, ..Project::default() };
+        project.services = project.outline();
+        if project.services.iter().all(|service| service.nodes.is_empty()) {
+            return Err(AttachError::Refused(format!(
+                "{} has no service that keeps running; set COMPOSE_PROFILES if it has profiles",
+                project.location.main_file().display()
+            )));
+        }
+        Ok(project)
+    }
+
+    fn outline(&self) -> Vec<ServiceOutline> {
+        // A login can be in a secret that comes from a variable.
+        let mut readable = self.resolved.clone();
+        for kind in PROVIDED_KINDS {
+            for (name, entry) in entries(&self.resolved[kind]) {
+                if let Some(value) = self.variables.get(text(&entry["environment"])) {
+                    readable[kind][name]["content"] = Json::from(value.replace('$', "$$"));
                 }
             }
         }
-        let is_compose = |program: &&[&str]| {
-            let version = command(program).args(["version", "--short"]).output();
-            version.is_ok_and(|it| it.status.success() && !it.stdout.starts_with(b"1."))
-        };
-        let resolve =
-            |program| with_files(command(program), files).args(["config", "--format", "json"]).output();
-        let mut program = PROGRAMS[0];
-        let mut output = resolve(program);
-        if !output.as_ref().is_ok_and(|output| output.status.success()) {
-            let Some(installed) = PROGRAMS.into_iter().find(is_compose) else {
-                return refused("`docker compose` is missing; install Docker Compose 2 or later".to_owned());
-            };
-            program = installed;
-            output = resolve(program);
-        }
-        let output = output.map_err(|source| AttachError::local("run Compose", source))?;
-        let place = files.first().map_or(Path::new(""), PathBuf::as_path).display();
-        if !output.status.success() {
-            return refused(format!("Compose rejects {place}: {}", message(&output.stderr)));
-        }
-        let resolved: Json = serde_json::from_slice(&output.stdout).map_err(|error| {
-            AttachError::Failed(format!("Compose did not print JSON for {place}: {error}"))
-        })?;
-        let services = settings::with_inserted_secrets(outline::services(&resolved), &resolved, files);
-        if services.iter().all(|service| service.nodes.is_empty()) {
-            return refused(format!(
-                "{place} has no service that keeps running; set COMPOSE_PROFILES if it has profiles"
-            ));
-        }
-        names::check(&services)?;
-        Ok(Project {
-            services,
-            files: files.to_vec(),
-            program,
-            resolved,
-            replaced: stand_ins::Replaced::default(),
-        })
+        settings::with_inserted_secrets(outline::services(&readable), &readable, self.location.files())
+    }
+
+    /// Returns the project as a copy has it.
+    ///
+    /// # Errors
+    /// Fails if a part cannot be left out, or too many nodes remain.
+    pub fn for_copy(&self, settings: &CopySettings<'_>) -> Result<Project, AttachError> {
+        let mut resolved = self.resolved.clone();
+        left_out::remove(&mut resolved, settings.left_out)?;
+        let replaced = stand_ins::replace(&mut resolved, settings.allowed);
+        let left_out = settings.left_out.to_vec();
+        let mut copy = Project { resolved, replaced, left_out, data: settings.data, ..self.clone() };
+        copy.services = copy.outline();
+        names::check(&copy.services)?;
+        Ok(copy)
+    }
+
+    /// Returns the files.
+    pub fn location(&self) -> &Location {
+        &self.location
+    }
+
+    /// Returns the name that Compose gives the project.
+    pub fn name(&self) -> &str {
+        text(&self.resolved["name"])
+    }
+
+    /// Returns the ports of a service that have a fixed port on the host.
+    pub fn published_ports(&self, service: &str) -> Vec<u16> {
+        let ports = list(&self.resolved["services"][service]["ports"]).iter();
+        let fixed = ports.filter(|port| !port["published"].is_null() && port["protocol"] != "udp");
+        fixed.filter_map(|port| u16::try_from(port["target"].as_u64()?).ok()).collect()
+    }
+
+    /// Says that `docker compose up` reads more files than these.
+    pub fn file_warning(&self) -> Option<&str> {
+        self.file_warning.as_deref()
     }
 
     /// Returns the services, each with the names of its nodes.
@@ -155,53 +199,31 @@ impl Project {
 
     /// Fails if the engine lacks an image that the run may not get, or a network that it must join.
     pub(super) fn check(&self, options: &Options) -> Result<(), AttachError> {
+        self.ask_engine(options)?.first().map_or(Ok(()), |missing| Err(self.image_refusal(missing)))
+    }
+
+    /// The same, but it returns those images.
+    pub(super) fn check_without_images(&self, options: &Options) -> Result<BTreeSet<String>, AttachError> {
+        Ok(self.ask_engine(options)?.into_iter().map(|missing| missing.image).collect())
+    }
+
+    fn ask_engine(&self, options: &Options) -> Result<Vec<MissingImage>, AttachError> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|source| AttachError::local("start the runtime", source))?;
-        let lacking = runtime.block_on(async {
+        runtime.block_on(async {
             let docker = connect().await.map_err(|error| AttachError::Refused(error.to_string()))?;
             self.check_real_networks(&docker, options).await?;
-            self.without_images(&docker, options).await
-        })?;
-        for service in lacking {
-            let name = &service.name;
-            let image = self.image_of(name);
-            let (allowance, verb) =
-                if service.is_built { (Allowance::Build, "build") } else { (Allowance::Pull, "pull") };
-            if !options.allowed.contains(&allowance) {
-                return Err(AttachError::Refused(format!(
-                    "the engine has no image `{image}` for the service `{name}`; run `docker compose {verb}`. {}",
-                    allowance.offer()
-                )));
-            }
-        }
-        Ok(())
-    }
-
-    async fn without_images(
-        &self,
-        docker: &Docker,
-        options: &Options,
-    ) -> Result<Vec<&ServiceOutline>, AttachError> {
-        let mut lacking = Vec::new();
-        for service in self.services.iter().filter(|service| options.services.contains(&service.name)) {
-            match image::require(docker, &self.image_of(&service.name)).await {
-                Err(DockerError::NoImage(_)) => lacking.push(service),
-                found => found?,
-            }
-        }
-        Ok(lacking)
-    }
-
-    /// Returns the image of a service. Compose names one that it builds after the user's project.
-    fn image_of(&self, service: &str) -> String {
-        let named = self.resolved["services"][service]["image"].as_str();
-        named.map_or_else(|| format!("{}-{service}", text(&self.resolved["name"])), str::to_owned)
+            self.unavailable_images(&docker, options).await
+        })
     }
 
     /// Waits until no other run has the project's subnets. The turn lasts while the file is open.
     pub(super) fn await_turn(&self) -> Result<Option<File>, AttachError> {
-        let Some(path) = self.files.first().filter(|_| self.has_fixed_subnets()) else { return Ok(None) };
-        let file = File::open(path).map_err(|source| AttachError::local("open the Compose file", source))?;
+        if !self.has_fixed_subnets() {
+            return Ok(None);
+        }
+        let file = File::open(self.location.main_file())
+            .map_err(|source| AttachError::local("open the Compose file", source))?;
         let deadline = Instant::now() + TURN_LIMIT;
         let mut has_said = false;
         while matches!(file.try_lock(), Err(std::fs::TryLockError::WouldBlock)) && Instant::now() < deadline {
@@ -212,13 +234,6 @@ impl Project {
         }
         Ok(Some(file))
     }
-}
-
-fn with_files(mut command: Command, files: &[PathBuf]) -> Command {
-    for file in files {
-        command.arg("--file").arg(file);
-    }
-    command
 }
 
 #[cfg(test)]

@@ -5,23 +5,43 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
 
-use super::hazards::{borrows_volumes, is_foreign_volume};
+use super::hazards::{is_foreign_volume, uses_parts_of};
 use super::{Allowance, Project, entries};
 use crate::backend::attached::Options;
 use crate::backend::attached::engine::successor::{IRREPLACEABLE, PROVIDED_FILES};
 use crate::backend::docker::owner::Owner;
 use crate::backend::kubectl::{list, text};
 
-/// A proxy on the host could route the user's requests by a service's labels, and the run reads the default log.
-const DROPPED_FIELDS: [&str; 8] =
-    ["ports", "container_name", "build", "pull_policy", "develop", "profiles", "labels", "logging"];
+/// The fields of a service that a copy lacks, each with what follows from that.
+pub(super) const DROPPED_FIELDS: [(&str, &str); 10] = [
+    ("ports", "nothing is published, also if a server announces such a port"),
+    ("container_name", "the name is a network alias"),
+    ("build", "the copy uses the image that was built last"),
+    ("pull_policy", "the copy uses the image that the engine has"),
+    ("pull_refresh_after", "the copy uses the image that the engine has"),
+    ("develop", "no files are watched"),
+    ("profiles", "the profile is active"),
+    ("labels", "a proxy cannot route your requests to the copy"),
+    ("label_file", "a proxy cannot route your requests to the copy"),
+    ("logging", "the run reads the engine's default log"),
+];
 /// Leaves room for the id of the run in the 63 bytes of a host name.
 const MAX_HOST_NAME_CHARS: usize = 50;
-const BRIDGE_NAME: &str = "com.docker.network.bridge.name";
+pub(super) const BRIDGE_NAME: &str = "com.docker.network.bridge.name";
 
 /// Returns the name of a run's project. Those of its containers begin with it, as `stormglass clean` requires.
 pub(super) fn project_name(owner: &Owner) -> String {
     format!("stormglass-{}", owner.run)
+}
+
+/// Compose leaves a limit of 0 out of the resolved file, and then rejects that file.
+fn restore_zero_limits(service: &mut Json) {
+    let limits = service.get_mut("ulimits").and_then(Json::as_object_mut).into_iter().flatten();
+    for limit in limits.filter_map(|(_, limit)| limit.as_object_mut()) {
+        for bound in ["soft", "hard"] {
+            limit.entry(bound).or_insert(json!(0));
+        }
+    }
 }
 
 impl Project {
@@ -29,7 +49,7 @@ impl Project {
     pub(super) fn private_copy(&self, options: &Options, owner: &Owner) -> Json {
         let project = project_name(owner);
         let mut copy = json!({"name": project, "services": {}, "networks": {}, "volumes": {}});
-        for kind in ["secrets", "configs"] {
+        for kind in ["secrets", "configs", "models"] {
             if let Some(section) = self.resolved.get(kind) {
                 copy[kind] = section.clone();
             }
@@ -82,12 +102,7 @@ impl Project {
         if !list(&self.resolved["services"][name]["post_start"]).is_empty() {
             return Some("only Compose runs its `post_start` hooks".to_owned());
         }
-        let reference = format!("service:{name}");
-        let is_part = |other: &Json| {
-            borrows_volumes(other, name)
-                || ["network_mode", "pid", "ipc"].iter().any(|field| other[field] == *reference)
-        };
-        let (other, _) = entries(&self.resolved["services"]).find(|(_, other)| is_part(other))?;
+        let (other, _) = entries(&self.resolved["services"]).find(|(_, other)| uses_parts_of(other, name))?;
         Some(format!("the service `{other}` uses its namespaces or volumes"))
     }
 
@@ -95,8 +110,9 @@ impl Project {
         let original = &self.resolved["services"][name];
         let mut service = original.clone();
         if let Some(fields) = service.as_object_mut() {
-            fields.retain(|field, _| !DROPPED_FIELDS.contains(&field.as_str()));
+            fields.retain(|field, _| DROPPED_FIELDS.iter().all(|(dropped, _)| field != dropped));
         }
+        restore_zero_limits(&mut service);
         service["image"] = json!(self.image_of(name));
         service["labels"] = json!(owner.labels());
         let provided = self.provided_files(original);

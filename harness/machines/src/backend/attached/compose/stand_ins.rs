@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value as Json, json};
 
 use super::hazards::is_foreign_volume;
-use super::{Allowance, Options, Project, entries, outline};
+use super::{Allowance, Options, entries};
 use crate::backend::kubectl::{list, text};
 
 /// The network of containers that name none. It has no DNS.
@@ -26,7 +26,7 @@ pub(super) struct Use {
 }
 
 /// What the stand-ins of a project replace.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Replaced {
     pub(super) networks: Vec<Use>,
     pub(super) volumes: Vec<Use>,
@@ -123,39 +123,11 @@ pub(super) fn started<'a>(uses: &'a [Use], options: &'a Options) -> impl Iterato
     uses.iter().filter(|used| options.services.contains(&used.service))
 }
 
-impl Project {
-    /// Returns the project as a copy has it. Only volumes that the user allows stay the real ones.
-    #[must_use]
-    pub fn with_stand_ins(&self, allowed: &BTreeSet<Allowance>) -> Project {
-        let mut resolved = self.resolved.clone();
-        let mut replaced = Replaced { networks: replace_networks(&mut resolved), volumes: Vec::new() };
-        if !allowed.contains(&Allowance::ExternalVolumes) {
-            replaced.volumes = replace_volumes(&mut resolved);
-        }
-        let services =
-            super::settings::with_inserted_secrets(outline::services(&resolved), &resolved, &self.files);
-        Project { services, files: self.files.clone(), program: self.program, resolved, replaced }
+/// Gives `project` its stand-ins. Only volumes that the user allows stay the real ones.
+pub(super) fn replace(project: &mut Json, allowed: &BTreeSet<Allowance>) -> Replaced {
+    let mut replaced = Replaced { networks: replace_networks(project), volumes: Vec::new() };
+    if !allowed.contains(&Allowance::ExternalVolumes) {
+        replaced.volumes = replace_volumes(project);
     }
-
-    /// Says how the copy differs from the project in ways that its services can notice.
-    pub(in crate::backend::attached) fn differences(&self, options: &Options) -> BTreeSet<String> {
-        let mut lines = BTreeSet::new();
-        for Use { name, .. } in started(&self.replaced.volumes, options) {
-            lines.insert(format!("the copy has an empty volume in place of `{name}`"));
-        }
-        for Use { service, name, has_fixed_address } in started(&self.replaced.networks, options) {
-            if !options.allowed.contains(&Allowance::ExternalNetworks) {
-                lines.insert(format!("the copy has a private network in place of `{name}`"));
-            }
-            if *has_fixed_address {
-                lines.insert(format!("the copy of `{service}` does not have its fixed address in `{name}`"));
-            }
-            if self.hidden_host_name(service, options).is_some() {
-                lines.insert(format!(
-                    "the copy of `{service}` has another host name, because a real network would announce it"
-                ));
-            }
-        }
-        lines
-    }
+    replaced
 }

@@ -1,6 +1,6 @@
 //! Starts the private copy of a project.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -17,8 +17,11 @@ use serde_json::Value as Json;
 use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 
+use super::data::{Data, Sieve};
+use super::dead_ends::SUBNETS_TAKEN;
 use super::files::{self, DISKS, DiskUser, Files};
-use super::{Allowance, Project, command, message, private, with_files};
+use super::location::command;
+use super::{Allowance, Project, message, private};
 use crate::agent::AgentNode;
 use crate::backend::attached::engine::agents::AgentImage;
 use crate::backend::attached::engine::{NUMBER, Ownership, PROJECT, Parts, SERVICE};
@@ -55,6 +58,7 @@ impl Project {
         let site = Site { docker: &docker, cleanup: &cleanup };
         self.get_images(options, &site).await?;
         let mut copy = self.private_copy(options, cleanup.owner());
+        self.create_dead_ends(&docker, &mut copy, options).await?;
         let provide_image = AgentImage::provide(&docker, cleanup.owner());
         let mut disks = BTreeMap::new();
         let image = if options.needs.disks || files::has_writable_binds(&copy) {
@@ -80,7 +84,7 @@ impl Project {
                 .ok_or_else(|| AttachError::Failed(format!("Compose has created no container for {node}")))?;
             containers.push((node.clone(), id));
         }
-        let description = format!("a private copy of {}", self.files[0].display());
+        let description = format!("a private copy of {}", self.location.main_file().display());
         Parts { docker, image, ownership: Ownership::Own, containers, disks, cleanup, description }
             .follow(tasks)
             .await
@@ -94,18 +98,21 @@ impl Project {
 
     /// Builds and pulls with the user's own files, so that the images get their usual names.
     async fn get_images(&self, options: &Options, site: &Site<'_>) -> Result<(), AttachError> {
-        let services = self.services.iter().filter(|service| options.services.contains(&service.name));
-        let mut built = Vec::from_iter(services.filter(|service| service.is_built));
-        built.retain(|_| options.allowed.contains(&Allowance::Build));
+        let mut built = Vec::new();
+        if options.allowed.contains(&Allowance::Build) {
+            built.extend(BTreeSet::from_iter(
+                options.services.iter().filter_map(|name| self.builder_of(name)),
+            ));
+        }
         let mut pulled = Vec::new();
         if options.allowed.contains(&Allowance::Pull) {
             pulled = self.without_images(site.docker, options).await?;
-            pulled.retain(|service| !service.is_built);
+            pulled.retain(|name| self.builder_of(name).is_none());
         }
         for (verb, services) in [("pull", pulled), ("build", built)] {
             if !services.is_empty() {
-                let mut command = with_files(command(self.program), &self.files);
-                command.args([verb, "--quiet", "--"]).args(services.iter().map(|service| &service.name));
+                let mut command = self.location.command(self.program);
+                command.args([verb, "--quiet", "--"]).args(services);
                 site.run(command, b"", IMAGE_LIMIT)
                     .await
                     .map_err(|it| failure(&format!("{verb} the images"), &it))?;
@@ -142,6 +149,7 @@ impl Project {
         let request =
             VolumeCreateRequest { name: Some(name.clone()), labels, ..VolumeCreateRequest::default() };
         let root = docker.create_volume(request).await.map_err(engine_error("create a volume"))?.mountpoint;
+        let sieve = if self.data == Data::Empty { Sieve::of(&self.resolved) } else { Sieve::default() };
         let files = Files::redirect(copy, Path::new(&root), &disk_users, cleanup.owner());
 
         // The engine writes to a volume only through a container, which need not run.
@@ -149,8 +157,11 @@ impl Project {
         let host = HostConfig { binds, network_mode: Some("none".to_owned()), ..HostConfig::default() };
         let filler = image.create(docker, "files", vec!["--version".to_owned()], host, false).await?;
         let into = UploadToContainerOptionsBuilder::new().path(FILES).build();
-        let uploaded =
-            docker.upload_to_container(&filler, Some(into), bollard::body_full(files.archive()?.into()));
+        let uploaded = docker.upload_to_container(
+            &filler,
+            Some(into),
+            bollard::body_full(files.archive(&sieve)?.into()),
+        );
         uploaded.await.map_err(engine_error("copy the bind mounts"))?;
 
         let disks_dir = &format!("{root}/{DISKS}");
@@ -183,13 +194,16 @@ impl Project {
         command.args(["--project-name", &private::project_name(site.cleanup.owner()), "--file", "-"]);
         command.args(["up", "--no-build", "--pull", "never"]).args(flags);
         // Compose would read a `.env` of the working directory, and the file has its values already.
-        command.current_dir("/").env_remove("COMPOSE_ENV_FILES").env_remove("COMPOSE_FILE");
+        command
+            .envs(&self.variables)
+            .current_dir("/")
+            .env_remove("COMPOSE_ENV_FILES")
+            .env_remove("COMPOSE_FILE");
         let Err(mut reason) = site.run(command, copy.to_string().as_bytes(), UP_LIMIT).await else {
             return Ok(());
         };
         if self.has_fixed_subnets() && reason.contains("overlaps") {
-            reason.push_str("; another network has the project's fixed subnets. Give the copy other subnets and addresses in a second \
-                 --compose file. Or stop your own instance, but it then serves no requests during the test");
+            reason = format!("{reason}; {SUBNETS_TAKEN}");
         }
         for container in site.containers().await.unwrap_or_default() {
             reason.extend(site.quote_failed(&container).await);

@@ -1,5 +1,4 @@
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::path::Path;
 
 use serde_json::json;
 
@@ -14,9 +13,9 @@ fn options(resolved: Json) -> (Arc<Project>, Options) {
 
 fn allowing(resolved: Json, allowed: &[Allowance]) -> (Arc<Project>, Options) {
     let allowed = BTreeSet::from_iter(allowed.iter().copied());
-    let replaced = stand_ins::Replaced::default();
-    let read = Project { services: Vec::new(), files: Vec::new(), program: PROGRAMS[0], resolved, replaced };
-    let project = Arc::new(read.with_stand_ins(&allowed));
+    let read = Project { resolved, ..Project::default() };
+    let settings = CopySettings { allowed: &allowed, left_out: &[], data: Data::Empty };
+    let project = Arc::new(read.for_copy(&settings).unwrap());
     let options = Options {
         source: Source::Compose(Arc::clone(&project)),
         services: project.services.iter().map(|service| service.name.clone()).collect(),
@@ -160,7 +159,7 @@ fn each_way_out_of_a_copy_needs_its_own_allowance() {
         let (project, mut options) = options(json!({"services": {"app": service}}));
         let error = project.check_isolation(&options).unwrap_err().to_string();
         let (safe, risk) = error.split_once(&format!("Or add --allow {}, but ", allowance.name())).unwrap();
-        assert!(safe.contains("in a second --compose file") && !risk.is_empty(), "{service}: {error}");
+        assert!(safe.contains("`--without app`") && !risk.is_empty(), "{service}: {error}");
         options.allowed.insert(allowance);
         assert!(project.check_isolation(&options).is_ok(), "{service}");
     }
@@ -180,7 +179,7 @@ fn services_that_share_a_directory_share_its_copy() {
     let source = |service: &str, at: usize| project["services"][service]["volumes"][at]["source"].clone();
     assert_eq!([source("writer", 0), source("reader", 0)], ["/run-files/copies/0", "/run-files/copies/0/a"]);
     assert_eq!(source("reader", 1), json!(dir.path().join("other")));
-    let archive = files.archive().unwrap();
+    let archive = files.archive(&data::Sieve::default()).unwrap();
     let mut archive = tar::Archive::new(&archive[..]);
     let paths =
         Vec::from_iter(archive.entries().unwrap().map(|entry| entry.unwrap().path().unwrap().into_owned()));
