@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use checkers::Verdict;
 
-use crate::record::check_results::FAILURES;
+use crate::record::check_results::{CheckerResult, FAILURES};
 use crate::record::evidence::{NOT_LINEARIZABLE, anomaly};
 use crate::record::headline::SYMPTOMS;
 use crate::record::run_results::RunResults;
@@ -22,15 +22,19 @@ pub(crate) fn anomalies(results: &RunResults, lists: &[&str]) -> Vec<String> {
     let (of_servers, of_history): (Vec<_>, Vec<_>) =
         invalid.partition(|it| it.details.contains_key(FAILURES));
     for result in of_history.into_iter().chain(of_servers) {
-        let list = |name: &str| result.details.get(name)?.as_array().filter(|list| !list.is_empty());
-        let symptoms = list(SYMPTOMS);
-        let listed = lists.iter().filter_map(|name| list(name)).flatten();
-        names.extend(listed.filter_map(|name| Some(name.as_str()?.to_owned())));
-        let named = result.evidence.iter().map(|evidence| anomaly(evidence).to_owned());
-        // Symptoms, if present, already name every register violation.
-        names.extend(named.filter(|name| symptoms.is_none() || name != NOT_LINEARIZABLE));
+        names.extend(anomalies_of(result, lists));
     }
     let mut seen = BTreeSet::new();
     names.retain(|name| seen.insert(name.clone()));
     names
+}
+
+/// The same for one checker, with repetitions.
+pub(crate) fn anomalies_of(result: &CheckerResult, lists: &[&str]) -> Vec<String> {
+    let list = |name: &str| result.details.get(name)?.as_array().filter(|list| !list.is_empty());
+    let listed = lists.iter().filter_map(|name| list(name)).flatten();
+    let listed = listed.filter_map(|name| Some(name.as_str()?.to_owned()));
+    let named = result.evidence.iter().map(|evidence| anomaly(evidence).to_owned());
+    // Symptoms, if present, already name every register violation.
+    listed.chain(named.filter(|name| list(SYMPTOMS).is_none() || name != NOT_LINEARIZABLE)).collect()
 }

@@ -14,8 +14,8 @@ use super::rules::coverage::{self, Requirements};
 use super::rules::progress::Service;
 use super::rules::{
     assertions, availability, broken_rules, corrupt_answers, crashes, early_end, fault_effect, final_reads,
-    incomplete, interference, invariants, late_data, limits, log_errors, recovery, replicas, timeouts,
-    unfinished, unobserved_sync, unsettled,
+    incomplete, interference, invariants, late_data, limits, log_errors, old_data, recovery, replicas,
+    timeouts, unfinished, unobserved_sync, unsettled,
 };
 use crate::record::check_results::{CheckerResult, CheckerResults, HARNESS, SERVICE};
 use crate::record::coverage::Coverage;
@@ -121,6 +121,7 @@ fn withdraw_unproven(record: &Record<'_>, checked: &mut CheckerResults) {
     }
     late_data::retract(log, checked);
     interference::retract(log, checked);
+    old_data::retract(log, checked);
 }
 
 /// Returns what the run failed to test, and the counts of its load.

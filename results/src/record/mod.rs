@@ -6,7 +6,7 @@
 //! | `stored_plan`, `context`, `expectation` | `plan.json` |
 //! | `nemesis` | faults, phases and crashes, read from the history |
 //! | `crash_cause`, `early_end`, `start_failure` | why a server or a run ended |
-//! | `failure_events`, `final_wait`, `late_steps`, `longer_wait`, `stalls` | further events of the history |
+//! | `failure_events`, `final_wait`, `late_steps`, `longer_wait`, `old_data`, `stalls` | further events of the history |
 //! | `server_events` | the silences, restarts and changes of role of servers that have other users |
 //! | `server_reports` | the errors in the logs of the servers, and their failed assertions |
 //! | `messages` | `messages.jsonl` |
@@ -41,6 +41,7 @@ pub(crate) mod measurements;
 pub(crate) mod mentions;
 pub(crate) mod messages;
 pub mod nemesis;
+pub(crate) mod old_data;
 pub(crate) mod parts;
 pub(crate) mod run_results;
 pub(crate) mod server_events;

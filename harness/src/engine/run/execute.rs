@@ -34,6 +34,7 @@ use super::final_reads::FinalPhase;
 use super::healed::Healed;
 use super::jobs::{self, JobReports};
 use super::load::{Load, LoadOptions, Servers, compared};
+use super::old_elements::OldElements;
 use super::opener::{UntilLongerWait, WithConnectLimit};
 use super::pacing::{self, UnderFaults};
 use super::program::{self, RunClients};
@@ -122,6 +123,7 @@ pub(crate) fn execute(
         clients_started: Cell::default(),
         is_loading: Cell::default(),
         resilient: OnceCell::new(),
+        old_elements: OldElements::of(plan),
     };
     let monitor = fault_runtime.spawn(monitor::watch(Arc::clone(&cluster), Arc::clone(recorder)));
     let versions = fault_runtime.spawn(Arc::clone(&servers).watch());
@@ -224,6 +226,7 @@ struct Phases<'a> {
     clients_started: Cell<bool>,
     is_loading: Cell<bool>,
     resilient: OnceCell<Arc<Resilient>>,
+    old_elements: Option<OldElements>,
 }
 
 impl Phases<'_> {
@@ -553,6 +556,9 @@ impl Phases<'_> {
             |plan: &Plan| RunClients::new(plan, self.cluster, self.links, self.recorder.beside("nodes"));
         let mut clients =
             compared(self.plan.workload.as_ref(), UntilLongerWait::of(self.plan, self.patience, open));
+        if let Some(old) = &self.old_elements {
+            clients = old.hide_from(clients);
+        }
         if self.plan.resilience.is_used() {
             clients = self.resilient.get_or_init(|| Arc::new(Resilient::new(self.plan, clients))).clone();
         }

@@ -8,6 +8,7 @@
 //! | `support` | adapts the workload to the operations of a client program |
 //! | `resilience` | retries, hedging and load shedding around the clients |
 //! | `setup` | the operations before the load |
+//! | `old_elements` | keeps what an application had before the test out of the history |
 //! | `first_delivery` | waits until a service has delivered an element before the load |
 //! | `deploy` | reports how the cluster started |
 //! | `pacing` | reports progress to the nemesis and ends the load |
@@ -45,6 +46,7 @@ mod healed;
 mod jobs;
 pub mod load;
 pub mod monitor;
+mod old_elements;
 pub(crate) mod opener;
 mod pacing;
 mod parts;

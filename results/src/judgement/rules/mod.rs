@@ -5,7 +5,7 @@
 //! | `replicas`, `availability`, `timeouts`, `limits`, `invariants`, `assertions`, `broken_rules` | violations beside those of the checkers |
 //! | `crashes`, `log_errors`, `corrupt_answers`, `recovery`, `early_end` | the other failures |
 //! | `fault_exit`, `lost_dependency`, `restart_policy`, `outages` | what is excused |
-//! | `lost_node`, `unfinished`, `late_data`, `interference`, `unobserved_sync` | which violations are not proven |
+//! | `lost_node`, `unfinished`, `late_data`, `interference`, `old_data`, `unobserved_sync` | which violations are not proven |
 //! | `coverage`, `progress`, `incomplete`, `unsettled`, `final_reads`, `fault_effect` | whether the run tested enough |
 //! | `gaps` | whether an `unknown` is harmless |
 
@@ -28,6 +28,7 @@ pub(crate) mod limits;
 pub(crate) mod log_errors;
 pub(crate) mod lost_dependency;
 pub(crate) mod lost_node;
+pub(crate) mod old_data;
 pub(crate) mod outages;
 pub(crate) mod progress;
 pub(crate) mod recovery;

@@ -3,16 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use results::internal::OldDataEvent;
 use results::nemesis::events::phase;
 use workloads::generator::per_second;
 use workloads::{Generator, GeneratorExt};
 
 use super::{ExecuteError, Phases};
+use crate::engine::backend::Backend;
 use crate::engine::run::first_delivery::{BeforeLoad, FirstDelivery};
 use crate::engine::run::jobs::listing::{EFFECTS, Listing};
 use crate::engine::run::load::Load;
+use crate::engine::run::old_elements::READ;
 use crate::engine::run::setup::SetUp;
 use crate::faults::runner::parts::Delivery;
+use crate::faults::runner::record_event;
 
 /// A short `--recovery-limit` is no limit for the first start.
 const MIN_START_LIMIT: Duration = Duration::from_secs(20);
@@ -25,9 +29,10 @@ impl Phases<'_> {
         set_up: Option<Box<dyn Generator>>,
     ) -> Result<Option<BeforeLoad>, ExecuteError> {
         let delivery = self.runner.parts.delivery();
-        if set_up.is_some() || delivery.is_some() {
+        if set_up.is_some() || delivery.is_some() || self.old_elements.is_some() {
             self.phase(phase::SETUP);
         }
+        self.note_old_data(load).await?;
         if let Some(operations) = set_up {
             self.set_up(load, operations).await?;
         }
@@ -42,6 +47,30 @@ impl Phases<'_> {
         load.run(&mut self.rate().apply(&mut probes, self.recorder.now(), limit), None, self.interrupt)
             .await?;
         Ok(Some(probes.outcome()))
+    }
+
+    /// Reads the elements that a set has already. Other old data is unknown, and the judgement must allow for it.
+    async fn note_old_data(&self, load: &mut Load) -> Result<(), ExecuteError> {
+        let Backend::Attached(options) = &self.plan.backend else { return Ok(()) };
+        if let Some(old) = &self.old_elements {
+            let mut read = self.rate().apply(Listing::new(READ), self.recorder.now(), MIN_START_LIMIT);
+            load.run(&mut read, None, self.interrupt).await?;
+            if let Some(count) = old.close() {
+                if count > 0 {
+                    let warning = format!(
+                        "the set had elements before the test ({count}), and the history leaves them out; where one \
+                         equals an element of the test, the system gets that one with 10,000,000 added"
+                    );
+                    self.progress.warn(self.recorder, &warning);
+                }
+                return Ok(());
+            }
+        }
+        let paths = options.copied_data();
+        if !paths.is_empty() && self.plan.initial.is_empty() {
+            record_event(self.recorder, &OldDataEvent { paths });
+        }
+        Ok(())
     }
 
     async fn set_up(&self, load: &mut Load, operations: Box<dyn Generator>) -> Result<(), ExecuteError> {

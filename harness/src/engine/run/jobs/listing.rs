@@ -1,4 +1,4 @@
-//! Asks a client for one of the optional lists of jobs.
+//! Asks a client for a list, such as one of the optional lists of jobs.
 
 use checkers::{Event, EventType, Value};
 use workloads::{Context, Generator, Next, Op, Thread};
