@@ -50,6 +50,7 @@ want ip iproute2
 # The images of ci/stand-ins have these tools.
 want curl curl
 want openssl openssl
+want ps procps
 # Only ci/nightly compiles the Go and Java clients and runs the examples for other test frameworks
 # and for TiKV's and etcd's Raft.
 if [ "${1:-}" = --languages ]; then
@@ -72,7 +73,6 @@ if [ "${1:-}" = --engines ]; then
     want runc runc
     want /usr/lib/cni/loopback containernetworking-plugins
     want iptables iptables
-    want pgrep procps
 fi
 # Only ci/arm64/run needs these.
 if [ "${1:-}" = --arm64 ]; then

@@ -36,7 +36,9 @@ def rabbitmq_with(layer: Layer, plugins: str, plugin_ports: list[int]) -> Settin
     layer.tree(home, "/opt/rabbitmq", without="LICENSE")
     layer.link("/plugins", "opt/rabbitmq/plugins")
     locales(layer)
-    busybox(layer, "nc", "ps")
+    busybox(layer, "nc")
+    # `rabbitmqctl wait` calls `ps -p`, which BusyBox lacks.
+    layer.programs("/usr/bin", ["ps"])
 
     layer.accounts(rabbitmq=RABBITMQ_HOME)
     for path in (RABBITMQ_HOME, "/var/log/rabbitmq", "/etc/rabbitmq", "/etc/rabbitmq/conf.d"):

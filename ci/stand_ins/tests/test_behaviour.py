@@ -232,7 +232,8 @@ class Brokers(ImageTest):
         server = self.start("rabbitmq-management", RABBITMQ_DEFAULT_USER="app", RABBITMQ_DEFAULT_PASS="s3")
         # A tool that runs as root before the server would create a cookie that the server cannot read.
         server.eventually("bash", "-c", ": </dev/tcp/127.0.0.1/5672 </dev/tcp/127.0.0.1/15672")
-        server.eventually("rabbitmqctl", "authenticate_user", "app", "s3")
+        server.output("sh", "-c", "rabbitmqctl wait --timeout 200 /var/lib/rabbitmq/mnesia/*.pid")
+        server.output("rabbitmqctl", "authenticate_user", "app", "s3")
         self.assertIn("failed to authenticate", server.refusal("rabbitmqctl", "authenticate_user", "guest", "guest"))
         self.assertEqual(server.users("beam.smp"), {999})
         self.assertEqual(server.stop(), 0)
