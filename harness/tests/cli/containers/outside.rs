@@ -49,8 +49,9 @@ fn copy_of(engine: &Engine, service: &str) -> String {
 
 /// Returns all addresses that a container gets for each name.
 fn resolve(engine: &Engine, container: &str, names: &[&str]) -> Vec<String> {
-    let addresses =
-        r#"echo "=$(RES_OPTIONS="timeout:1 attempts:1" getent hosts $name | cut -d" " -f1 | xargs)""#;
+    let lookup = r#"RES_OPTIONS="timeout:1 attempts:1" getent hosts $name"#;
+    // Podman repeats an address if a name is also an alias.
+    let addresses = format!(r#"echo "=$({lookup} | cut -d" " -f1 | sort -u | xargs)""#);
     let script = format!("for name in {}; do {addresses}; done", names.join(" "));
     let answers = engine.docker(&format!("exec {container} sh -c '{script}'"));
     answers.lines().map(|line| line.trim_start_matches('=').to_owned()).collect()
