@@ -119,6 +119,9 @@ impl Adapter for FileTarget {
         let started = self.last_start(&node.name)?;
         self.ask_ready(&started).await?;
         let status = match &started.transport {
+            Transport::Store(protocol) if crate::io::route::installed().is_some() => {
+                probes::with_login_timeout(protocol.status(&started.address)).await?
+            }
             Transport::Store(protocol) => probes::with_timeout(protocol.status(&started.address)).await?,
             Transport::Program(_) => {
                 ReadyProbe::Tcp(started.address.clone()).ask(None, &self.base_dir).await?;

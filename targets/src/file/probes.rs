@@ -16,6 +16,7 @@ use super::template::{Scope, Templates};
 use crate::clients::web::{HttpRequest, HttpResponse, WebConnection, split_url};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(800);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The default timeout for a readiness command. It is long because some commands start a JVM.
 pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// This many consecutive late answers indicate a slow `[primary]` command rather than a starting server.
@@ -354,9 +355,23 @@ pub fn response_variables(status: u16, text: &str) -> Vec<(&'static str, Value)>
 
 /// Awaits `answer` for at most [`RESPONSE_TIMEOUT`].
 pub async fn with_timeout<T, E: ToString>(answer: impl Future<Output = Result<T, E>>) -> Result<T, String> {
-    match timeout(RESPONSE_TIMEOUT, answer).await {
+    within(RESPONSE_TIMEOUT, answer).await
+}
+
+/// Awaits a status that may take a login with a slow hash of the password, at a pooler and at its server.
+pub async fn with_login_timeout<T, E: ToString>(
+    answer: impl Future<Output = Result<T, E>>,
+) -> Result<T, String> {
+    within(LOGIN_TIMEOUT, answer).await
+}
+
+async fn within<T, E: ToString>(
+    limit: Duration,
+    answer: impl Future<Output = Result<T, E>>,
+) -> Result<T, String> {
+    match timeout(limit, answer).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no response within {} ms", RESPONSE_TIMEOUT.as_millis())),
+        Err(_) => Err(format!("no response within {} ms", limit.as_millis())),
     }
 }
 

@@ -4,7 +4,7 @@ use nix::sys::signal::Signal;
 
 use super::engine::Engine;
 use super::stock::{SHORT, with_project};
-use crate::program::{LIMIT, is_ok, send, wait_until};
+use crate::program::{LIMIT, is_ok, wait_until};
 
 /// Starts `service` as `db`. The command `listing` in it shows its data, which `preparation` begins.
 #[track_caller]
@@ -32,7 +32,7 @@ fn assert_nothing_stays(
             .run_until(&format!("{args} -t 300s -r 20"), "out", |event| is_ok(event) && event["f"] != "read");
         wait_until(LIMIT, || inside(&engine, listing).filter(|now| now.contains("stormglass_")))
             .expect("data of the run");
-        send(run.controller(), signal);
+        run.signal(signal);
         run.end_within(4 * LIMIT);
         let is_clean = wait_until(4 * LIMIT, || inside(&engine, listing).filter(|now| *now == before));
         assert!(is_clean.is_some(), "after {signal}: {:?}", inside(&engine, listing));

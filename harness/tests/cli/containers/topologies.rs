@@ -69,6 +69,41 @@ configs:
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
+fn patroni_gets_its_etcd_and_the_login_of_its_configuration() {
+    let project = r#"
+x-member: &member
+  image: patroni
+  command: /etc/patroni.yml
+  configs: [{ source: own, target: /etc/patroni.yml }]
+services:
+  store:
+    image: etcd:3
+    command: etcd --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://store:2379
+  one:
+    <<: *member
+    environment: [PATRONI_NAME=one, PATRONI_RESTAPI_CONNECT_ADDRESS=one:8008, PATRONI_POSTGRESQL_CONNECT_ADDRESS=one:5432]
+  two:
+    <<: *member
+    environment: [PATRONI_NAME=two, PATRONI_RESTAPI_CONNECT_ADDRESS=two:8008, PATRONI_POSTGRESQL_CONNECT_ADDRESS=two:5432]
+configs:
+  own:
+    content: |
+      scope: shop
+      etcd3: { host: "store:2379" }
+      restapi: { listen: "0.0.0.0:8008" }
+      bootstrap: { dcs: { ttl: 120 } }
+      postgresql:
+        listen: 0.0.0.0:5432
+        pg_hba: ["local all all trust", "host all,replication all all md5"]
+        authentication:
+          replication: { username: copier, password: made-up-password-1 }
+          superuser: { username: postgres, password: made-up-password-2 }
+"#;
+    assert_valid("patroni=patroni etcd=etcd:3", project);
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
 fn clients_of_redis_stay_with_their_proxy() {
     let project = r#"
 services:
@@ -124,7 +159,7 @@ services:
     image: mongo:8
     command: --replSet rs0 --port 27018
     healthcheck:
-      test: mongosh --port 27018 --eval "try { rs.initiate() } catch (e) {}; quit(db.isMaster().ismaster ? 0 : 1)"
+      test: mongosh --port 27018 --eval "try { rs.initiate() } catch (e) {}; quit(Number(!db.isMaster().ismaster))"
       interval: 2s
       retries: 60
 "#;
