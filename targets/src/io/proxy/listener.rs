@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
 
 use super::announced::Rewriter;
 use super::connection::MAX_MESSAGE;
@@ -31,7 +32,13 @@ type Resolve = Box<dyn Fn(&str) -> String + Send + Sync>;
 
 pub(super) struct Listeners {
     resolve: Resolve,
-    ports: Mutex<HashMap<(u32, String), u16>>,
+    ports: Mutex<HashMap<(u32, String), Listening>>,
+}
+
+struct Listening {
+    port: u16,
+    /// It ends with the runtime that has opened the port.
+    task: JoinHandle<()>,
 }
 
 impl Listeners {
@@ -61,8 +68,8 @@ fn listen(caller: &Caller, address: &str, announcements: Announcements) -> io::R
     let address = (listeners.resolve)(address);
     let key = (caller.client, address.clone());
     let mut ports = lock(&listeners.ports);
-    if let Some(port) = ports.get(&key) {
-        return Ok(*port);
+    if let Some(open) = ports.get(&key).filter(|open| !open.task.is_finished()) {
+        return Ok(open.port);
     }
     if ports.len() >= MAX_LISTENERS {
         return Err(io::Error::other(format!("the limit is {MAX_LISTENERS} ports")));
@@ -71,8 +78,8 @@ fn listen(caller: &Caller, address: &str, announcements: Announcements) -> io::R
     listener.set_nonblocking(true)?;
     let port = listener.local_addr()?.port();
     let route = Route { caller: caller.clone(), address, announcements };
-    tokio::spawn(route.serve(TcpListener::from_std(listener)?));
-    ports.insert(key, port);
+    let task = tokio::spawn(route.serve(TcpListener::from_std(listener)?));
+    ports.insert(key, Listening { port, task });
     Ok(port)
 }
 
@@ -144,6 +151,23 @@ impl Route {
         tokio::select! {
             Err(error) = requests => Err(error),
             ended = replies => ended,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_port_is_opened_again_after_its_runtime_has_ended() {
+        let caller =
+            Caller { proxy: Arc::new(Proxy::new(Vec::new()).with_listeners(str::to_owned)), client: 0 };
+        for _ in 0..2 {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            let _entered = runtime.enter();
+            let port = listen(&caller, "127.0.0.1:1", Announcements::Opaque).unwrap();
+            std::net::TcpStream::connect((HOST, port)).unwrap();
         }
     }
 }
