@@ -86,7 +86,8 @@ fn mongodb_keeps_only_its_own_databases() {
 #[ignore = "slow: run by ci/nightly"]
 fn rabbitmq_keeps_only_its_own_queues() {
     let commands = [
-        r#"sh -c 'rabbitmqctl -q list_queues && rabbitmqctl add_vhost foreign'"#,
+        // As root, the tool would create a cookie that the server cannot read.
+        r#"sh -c 'test -e /var/lib/rabbitmq/.erlang.cookie && rabbitmqctl add_vhost foreign'"#,
         r#"sh -c 'rabbitmqctl -q list_vhosts --no-table-headers | grep foreign && rabbitmqctl -q list_queues name'"#,
     ];
     assert_nothing_stays("rabbitmq", "rabbitmq=rabbitmq:3", "{ image: 'rabbitmq:3' }", commands, &[""]);
