@@ -6,7 +6,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 
 use super::engine::Engine;
-use crate::program::{is_installed, wait_until};
+use crate::program::{Running, wait_until};
 
 const TARGET: &str = r#"
 name = "store"
@@ -69,8 +69,8 @@ fn syncfs_keeps_the_data_if_it_is_called_on_the_volume() {
 fn a_power_failure_keeps_what_ext4_and_xfs_both_keep() {
     let Some(engine) = start_engine() else { return };
     write_project(&engine, "/sequences.py");
-    let args = "target.toml -f disk:lose-unsynced --fault-interval 2s -r 1 -t 1500s";
-    let run = engine.run_until(args, "runs", |event| is_installed(event, "disk"));
+    let args = "run target.toml -f disk:lose-unsynced --fault-interval 2s -r 1 -t 1500s";
+    let run = Running::start(engine.stormglass(args));
     let log = engine.dir.path().join("runs/latest/nodes/store-1/server.log");
     let read = || fs::read_to_string(&log).unwrap_or_default();
     let has_ended = wait_until(TABLE_LIMIT, || read().contains("the table has ended").then_some(()));

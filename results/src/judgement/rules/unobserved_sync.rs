@@ -88,10 +88,10 @@ mod tests {
     /// Returns the verdict on a read at this position. The first read precedes the power failure, and the second
     /// follows it.
     fn verdict(of_node: &Json, anomaly: &str, read: usize) -> Verdict {
-        let operation = |kind| json!({"process": 0, "type": kind, "f": "read", "value": null});
-        let failure = json!({"process": "nemesis", "type": "info", "f": "disk", "outcome": "installed",
+        let operation = |kind| json!({"time": 0, "process": 0, "type": kind, "f": "read", "value": null});
+        let failure = json!({"time": 0, "process": "nemesis", "type": "info", "f": "disk", "outcome": "installed",
                              "value": {"id": 0, "action": "install"}, "evidence": {"nodes": [of_node]}});
-        let load = json!({"process": "nemesis", "type": "info", "f": "phase", "value": {"phase": "load"}});
+        let load = json!({"time": 0, "process": "nemesis", "type": "info", "f": "phase", "value": {"phase": "load"}});
         let events =
             [operation("invoke"), operation("ok"), failure, operation("invoke"), operation("ok"), load];
         let history = crate::testing::history(&events.map(|event| format!("{event}\n")).concat());

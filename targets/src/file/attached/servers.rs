@@ -273,6 +273,10 @@ impl AttachedTarget {
         }
         let service = self.service_of(node);
         let named = self.named.iter().find(|named| service.is_some_and(|service| named.is(service)));
+        if found.server.is_none() && named.is_some_and(|named| named.container.is_some()) {
+            // The agent sees only the programs of that container, which can be the Sentinel beside the server.
+            found.server = Some(product.port).filter(listens);
+        }
         let Some(port) = named.and_then(|named| named.port) else { return found };
         let open = Some(port).filter(|port| listens(port) || activity.commands.is_empty());
         match found {
