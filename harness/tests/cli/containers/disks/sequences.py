@@ -50,8 +50,9 @@ def advance(table, number, tries, acted_in):
     print("the table has ended", flush=True)
 
 
-advance(
-    [line.split(maxsplit=2) for line in script("list").splitlines()],
-    **(json.loads(PROGRESS.read_text()) if PROGRESS.exists() else {"number": 0, "tries": 0, "acted_in": None}),
-)
-os.execv(sys.executable, [sys.executable, "/store.py", ""])
+if PROGRESS.exists():
+    advance([line.split(maxsplit=2) for line in script("list").splitlines()], **json.loads(PROGRESS.read_text()))
+    os.execv(sys.executable, [sys.executable, "/store.py", ""])
+# A power failure is skipped until the container has written during the load.
+save(number=0, tries=0, acted_in=None)
+os.execv(sys.executable, [sys.executable, "/store.py", "write"])

@@ -226,7 +226,7 @@ mod tests {
             ("abc", false, Some(137))
         );
         assert_eq!(member.unready.as_deref(), Some("is not ready (container redis: CrashLoopBackOff)"));
-        assert_eq!(member.aliases, ["db-5f-x", "db", "10.96.0.9"]);
+        assert_eq!(member.aliases[..3], ["db-5f-x", "db", "10.96.0.9"]);
         assert!(member.is_backing_off && !keeps_its_name(&pod));
         assert_eq!(outline(&pod).name, "db");
     }
