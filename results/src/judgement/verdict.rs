@@ -138,6 +138,16 @@ impl RunResults {
         }
     }
 
+    /// Returns the result in a word or two. The verdict alone is about consistency, and would read as a pass for a
+    /// system that did not recover.
+    #[doc(hidden)]
+    pub fn outcome(&self) -> &'static str {
+        match self.exit_code {
+            exit_code::NOT_RECOVERED => "not recovered",
+            _ => self.verdict.as_str(),
+        }
+    }
+
     /// Returns whether the system had worked, and was still unavailable at the end.
     pub(crate) fn stayed_down(&self) -> bool {
         self.recovery.recovered == Some(false) && has_worked(&self.checkers)

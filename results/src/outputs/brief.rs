@@ -90,10 +90,7 @@ impl Explanation {
     fn text(&self, results: &RunResults, room: Room, width: usize) -> String {
         let wrap = |label: &str, text: &str| wrapped(label, text, width);
         let prose = |label: &str, text: &str| wrap(label, &room.cut(text));
-        let outcome = match results.exit_code {
-            crate::record::exit_code::NOT_RECOVERED => "not recovered",
-            _ => results.verdict.as_str(),
-        };
+        let outcome = results.outcome();
         let test = format!("{}: {outcome}, exit code {}", room.cut(&results.title()), results.exit_code);
         let sentences = [&self.sentence]
             .into_iter()

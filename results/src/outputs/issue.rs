@@ -101,7 +101,7 @@ impl Account {
 fn facts(results: &RunResults) -> Vec<String> {
     let context = Context::of_results(results);
     let mut facts =
-        vec![format!("Test: {} ({}, exit code {})", results.title(), results.verdict, results.exit_code)];
+        vec![format!("Test: {} ({}, exit code {})", results.title(), results.outcome(), results.exit_code)];
     facts.extend(crate::account::promise::line(results));
     let versions = results.plan().versions.into_iter().take(10);
     facts.extend(versions.map(|(name, version)| format!("Version of {name}: {version}")));

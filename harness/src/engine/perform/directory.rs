@@ -260,7 +260,7 @@ fn handle_write_error(dir: &RunDir, results: RunResults, error: &AnyError) -> Re
         format!("the results are lost: {error}")
     };
     if results.exit_code != Exit::Invalid.code() {
-        return Err(format!("{failure}\nthe verdict was {}: {}", results.verdict, results.reason).into());
+        return Err(format!("{failure}\nthe verdict was {}: {}", results.outcome(), results.reason).into());
     }
     output::err(format_args!("error: {failure}"));
     let RunResults { reason, checkers, coverage, recovery, .. } =

@@ -127,6 +127,18 @@ fn failed_recovery_names_the_fault_and_the_server() {
 }
 
 #[test]
+fn no_output_calls_a_run_valid_that_did_not_recover() {
+    let history = history(&writes(30, 0, 0));
+    let results = results(&history, CheckResult::valid("a"), false, &RunError::None);
+    let it = Explanation::of(&results, &history);
+    for text in [it.markdown(&results), it.brief(&results, BriefFormat::Text(80))] {
+        assert!(text.contains("not recovered, exit code 3"), "{text}");
+    }
+    let page = crate::report::render(&crate::report::ReportInput::of_history(&results, &history));
+    assert!(page.contains("<title>not recovered"));
+}
+
+#[test]
 fn failed_recovery_names_the_fault_that_began_when_the_service_ended() {
     let faults = r#"
 {"time":31000000,"process":"nemesis","type":"info","f":"pause","value":{"id":1,"action":"install","nodes":["n1"],"began":1000000},"outcome":"installed"}

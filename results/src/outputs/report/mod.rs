@@ -73,7 +73,7 @@ fn page<'o>(
     data["run_name"] = run_name.into();
     let explained = |part: &str| data["explanation"][part].as_str().unwrap_or_default();
     Page {
-        title: &format!("{} · {} · {}", results.verdict, explained("title"), results.title()),
+        title: &format!("{} · {} · {}", results.outcome(), explained("title"), results.title()),
         summary: explained("sentence"),
         data: &script_json(&data),
         module: "main.js",
