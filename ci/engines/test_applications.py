@@ -3,6 +3,7 @@
 import sys
 
 import test_pod_faults
+import test_pod_findings
 import test_pod_links
 import test_pod_nodes
 import test_pod_safety
@@ -68,7 +69,7 @@ def main() -> int:
     load_agent_image(PROGRAM)
     load_stand_ins("etcd=localhost/etcd:test", "redis=localhost/redis:test")
     of_faults = (test_pod_faults, test_pod_links, test_pod_nodes, test_pod_sidecars)
-    of_pods = (test_pod_safety, test_pod_servers, test_pod_shapes)
+    of_pods = (test_pod_findings, test_pod_safety, test_pod_servers, test_pod_shapes)
     modules = (globals(), *map(vars, of_faults), *map(vars, of_pods))
     named = [item for module in modules for name, item in module.items() if name.startswith("test_")]
     # The imported modules have such names too.

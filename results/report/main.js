@@ -11,6 +11,7 @@ import {pictureSection} from "./picture/section.js";
 import {availabilitySection} from "./sections/availability.js";
 import {coverageSection} from "./sections/coverage.js";
 import {crashesSection} from "./sections/crashes.js";
+import {deploymentSection} from "./sections/deployment.js";
 import {errorsSection} from "./sections/errors.js";
 import {filesSection} from "./sections/files.js";
 import {navigationBar} from "./sections/navigation.js";
@@ -31,6 +32,7 @@ async function main() {
     diagram && hasCause ? diagram.section : null,
     violationsSection(data),
     warningsSection(data),
+    deploymentSection(data),
     rerunSection(data),
     timelineSection(data),
     diagram && !hasCause ? diagram.section : null,

@@ -36,6 +36,9 @@ pub use crate::record::check_results::{ENDED_AT_PROOF, OUT_OF_TIME};
 pub use crate::record::crash_cause::{
     Circumstances, CrashCause, Endings, ExitEvent, Exposure, ProtocolMistake,
 };
+pub use crate::record::deployment::{
+    Container, ContainerOrigin, Deployment, ReportedServer, SETTINGS, STEP_LOG_PREFIX, Volume,
+};
 pub use crate::record::early_end::{CAUSE, EarlyEnd, WithCause};
 pub use crate::record::failure_events::{BrokenInvariantEvent, FailedUpgradeEvent, SeveralPrimariesEvent};
 pub use crate::record::fault_classes::Effect as FaultEffect;

@@ -15,7 +15,9 @@ pub mod attached {
     pub use crate::adapter::attachment::{
         Activity, Attachment, DeploymentSecrets, Inside, Invocation, ServiceOutline, Starting, Unready,
     };
+    pub use crate::clients::web::HttpRequest;
     pub use crate::file::ComposeFields;
+    pub use crate::file::attached::SampleRequests;
     pub use crate::file::attached::{
         Attached, Deployment, NamedService, SuggestedRun, attach, suggested_runs, target_for,
     };

@@ -22,6 +22,11 @@ pub fn git() -> Json {
     std::env::current_dir().ok().and_then(|here| checkout(&here)).unwrap_or_default()
 }
 
+/// Returns the commit of the checkout that has this file or directory.
+pub(crate) fn commit_at(path: &Path) -> Option<String> {
+    Some(checkout(&path.canonicalize().ok()?)?["commit"].as_str()?.to_owned())
+}
+
 fn checkout(here: &Path) -> Option<Json> {
     let root = here.ancestors().find(|dir| dir.join(".git").exists())?;
     // In a worktree or submodule, `.git` is a file that names the directory.

@@ -1,6 +1,7 @@
 //! `stormglass confirm`: says how sure it is that a fix has removed a failure.
 
 use std::cell::Cell;
+use std::io::IsTerminal;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::SystemTime;
@@ -21,7 +22,11 @@ use crate::drivers::failure_search::shrink::case::{CASE, ORIGINAL};
 use crate::drivers::failure_search::shrink::origin::Origin;
 use crate::drivers::suite::Suite;
 use crate::drivers::suite::file::Case;
+use crate::drivers::suite::home;
 use crate::drivers::suite::rate::Rate;
+use crate::drivers::suite::shrunk::RUN;
+use crate::engine::flags::RunArgs;
+use crate::engine::flags::defaults::compose_files;
 use crate::engine::lookup::is_file_name;
 
 /// Runs that prove nothing end the command once they are this many more than the clean ones.
@@ -64,7 +69,11 @@ pub fn confirm(args: &ConfirmArgs) -> Exit {
             return print_error(Exit::BadInput, &message);
         }
         Ok(cases) => cases,
-        Err(error) => return print_error(Exit::BadInput, &error),
+        Err(error) => {
+            let reason =
+                home::missing_project(&file.with_file_name(RUN)).unwrap_or_else(|| error.to_string());
+            return print_error(Exit::BadInput, &reason);
+        }
     };
     let origin = Origin::of(&file);
     if let Err(error) = cases.iter().try_for_each(|(case, ..)| origin.check_target(case)) {
@@ -125,8 +134,6 @@ fn confirm_case(
 ) -> Result<ControlFlow<Exit, Answer>, (Exit, String)> {
     let bad = |error| (Exit::BadInput, error);
     let mut base = Scenario::parse(&case.run).map_err(bad)?;
-    // Only a hunt can ask the user, and a file cannot consent to this many runs.
-    base.args.containers.yes = false;
     if let Some(option) = base.args.opt.iter().find(|option| option.ends_with("=***")) {
         return Err(bad(format!(
             "the case has `--opt {option}`; replace the stars in its file by the secret"
@@ -136,7 +143,11 @@ fn confirm_case(
     if args.without_bugs {
         base.args.bug.clear();
     }
-    let jobs = base.jobs(args.jobs).map_err(bad)?;
+    let is_shared = base.args.containers.is_shared();
+    let jobs = Scenario { args: consented(&base.args) }.jobs(args.jobs).map_err(bad)?;
+    if is_shared {
+        ask_consent(&mut base)?;
+    }
     // With enough time, shrinking reaches a simulated case that hardly any other seed fails, or even tests.
     let can_defer = provers.has_original && !case.name.ends_with(ORIGINAL) && base.repeats_exactly();
     let for_proof = rate.clean_runs_for(1.0 - args.confidence / 100.0);
@@ -151,6 +162,12 @@ fn confirm_case(
         let path = std::path::absolute(&base.args.target).unwrap_or_else(|_| (&base.args.target).into());
         output::note(&format!("stormglass: the target is {}", visible(&path.display().to_string())));
     }
+    for path in compose_files(&base.args).iter().filter(|_| !is_shared) {
+        let path = path.canonicalize().unwrap_or_else(|_| path.clone());
+        output::note(&format!("stormglass: the project is {}", visible(&path.display().to_string())));
+    }
+    // Containers with other users get no further fault after a run that leaves a doubt.
+    let max_inconclusive = |clean: u32| if is_shared { 1 } else { clean + MAX_INCONCLUSIVE };
     let mut seeds = listed.chain((1..).filter(|seed| !base.repeats_exactly() || !case.seeds.contains(seed)));
     let wanted = match (&case.expected, failure) {
         (Expectation::Invalid(names), None) => names.clone(),
@@ -192,7 +209,7 @@ fn confirm_case(
         if !is_clean {
             last = Some((scenario, sample));
         }
-        let is_over = has_failed || clean >= needed_with_listed || inconclusive >= clean + MAX_INCONCLUSIVE;
+        let is_over = has_failed || clean >= needed_with_listed || inconclusive >= max_inconclusive(clean);
         if is_over || interrupt.is_raised() {
             decided.raise();
             return ControlFlow::Break(());
@@ -264,6 +281,27 @@ fn confirm_case(
         }
         _ => Ok(ControlFlow::Break(Exit::Interrupted)),
     }
+}
+
+fn consented(args: &RunArgs) -> RunArgs {
+    let mut args = args.clone();
+    args.containers.yes = true;
+    args
+}
+
+/// Asks before the runs on containers that have other users. A file cannot consent for the person who runs it.
+fn ask_consent(scenario: &mut Scenario) -> Result<(), (Exit, String)> {
+    if !std::io::stdin().is_terminal() {
+        let reason = "this case injects faults into containers that have other users, and no terminal can confirm \
+                      that; run it in a terminal, or repeat it on a private copy, with --compose";
+        return Err((Exit::BadInput, reason.to_owned()));
+    }
+    scenario.args.containers.yes = false;
+    scenario.args.containers.dry_run = false;
+    let plan = scenario.plan().map_err(|error| (Exit::BadInput, error.to_string()))?;
+    plan.ask_consent(&scenario.args)?;
+    scenario.args = consented(&scenario.args);
+    Ok(())
 }
 
 /// Stores a run under `out`, and returns the path of its report.

@@ -129,6 +129,7 @@ pub(crate) struct Plan {
     pub(crate) client: Option<Vec<String>>,
     /// The arguments that can be paths of input files.
     pub(crate) inputs: Vec<String>,
+    pub(crate) home: Option<super::inputs::Home>,
     faults_arg: Option<String>,
     pub(crate) fault_definitions: faults::FaultDefinitions,
     pub(crate) fault_timing: faults::FaultTiming,
@@ -329,6 +330,7 @@ impl Plan {
             connect_timeout,
             keeping: Keeping::new(args.fresh),
             inputs: super::inputs::named_by(args),
+            home: super::inputs::Home::of(args),
             faults_arg: args.faults.clone(),
             fault_timing: fault_plan.timing,
             takes_turns: capabilities.is_shared()

@@ -40,13 +40,13 @@ impl Script {
         self.ok(at, process, node, "read", json!([key, null]), json!([key, value]))
     }
 
-    fn mark(mut self, at: u64, f: &str, value: Json) -> Self {
+    pub(crate) fn mark(mut self, at: u64, f: &str, value: Json) -> Self {
         let outcome = if value["action"] == "heal" { "healed" } else { "installed" };
         self.0.push(json!({"time": at * MS, "process": "nemesis", "type": "info", "f": f, "value": value, "outcome": outcome}));
         self
     }
 
-    fn fault(self, from: u64, to: u64, class: &str, node: &str) -> Self {
+    pub(crate) fn fault(self, from: u64, to: u64, class: &str, node: &str) -> Self {
         let value = |action| json!({"action": action, "id": from, "kind": "one", "nodes": [node]});
         self.mark(from, class, value("install")).mark(to, class, value("heal"))
     }
@@ -57,7 +57,7 @@ impl Script {
     }
 
     /// Returns the stored explanation, after comparing it with what the command prints.
-    fn explained(self, flags: &str) -> Json {
+    pub(crate) fn explained(self, flags: &str) -> Json {
         let dir = TestDir::new();
         let (file, out) = (dir.file("events.jsonl", &self.lines()), dir.out().display().to_string());
         let check = ["check", &file, "--json", "--out", &out].into_iter().chain(flags.split(' '));
@@ -170,7 +170,7 @@ fn lost_element_names_only_the_faults_before_it_was_first_missed() {
         .fault(8000, 8900, "partition", "n3")
         .ok(9000, 2, "n3", "read", Json::Null, json!([]))
         .explained("--checker set-full");
-    assert_eq!(it["title"], "Lost set element 0, after a pause of n2, and 1 other fault");
+    assert_eq!(it["title"], "Lost set element 0, after a kill of n1");
     assert_eq!(
         it["sentence"],
         "Element 0 was acknowledged to client 1 by n1 at 0.110 s and is missing from the final read on n3 \

@@ -8,7 +8,7 @@
 //! | `check`, `check_limits` | checking history files |
 //! | `check_options` | options of `check`, initial states, and what `check` stores |
 //! | `evidence` | the tables and pictures of violations |
-//! | `explain` | the explanation of a result, and the command that prints it |
+//! | `explain`, `blame` | the explanation of a result, and the command that prints it; the fault that it names |
 //! | `files` | file encodings and size limits |
 //! | `listings` | `list`, `doctor` and the help |
 //! | `suite` | scenarios shared by all backends |
@@ -59,6 +59,7 @@
 mod answers;
 mod arguments;
 mod availability;
+mod blame;
 mod campaigns;
 mod check;
 mod check_limits;

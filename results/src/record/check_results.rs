@@ -25,6 +25,8 @@ pub(crate) const PROGRESS: &str = "progress";
 pub(crate) const CONFLICTS: &str = "conflicts";
 /// The detail of that check with the most frequent error of a failed run without faults.
 pub(crate) const MAIN_ERROR: &str = "main_error";
+/// The key in a result's details with the count and the times of each anomaly.
+pub(crate) const TALLIES: &str = "violations";
 /// The detail in which a check of the engine returns its failures.
 pub(crate) const FAILURES: &str = "run_failures";
 

@@ -7,6 +7,7 @@
 //! | `nemesis` | faults, phases and crashes, read from the history |
 //! | `crash_cause`, `early_end`, `start_failure` | why a server or a run ended |
 //! | `failure_events`, `final_wait`, `late_steps`, `longer_wait`, `old_data`, `stalls` | further events of the history |
+//! | `deployment` | the images, commands, volumes and settings of containers |
 //! | `server_events` | the silences, restarts and changes of role of servers that have other users |
 //! | `server_reports` | the errors in the logs of the servers, and their failed assertions |
 //! | `messages` | `messages.jsonl` |
@@ -23,6 +24,7 @@ pub(crate) mod context;
 pub(crate) mod control;
 pub(crate) mod coverage;
 pub(crate) mod crash_cause;
+pub(crate) mod deployment;
 pub(crate) mod early_end;
 pub(crate) mod evidence;
 pub mod exit_code;

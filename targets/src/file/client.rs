@@ -345,6 +345,14 @@ impl ClientDefinition {
         })
     }
 
+    /// Returns the requests, if the protocol is HTTP.
+    pub(super) fn http_rules(&self) -> Option<&Rules> {
+        match &self.protocol {
+            ProtocolDefinition::Http(rules) => Some(rules),
+            _ => None,
+        }
+    }
+
     /// Checks every template except the address for one node.
     pub fn check(&self, templates: &Arc<Templates>, scope: &Scope) -> Result<(), FileError> {
         self.transport(templates, scope)?;

@@ -121,6 +121,22 @@ impl Rules {
         }
     }
 
+    /// Returns a request that stores `value`, and one that shows it.
+    pub fn write_and_read(
+        &self,
+        value: &Value,
+        templates: &Templates,
+        scope: &Scope,
+    ) -> Option<[HttpRequest; 2]> {
+        let key = "r0";
+        let pairs = [
+            [Request::Add { element: value }, Request::Elements],
+            [Request::Write { key, value }, Request::Read { key }],
+        ];
+        let render = |request| self.rule(request)?.ask(request, templates, scope).ok();
+        pairs.into_iter().find_map(|[write, read]| Some([render(write)?, render(read)?]))
+    }
+
     /// Renders each request with sample values to find template errors early.
     pub fn check(&self, templates: &Templates, scope: &Scope) -> Result<(), FileError> {
         let (one, two) = (Value::Int(1), Value::Int(2));

@@ -153,6 +153,8 @@ pub enum MemberTask {
     Activity,
     /// Returns the variables and the commands with which it runs.
     Invocation,
+    /// Returns a `Deployment` with its container alone. The command in it can have secrets.
+    Describe,
     /// Waits until the platform calls it ready, and otherwise answers [`Answer::Nothing`] with the problem. The
     /// platform's own delays extend a limit above zero.
     AwaitReady { within_ms: u64 },

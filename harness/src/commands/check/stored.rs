@@ -44,7 +44,8 @@ fn may_replace(stored: &RunResults, new: &RunResults) -> bool {
 
 /// Prints a note that the stored results are unchanged, and how to store the new ones.
 pub(super) fn note_unchanged(stored: Option<&RunResults>) {
-    let verdict = stored.map(|stored| format!(" (its verdict is `{}`)", stored.outcome())).unwrap_or_default();
+    let verdict =
+        stored.map(|stored| format!(" (its verdict is `{}`)", stored.outcome())).unwrap_or_default();
     output::err(format_args!(
         "note: the stored run is unchanged{verdict}; --save or --out DIR stores this result"
     ));

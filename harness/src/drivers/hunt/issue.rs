@@ -6,7 +6,8 @@ use std::path::Path;
 use checkers::History;
 use results::headline::{anomaly, quoted};
 use results::internal::{
-    Failure, FailureKind, Finding, escaped, fenced, moment, power_failures, promise, reported_anomalies,
+    Deployment, Failure, FailureKind, Finding, escaped, fenced, moment, power_failures, promise,
+    reported_anomalies,
 };
 use results::nemesis::events::{CommandEvent, FromValue, ProofEvent, ServerEvent, phase};
 use results::nemesis::{NemesisLog, Outcome};
@@ -15,11 +16,12 @@ use results::store::file::NODES;
 use results::store::write_atomic;
 use results::text::visible_lines;
 
-use super::Hunter;
+use super::{Hunter, plain_steps};
 use crate::drivers::failure_search::shrink::case::CaseRun;
-use crate::drivers::suite::shrunk::RUN;
+use crate::drivers::suite::home::started_in;
+use crate::drivers::suite::shrunk::{RUN, SCHEDULE};
 use crate::engine::flags::shell::shell_words;
-use crate::engine::inputs::Index;
+use crate::engine::inputs::{Home, Index};
 use crate::faults::runner::KEPT_DATA;
 
 /// The anomalies that only the final reads can prove, so that healing has not undone them.
@@ -27,6 +29,9 @@ const LASTING: [&str; 3] = ["lost", "lost-write", "diverged"];
 /// An unshrunk run can have hundreds of steps. The last ones are closest to the failure.
 const MAX_STEPS: usize = 30;
 const MAX_WARNINGS: usize = 20;
+const SHARED_OPENING: &str = "**These commands inject the faults into the running containers again, and that can \
+    destroy other applications' data.** Each lists the containers, and asks first. Run this in a terminal, in the \
+    folder of this file.";
 /// Stands for a step in the name of the data that the whole run has left.
 pub(super) const LAST: &str = "last";
 
@@ -79,7 +84,7 @@ pub(super) fn aftermath(failure: &Failure, results: &RunResults, history: &Histo
 
 impl Issue<'_> {
     pub(super) fn write(&self, folder: &Path) -> Result<(), Box<dyn std::error::Error>> {
-        let CaseRun { account, history, results, .. } = self.case_run;
+        let CaseRun { account, history, results, overview, .. } = self.case_run;
         let log = NemesisLog::of(history);
         let unknown =
             "Not known: the run ended when the violation was proven. Add --keep-going to see what follows.";
@@ -87,11 +92,13 @@ impl Issue<'_> {
         let sections = [
             ("What was promised", Some(self.promise())),
             ("What happened", Some(account.markdown())),
+            ("The deployment", overview.deployment_markdown()),
             ("Steps", Some(self.steps())),
             ("What the power failures lost", power_failures(&folder.join(RUN), history, until)),
             ("The damaged files", kept_data(&folder.join(RUN))),
             ("Does the damage last?", Some(escaped(self.aftermath.as_deref().unwrap_or(unknown)))),
             ("How to repeat it", Some(self.repetition(folder))),
+            ("Without Stormglass", plain_steps::write(self.hunter, self.case_run, &log, folder)?),
         ];
         let mut blocks = vec![format!("# {}", escaped(&account.statement)), self.versions(&log)];
         blocks.extend(server_command(&log));
@@ -104,8 +111,12 @@ impl Issue<'_> {
 
     fn versions(&self, log: &NemesisLog) -> String {
         let servers = log.marks_of::<ServerEvent>().filter_map(|mark| ServerEvent::from_value(&mark.value));
-        let versions: BTreeSet<String> =
+        let mut versions: BTreeSet<String> =
             servers.filter_map(|it| Some(format!("{} {}", it.product?, it.version?))).collect();
+        if versions.is_empty() {
+            let containers = Deployment::of(log).into_iter().flat_map(|deployment| deployment.containers);
+            versions.extend(containers.map(|container| container.image));
+        }
         let version = match Vec::from_iter(versions).join(", ") {
             _ if self.hunter.base.repeats_exactly() => "in a simulation".to_owned(),
             versions if versions.is_empty() => "version unknown".to_owned(),
@@ -164,21 +175,34 @@ impl Issue<'_> {
     fn repetition(&self, folder: &Path) -> String {
         let inputs = Index::read(&folder.join(RUN));
         let mut words = vec!["stormglass".to_owned(), "run".to_owned()];
-        words.extend(inputs.with_copies(Path::new(RUN), self.case_run.arguments.clone()));
+        let arguments = self.case_run.arguments.clone();
+        words.extend(match &inputs.home {
+            Some(home) => with_own_schedule(started_in(&home.directory, arguments)),
+            None => inputs.with_copies(Path::new(RUN), arguments),
+        });
         let command = shell_words(&words);
         let case = match self.shrunk {
             Some(shrunk) => format!("The shrunk case has {shrunk}."),
             None => "The case is not shrunk.".to_owned(),
         };
+        let opening = match &inputs.home {
+            Some(home) if home.project.is_empty() => SHARED_OPENING,
+            Some(_) => {
+                "Run this in the folder of this file. It tests a private copy of your project as it is then."
+            }
+            None => "Install the system and Stormglass, and run this in the folder.",
+        };
         let mut text = format!(
-            "Install the system and Stormglass, and run this in the folder. It says `not fixed` until the failure is gone.\n\n\
+            "{opening} It says `not fixed` until the failure is gone.\n\n\
              {}\n{} This makes one run of it, also in the folder:\n\n{}\n\
              `run/report.html` shows the case, and `run/nodes/` has the logs; read them before you pass this on.",
             fenced("sh", "stormglass confirm ."),
             escaped(&case),
             fenced("sh", &visible_lines(&command)),
         );
-        if !inputs.named.is_empty() {
+        if let Some(home) = &inputs.home {
+            text += &elsewhere(home);
+        } else if !inputs.named.is_empty() {
             text += " `run/inputs/` has copies of the target's files, which both commands use in the folder. To test a \
                 fix in the originals, run `stormglass confirm FOLDER` where the hunt ran.";
         }
@@ -190,6 +214,29 @@ impl Issue<'_> {
         }
         text
     }
+}
+
+/// The schedule is the folder's, even if the hunt's directory has a file of that name.
+fn with_own_schedule(mut words: Vec<String>) -> Vec<String> {
+    let at = words.iter().position(|word| word == "--schedule");
+    if let Some(path) = at.and_then(|at| words.get_mut(at + 1)) {
+        SCHEDULE.clone_into(path);
+    }
+    words
+}
+
+/// Says what a finding on containers needs on another machine.
+fn elsewhere(home: &Home) -> String {
+    if home.project.is_empty() {
+        return "\n\nOn another machine, deploy the same system, and put its selector into the case and that command."
+            .to_owned();
+    }
+    format!(
+        "\n\nThe folder has no copy of the project or of its `.env`, because they can hold secrets. The hunt ran in {}. \
+         On another machine, get the project and its images, change to the same directory of that checkout, and give \
+         `stormglass confirm` the path of this folder.",
+        escaped(&home.directory.display().to_string())
+    )
 }
 
 /// Says where the copies of the data directory are.

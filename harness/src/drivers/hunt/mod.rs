@@ -15,6 +15,7 @@
 //! | `second_look` | follows up a failure that rests on a wait |
 //! | `findings` | joins failures by fingerprint |
 //! | `folder`, `issue` | the files of a finding, and its `ISSUE.md` |
+//! | `plain_steps` | the commands of Docker and kubectl that repeat a finding without Stormglass |
 //! | `store`, `merge` | the directory and reports of a hunt; those of several shards |
 //! | `file` | a hunt in a suite file, and known findings |
 //! | `display`, `summary` | the progress, and the end |
@@ -34,6 +35,7 @@ mod machine;
 mod measure;
 mod menu;
 pub(crate) mod merge;
+mod plain_steps;
 mod points;
 mod roles;
 mod search;

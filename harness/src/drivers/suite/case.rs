@@ -11,9 +11,8 @@ use workloads::internal::{Field, FileError, Location, Parsed};
 
 use super::limits::{MAX_RUNS, within};
 use super::paths::Beside;
-use super::shrunk;
+use super::{home, shrunk};
 use crate::engine::flags::{RunArgs, rerun};
-use crate::engine::inputs;
 use crate::engine::lookup::PlanError;
 use crate::engine::plan::Plan;
 use crate::engine::run::rate::Rate;
@@ -108,7 +107,7 @@ impl Source<'_> {
     pub(super) fn with_paths(&self, words: Vec<String>) -> Vec<String> {
         let words = Beside::suite(self.file).words(words);
         match self.text.starts_with(shrunk::HEADER) {
-            true => inputs::with_copies(&self.file.with_file_name(shrunk::RUN), words),
+            true => home::with_paths(&self.file.with_file_name(shrunk::RUN), words),
             false => words,
         }
     }

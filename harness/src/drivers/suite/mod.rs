@@ -5,6 +5,7 @@
 //! | [`mod@file`], [`matrix`], `case` | parse and validate suite files |
 //! | `paths`, `known` | the rule for paths and the `[[known]]` tables, which hunts share |
 //! | `rate`, `shrunk` | how often a shrunk case fails, and the names of its schedules |
+//! | `home` | where such a case finds its Compose project |
 //! | `limits` | size limits |
 //! | `plan`, `fingerprint` | the plan that all shards share |
 //! | [`order`], `queue` | ordering, sharding and the time budget |
@@ -21,6 +22,7 @@ mod child;
 pub mod file;
 pub(crate) mod fingerprint;
 pub(crate) mod folder;
+pub(crate) mod home;
 pub(crate) mod job_summary;
 pub(crate) mod junit;
 pub(crate) mod known;

@@ -22,6 +22,10 @@ impl<'a> Beside<'a> {
         Beside { dir: file.parent().unwrap_or(Path::new("")), has_moved: false }
     }
 
+    pub(super) fn directory(dir: &'a Path) -> Self {
+        Beside { dir, has_moved: false }
+    }
+
     /// Returns the path of the file beside the suite, if there is one and it has another path than `name`.
     fn find(&mut self, name: &Path) -> Option<PathBuf> {
         let path = self.dir.join(name.strip_prefix(".").unwrap_or(name));

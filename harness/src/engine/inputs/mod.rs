@@ -13,6 +13,7 @@ use targets::adapter::secrets::Referred;
 use targets::internal::spellings;
 
 use super::flags::RunArgs;
+use super::flags::defaults::{backend_kind, compose_files};
 use super::flags::shell::shell_words;
 use super::secrets::mask_urls;
 use super::workload_file::split_reference;
@@ -43,6 +44,30 @@ pub(crate) struct Index {
     /// Where the files of secret options were.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     secret_files: Vec<SecretFile>,
+    /// Only a run on containers or pods has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) home: Option<Home>,
+}
+
+/// Where a run on containers or pods was started. A deployment has secrets and needs the files around it, so it gets
+/// no copy.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Home {
+    /// The working directory.
+    pub(crate) directory: PathBuf,
+    /// The files or the directory of the Compose project, relative to it.
+    pub(crate) project: Vec<PathBuf>,
+}
+
+impl Home {
+    pub(crate) fn of(args: &RunArgs) -> Option<Self> {
+        if !backend_kind(args).capabilities().is_attached() {
+            return None;
+        }
+        let project = if args.containers.is_shared() { Vec::new() } else { compose_files(args) };
+        Some(Home { directory: std::env::current_dir().ok()?, project })
+    }
 }
 
 /// Returns the words among the arguments that can be paths of input files.
@@ -77,16 +102,17 @@ pub(crate) fn keep(
     named: &[String],
     secrets: &[String],
     referred: &[Referred],
+    home: Option<Home>,
 ) -> io::Result<()> {
     let cwd = std::env::current_dir()?;
     let files = reached_from(&cwd, named);
     let holds_all = |dir: &&Path| files.iter().all(|file| file.starts_with(dir));
     let root = files.first().and_then(|file| file.ancestors().skip(1).find(holds_all)).unwrap_or(&cwd);
     let secret_files = Vec::from_iter(referred.iter().filter_map(|referred| SecretFile::of(referred, &cwd)));
-    if files.is_empty() && secret_files.is_empty() {
+    if files.is_empty() && secret_files.is_empty() && home.is_none() {
         return Ok(());
     }
-    let mut index = Index { secret_files, ..Index::default() };
+    let mut index = Index { secret_files, home, ..Index::default() };
     for (number, file) in files.iter().enumerate() {
         let below = file.strip_prefix(root).unwrap_or(file);
         if let Some(reason) = reason_to_withhold(file, number, secrets)? {
@@ -248,7 +274,7 @@ mod tests {
             std::fs::write(source.path().join(name), text).unwrap();
         }
         let target = source.path().join("target.toml").display().to_string();
-        keep(run.path(), std::slice::from_ref(&target), &["s3same".to_owned()], &[]).unwrap();
+        keep(run.path(), std::slice::from_ref(&target), &["s3same".to_owned()], &[], None).unwrap();
         let kept = run.path().join(INPUTS).read_dir().unwrap().map(|entry| entry.unwrap().file_name());
         assert_eq!(
             BTreeSet::from_iter(kept),

@@ -185,7 +185,13 @@ impl Storage for Directory<'_> {
         }
         self.dir.write_plan(&record.to_json())?;
         self.dir.write_schedule(&serde_json::to_value(&plan.schedule)?)?;
-        if let Err(error) = inputs::keep(self.dir.path(), &plan.inputs, &plan.all_secrets(), &plan.referred) {
+        if let Err(error) = inputs::keep(
+            self.dir.path(),
+            &plan.inputs,
+            &plan.all_secrets(),
+            &plan.referred,
+            plan.home.clone(),
+        ) {
             tracing::warn!(%error, "cannot keep copies of the input files");
         }
         Ok(())

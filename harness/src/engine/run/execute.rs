@@ -323,6 +323,11 @@ impl Phases<'_> {
             () = self.interrupt.raised() => return Ok(()),
         }
 
+        tokio::select! {
+            biased;
+            () = super::inventory::record(self.plan, self.cluster, self.recorder) => {}
+            () = self.interrupt.raised() => return Ok(()),
+        }
         if let Some(shared) = self.shared {
             let warnings = shared.enter(fault_runtime).await?;
             warnings.iter().for_each(|warning| self.progress.warn(self.recorder, warning));

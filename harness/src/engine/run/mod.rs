@@ -28,6 +28,7 @@
 //! | `shared` | warnings and cleanup on existing servers |
 //! | [`monitor`] | records primaries and log growth |
 //! | `servers` | records the address, version and role of each server, and when it stops answering |
+//! | `inventory` | records the images, commands, volumes and settings of containers |
 //! | `failure` | the ways in which the harness can fail |
 //! | `stop` | lets `serve` end the run |
 //! | `context` | collects the commit, pipeline and suite |
@@ -43,6 +44,7 @@ mod failure;
 mod final_reads;
 mod first_delivery;
 mod healed;
+mod inventory;
 mod jobs;
 pub mod load;
 pub mod monitor;

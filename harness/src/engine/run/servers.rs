@@ -224,7 +224,7 @@ impl ServerLog {
     }
 }
 
-fn without_secrets(arguments: &[String], secrets: &[String]) -> Vec<String> {
+pub(super) fn without_secrets(arguments: &[String], secrets: &[String]) -> Vec<String> {
     let spelled = Vec::from_iter(secrets.iter().filter(|it| !it.is_empty()).flat_map(|it| spellings(it)));
     let names_secret = |name: &str| SECRET_WORDS.iter().any(|part| name.to_lowercase().contains(part));
     let mut previous = "";

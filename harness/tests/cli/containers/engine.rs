@@ -75,7 +75,7 @@ impl Engine {
     }
 
     /// Returns a command in the engine's network. It keeps its pid, so a test can send it signals.
-    fn command(&self, program: &str, args: &str) -> Command {
+    pub fn command(&self, program: &str, args: &str) -> Command {
         let run = format!("/proc/{}/root/run", self.init);
         let mut command = Command::new("nsenter");
         command.args(["--target", &self.init.to_string(), "--net", "--", program]);

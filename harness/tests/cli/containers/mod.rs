@@ -8,6 +8,8 @@
 //! | `project`, `schema` | a copy is the project that Compose starts, without its data |
 //! | `outside` | networks and volumes that exist outside the project |
 //! | `commands` | `suite`, `shrink`, `confirm`, `try` and `new` with a project |
+//! | `printed` | runs the commands that an output has, as its reader would |
+//! | `findings`, `advice` | those of a finding, and those of an error |
 //! | `running` | the rules for containers that have other users |
 //! | `stock`, `topologies` | each product as its image starts it; replicas, proxies, TLS and slow starts |
 //! | `shared_servers`, `secrets` | the data of built-in clients in running containers; what a run masks |
@@ -15,12 +17,15 @@
 //! | `sidecars` | their security options, and their restarts |
 //! | `endings` | no ending leaves a resource or a fault |
 
+mod advice;
 mod awkward;
 mod commands;
 mod disks;
 mod endings;
 mod engine;
+mod findings;
 mod outside;
+mod printed;
 mod private;
 mod project;
 mod refusals;

@@ -6,7 +6,7 @@ use checkers::internal::Particulars;
 use super::faults::Faults;
 use super::record::Record;
 use super::titles::anomaly_title;
-use super::{Case, EvidenceRef, sentences};
+use super::{Case, EvidenceRef, blame, sentences};
 use crate::account::contrast::Contrast;
 use crate::judgement::headline::job::JobCase;
 use crate::judgement::headline::roles::{Roles, Shape, roles};
@@ -72,7 +72,7 @@ pub(super) fn place<'a>(
             // That does not hold for an element that some node has kept to the end.
             let missed = missed.filter(|_| particulars.final_reads.iter().all(|read| !read.has_data));
             sentence.extend(missed.map(already_missing));
-            // A node that was cut off keeps returning the element, so earlier faults can be the cause.
+            // A node that was cut off keeps returning the element, so `blame` decides about the earlier faults.
             let seen = roles.contradicts.unwrap_or(seen);
             return (seen.ret_time.unwrap_or(seen.call_time), missed.unwrap_or(time));
         }
@@ -90,6 +90,16 @@ pub(super) fn place<'a>(
     });
     let interval = interval.map(|late| contrast.as_ref().and_then(|it| it.interval).unwrap_or(late));
     let faults = interval.zip(time).map(|((from, to), time)| Faults::around(record, from, to, time));
+    let mut faults = faults.unwrap_or_default();
+    let interval = match interval {
+        // These need no fault that touches data.
+        Some(interval)
+            if anomaly(evidence) != "hung-operation" && !matches!(roles.shape, Shape::TwoHolders) =>
+        {
+            Some(blame::narrow(record, evidence, roles, interval, &mut faults))
+        }
+        interval => interval,
+    };
     let name = key.as_ref().map(|key| key.as_str().map_or_else(|| key.to_string(), str::to_owned));
     let case = Case {
         evidence: EvidenceRef { checker: checker.to_owned(), index },
@@ -98,7 +108,7 @@ pub(super) fn place<'a>(
         time,
         gap: record.time(roles.gap),
     };
-    Placed { case, roles, contrast, faults: faults.unwrap_or_default(), interval, workers: Vec::new() }
+    Placed { case, roles, contrast, faults, interval, workers: Vec::new() }
 }
 
 /// The checker's sentence has the workers and the times, and needs no word on the client.

@@ -86,6 +86,11 @@ impl<'a> Faults<'a> {
         self.named(record).map(|(_, names)| format!("after {names}"))
     }
 
+    /// Returns the fault that a title names.
+    pub(super) fn first(&self) -> Option<&'a Attempt> {
+        self.0.iter().map(|(attempt, _)| *attempt).find(|attempt| attempt.outcome == Outcome::Installed)
+    }
+
     /// Returns the preposition and the names.
     fn named(&self, record: &Record<'_>) -> Option<(&'static str, String)> {
         let confirmed = || self.0.iter().filter(|(attempt, _)| attempt.outcome == Outcome::Installed);

@@ -14,7 +14,7 @@ use super::titles::anomaly_title;
 use super::{FaultCount, Group};
 use crate::judgement::headline::roles::{Shape, roles};
 use crate::judgement::headline::{is_violation, ranked};
-use crate::record::check_results::{CheckerResult, FAILURES};
+use crate::record::check_results::{CheckerResult, FAILURES, TALLIES};
 use crate::record::evidence::{NOT_LINEARIZABLE, anomaly};
 use crate::record::evidence::{key, picture};
 use crate::record::headline::SYMPTOMS;
@@ -22,7 +22,6 @@ use crate::text::words::{capitalized, clean, counted, distinct, moment, number};
 
 const MAX_CASES: usize = 20;
 const MAX_KINDS: usize = 40;
-const TALLIES: &str = "violations";
 
 fn detail<'a>(result: &'a CheckerResult, name: &str) -> &'a Json {
     result.details.get(name).unwrap_or(&Json::Null)

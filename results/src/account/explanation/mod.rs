@@ -4,7 +4,9 @@
 //! never affects the verdict.
 
 pub(crate) mod account;
+mod blame;
 mod case;
+mod deployment;
 mod faults;
 mod groups;
 mod leaders;

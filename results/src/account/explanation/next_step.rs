@@ -6,6 +6,8 @@ use checkers::Evidence;
 use checkers::internal::{AnomalyFacts, System};
 use checkers::registry::anomaly_name;
 
+use super::blame::{Threat, is_loss};
+use super::deployment::Incident;
 use super::faults::Faults;
 use super::record::Record;
 use super::{Explanation, Role};
@@ -17,16 +19,27 @@ use crate::record::nemesis::{Attempt, Outcome};
 use crate::text::words::{clean, distinct, list, moment, sentence};
 
 /// Returns what to check, for the parts that the tested system has.
-fn advice(record: &Record<'_>, evidence: &Evidence, shape: Shape<'_>, has_release: bool) -> &'static str {
+fn advice(
+    record: &Record<'_>,
+    evidence: &Evidence,
+    shape: Shape<'_>,
+    faults: &Faults<'_>,
+    has_release: bool,
+) -> &'static str {
     let roles = &record.plan.roles;
+    // A disk loses nothing while every server keeps running.
+    let separates = |(fault, _): &(&Attempt, _)| Threat::of(fault) == Some(Threat::Separation);
+    let spares_disks =
+        !faults.0.is_empty() && faults.0.iter().all(separates) && record.log.crashes.is_empty();
+    // Maelstrom's protocol gives a program no disk.
+    let uses_disk = !record.plan.diskless && !record.plan.is_maelstrom();
     let system = System {
         has_replicas: match roles.is_empty() {
             // One address can lead to several replicas.
             true => record.plan.nodes.len() != 1 || !record.plan.endpoints.is_empty(),
             false => roles.iter().any(|role| !role.is_own && role.nodes.len() > 1),
         },
-        // Maelstrom's protocol gives a program no disk.
-        has_disk: !record.plan.diskless && !record.plan.is_maelstrom(),
+        has_disk: uses_disk && !(spares_disks && is_loss(evidence)),
     };
     let has = |f: &str| quoted(evidence).iter().any(|it| it.f == f);
     let is_duplicate_id = has("generate") && anomaly_name(anomaly(evidence)) == "duplicated";
@@ -103,14 +116,18 @@ impl Explanation {
         record: &Record<'_>,
         evidence: &Evidence,
         roles: Roles<'_>,
+        faults: &Faults<'_>,
         interval: Option<(u64, u64)>,
     ) {
         // The only operation that an explanation adds to the evidence is a release by another client.
         let has_release =
             self.operations.iter().any(|it| quoted(evidence).iter().all(|own| own.call != it.call));
         let on_faults = interval.and_then(|interval| advice_on_faults(record, evidence, interval));
-        let on_anomaly = advice(record, evidence, roles.shape, has_release);
-        let check = format!("check {}", on_faults.as_deref().unwrap_or(on_anomaly));
+        let incident = Incident::of(record, evidence, faults.first());
+        self.notes.extend(incident.as_ref().and_then(Incident::settings));
+        let on_cause = on_faults.or_else(|| incident?.advice());
+        let on_anomaly = advice(record, evidence, roles.shape, faults, has_release);
+        let check = format!("check {}", on_cause.as_deref().unwrap_or(on_anomaly));
         let Some((from, to)) = interval.filter(|_| record.is_run()) else { return self.advise(&check) };
         let involved =
             self.operations.iter().rev().filter(|it| roles.contradicts.is_none() || it.role != Role::Context);

@@ -7,6 +7,7 @@ use checkers::{EventType, History, OpStatus, Operation};
 
 use crate::account::contrast::Contrast;
 use crate::record::addresses::Addresses;
+use crate::record::deployment::Deployment;
 use crate::record::evidence::quoted;
 use crate::record::lanes::Clients;
 use crate::record::nemesis::NemesisLog;
@@ -20,6 +21,7 @@ pub(super) struct Record<'a> {
     pub(super) plan: StoredPlan,
     pub(super) history: &'a History,
     pub(super) log: &'a NemesisLog,
+    pub(super) deployment: Option<Deployment>,
     addresses: Addresses,
     timed: bool,
     clients: OnceCell<Clients>,
@@ -38,6 +40,7 @@ impl<'a> Record<'a> {
             plan: results.plan(),
             history,
             log,
+            deployment: Deployment::of(log),
             addresses: Addresses::of(log),
             timed,
             clients: OnceCell::new(),
@@ -108,7 +111,7 @@ impl<'a> Record<'a> {
 
     /// Returns the completions of the successful reads with the same request as `last` that began between
     /// `position` and `last`.
-    fn reads_between(&self, position: usize, last: &QuotedOperation) -> Vec<usize> {
+    pub(super) fn reads_between(&self, position: usize, last: &QuotedOperation) -> Vec<usize> {
         let request = self.history.get(last.call).map(|it| it.value);
         let reads = self.reads.get_or_init(|| {
             let is_read =

@@ -104,7 +104,7 @@ pub(super) fn explain<'a>(
         faults: faults.listed(record),
         ..general
     };
-    explanation.advise_on(record, evidence, roles, interval);
+    explanation.advise_on(record, evidence, roles, &faults, interval);
     // The node that took the submission knows less about an attempt than its worker.
     if let Some(step) = explanation.log_step.take_if(|_| !workers.is_empty()) {
         explanation.advise_reading(LogStep { nodes: workers, ..step });

@@ -34,6 +34,7 @@ use crate::judgement::outside_events::OutsideEvent;
 use crate::judgement::rules::timeouts::Timeouts;
 pub use crate::record::addresses::Addresses;
 use crate::record::check_results::{MAIN_ERROR, SERVICE};
+use crate::record::deployment::Deployment;
 use crate::record::exit_code;
 use crate::record::failure_events::BrokenInvariantEvent;
 use crate::record::lanes::Clients;
@@ -64,6 +65,9 @@ pub struct Overview {
     #[serde(rename = "started_at")]
     pub(crate) clock: WallClock,
     pub(crate) servers: Vec<Server>,
+    /// What ran in the containers or pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) deployment: Option<Deployment>,
     /// What happened to shared servers without a fault of the run.
     pub(crate) server_events: Vec<Event>,
     pub(crate) outages: Vec<Outage>,
@@ -151,6 +155,7 @@ impl Overview {
             promise,
             clock,
             servers,
+            deployment: Deployment::of(&log),
             server_events: events::describe(&outside, &addresses, clock),
             outages,
             outages_omitted,

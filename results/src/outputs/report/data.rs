@@ -12,6 +12,7 @@ use super::trim::{Limits, last_lines, trimmed, trimmed_text};
 use super::{Log, ReportInput, sentences};
 use crate::account::overview::Overview;
 use crate::record::addresses::Addresses;
+use crate::record::deployment::Deployment;
 use crate::record::impact::while_active;
 use crate::record::lanes::Clients;
 use crate::record::mentions::Mentions;
@@ -35,7 +36,8 @@ const FAULTS_WITH_EVIDENCE: usize = 400;
 /// The maximum number of nemesis events of each type.
 const MARKS_SHOWN: usize = 5000;
 /// Events that have their own section, or are too frequent for a line across the timeline.
-const UNDRAWN_MARKS: [&str; 11] = [
+const UNDRAWN_MARKS: [&str; 12] = [
+    Deployment::NAME,
     ReachEvent::NAME,
     RestartEvent::NAME,
     BrokenRuleEvent::NAME,
@@ -220,7 +222,9 @@ fn assemble(
     data["errors"] = errors::json(history, &nodes);
     data["overview"] = super::overview::json(results, overview, &nodes);
     data["explanation"] = json!(overview.explanation());
-    data["explanation"]["markdown"] = overview.explanation().markdown(results).into();
+    let mut issue = overview.explanation().markdown(results);
+    issue.extend(overview.deployment_markdown().map(|text| format!("\n### The deployment\n\n{text}\n")));
+    data["explanation"]["markdown"] = issue.into();
     data["messages"] = overview
         .messages
         .as_deref()

@@ -22,6 +22,7 @@ use checkers::internal::cold;
 
 use crate::account::overview::Overview;
 use crate::outputs::page::{Page, script_json};
+use crate::record::deployment::STEP_LOG_PREFIX;
 use crate::record::run_results::RunResults;
 use crate::record::store::{RunDir, StoreError, file};
 use crate::text::natural_key;
@@ -110,7 +111,7 @@ pub fn write_with<'o>(
         }
     }
     let budget = MAX_LINKED_FILES.saturating_sub(files.len());
-    files.extend(node_files(run).into_iter().take(budget));
+    files.extend(step_logs(run).into_iter().chain(node_files(run)).take(budget));
     run.write_file(file::REPORT, render_run(run, results, overview, history, files).as_bytes())
 }
 
@@ -124,7 +125,8 @@ pub fn render_run<'o>(
 ) -> String {
     let schedule =
         fs::read(run.join(file::SCHEDULE)).ok().and_then(|text| serde_json::from_slice(&text).ok());
-    let logs: Vec<String> = node_files(run).into_iter().filter(|path| path.ends_with(".log")).collect();
+    let mut logs: Vec<String> = node_files(run).into_iter().filter(|path| path.ends_with(".log")).collect();
+    logs.extend(step_logs(run));
     let violation = results.headline.as_ref().and_then(|headline| headline.time);
     let read_logs = || logs::read(run, history, &logs, violation);
     let dir = fs::canonicalize(run.path()).unwrap_or_default();
@@ -132,22 +134,28 @@ pub fn render_run<'o>(
     page(&input, overview, read_logs, dir.file_name().and_then(|name| name.to_str()))
 }
 
+fn sorted_names(dir: &Path) -> Vec<String> {
+    let entries = fs::read_dir(dir).into_iter().flatten();
+    let mut names: Vec<String> =
+        entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
+    cold::sort_by(&mut names, |a, b| natural_key(a).cmp(&natural_key(b)));
+    names
+}
+
+/// Returns the logs of the Compose services that have run once.
+fn step_logs(run: &RunDir) -> Vec<String> {
+    let mut names = sorted_names(run.path());
+    names.retain(|name| name.starts_with(STEP_LOG_PREFIX) && name.ends_with(".log"));
+    names
+}
+
 /// Returns the sorted paths of the files directly in each `nodes/<name>/`, relative to the run
 /// directory.
 fn node_files(run: &RunDir) -> Vec<String> {
-    let list = |dir: &Path| {
-        let mut names: Vec<String> = fs::read_dir(dir)
-            .into_iter()
-            .flatten()
-            .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
-            .collect();
-        cold::sort_by(&mut names, |a, b| natural_key(a).cmp(&natural_key(b)));
-        names
-    };
     let nodes = run.join(file::NODES);
     let mut files = Vec::new();
-    for node in list(&nodes) {
-        for name in list(&nodes.join(&node)) {
+    for node in sorted_names(&nodes) {
+        for name in sorted_names(&nodes.join(&node)) {
             if nodes.join(&node).join(&name).is_file() {
                 files.push(format!("{}/{node}/{name}", file::NODES));
             }

@@ -56,6 +56,7 @@ pub(super) fn json(results: &RunResults, overview: &Overview, nodes: &Nodes<'_>)
         "unix_ms": clock.0,
         "warnings": overview.warnings,
         "servers": servers.collect::<Vec<_>>(),
+        "deployment": overview.deployment_listing(),
         "server_events": overview.server_events,
         "outages": outages.collect::<Vec<_>>(),
         "log_errors": log_errors.collect::<Vec<_>>(),

@@ -11,6 +11,7 @@
 //! | `logins`, `tls`, `secrets` | what clients and masks take from those |
 //! | `servers` | which nodes listen for clients, and how long a run waits for them |
 //! | `announcing`, `answering` | the first contact with Redis or etcd, and with the other products |
+//! | `sample_requests` | a write and a read for the steps of a finding |
 //! | `adapter` | the interface to the harness |
 
 mod adapter;
@@ -19,6 +20,7 @@ mod answering;
 pub(super) mod clients;
 mod logins;
 mod products;
+mod sample_requests;
 mod secrets;
 mod selection;
 mod servers;
@@ -45,6 +47,7 @@ use clients::Shape;
 use logins::Options;
 use products::Product;
 pub use products::target_for;
+pub use sample_requests::SampleRequests;
 pub use selection::NamedService;
 use selection::System;
 use servers::Learned;

@@ -9,6 +9,7 @@
 //! | `node`, `life`, `sidecar` | the tasks of a node, the starts and ends of its container, and its agents |
 //! | `prerequisites` | the order in which containers start again |
 //! | `router` | the way of the clients to the members |
+//! | `inventory`, `usual_clients` | what a member runs; the clients in its image, which know its settings |
 //! | `compose` | reads a project, and starts a private copy |
 //! | `engine` | the containers of a Docker engine |
 //! | `pods` | the pods of a cluster |
@@ -17,6 +18,7 @@
 mod compose;
 mod engine;
 mod error;
+mod inventory;
 mod life;
 mod names;
 mod node;
@@ -25,6 +27,7 @@ mod pods;
 mod prerequisites;
 mod router;
 mod sidecar;
+mod usual_clients;
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -45,7 +48,7 @@ use crate::agent::prober::Prober;
 use crate::nodes::OnCrash;
 use crate::nodes::cluster::{NodeHandle, futures_all};
 use crate::nodes::node::LOG;
-pub use compose::{Allowance, CopySettings, Data, LeftOut, Location, Project};
+pub use compose::{Allowance, CopySettings, Data, LeftOut, Location, Project, SecondInstance};
 pub use engine::Containers;
 pub use error::AttachError;
 use node::AttachedNode;
@@ -53,6 +56,7 @@ use platform::{Platform, Started};
 pub use pods::Pods;
 use prerequisites::Prerequisites;
 use router::MemberRouter;
+pub use usual_clients::{UsualClient, usual_client};
 
 /// What the user has pointed at.
 #[derive(Clone)]
@@ -111,6 +115,13 @@ impl Source {
             pods.add_part(service, container)?;
         }
         Ok(Source::Pods(Arc::new(pods)))
+    }
+
+    /// Corrects what the members of a private copy have said about themselves.
+    pub fn describe_original(&self, deployment: &mut results::internal::Deployment) {
+        if let Source::Compose(project) = self {
+            project.describe_original(deployment);
+        }
     }
 
     /// Returns the heading of a list of the members.

@@ -514,6 +514,10 @@ impl AttachedNode {
             Task::Member(MemberTask::Activity) => self.activity().await?,
             Task::Member(MemberTask::Invocation) => Answer::Done(json!(self.invocation().await)),
             Task::ReadFile(_) => self.ask_present(task).await.unwrap_or_else(not_running),
+            Task::Member(MemberTask::Describe) => {
+                let member = self.member.borrow().clone();
+                Answer::Done(json!(super::inventory::describe(&*self.platform, &self.name, &member).await))
+            }
             Task::Member(MemberTask::AwaitReady { within_ms }) => {
                 self.await_ready(Duration::from_millis(within_ms)).await
             }

@@ -68,9 +68,33 @@ pub(super) enum Profiles {
     Standard,
 }
 
+/// What a platform knows about a member.
+pub(super) struct Inspected {
+    /// It has one container, whose command still has its secrets.
+    pub(super) deployment: results::internal::Deployment,
+    /// The names and values of its variables. They must never be stored.
+    pub(super) environment: Vec<(String, String)>,
+}
+
+/// Looks at the members, and changes nothing.
+#[async_trait]
+pub(super) trait Inventory: Send + Sync {
+    async fn inspect(&self, node: &str, member: &Member) -> Option<Inspected>;
+
+    /// Runs a program in the container with the server, and returns its output if it succeeds. Only Docker can pass
+    /// a `variable`, as `NAME=VALUE`.
+    async fn execute(
+        &self,
+        node: &str,
+        member: &Member,
+        words: &[String],
+        variable: Option<&str>,
+    ) -> Option<String>;
+}
+
 /// Acts on the members. Each method that changes one returns when the platform has accepted the request.
 #[async_trait]
-pub(super) trait Platform: Send + Sync {
+pub(super) trait Platform: Inventory {
     /// Returns the agents that a node gets.
     fn duties(&self, node: &str) -> Vec<Duty>;
 

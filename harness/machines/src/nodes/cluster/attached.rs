@@ -133,6 +133,19 @@ impl Cluster {
         steps
     }
 
+    /// Asks what the members run. Their commands can have secrets.
+    #[doc(hidden)]
+    pub async fn deployment(&self) -> results::internal::Deployment {
+        let asked = self.nodes.iter().map(|handle| handle.node.perform(Task::Member(MemberTask::Describe)));
+        let mut all = results::internal::Deployment::default();
+        for answer in futures_all(asked).await {
+            if let Ok(Answer::Done(one)) = answer {
+                all.merge(serde_json::from_value(one).unwrap_or_default());
+            }
+        }
+        all
+    }
+
     /// Waits for the restarts that the platform delays. Returns whether it has delayed any in the last `since`.
     #[doc(hidden)]
     pub async fn await_delayed_starts(&self, since: Duration) -> bool {

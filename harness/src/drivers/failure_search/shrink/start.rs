@@ -11,8 +11,8 @@ use super::case::KeptData;
 use crate::drivers::failure_search::moment::Moment;
 use crate::drivers::failure_search::sample::Sample;
 use crate::drivers::failure_search::scenario::Scenario;
+use crate::drivers::suite::home;
 use crate::engine::flags::Concurrency;
-use crate::engine::inputs;
 use crate::engine::run::ACTUAL_SCHEDULE;
 use crate::faults::Schedule;
 
@@ -51,7 +51,7 @@ impl Start {
         let words = words.ok_or_else(|| {
             format!("{shown} does not say how to repeat it; choose a run of `stormglass run`")
         })?;
-        let mut drawn = Scenario::parse(&inputs::with_copies(dir.path(), words[2..].to_vec()))?;
+        let mut drawn = Scenario::parse(&home::with_paths(dir.path(), words[2..].to_vec()))?;
         for option in drawn.args.opt.iter_mut().filter(|option| option.contains("***")) {
             let is_same = |given: &&String| given.split('=').next() == option.split('=').next();
             *option = options.iter().rfind(is_same).unwrap_or(option).clone();
@@ -76,7 +76,10 @@ impl Start {
         if name.is_some_and(|name| !anomaly_matches(name, &failure.name)) {
             moment.at_ms = sample.duration.as_millis() as u64;
         }
-        drawn.jobs(None)?;
+        // A finding on running containers has a case too, although nothing shrinks it.
+        if !drawn.args.containers.is_shared() {
+            drawn.jobs(None)?;
+        }
         let scenarios = with_schedules(&drawn, &dir)?;
         Ok(Start {
             wanted,

@@ -17,6 +17,8 @@
 //! | `disks` | which services can have such a disk |
 //! | `images` | the images that the engine lacks |
 //! | `start` | runs Compose |
+//! | `record` | the commit, the mounts and the logs of steps, for the stored run |
+//! | `second_instance` | the override file of the steps that repeat a finding without Stormglass |
 
 mod data;
 mod dead_ends;
@@ -30,6 +32,8 @@ mod location;
 mod outline;
 mod private;
 mod real_networks;
+mod record;
+mod second_instance;
 mod settings;
 mod stand_ins;
 mod start;
@@ -53,6 +57,7 @@ use images::MissingImage;
 pub use left_out::LeftOut;
 pub use location::Location;
 use location::Program;
+pub use second_instance::SecondInstance;
 
 /// The sections whose entries Compose gives to services as files.
 const PROVIDED_KINDS: [&str; 2] = ["secrets", "configs"];

@@ -64,11 +64,11 @@ impl Project {
         let image = if options.needs.disks || files::has_writable_binds(&copy) {
             let image = provide_image.await?;
             disks = self.provide_files(&mut copy, options, nodes, &image, &site).await?;
-            self.up(&copy, options, &site).await?;
+            self.up(&copy, options, nodes, &site).await?;
             image
         } else {
             // Packing the agent blocks, so Compose starts first.
-            let (up, image) = tokio::join!(self.up(&copy, options, &site), async {
+            let (up, image) = tokio::join!(self.up(&copy, options, nodes, &site), async {
                 tokio::task::yield_now().await;
                 provide_image.await
             });
@@ -175,7 +175,25 @@ impl Project {
         Ok(try_join_all(disks).await?.into_iter().collect())
     }
 
-    async fn up(&self, copy: &Json, options: &Options, site: &Site<'_>) -> Result<(), AttachError> {
+    /// The log of a step matters most if the project fails to start.
+    async fn up(
+        &self,
+        copy: &Json,
+        options: &Options,
+        nodes: &[(String, PathBuf)],
+        site: &Site<'_>,
+    ) -> Result<(), AttachError> {
+        let started = self.start_services(copy, options, site).await;
+        self.keep_step_logs(site.docker, &site.containers().await.unwrap_or_default(), nodes).await;
+        started
+    }
+
+    async fn start_services(
+        &self,
+        copy: &Json,
+        options: &Options,
+        site: &Site<'_>,
+    ) -> Result<(), AttachError> {
         if self.joined(options).next().is_none() {
             return self.compose_up(copy, &["--detach"], site).await;
         }

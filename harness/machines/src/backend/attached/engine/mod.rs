@@ -6,9 +6,11 @@
 //! | `watch` | follows their state and their logs |
 //! | `agents` | the containers of the agents |
 //! | `security` | the security options that a sidecar takes |
+//! | `inventory` | their images, commands and volumes |
 //! | `successor` | recreates a container |
 
 pub(super) mod agents;
+mod inventory;
 mod security;
 mod selection;
 pub(super) mod successor;

@@ -3,6 +3,8 @@
 //! A sidecar is an ephemeral container. One that targets a container shares its processes and ends with it, so the
 //! network has a sidecar of its own, which lasts as long as the pod.
 
+mod inventory;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};

@@ -1,0 +1,203 @@
+//! Where the plain steps run, and the platform's commands for each fault.
+
+use std::path::Path;
+
+use machines::backend::attached::{Project, SecondInstance};
+use results::internal::{Container, ContainerOrigin, Deployment};
+
+use super::PlainFault;
+use crate::drivers::hunt::Hunter;
+use crate::engine::backend::Backend;
+use crate::engine::flags::defaults::compose_files;
+use crate::engine::flags::shell::{quote, shell_words};
+
+pub(super) const OVERRIDE_FILE: &str = "second-instance.yaml";
+/// The name of the second instance, with which the names of its containers and networks begin.
+const PROJECT: &str = "stormglass-steps";
+/// No command works until the reader has set it.
+const NAMESPACE: &str = r#""${STEPS_NAMESPACE:?set it to a namespace whose data may be lost}""#;
+
+pub(super) enum Place {
+    Compose { project: Box<Project>, instance: SecondInstance, services: Vec<String> },
+    Cluster { flags: Vec<String> },
+}
+
+impl Place {
+    /// The error completes "because …".
+    pub(super) fn of(
+        hunter: &Hunter<'_>,
+        deployment: &Deployment,
+        hit: &[&Container],
+    ) -> Result<Self, String> {
+        let args = &hunter.base.args;
+        let flags = &args.containers;
+        if flags.pods.is_some() {
+            let kubeconfig = flags.kubeconfig.as_ref().and_then(|file| std::path::absolute(file).ok());
+            let mut words = Vec::from_iter(kubeconfig.map(|file| format!("--kubeconfig={}", file.display())));
+            words.extend(flags.context.as_ref().map(|context| format!("--context={context}")));
+            return Ok(Place::Cluster { flags: words });
+        }
+        let files = match flags.is_shared() {
+            true => files_of_all(deployment).ok_or("the containers are not from one Compose project, of which they could start a second instance")?,
+            false => compose_files(args),
+        };
+        let Backend::Attached(options) = &hunter.menu.plan().backend else {
+            return Err("the run has no containers".to_owned());
+        };
+        // The project of the run has lost what a private copy replaces, but Compose will read the files.
+        let project = Project::read(&files).map_err(|_| "the files of the project cannot be read")?;
+        let services = with_needs(&project, options.services.clone());
+        let instance = project.second_instance(&services)?;
+        if hit.is_empty() {
+            return Err("the run has not recorded the container".to_owned());
+        }
+        Ok(Place::Compose { project: Box::new(project), instance, services })
+    }
+
+    pub(super) fn write_files(&self, folder: &Path) -> std::io::Result<()> {
+        let Place::Compose { instance, .. } = self else { return Ok(()) };
+        let header =
+            "# Keeps the instance that ISSUE.md starts apart from yours. Use it only with those commands.";
+        std::fs::write(folder.join(OVERRIDE_FILE), format!("{header}\n{}", instance.override_file))
+    }
+
+    /// Says what the steps touch.
+    pub(super) fn opening(&self) -> String {
+        match self {
+            Place::Compose { .. } => format!(
+                "Run these commands in the folder of this file. They start a second instance of the project, named \
+                 `{PROJECT}`, and remove it again. `{OVERRIDE_FILE}` gives it empty volumes, networks of its own and no \
+                 ports, so your own instance and its data stay untouched. That file needs Compose 2.24.4 or later. It has \
+                 the mounts as they were tested, so check a fix with `stormglass confirm`."
+            ),
+            Place::Cluster { .. } => "**These commands delete pods, and with them any data that the finding is about.** \
+                 Install the same release in a namespace whose data may be lost, and set `STEPS_NAMESPACE` to its name. \
+                 Until then, they do nothing."
+                .to_owned(),
+        }
+    }
+
+    /// Returns the shell functions of the platform. A line that is run without them fails, and touches nothing.
+    pub(super) fn definitions(&self) -> Vec<String> {
+        vec![match self {
+            Place::Compose { instance, .. } => {
+                let own =
+                    instance.files.iter().map(|file| format!("-f {} ", quote(&file.display().to_string())));
+                format!(
+                    "second() {{ docker compose -p {PROJECT} {}-f {OVERRIDE_FILE} \"$@\"; }}",
+                    String::from_iter(own)
+                )
+            }
+            Place::Cluster { flags } => {
+                format!("kube() {{ kubectl {} --namespace={NAMESPACE} \"$@\"; }}", shell_words(flags))
+            }
+        }]
+    }
+
+    pub(super) fn start(&self) -> Option<String> {
+        let Place::Compose { services, .. } = self else { return None };
+        Some(format!("second up --detach --no-build --no-deps {}", shell_words(services)))
+    }
+
+    pub(super) fn end(&self) -> Option<String> {
+        let Place::Compose { services, .. } = self else { return None };
+        // Compose would pass over the services of a profile.
+        Some(format!("second down --volumes --timeout 1 {}", shell_words(services)))
+    }
+
+    /// Returns the words that run a program in a container.
+    pub(super) fn exec(&self, container: &Container) -> Option<String> {
+        Some(match container.origin.as_ref()? {
+            ContainerOrigin::Compose { .. } => format!("docker exec {}", name(container)?),
+            ContainerOrigin::Pod { container: inner, .. } => {
+                format!("kube exec {} -c {} --", name(container)?, quote(inner))
+            }
+        })
+    }
+
+    /// Returns the commands that inject a fault, and those that heal it.
+    pub(super) fn fault(&self, fault: PlainFault, hit: &[&Container]) -> Option<[Vec<String>; 2]> {
+        let names = hit.iter().map(|container| name(container)).collect::<Option<Vec<_>>>()?.join(" ");
+        let Place::Compose { project, .. } = self else {
+            // kubectl can neither signal process 1 of a container nor cut its links.
+            let is_possible = fault == PlainFault::Replace && !hit.is_empty();
+            return is_possible.then(|| [vec![format!("kube delete pod {names}")], Vec::new()]);
+        };
+        let pair =
+            |inject: &str, heal: &str| [inject, heal].map(|verb| vec![format!("docker {verb} {names}")]);
+        let mut services = hit.iter().map(|container| service(container)).collect::<Option<Vec<_>>>()?;
+        services.dedup();
+        Some(match fault {
+            // No restart policy answers `docker kill`.
+            PlainFault::Kill | PlainFault::Crash => pair("kill", "start"),
+            PlainFault::Terminate => pair("stop", "start"),
+            PlainFault::Pause => pair("pause", "unpause"),
+            PlainFault::Replace => {
+                let command = format!(
+                    "second up --detach --no-build --no-deps --force-recreate {}",
+                    shell_words(&services)
+                );
+                [vec![command], Vec::new()]
+            }
+            PlainFault::Isolate => {
+                let service = services.first()?;
+                let networks = Some(project.networks_of(service)).filter(|networks| !networks.is_empty())?;
+                let on_each = |verb: &str| {
+                    let command = |network| {
+                        format!("docker network {verb} {} {names}", quote(&format!("{PROJECT}_{network}")))
+                    };
+                    Vec::from_iter(networks.iter().map(command))
+                };
+                [on_each("disconnect"), on_each(&format!("connect --alias {}", quote(service)))]
+            }
+        })
+    }
+}
+
+/// Returns the files of the one project to which all running containers belong.
+fn files_of_all(deployment: &Deployment) -> Option<Vec<std::path::PathBuf>> {
+    let files_of = |container: &Container| match &container.origin {
+        Some(ContainerOrigin::Compose { files, .. }) if !files.is_empty() => Some(files.clone()),
+        _ => None,
+    };
+    let first = files_of(deployment.containers.first()?)?;
+    deployment
+        .containers
+        .iter()
+        .all(|container| files_of(container).as_ref() == Some(&first))
+        .then_some(first)
+}
+
+/// Adds the services that Compose starts with these.
+fn with_needs(project: &Project, mut services: Vec<String>) -> Vec<String> {
+    let mut next = 0;
+    while let Some(name) = services.get(next).cloned() {
+        let outline = project.services().iter().find(|service| service.name == name);
+        for need in outline.into_iter().flat_map(|service| &service.needs) {
+            let exists = project.services().iter().any(|service| service.name == *need);
+            if exists && !services.contains(need) {
+                services.push(need.clone());
+            }
+        }
+        next += 1;
+    }
+    services
+}
+
+fn service(container: &Container) -> Option<String> {
+    match container.origin.as_ref()? {
+        ContainerOrigin::Compose { service, .. } => Some(service.clone()),
+        ContainerOrigin::Pod { .. } => None,
+    }
+}
+
+/// Returns the word for a container of the second instance, or for a pod.
+pub(super) fn name(container: &Container) -> Option<String> {
+    Some(match container.origin.as_ref()? {
+        ContainerOrigin::Compose { service, number, .. } => quote(&format!("{PROJECT}-{service}-{number}")),
+        ContainerOrigin::Pod { selector: None, name, .. } => quote(name),
+        ContainerOrigin::Pod { selector: Some(selector), .. } => {
+            format!("\"$(kube get pods -l {} -o 'jsonpath={{.items[0].metadata.name}}')\"", quote(selector))
+        }
+    })
+}
