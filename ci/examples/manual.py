@@ -51,7 +51,9 @@ class File:
 
 
 def pages() -> list[Path]:
-    return [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))]
+    """Leaves out the guides that need an engine, which ci/container-guides runs."""
+    in_docs = [page for page in sorted(ROOT.glob("docs/**/*.md")) if page.parent != ROOT / "docs/containers"]
+    return [ROOT / "README.md", *in_docs]
 
 
 def is_complete(text: str) -> bool:

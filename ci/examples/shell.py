@@ -15,6 +15,7 @@ from pathlib import Path
 from manual import ROOT, Command, File, PageError
 
 LIMIT_SECONDS = 900
+BAD_INPUT = 254
 # `serve` runs until Ctrl-C.
 INTERRUPT = "timeout --preserve-status --signal INT 3 "
 
@@ -34,7 +35,7 @@ class Shell:
         path.write_text(file.text)
 
     def run(self, command: Command) -> str:
-        """Returns the standard output, or raises `PageError` if the exit code is not the expected one."""
+        """Returns the standard output, or the error of a refusal. Raises `PageError` at an unexpected exit code."""
         assert self.bash.stdin and self.bash.stdout
         self.count += 1
         out = self.scratch / f"{self.count}.out"
@@ -50,7 +51,7 @@ class Shell:
             problem = f"exited with {code}, not {command.exit_code}" if code else "did not finish"
             ending = printed[-1500:] + err.read_text(errors="replace")[-1500:]
             raise PageError(f"this command {problem}:\n{command.text}\n{ending}")
-        return printed
+        return printed or (err.read_text(errors="replace") if command.exit_code == BAD_INPUT else "")
 
 
 def environment(binary: Path, scratch: Path) -> dict[str, str]:

@@ -54,6 +54,9 @@ class Samples(unittest.TestCase):
     def test_a_wrong_exit_code_fails_even_an_update(self):
         self.assertIn("exited with 0, not 1", self.finish(1, sample("true  # exits with 1\necho a", ""), "--update"))
 
+    def test_a_refusal_shows_its_error(self):
+        self.finish(0, sample("sh -c 'echo wrong >&2; exit 254'  # exits with 254", "wrong\n"))
+
     def test_varying_output_runs_only_on_request(self):
         page = sample("echo new", "old\n", "output varies")
         self.assertIn("0 ran", self.finish(0, page, "--update"))
