@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
+use machines::backend::attached::Location;
+
 use crate::engine::flags::shell::shell_words;
 use crate::engine::flags::{RunArgs, rerun};
 use crate::engine::lookup::is_file_name;
@@ -45,6 +47,18 @@ impl<'a> Beside<'a> {
         }
     }
 
+    /// A directory such as `..` exists beside every suite, so it must also hold a project.
+    fn project(&mut self, path: &mut PathBuf) {
+        let beside = self.dir.join(&path);
+        let is_elsewhere = path.is_relative() && !self.is_working_directory();
+        if is_elsewhere && beside.is_dir() && Location::find(std::slice::from_ref(&beside)).is_ok() {
+            *path = beside;
+            self.has_moved = true;
+        } else {
+            self.path(path);
+        }
+    }
+
     fn text(&mut self, path: &mut String) {
         if let Some(found) = self.find(Path::new(path)) {
             *path = found.display().to_string();
@@ -77,8 +91,8 @@ impl<'a> Beside<'a> {
         args.workload.iter_mut().for_each(|workload| self.reference(workload));
         args.client.iter_mut().for_each(|client| self.command(client));
         args.containers.kubeconfig.iter_mut().for_each(|file| self.text(file));
-        let lists =
-            args.containers.compose.iter_mut().chain(&mut args.fault_file).chain(&mut args.login.identity);
+        args.containers.compose.iter_mut().for_each(|path| self.project(path));
+        let lists = args.fault_file.iter_mut().chain(&mut args.login.identity);
         let single = args.schedule.iter_mut().chain(&mut args.opt_file).chain(&mut args.login.agent_binary);
         lists.chain(single).for_each(|path| self.path(path));
     }
