@@ -90,7 +90,8 @@ fn previews_and_refusals_change_nothing() {
     let started_at = engine.started_at(PRIMARY);
 
     let shown = engine.execute(&format!("run {ON_PAIR} -f kill,partition --dry-run --yes")).with_code(0);
-    insta::assert_snapshot!(shown.stdout, @r"
+    // Podman adds a registry to the name of a loaded image.
+    insta::assert_snapshot!(shown.stdout.replace("(localhost/", "("), @r"
     Running containers:
       primary-1  pair-primary-1 (redis:7)
       replica-1  pair-replica-1 (redis:7)
