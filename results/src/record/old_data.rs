@@ -9,7 +9,7 @@ use crate::record::nemesis::events::Payload;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OldDataEvent {
-    /// The directories and files that were copied.
+    /// The directories and files that were copied. There are none if the first read has failed.
     pub paths: Vec<String>,
 }
 

@@ -22,11 +22,10 @@ pub(super) fn for_run(
         return Ok(Initial::default());
     }
     if args.endpoint.is_empty()
-        && args.containers.compose.is_empty()
         && targets::internal::built_in_targets().iter().any(|target| target.name() == args.target)
     {
         return Err(bad(format_args!(
-            "`{}` always starts empty; the option is for target files, --compose and --endpoint",
+            "`{}` always starts empty; the option is for target files and --endpoint",
             args.target
         )));
     }

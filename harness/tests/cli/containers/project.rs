@@ -220,10 +220,11 @@ volumes: { logs: }",
     Containers of a private copy:
       db-1  postgres:15
     Differences from the project:
-      - the copy starts without your data in ./pgdata
+      - the copy of `db` lacks your mount at /var/run/docker.sock
+      - the copy starts without your data in ./pgdata, and without any settings that
+        lie among a database's files
       - the project, its containers, networks and volumes have other names
       - `metrics` is left out
-      - `db` has no mount at /var/run/docker.sock
       - not started, because the servers do not need them: `api`
       - no `ports` in `db`: nothing is published, also if a server announces such a
         port

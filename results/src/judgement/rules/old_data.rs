@@ -29,14 +29,18 @@ const SURPLUS: [&str; 12] = [
 /// Turns `invalid` into `unknown` if a checker has met such data. Its other findings may follow from that.
 pub(crate) fn retract(log: &NemesisLog, checker_results: &mut CheckerResults) {
     let Some(OldDataEvent { paths }) = OldDataEvent::of(log) else { return };
+    let cause = match paths.is_empty() {
+        true => "the run could not read what the system held before the test; state that with --initial"
+            .to_owned(),
+        false => format!(
+            "the copy started with your data in {}; state it with --initial, or set `data = \"empty\"` in the target \
+             file beside `compose`",
+            paths.join(", ")
+        ),
+    };
     for (_, result) in checker_results.0.iter_mut().filter(|(_, result)| result.verdict == Verdict::Invalid) {
         if anomalies_of(result, &[SYMPTOMS]).iter().any(|name| SURPLUS.contains(&name.as_str())) {
-            let reason = format!(
-                "the copy started with your data in {}; set `data = \"empty\"` in the target file, because that data \
-                 can explain this: {}",
-                paths.join(", "),
-                result.reason
-            );
+            let reason = format!("{cause}, because that data can explain this: {}", result.reason);
             let took = Duration::from_millis(result.millis);
             *result = CheckerResult::new(CheckResult::unknown("none", reason), took);
         }

@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 
 const DEFAULT_CONTEXT: &str = "default";
-const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
+pub(super) const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
 
 /// The address of the engine, or why the user's context gives none that works here.
 type Choice = Result<String, String>;

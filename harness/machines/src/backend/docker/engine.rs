@@ -7,7 +7,7 @@ use bollard::errors::Error as EngineError;
 use thiserror::Error;
 use tokio::net::UnixStream;
 
-use super::context::engine_address;
+use super::context::{DEFAULT_HOST, engine_address};
 use crate::agent::AgentError;
 
 /// The oldest tested API version, which belongs to Docker 20.10.
@@ -187,7 +187,9 @@ fn runs_here(engine: &str) -> bool {
 }
 
 fn no_engine(host: &str, source: io::Error) -> DockerError {
+    let is_of_context = host != DEFAULT_HOST && std::env::var("DOCKER_HOST").unwrap_or_default().is_empty();
     let remedy = match source.kind() {
+        _ if is_of_context => "start the engine of your Docker context, or set DOCKER_CONTEXT=default",
         ErrorKind::PermissionDenied => {
             "run as root, or join the socket's group with `sudo usermod -aG docker $USER` and log in again"
         }

@@ -52,22 +52,31 @@ impl Phases<'_> {
     /// Reads the elements that a set has already. Other old data is unknown, and the judgement must allow for it.
     async fn note_old_data(&self, load: &mut Load) -> Result<(), ExecuteError> {
         let Backend::Attached(options) = &self.plan.backend else { return Ok(()) };
+        let mut is_unread = false;
         if let Some(old) = &self.old_elements {
-            let mut read = self.rate().apply(Listing::new(READ), self.recorder.now(), MIN_START_LIMIT);
-            load.run(&mut read, None, self.interrupt).await?;
-            if let Some(count) = old.close() {
-                if count > 0 {
+            // A proxy accepts connections long before the application behind it answers.
+            let read = Listing::until_answered(READ);
+            load.run(
+                &mut self.rate().apply(read, self.recorder.now(), MIN_START_LIMIT),
+                None,
+                self.interrupt,
+            )
+            .await?;
+            match old.close() {
+                None => is_unread = true,
+                Some(0) => {}
+                Some(count) => {
                     let warning = format!(
                         "the set had elements before the test ({count}), and the history leaves them out; where one \
                          equals an element of the test, the system gets that one with 10,000,000 added"
                     );
                     self.progress.warn(self.recorder, &warning);
                 }
-                return Ok(());
             }
         }
+        // Also after that read, since old elements can still be on their way through a queue.
         let paths = options.copied_data();
-        if !paths.is_empty() && self.plan.initial.is_empty() {
+        if (is_unread || !paths.is_empty()) && self.plan.initial.is_empty() {
             record_event(self.recorder, &OldDataEvent { paths });
         }
         Ok(())

@@ -14,6 +14,7 @@ const PAUSE: u64 = 250_000_000;
 pub(in crate::engine::run) struct Listing {
     f: &'static str,
     tries: usize,
+    max_tries: usize,
     /// `None` during a try.
     ready_at: Option<u64>,
     is_answered: bool,
@@ -21,13 +22,18 @@ pub(in crate::engine::run) struct Listing {
 
 impl Listing {
     pub(in crate::engine::run) fn new(f: &'static str) -> Self {
-        Listing { f, tries: 0, ready_at: Some(0), is_answered: false }
+        Listing { f, tries: 0, max_tries: MAX_TRIES, ready_at: Some(0), is_answered: false }
+    }
+
+    /// The caller must limit the time.
+    pub(in crate::engine::run) fn until_answered(f: &'static str) -> Self {
+        Listing { max_tries: usize::MAX, ..Listing::new(f) }
     }
 }
 
 impl Generator for Listing {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        if self.is_answered || self.tries == MAX_TRIES {
+        if self.is_answered || self.tries == self.max_tries {
             return Next::Done;
         }
         let thread = ctx.threads[self.tries % ctx.threads.len()];

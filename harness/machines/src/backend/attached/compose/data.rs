@@ -19,19 +19,26 @@ const STORE_MARKERS: [&str; 4] = ["PG_VERSION", "ibdata1", "WiredTiger", "raft/r
 /// The directories that Redis, etcd, ZooKeeper, NATS and RabbitMQ create, each with an entry that confirms it.
 const STORE_DIRS: [(&str, &str); 5] =
     [("appendonlydir", ""), ("member", "wal"), ("version-2", ""), ("jetstream", "$G"), ("mnesia", "")];
-const REDIS_ENDINGS: [&str; 3] = [".rdb", ".aof", "nodes.conf"];
+const REDIS_ENDINGS: [&str; 2] = [".rdb", ".aof"];
+/// The last line of the file in which Redis Cluster keeps its state, under any name.
+const REDIS_CLUSTER_LINE: &str = "vars currentEpoch ";
+const MAX_CLUSTER_FILE_BYTES: u64 = 1 << 20;
 const SQLITE_EXTENSIONS: [&str; 3] = ["db", "sqlite", "sqlite3"];
 const SQLITE_COMPANIONS: [&str; 3] = ["-wal", "-shm", "-journal"];
 const SQLITE_HEADER: &[u8; 16] = b"SQLite format 3\0";
 /// Libraries ship databases of their own.
 const LIBRARY_DIRS: [&str; 6] = ["node_modules", "site-packages", "vendor", ".venv", "venv", ".git"];
 
+/// A directory with one of these is a checkout, whatever its name.
+const PROJECT_MARKERS: [&str; 4] = [".git", "Dockerfile", "compose.yaml", "docker-compose.yml"];
 /// The last part of a path has one of these words, or a word that ends in `data`.
 const DATA_WORDS: [&str; 9] =
     ["datalog", "datadir", "db", "database", "upload", "uploads", "storage", "media", "store"];
 const DATA_ROOTS: [&str; 2] = ["/var/lib", "/bitnami"];
 /// A word of a path that outweighs those above.
-const SETTING_WORDS: [&str; 20] = [
+const SETTING_WORDS: [&str; 22] = [
+    "seed",
+    "fixtures",
     "etc",
     "conf",
     "config",
@@ -87,8 +94,12 @@ pub(super) enum Fate {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Zone {
     Code,
-    Data { depth: usize },
+    Data {
+        depth: usize,
+    },
     Verbatim,
+    /// The directory of a database, in which the project mounts something else too.
+    Store,
 }
 
 /// Decides the fate of each file in the bind mounts of a project.
@@ -110,20 +121,24 @@ fn has_setting_word(name: &str) -> bool {
     words(name).any(|word| SETTING_WORDS.contains(&word.as_str()))
 }
 
+fn ends_in_data(word: &str) -> bool {
+    word.ends_with("data") && !["metadata", "testdata"].contains(&word)
+}
+
 /// Returns whether the paths of a mount say that it is for data.
 fn is_for_data(service: &Json, mount: &Json) -> bool {
     let target = Path::new(text(&mount["target"]));
     let source = source_of(mount);
-    if has_setting_word(text(&mount["target"]))
-        || target == Path::new(text(&service["working_dir"])) && source.join("Dockerfile").exists()
-    {
+    // Images often keep their application there, with its data beside it.
+    let place = text(&mount["target"]).trim_start_matches("/usr/src/");
+    if has_setting_word(place) || PROJECT_MARKERS.iter().any(|marker| source.join(marker).exists()) {
         return false;
     }
-    let is_data_word = |word: String| word.ends_with("data") || DATA_WORDS.contains(&word.as_str());
+    let is_data_word = |word: String| ends_in_data(&word) || DATA_WORDS.contains(&word.as_str());
     let is_below_root = DATA_ROOTS.iter().any(|root| target.starts_with(root));
     let is_of_postgres = Path::new(text(&service["environment"]["PGDATA"])) == target;
     // Directories named `db` or `database` usually have a project's schema, so a source needs a plainer word.
-    let has_data_source = words(last_part(&source)).any(|word| word.ends_with("data"));
+    let has_data_source = words(last_part(&source)).any(|word| ends_in_data(&word));
     is_below_root || is_of_postgres || has_data_source || words(last_part(target)).any(is_data_word)
 }
 
@@ -138,6 +153,14 @@ fn is_sqlite(path: &Path) -> bool {
     }
     let mut header = [0; SQLITE_HEADER.len()];
     File::open(main).and_then(|mut file| file.read_exact(&mut header)).is_ok() && header == *SQLITE_HEADER
+}
+
+fn is_cluster_state(path: &Path, found: &Metadata) -> bool {
+    let may_be =
+        last_part(path).ends_with(".conf") && found.is_file() && found.len() <= MAX_CLUSTER_FILE_BYTES;
+    may_be
+        && std::fs::read_to_string(path)
+            .is_ok_and(|text| text.lines().any(|line| line.starts_with(REDIS_CLUSTER_LINE)))
 }
 
 fn is_setting(name: &str) -> bool {
@@ -163,6 +186,10 @@ impl Sieve {
         Sieve { zones: Some(zones) }
     }
 
+    pub(super) fn keeps_data(&self) -> bool {
+        self.zones.is_none()
+    }
+
     /// Visits `root` and what lies below it, except inside a directory that is not kept. `visit` returns whether to
     /// go on.
     pub(super) fn walk(
@@ -172,7 +199,11 @@ impl Sieve {
     ) -> io::Result<()> {
         let mut waiting = vec![(root.to_owned(), Zone::Code)];
         while let Some((path, outer)) = waiting.pop() {
-            let found = path.symlink_metadata()?;
+            let found = match path.symlink_metadata() {
+                // The user's instance may be running.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                found => found?,
+            };
             let (fate, zone) = self.judge(&path, &found, outer);
             if !visit(&path, &found, fate)? {
                 break;
@@ -191,6 +222,10 @@ impl Sieve {
         let Some(zones) = &self.zones else { return (Fate::Kept, Zone::Verbatim) };
         let name = last_part(path);
         let of_mount = zones.get(path).copied();
+        let leads_to_mount = || zones.keys().any(|source| source != path && source.starts_with(path));
+        if outer == Zone::Store && of_mount.is_none() {
+            return (if leads_to_mount() { Fate::Kept } else { Fate::Omitted }, outer);
+        }
         if outer == Zone::Verbatim && of_mount.is_none() || found.is_symlink() {
             return (Fate::Kept, outer);
         }
@@ -198,7 +233,9 @@ impl Sieve {
             let is_database = is_sqlite(path);
             let is_data = is_database
                 || REDIS_ENDINGS.iter().any(|ending| name.ends_with(ending))
-                || matches!(outer, Zone::Data { .. }) && !is_setting(name);
+                || is_cluster_state(path, found)
+                // What only the server may read is the server's.
+                || matches!(outer, Zone::Data { .. }) && !(is_setting(name) && found.is_file() && File::open(path).is_ok());
             let fate = match of_mount {
                 // SQLite takes an empty file for an empty database.
                 Some(_) if is_database => Fate::Emptied,
@@ -213,10 +250,11 @@ impl Sieve {
             Zone::Data { depth } => Zone::Data { depth: depth + 1 },
             other => other,
         });
-        let leads_to_mount = || zones.keys().any(|source| source != path && source.starts_with(path));
         let is_store_dir = STORE_DIRS.iter().any(|(dir, entry)| name == *dir && path.join(entry).exists());
+        let is_store = STORE_MARKERS.iter().any(|marker| path.join(marker).is_file());
         let fate = match zone {
-            _ if STORE_MARKERS.iter().any(|marker| path.join(marker).is_file()) => Fate::Emptied,
+            _ if is_store && leads_to_mount() => return (Fate::Kept, Zone::Store),
+            _ if is_store => Fate::Emptied,
             Zone::Data { .. } if path.read_dir().is_err() => Fate::Emptied,
             _ if is_store_dir && of_mount.is_some() => Fate::Emptied,
             _ if is_store_dir => Fate::Omitted,
@@ -262,8 +300,15 @@ mod tests {
         for file in files {
             let path = root.join(file);
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-            let content: &[u8] =
-                if file.contains("sqlite") { SQLITE_HEADER } else { b"some content, but no database" };
+            let content: &[u8] = match file {
+                _ if file.contains("sqlite") => SQLITE_HEADER,
+                _ if file.contains("nodes-") => {
+                    b"a1 :0@0 myself,master
+vars currentEpoch 0 lastVoteEpoch 0
+"
+                }
+                _ => b"some content, but no database",
+            };
             std::fs::write(path, content).unwrap();
         }
         let mounts = mounts.iter().map(|mount| mount.split_once(':').unwrap());
@@ -304,7 +349,7 @@ mod tests {
     fn a_mount_for_data_keeps_only_settings_and_scripts() {
         let files = [
             "redis/redis.conf",
-            "redis/nodes.conf",
+            "redis/nodes-6379.conf",
             "redis/certs/ca",
             "redis/a/b/c/deep.conf",
             "shop-data/orders.json",
@@ -325,5 +370,36 @@ mod tests {
         let (kept, data) = sift(&mounts, &files);
         assert_eq!(kept, ["data/a/b/seed/rows.csv", "db/rows.csv", "seed-data/rows.csv"]);
         assert_eq!(data, ["data"]);
+    }
+
+    #[test]
+    fn a_name_alone_makes_no_checkout_or_mounted_script_data() {
+        let files = [
+            "data-service/Dockerfile",
+            "data-service/a/b/main.go",
+            "library/photo.jpg",
+            "metadata/a/b/tables.json",
+            "mongo/WiredTiger",
+            "mongo/init.js",
+            "mongo/journal/1",
+        ];
+        let mounts = [
+            "data-service:/app",
+            "library:/usr/src/app/upload",
+            "metadata:/hasura-metadata",
+            "mongo:/data/db",
+            "mongo/init.js:/docker-entrypoint-initdb.d/init.js",
+        ];
+        let (kept, data) = sift(&mounts, &files);
+        assert_eq!(
+            kept,
+            [
+                "data-service/Dockerfile",
+                "data-service/a/b/main.go",
+                "metadata/a/b/tables.json",
+                "mongo/init.js"
+            ]
+        );
+        assert_eq!(data, ["library", "mongo"]);
     }
 }

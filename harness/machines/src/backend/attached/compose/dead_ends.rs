@@ -81,6 +81,10 @@ impl Project {
         {
             if self.create_dead_end(docker, network, is_podman).await? {
                 created.push(key.clone());
+            } else {
+                crate::output::err(format!(
+                    "warning: on this engine, the network `{key}` gives no default route"
+                ));
             }
         }
         for key in &created {
@@ -120,14 +124,19 @@ impl Project {
                 None => json!({"subnet": free_subnet(docker, network).await?}),
             };
             let Some(gateway) = self.gateway_in(text(&pool["subnet"])) else { return Ok(false) };
-            let outcome = match is_podman {
-                true => return Ok(create_on_podman(network, &pool, gateway).await.is_some()),
-                false => create_on_docker(docker, network, &pool, gateway).await,
-            };
-            match outcome {
+            if is_podman {
+                if create_on_podman(network, &pool, gateway).await.is_some() {
+                    return Ok(true);
+                }
+                continue;
+            }
+            match create_on_docker(docker, network, &pool, gateway).await {
                 Ok(()) => return confirm(docker, text(&network["name"])).await,
                 Err(error) => failure = error.to_string(),
             }
+        }
+        if is_podman {
+            return Ok(false);
         }
         let remedy = if fixed.is_some() && failure.contains("overlaps") {
             format!("; {SUBNETS_TAKEN}")

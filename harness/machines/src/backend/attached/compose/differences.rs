@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 use super::data::{Data, Sieve};
 use super::files::{is_copyable, is_written, source_of};
 use super::hazards::is_foreign_volume;
-use super::left_out::LeftOut;
+use super::left_out::{LeftOut, VOLUME_PREFIX};
 use super::private::{BRIDGE_NAME, DROPPED_FIELDS};
 use super::stand_ins::{Use, started};
 use super::{Allowance, Project, entries};
@@ -87,10 +87,15 @@ impl Project {
                 ));
             }
         }
+        for LeftOut { service, mount } in &self.left_out {
+            lines.extend(
+                mount.iter().map(|mount| format!("the copy of `{service}` lacks your mount at {mount}")),
+            );
+        }
         let stored = self.stored_data(options);
         if !stored.is_empty() {
             lines.insert(match self.data {
-                Data::Empty => format!("the copy starts without your data in {}", stored.join(", ")),
+                Data::Empty => format!("the copy starts without your data in {}, and without any settings that lie among a database's files", stored.join(", ")),
                 Data::Copied => format!("the copy starts with a copy of your data in {}", stored.join(", ")),
             });
         }
@@ -100,10 +105,8 @@ impl Project {
     /// Returns the other differences: those that every copy has, and those that the user has asked for.
     pub(in crate::backend::attached) fn routine_differences(&self, options: &Options) -> Vec<String> {
         let mut lines = vec!["the project, its containers, networks and volumes have other names".to_owned()];
-        lines.extend(self.left_out.iter().map(|LeftOut { service, mount }| match mount {
-            Some(mount) => format!("`{service}` has no mount at {mount}"),
-            None => format!("`{service}` is left out"),
-        }));
+        let services = self.left_out.iter().filter(|part| part.mount.is_none());
+        lines.extend(services.map(|part| format!("`{}` is left out", part.service)));
         let idle =
             self.services.iter().map(|service| &service.name).filter(|name| !options.services.contains(name));
         let idle = Vec::from_iter(idle);
@@ -142,7 +145,11 @@ impl Project {
         let mut lines = Vec::new();
         let named = self.started_mounts(options).filter(|mount| mount["type"] == "volume");
         let mut volumes = BTreeSet::from_iter(named.map(|mount| text(&mount["source"])));
-        volumes.retain(|name| !name.is_empty() && !is_foreign_volume(&self.resolved["volumes"][name]));
+        volumes.retain(|name| {
+            !name.is_empty()
+                && !name.starts_with(VOLUME_PREFIX)
+                && !is_foreign_volume(&self.resolved["volumes"][name])
+        });
         if !volumes.is_empty() {
             lines.push(format!("new, empty volumes: {}", listed(volumes)));
         }

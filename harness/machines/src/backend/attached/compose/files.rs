@@ -4,7 +4,8 @@
 //! removes them with the volume, whoever has come to own them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::fs::{File, Metadata};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
@@ -92,12 +93,36 @@ impl Files {
                     mount["bind"] = json!({"create_host_path": true});
                 }
             }
+            own.extend(files.views_of_copies(&own, root));
             if let Some(user) = disk_users.iter().find(|user| user.service == *name) {
                 files.move_volumes(user, &mut own, &original, project, root, owner);
             }
             project["services"][name]["volumes"] = Json::Array(own);
         }
         files
+    }
+
+    /// Returns the mounts that show the copies inside the read-only mounts of a service, in place of the real files.
+    fn views_of_copies(&self, own: &[Json], root: &Path) -> Vec<Json> {
+        let mut views = Vec::new();
+        for outer in own.iter().filter(|mount| is_copyable(mount)) {
+            // The engine cannot create a mount point in a read-only directory.
+            for (from, to) in self.copies.iter().filter(|(from, _)| from.exists()) {
+                let Ok(inside) = from.strip_prefix(source_of(outer)) else { continue };
+                let target = Path::new(text(&outer["target"])).join(inside);
+                let is_hidden = |other: &Json| {
+                    let other = Path::new(text(&other["target"]));
+                    target.starts_with(other)
+                        && other.components().count() > Path::new(text(&outer["target"])).components().count()
+                };
+                if !own.iter().any(is_hidden) {
+                    views.push(
+                        json!({"type": "bind", "source": root.join(to), "target": target, "read_only": true}),
+                    );
+                }
+            }
+        }
+        views
     }
 
     fn place_copies(&mut self, project: &Json, disk_users: &[DiskUser]) {
@@ -183,10 +208,14 @@ impl Files {
                 Err(error) => Err(error),
             };
             added.map_err(|error| {
+                let first_remedy = match sieve.keeps_data() {
+                    true => "leave your data out with `data = \"empty\"` beside `compose` in the target file, or ",
+                    false => "",
+                };
                 let mount = self.mounts.get(source).map_or("", String::as_str);
                 AttachError::Refused(format!(
-                    "cannot copy the writable bind mount {}: {error}; leave it out with `--without {}`. Or make it \
-                     read-only with `:ro`, but the copy then reads your real files, and cannot write",
+                    "cannot copy the writable bind mount {}: {error}; {first_remedy}put an empty volume in its place with \
+                     `--without {}`",
                     source.display(),
                     shlex::try_quote(mount).unwrap_or_default()
                 ))
@@ -218,7 +247,8 @@ fn add_tree(archive: &mut tar::Builder<Vec<u8>>, root: &Path, place: &Path, siev
             Fate::Kept if archive.get_ref().len() as u64 + found.len() > MAX_BYTES => {
                 return Err(io::Error::other(format!("the copies exceed {} MiB", MAX_BYTES >> 20)));
             }
-            Fate::Kept if found.is_dir() || found.is_file() || found.is_symlink() => {
+            Fate::Kept if found.is_file() => add_file(archive, source, found, &place)?,
+            Fate::Kept if found.is_dir() || found.is_symlink() => {
                 archive.append_path_with_name(source, place)?;
             }
             // A socket of an earlier start has no content.
@@ -226,4 +256,22 @@ fn add_tree(archive: &mut tar::Builder<Vec<u8>>, root: &Path, place: &Path, siev
         }
         Ok(true)
     })
+}
+
+/// The user's instance may be writing, so the size in `found` may no longer hold.
+fn add_file(
+    archive: &mut tar::Builder<Vec<u8>>,
+    source: &Path,
+    found: &Metadata,
+    place: &Path,
+) -> io::Result<()> {
+    let mut content = Vec::new();
+    match File::open(source) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        file => file?.take(found.len()).read_to_end(&mut content)?,
+    };
+    let mut header = tar::Header::new_gnu();
+    header.set_metadata(found);
+    header.set_size(content.len() as u64);
+    archive.append_data(&mut header, place, &content[..])
 }

@@ -14,6 +14,8 @@ use crate::backend::kubectl::{list, text};
 const NAMESPACES: [&str; 6] = ["network_mode", "pid", "ipc", "uts", "userns_mode", "cgroup"];
 const ENGINE_SOCKETS: [&str; 2] = ["/var/run/docker.sock", "/run/docker.sock"];
 const HOST_GATEWAY: &str = "host-gateway";
+/// A directory for sockets has few entries.
+const MAX_SOCKET_SEARCH: usize = 200;
 const KERNEL_DIRS: [&str; 3] = ["/dev", "/proc", "/sys"];
 
 /// What a run on containers does only if the user allows it.
@@ -198,7 +200,8 @@ fn of_service(service: &Json) -> Vec<Hazard> {
     for mount in list(&service["volumes"]).iter().filter(|mount| mount["type"] == "bind") {
         let what = format!("mounts {}", text(&mount["source"]));
         let remedy = Remedy::WithoutMount(text(&mount["target"]).to_owned());
-        found.extend(of_bind(mount).map(|allowance| Hazard { allowance, what, remedy }));
+        let of_contents = || exposes_socket(mount).then_some(Allowance::Privileged);
+        found.extend(of_bind(mount).or_else(of_contents).map(|allowance| Hazard { allowance, what, remedy }));
     }
     found
 }
@@ -220,6 +223,14 @@ pub(super) fn is_foreign_volume(volume: &Json) -> bool {
     volume["external"] == true
         || has_place
         || volume["driver"].as_str().is_some_and(|driver| driver != "local")
+}
+
+/// A read-only directory is not copied, and a socket in it would still lead to the user's server.
+fn exposes_socket(mount: &Json) -> bool {
+    let source = Path::new(text(&mount["source"]));
+    let inside = source.read_dir().into_iter().flatten().flatten().take(MAX_SOCKET_SEARCH);
+    let mut kinds = inside.filter_map(|entry| entry.file_type().ok());
+    mount["read_only"] == true && kinds.any(|kind| kind.is_socket())
 }
 
 /// Returns what a bind mount needs if a copy cannot take its place.

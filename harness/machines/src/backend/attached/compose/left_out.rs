@@ -4,13 +4,17 @@ use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use workloads::nearest::did_you_mean;
 
 use super::entries;
+use super::files::{is_copyable, source_of};
 use super::hazards::uses_parts_of;
 use crate::backend::attached::AttachError;
 use crate::backend::kubectl::{list, text};
+
+/// Begins the keys of the volumes that replace directories.
+pub(super) const VOLUME_PREFIX: &str = "without.";
 
 /// A value of `--without`: `SERVICE`, or `SERVICE:PATH` for the mount at that path in its container.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,18 +90,34 @@ impl LeftOut {
 /// Removes these parts from a resolved project.
 pub(super) fn remove(project: &mut Json, all: &[LeftOut]) -> Result<(), AttachError> {
     all.iter().try_for_each(|part| part.check(project, all))?;
-    let Some(services) = project["services"].as_object_mut() else { return Ok(()) };
-    for part in all {
-        if part.mount.is_none() {
-            services.remove(&part.service);
-        } else if let Some(Json::Array(mounts)) =
-            services.get_mut(&part.service).and_then(|it| it.get_mut("volumes"))
-        {
-            mounts.retain(|mount| !part.is_mount(mount));
+    let mut replaced = Vec::new();
+    for part in all.iter().filter(|part| part.mount.is_some()) {
+        let mut mounts = list(&project["services"][&part.service]["volumes"]).to_vec();
+        for mount in mounts.iter_mut().filter(|mount| part.is_mount(mount) && needs_volume(mount)) {
+            let source = source_of(mount);
+            if !replaced.contains(&source) {
+                replaced.push(source.clone());
+            }
+            let key = format!(
+                "{VOLUME_PREFIX}{}",
+                replaced.iter().position(|known| *known == source).unwrap_or_default()
+            );
+            project["volumes"][&key] = json!({});
+            *mount = json!({"type": "volume", "source": key, "target": mount["target"]});
         }
+        mounts.retain(|mount| !part.is_mount(mount) || text(&mount["source"]).starts_with(VOLUME_PREFIX));
+        project["services"][&part.service]["volumes"] = Json::Array(mounts);
+    }
+    if let Some(services) = project["services"].as_object_mut() {
+        services.retain(|name, _| !all.iter().any(|part| part.service == *name && part.mount.is_none()));
     }
     forget_absent_services(project);
     Ok(())
+}
+
+/// What services write to a directory must still be shared and outlive their containers, or it would seem lost.
+fn needs_volume(mount: &Json) -> bool {
+    is_copyable(mount) && mount["read_only"] != true && !source_of(mount).is_file()
 }
 
 /// Compose keeps an optional dependency on a service whose profile is off.

@@ -82,6 +82,12 @@ impl Location {
         self.files.first().map_or(Path::new(""), PathBuf::as_path)
     }
 
+    /// Returns the directories whose `.env` Compose reads.
+    pub(super) fn settings_dirs(&self) -> Vec<&Path> {
+        let named = self.dir.as_deref().filter(|dir| absolute(dir) != absolute(self.main_dir()));
+        [self.main_dir()].into_iter().chain(named).collect()
+    }
+
     /// Returns the directory of the first file.
     pub fn main_dir(&self) -> &Path {
         let parent = self.main_file().parent().filter(|parent| !parent.as_os_str().is_empty());
@@ -126,7 +132,7 @@ impl Location {
             return command;
         };
         // With `--file`, Compose would not read the `.env` of this directory if the files lie in another.
-        let files = Vec::from_iter(self.files.iter().map(|file| absolute(file).into_os_string()));
+        let files = Vec::from_iter(self.files.iter().map(|file| in_real_dir(file).into_os_string()));
         command.env(FILE_LIST, files.join(&OsString::from(OWN_SEPARATOR))).env(SEPARATOR, OWN_SEPARATOR);
         // Many projects build the sources of their mounts from this variable.
         command.current_dir(dir).env("PWD", absolute(dir));
@@ -136,7 +142,10 @@ impl Location {
     /// Returns the command with which the user runs Compose on these files from the working directory.
     pub(super) fn typed_command(&self, verb: &str) -> String {
         let mut words = vec!["docker".to_owned(), "compose".to_owned()];
-        if self.files != default_files(Path::new(".")) {
+        let whole_dir = self.dir.as_ref().filter(|dir| self.files == default_files(dir));
+        if let Some(dir) = whole_dir.filter(|dir| *dir != Path::new(".")) {
+            words.extend(["--project-directory".to_owned(), dir.display().to_string()]);
+        } else if self.files != default_files(Path::new(".")) {
             words
                 .extend(self.files.iter().flat_map(|file| ["--file".to_owned(), file.display().to_string()]));
         }
@@ -163,16 +172,18 @@ impl Location {
         if names.is_empty() {
             return BTreeMap::new();
         }
-        let mut values = variables_in(self.main_dir(), names);
-        if let Some(dir) = self.dir.as_ref().filter(|dir| absolute(dir) != absolute(self.main_dir())) {
-            values.extend(variables_in(dir, names));
-        }
-        values
+        self.settings_dirs().into_iter().flat_map(|dir| variables_in(dir, names)).collect()
     }
 }
 
 fn absolute(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| path.to_owned())
+}
+
+/// Compose takes the directory of a link for that of the project, so the link must stay one.
+fn in_real_dir(file: &Path) -> PathBuf {
+    let parent = file.parent().filter(|parent| !parent.as_os_str().is_empty());
+    absolute(parent.unwrap_or(Path::new("."))).join(file.file_name().unwrap_or_default())
 }
 
 fn check_file(file: &Path) -> Result<(), AttachError> {

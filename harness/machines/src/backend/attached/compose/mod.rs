@@ -143,7 +143,12 @@ impl Project {
                 }
             }
         }
-        settings::with_inserted_secrets(outline::services(&readable), &readable, self.location.files())
+        settings::with_inserted_secrets(
+            outline::services(&readable),
+            &readable,
+            self.location.files(),
+            &self.location.settings_dirs(),
+        )
     }
 
     /// Returns the project as a copy has it.

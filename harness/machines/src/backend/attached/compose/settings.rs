@@ -47,10 +47,10 @@ pub(super) fn with_inserted_secrets(
     mut services: Vec<ServiceOutline>,
     project: &Json,
     files: &[PathBuf],
+    dirs: &[&Path],
 ) -> Vec<ServiceOutline> {
-    let dir = files.first().and_then(|file| file.parent()).unwrap_or(Path::new(""));
     let named = std::env::var("COMPOSE_ENV_FILES").unwrap_or_default();
-    let paths = named.split(',').map(PathBuf::from).chain([dir.join(".env")]);
+    let paths = named.split(',').map(PathBuf::from).chain(dirs.iter().map(|dir| dir.join(".env")));
     let texts = Vec::from_iter(paths.filter_map(|path| read(&path)));
     let exported = Vec::from_iter(
         std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok())),
@@ -172,9 +172,13 @@ mod tests {
             "secrets": {"login": {"file": write("login.txt", "from-a-file\n")}, "other": {"environment": "WORD"}},
             "configs": {"conf": {"content": "port 1"}},
         });
-        let outline =
-            with_inserted_secrets(vec![of(&project, &service)], &project, &[write("project.yaml", "")])
-                .remove(0);
+        let outline = with_inserted_secrets(
+            vec![of(&project, &service)],
+            &project,
+            &[write("project.yaml", "")],
+            &[dir.path()],
+        )
+        .remove(0);
         assert_eq!(outline.base_image, "postgres:18");
         assert_eq!(json!(outline.environment), json!({"PRICE": "5$"}));
         assert_eq!(outline.secrets, ["from-a-file\n", "a$b c-1", "in-a-secret"]);
