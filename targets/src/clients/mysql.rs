@@ -13,6 +13,7 @@ use super::driver::{ANY_OR_PRIMARY, Driver, Settings};
 use super::error::ClientError;
 use super::interactive::{self, Interactive};
 use super::protocol::{Connection, Protocol};
+use super::redis::IS_REPLICA;
 use super::sql::{self, Dialect, Sql, SqlError, SqlSession};
 use super::standing::{Part, Rebuff, Standing};
 use crate::types::{NodeStatus, ServerInfo};
@@ -107,10 +108,28 @@ struct MySql {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Roles {
     Ignored,
-    /// A server that is not read-only counts as primary.
+    /// A primary is not read-only and copies no other server. Clients only read from the others.
     Reported,
-    /// A primary also copies no other server, and clients use only that one.
+    /// Clients use only the primary.
     Followed,
+}
+
+impl Roles {
+    async fn is_primary(self, connection: &mut Conn) -> Result<bool, ClientError> {
+        let read_only =
+            connection.query_first("SHOW VARIABLES LIKE 'read_only'").await.map_err(client_error)?;
+        if read_only.and_then(|row| text(row, 1)).is_some_and(|value| value != "OFF") {
+            return Ok(false);
+        }
+        for statement in REPLICA_STATUS.into_iter().filter(|_| self != Roles::Ignored) {
+            match connection.query::<Row, _>(statement).await {
+                Ok(sources) => return Ok(sources.iter().all(is_own_group)),
+                Err(Error::Server(_)) => {}
+                Err(error) => return Err(client_error(error)),
+            }
+        }
+        Ok(true)
+    }
 }
 
 impl MySql {
@@ -127,22 +146,6 @@ impl MySql {
 
     fn quoted_database(&self) -> String {
         quoted(&self.database)
-    }
-
-    async fn is_primary(&self, connection: &mut Conn) -> Result<bool, ClientError> {
-        let read_only =
-            connection.query_first("SHOW VARIABLES LIKE 'read_only'").await.map_err(client_error)?;
-        if read_only.and_then(|row| text(row, 1)).is_some_and(|value| value != "OFF") {
-            return Ok(false);
-        }
-        for statement in REPLICA_STATUS.into_iter().filter(|_| self.roles == Roles::Followed) {
-            match connection.query::<Row, _>(statement).await {
-                Ok(sources) => return Ok(sources.iter().all(is_own_group)),
-                Err(Error::Server(_)) => {}
-                Err(error) => return Err(client_error(error)),
-            }
-        }
-        Ok(true)
     }
 
     async fn dial(&self, address: &str) -> Result<Conn, Rebuff> {
@@ -162,14 +165,14 @@ impl MySql {
 
     async fn open(&self, address: &str) -> Result<MySqlConnection, ClientError> {
         let mut connection = self.dial(address).await?;
-        if self.roles == Roles::Followed
-            && !self.is_primary(&mut connection).await.map_err(ClientError::unsent)?
-        {
-            return Err(ClientError::unsent("the server is a replica"));
+        let is_replica = self.roles != Roles::Ignored
+            && !self.roles.is_primary(&mut connection).await.map_err(ClientError::unsent)?;
+        if is_replica && self.roles == Roles::Followed {
+            return Err(ClientError::unsent(IS_REPLICA));
         }
         let database = self.quoted_database();
         let mut used = connection.query_drop(format!("USE {database}")).await;
-        if code(used.as_ref().err()) == Some(NO_SUCH_DATABASE) {
+        if code(used.as_ref().err()) == Some(NO_SUCH_DATABASE) && !is_replica {
             used = connection
                 .query_drop(format!("CREATE DATABASE IF NOT EXISTS {database}; USE {database}"))
                 .await;
@@ -184,7 +187,7 @@ impl MySql {
             let set = connection.query_drop("SET SESSION wsrep_sync_wait = 1").await;
             set.map_err(|error| ClientError::unsent(client_error(error)))?;
         }
-        Ok(MySqlConnection { connection, is_galera, run_name: self.run_name.clone() })
+        Ok(MySqlConnection { connection, is_galera, is_replica, run_name: self.run_name.clone() })
     }
 }
 
@@ -231,13 +234,13 @@ impl Protocol for MySql {
 
     /// Galera aborts concurrent transactions when it creates a table, so the tables precede the load.
     async fn prepare(&self, address: &str) -> Result<(), ClientError> {
-        self.open(address).await?.batch(DIALECT.tables).await
+        self.open(address).await?.create_tables().await
     }
 
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         let mut connection = self.dial(address).await?;
         check_synced(&mut connection).await?;
-        let primary = self.roles != Roles::Ignored && self.is_primary(&mut connection).await?;
+        let primary = self.roles != Roles::Ignored && self.roles.is_primary(&mut connection).await?;
         Ok(NodeStatus { primary, term: None, leader: None, applied: None })
     }
 
@@ -249,7 +252,7 @@ impl Protocol for MySql {
             _ => {}
         }
         let group = group_id(&mut connection).await?;
-        Ok(match self.is_primary(&mut connection).await? {
+        Ok(match self.roles.is_primary(&mut connection).await? {
             true => Standing::in_system(group.as_deref().unwrap_or(address), Part::Writable),
             false => Standing { system: group, part: Part::Replica },
         })
@@ -257,7 +260,7 @@ impl Protocol for MySql {
 
     async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
         let mut connection = self.dial(address).await?;
-        if !self.is_primary(&mut connection).await? {
+        if !self.roles.is_primary(&mut connection).await? {
             return Ok(false);
         }
         let database = self.quoted_database();
@@ -289,7 +292,8 @@ impl Protocol for MySql {
     }
 
     fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {
-        Some(Arc::new(MySql { roles: Roles::Ignored, ..self.clone() }))
+        let roles = if self.roles == Roles::Ignored { Roles::Ignored } else { Roles::Reported };
+        Some(Arc::new(MySql { roles, ..self.clone() }))
     }
 
     fn supports_custom(&self, op: &Op) -> bool {
@@ -300,10 +304,22 @@ impl Protocol for MySql {
 struct MySqlConnection {
     connection: Conn,
     is_galera: bool,
+    /// Whether the server was a replica when it was last asked.
+    is_replica: bool,
     run_name: String,
 }
 
 impl MySqlConnection {
+    /// A replica would accept the changes of root even if it is read-only, and its replication would then fail.
+    async fn check_writable(&mut self) -> Result<(), ClientError> {
+        if self.is_replica {
+            // A promotion keeps the connections.
+            let is_primary = Roles::Reported.is_primary(&mut self.connection).await;
+            self.is_replica = !is_primary.map_err(ClientError::unsent)?;
+        }
+        if self.is_replica { Err(ClientError::unsent(IS_REPLICA)) } else { Ok(()) }
+    }
+
     async fn checked<T>(&mut self, result: Result<T, Error>) -> Result<T, SqlError> {
         let error = match result {
             Ok(value) => return Ok(value),
@@ -332,6 +348,7 @@ impl Sql for MySqlConnection {
     }
 
     async fn change(&mut self, statement: &'static str, texts: &[&str]) -> Result<u64, SqlError> {
+        self.check_writable().await.map_err(|error| SqlError { error, lacks_table: false })?;
         let statement = sql::for_run(statement, &self.run_name);
         let done = self.connection.exec_drop(statement.as_ref(), parameters(texts)).await;
         self.checked(done).await.map(|()| self.connection.affected_rows())
@@ -341,6 +358,11 @@ impl Sql for MySqlConnection {
         let statements = sql::for_run(statements, &self.run_name);
         let done = self.connection.query_drop(statements.as_ref()).await;
         self.checked(done).await.map_err(|failure| failure.error)
+    }
+
+    async fn create_tables(&mut self) -> Result<(), ClientError> {
+        self.check_writable().await?;
+        self.batch(DIALECT.tables).await
     }
 
     fn is_connected(&self) -> bool {

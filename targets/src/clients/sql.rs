@@ -77,6 +77,10 @@ pub(super) trait Sql: Send {
         self.batch("BEGIN").await
     }
 
+    async fn create_tables(&mut self) -> Result<(), ClientError> {
+        self.batch(Self::DIALECT.tables).await
+    }
+
     fn is_connected(&self) -> bool;
 }
 
@@ -178,7 +182,7 @@ impl<C: Sql> Session for SqlSession<C> {
     }
 
     async fn create_tables(&mut self) -> Result<(), ClientError> {
-        self.connection.batch(C::DIALECT.tables).await
+        self.connection.create_tables().await
     }
 
     fn is_open(&self) -> bool {

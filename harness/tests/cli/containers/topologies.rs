@@ -148,6 +148,12 @@ services:
 ";
     let Some(engine) = with_project("mariadb=mariadb:10", project) else { return };
     run_suggested(&engine, &format!("{SHORT} --workload register")).with_code(0);
+
+    // The replica would accept writes. The verdict depends on where the final reads go.
+    run_suggested(&engine, &format!("{SHORT} --workload set --opt reads=any"));
+    let history = engine.dir.history();
+    let mut added = history.iter().filter(|event| event["f"] == "add" && event["type"] == "ok");
+    assert!(added.clone().count() > 0 && added.all(|event| event["node"] == "source-1"));
 }
 
 #[test]
