@@ -9,7 +9,7 @@ use workloads::{Capability, Op};
 
 use super::address::host_and_port;
 use super::definite::MYSQL;
-use super::driver::{ANY_OR_PRIMARY, Driver, Settings};
+use super::driver::{ANY_OR_PRIMARY, Driver, Settings, USUAL_NAME};
 use super::error::ClientError;
 use super::interactive::{self, Interactive};
 use super::protocol::{Connection, Protocol};
@@ -144,6 +144,11 @@ impl MySql {
         }
     }
 
+    /// On servers that have other users, a run removes only a database with its own name.
+    fn may_create_database(&self) -> bool {
+        self.run_name == USUAL_NAME || self.database == self.run_name
+    }
+
     fn quoted_database(&self) -> String {
         quoted(&self.database)
     }
@@ -172,7 +177,7 @@ impl MySql {
         }
         let database = self.quoted_database();
         let mut used = connection.query_drop(format!("USE {database}")).await;
-        if code(used.as_ref().err()) == Some(NO_SUCH_DATABASE) && !is_replica {
+        if code(used.as_ref().err()) == Some(NO_SUCH_DATABASE) && !is_replica && self.may_create_database() {
             used = connection
                 .query_drop(format!("CREATE DATABASE IF NOT EXISTS {database}; USE {database}"))
                 .await;
@@ -249,6 +254,9 @@ impl Protocol for MySql {
         check_synced(&mut connection).await?;
         match connection.query_drop(format!("USE {}", self.quoted_database())).await {
             Err(error) if code(Some(&error)) != Some(NO_SUCH_DATABASE) => return Err(rebuff(error)),
+            Err(_) if !self.may_create_database() => {
+                return Err(Rebuff::Rights(format!("the database `{}` does not exist", self.database)));
+            }
             _ => {}
         }
         let group = group_id(&mut connection).await?;
@@ -401,5 +409,22 @@ fn client_error(error: Error) -> ClientError {
             .contention_if([ROW_CHANGED, DEADLOCK].contains(&error.code)),
         Error::Io(error) => ClientError::unanswered(error),
         other => ClientError::unanswered(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clients::driver::RUN_NAME;
+
+    #[test]
+    fn on_shared_servers_only_the_database_of_the_run_is_created() {
+        let may_create = |fields: &[(&'static str, &str)]| {
+            let fields = fields.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
+            MySql::of(&Settings { fields, reads: "any" }).may_create_database()
+        };
+        assert!(may_create(&[("database", "shop")]));
+        assert!(may_create(&[(RUN_NAME, "stormglass_1f3a")]));
+        assert!(!may_create(&[(RUN_NAME, "stormglass_1f3a"), ("database", "shop")]));
     }
 }
