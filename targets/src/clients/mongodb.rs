@@ -171,6 +171,14 @@ impl MongoDb {
     }
 }
 
+/// Unrelated replica sets often have the same name, so their members count too.
+fn set_id(name: &str, hello: &Document) -> String {
+    let listed = hello.get_array("hosts").into_iter().flatten();
+    let mut hosts = Vec::from_iter(listed.filter_map(Bson::as_str));
+    hosts.sort_unstable();
+    format!("{name}/{}", hosts.join(","))
+}
+
 /// Returns `primary` or `secondary`. `isMaster` is the name of `hello` that all versions know.
 async fn role(socket: &mut Socket) -> Result<&'static str, ClientError> {
     let hello = admin(socket, "isMaster").await?;
@@ -207,7 +215,7 @@ impl Protocol for MongoDb {
         let mut socket = self.reach(address).await?;
         let hello = admin(&mut socket, "isMaster").await?;
         let is = |field| hello.get_bool(field).unwrap_or_default();
-        let standing = match hello.get_str("setName") {
+        let standing = match hello.get_str("setName").map(|name| set_id(name, &hello)) {
             // An arbiter has no users.
             Ok(set) if is("arbiterOnly") => return Ok(Standing::in_system(set, Part::Bystander)),
             Ok(set) if is("ismaster") => Standing::in_system(set, Part::Writable),
@@ -253,5 +261,17 @@ impl Protocol for MongoDb {
 
     fn supports_custom(&self, op: &Op) -> bool {
         interactive::supports(op)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replica_sets_with_one_name_differ_by_their_members() {
+        let id = set_id("rs0", &doc! {"hosts": ["a:1", "b:1"]});
+        assert_eq!(id, set_id("rs0", &doc! {"hosts": ["b:1", "a:1"]}));
+        assert_ne!(id, set_id("rs0", &doc! {"hosts": ["c:1"]}));
     }
 }

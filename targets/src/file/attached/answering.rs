@@ -224,16 +224,11 @@ impl AttachedTarget {
                 false => Err(Unready::Refused(format!("{reason}; name only its members with --service"))),
             };
         }
-        let mut systems: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for (node, standing) in servers {
-            // Each proxy has an address of its own for the same server.
-            if let Some(system) = standing.system.as_deref().filter(|_| self.entrances.is_empty()) {
-                systems.entry(system).or_default().push(node.name.as_str());
-            }
-        }
-        if systems.len() > 1 {
-            let mut systems = Vec::from_iter(systems.into_values());
-            systems.sort();
+        let has_one_primary = self.product.is_some_and(|it| matches!(it.protocol, "postgres" | "mongodb"));
+        let standings = Vec::from_iter(servers.iter().map(|(node, standing)| (node.name.as_str(), standing)));
+        let systems = systems_of(&standings, has_one_primary);
+        // Each proxy has an address of its own for the same server.
+        if systems.len() > 1 && self.entrances.is_empty() {
             let evidence = format!("{} and {} do not belong to one system", systems[0][0], systems[1][0]);
             return if attempt.patience.for_servers {
                 not_yet(&evidence)
@@ -266,6 +261,24 @@ impl AttachedTarget {
         let host = alone.map_or_else(|| node.peer.to_string(), |service| service.name.clone());
         format!("{host}:{}", ports.get(node.name.as_str()).copied().unwrap_or_default())
     }
+}
+
+/// Divides the nodes that name their system into systems.
+fn systems_of<'a>(servers: &[(&'a str, &Standing)], has_one_primary: bool) -> Vec<Vec<&'a str>> {
+    let mut by_id: BTreeMap<&str, Vec<&'a str>> = BTreeMap::new();
+    let mut primaries = Vec::new();
+    for &(node, standing) in servers {
+        let Some(id) = standing.system.as_deref() else { continue };
+        by_id.entry(id).or_default().push(node);
+        if standing.part == Part::Writable {
+            primaries.push(vec![node]);
+        }
+    }
+    // Servers that start from copies of the same data have the same id.
+    let are_copies = has_one_primary && by_id.len() == 1 && primaries.len() > 1;
+    let mut systems = if are_copies { primaries } else { Vec::from_iter(by_id.into_values()) };
+    systems.sort();
+    systems
 }
 
 fn check_size(target: &FileTarget, cluster: &[NodeAddress]) -> Result<(), Unready> {
@@ -304,4 +317,18 @@ async fn answering(
         }
     }
     Ok(addresses)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_primaries_with_one_id_are_strangers_unless_the_product_has_several() {
+        let standing = |part| Standing { system: Some("1".to_owned()), part };
+        let (primary, replica) = (standing(Part::Writable), standing(Part::Replica));
+        assert_eq!(systems_of(&[("a", &primary), ("b", &replica)], true), [["a", "b"]]);
+        assert_eq!(systems_of(&[("a", &primary), ("b", &primary)], true), [["a"], ["b"]]);
+        assert_eq!(systems_of(&[("a", &primary), ("b", &primary)], false), [["a", "b"]]);
+    }
 }
