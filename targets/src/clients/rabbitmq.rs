@@ -105,11 +105,10 @@ impl Protocol for RabbitMq {
         Ok(NodeStatus { primary: false, term: None, leader: None, applied: None })
     }
 
+    /// The property `cluster_name` identifies no cluster: by default, each member may report its own name.
     async fn standing(&self, address: &str) -> Result<Standing, Rebuff> {
-        Ok(Standing {
-            system: self.dial(address).await?.server_property("cluster_name"),
-            part: Part::Writable,
-        })
+        self.dial(address).await?;
+        Ok(Standing { system: None, part: Part::Writable })
     }
 
     /// Deleting a queue that does not exist is no error.
