@@ -86,7 +86,7 @@ impl Adapter for AttachedTarget {
             (Some(address), Clients::Discovered(endpoints)) => endpoints.status_at(address).await,
             (Some(_), Clients::OfFile(target)) => target.status(node).await,
             // A proxy answers with the role of a server behind it.
-            (None, _) if self.serves(node) && self.is_entrance(&node.name) => {
+            (None, _) if self.serves(node) && self.has_borrowed_role(&node.name) => {
                 Ok(NodeStatus { primary: false, ..self.inner().status(node).await? })
             }
             (None, _) if self.serves(node) => self.inner().status(node).await,

@@ -68,7 +68,6 @@ pub(super) struct Shape {
     pub(super) is_replicated: bool,
     /// Whether the only server is certainly no cluster of one.
     pub(super) is_standalone: bool,
-    pub(super) has_entrance: bool,
     /// The name for the clients' data, if the servers have other users.
     pub(super) run_name: Option<String>,
 }
@@ -133,9 +132,6 @@ fn suit_shape(definition: &mut Definition, protocol: &str, shape: &Shape) {
     }
     if protocol == "mongodb" && shape.is_standalone {
         definition.workloads = STANDALONE_WORKLOADS.to_vec();
-    }
-    if shape.has_entrance {
-        definition.client.replace_field(POOLED, "true".to_owned());
     }
     if let Some(name) = &shape.run_name {
         definition.client.replace_field(RUN_NAME, name.clone());
@@ -247,4 +243,8 @@ fn drop_servers(definition: &mut Definition) {
     definition.changed_settings = ChangedSettings::default();
     definition.independent_servers = false;
     definition.uses_host_names = false;
+    if definition.client.driver().is_some_and(|driver| driver.name == "postgres") {
+        // Any container may be a pooler.
+        definition.client.replace_field(POOLED, "true".to_owned());
+    }
 }

@@ -98,6 +98,8 @@ struct AttachedTarget {
     likely: Vec<String>,
     /// Those of them that are proxies.
     entrances: Vec<String>,
+    /// The proxies that stand in for servers, because none is known behind them.
+    lone_proxies: Vec<String>,
     /// The services that the run leaves out. Their URLs can have logins.
     others: Vec<ServiceOutline>,
     /// Whether a read can show a write that is lost later, although it was never acknowledged.
@@ -189,6 +191,10 @@ pub fn attach(
     let expected = nodes_of(&|_| true);
     let entrances = nodes_of(&is_entrance);
     let servers = nodes_of(&|service| !is_entrance(service) && !is_sentinel(service));
+    let is_only_proxy = |service: &ServiceOutline| {
+        products::is_proxy(service) && product.is_some_and(|product| !product.is_started_by(service))
+    };
+    let lone_proxies = nodes_of(&|service| !is_entrance(service) && is_only_proxy(service));
     let likely = [&entrances, &servers, &expected].into_iter().find(|nodes| !nodes.is_empty());
     let likely = likely.cloned().unwrap_or_default();
     if likely.is_empty() {
@@ -206,7 +212,6 @@ pub fn attach(
     let shape = Shape {
         is_replicated: servers.len() > 1,
         is_standalone: servers.len() == 1 && !services.iter().any(may_be_clustered),
-        has_entrance: !entrances.is_empty(),
         run_name: footprint.as_ref().map(|footprint| footprint.record().run_name()),
     };
     let clients = match (of_file, target.about().endpoint_kind) {
@@ -231,6 +236,7 @@ pub fn attach(
         has_readiness: true,
         has_data: service.takes_disk,
         elects_primary: elects_primary
+            && (file.is_some() || !service.nodes.iter().any(|node| lone_proxies.contains(node)))
             && service.nodes.iter().any(|node| match entrances.is_empty() {
                 true => likely.contains(node),
                 false => servers.contains(node),
@@ -255,6 +261,7 @@ pub fn attach(
         expected,
         likely,
         entrances,
+        lone_proxies,
         footprint,
         found: OnceLock::new(),
         unfinished_steps: OnceLock::new(),
@@ -323,6 +330,11 @@ impl AttachedTarget {
 
     fn is_entrance(&self, node: &str) -> bool {
         self.entrances.iter().any(|own| own == node)
+    }
+
+    /// Returns whether the role that a node reports is that of another. A target file has the last word on that.
+    fn has_borrowed_role(&self, node: &str) -> bool {
+        self.is_entrance(node) || !self.has_own_addresses && self.lone_proxies.iter().any(|own| own == node)
     }
 
     /// Returns the address of a server that clients reach only through a proxy.

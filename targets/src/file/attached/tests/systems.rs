@@ -139,3 +139,12 @@ fn clients_promise_only_what_the_servers_do() {
     assert_eq!(defaults("mongodb", &[service("db", "mongo", "")]), ("set", acknowledged.clone(), false));
     assert_eq!(defaults("mongodb", &[service("db", "mongo", "--replSet rs0")]), ("set", acknowledged, true));
 }
+
+#[test]
+fn a_proxy_without_known_servers_is_no_primary() {
+    let services = [service("db", "own", ""), after("db", service("pooler", "edoburu/pgbouncer", ""))];
+    let elects_primary =
+        |named| attached("postgres", &services, &[named]).unwrap().target.about().elects_primary;
+    assert!(elects_primary("db"));
+    assert!(!elects_primary("pooler"));
+}
