@@ -221,7 +221,11 @@ pub fn attach(
             Clients::Discovered(Box::new(if is_redlock { endpoints.with_redlock() } else { endpoints }))
         }
         (None, None) => {
-            let built_in = FileTarget::clients_of_built_in(target.name(), &shape);
+            let name = match target.name() {
+                "mysql" => topology::kind_of_mysql(&system.servers, all),
+                other => other,
+            };
+            let built_in = FileTarget::clients_of_built_in(name, &shape);
             Clients::OfFile(Box::new(built_in.ok_or_else(|| without_clients(target))?))
         }
     };

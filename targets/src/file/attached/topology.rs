@@ -15,6 +15,8 @@ const ROLE_WORDS: [&str; 9] =
     ["master", "primary", "replica", "slave", "secondary", "standby", "arbiter", "node", "shard"];
 /// The products in which other servers elect their primary.
 const COORDINATORS: [&str; 3] = ["etcd", "consul", "zookeeper"];
+/// Parts of the settings and images of Galera's members.
+const GALERA_MARKS: [&str; 4] = ["gcomm:", "mariadb-galera", "mariadb_galera", "xtradb-cluster"];
 
 /// A run that tests one system of a deployment with a built-in client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,6 +72,18 @@ pub(super) fn refers_to(service: &ServiceOutline, other: &ServiceOutline) -> boo
 /// Returns whether the settings of a service show that its server is part of a cluster.
 pub(super) fn is_clustered(product: &Product, service: &ServiceOutline) -> bool {
     Described::of(service).has_any(product.cluster_marks)
+}
+
+/// Returns the built-in target that knows what the servers with these `names` promise. They speak MySQL's protocol.
+pub(super) fn kind_of_mysql(names: &[String], all: &[ServiceOutline]) -> &'static str {
+    let servers = Vec::from_iter(all.iter().filter(|it| names.contains(&it.name)));
+    if servers.iter().any(|it| Described::of(it).has_any(&GALERA_MARKS)) {
+        "galera"
+    } else if servers.iter().any(|it| it.image.contains("mariadb") || it.base_image.contains("mariadb")) {
+        "mariadb"
+    } else {
+        "mysql"
+    }
 }
 
 /// Divides the services with these `names` into systems. Each has the names of its servers and Sentinels.

@@ -148,3 +148,19 @@ fn a_proxy_without_known_servers_is_no_primary() {
     assert!(elects_primary("db"));
     assert!(!elects_primary("pooler"));
 }
+
+#[test]
+fn the_client_of_mysql_expects_the_isolation_of_the_product() {
+    let promised = |image: &str, command: &str, level: &str| {
+        let target = attached("mysql", &[service("db", image, command)], &[]).unwrap().target;
+        let options = vec![("isolation".to_owned(), level.to_owned())];
+        let options = TargetOptions { nodes: 1, options, ..TargetOptions::default() };
+        let defaults = target.workload_defaults("append", &options, Basis::Configuration);
+        defaults.into_iter().find(|(name, _)| name == "isolation").unwrap().1
+    };
+    assert_eq!(promised("mysql:8", "", "repeatable-read"), "repeatable-read");
+    assert_eq!(promised("mariadb:11", "", "repeatable-read"), "snapshot-isolation");
+    assert_eq!(promised("mariadb:11", "", "serializable"), "serializable");
+    let member = "--wsrep-cluster-address=gcomm://db";
+    assert_eq!(promised("mariadb:11", member, "serializable"), "snapshot-isolation");
+}
