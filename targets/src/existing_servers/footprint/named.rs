@@ -50,14 +50,59 @@ impl Keyspace for Holders {
 
     /// Every server is asked, because a partition may have left two primaries.
     async fn delete(&mut self, _: &Record, _: &mut u64) -> Result<(), String> {
-        let mut result = Err("no server is primary".to_owned());
+        let mut has_primary = false;
+        let mut errors = Vec::new();
         for (protocol, address) in self.all() {
             match within(REMOVAL_LIMIT, protocol.remove_all(&address)).await {
-                Ok(true) => result = Ok(()),
-                Ok(false) => {}
-                Err(error) => result = result.map_err(|_| format!("{address}: {error}")),
+                Ok(is_primary) => has_primary |= is_primary,
+                Err(error) => errors.push(format!("{address}: {error}")),
             }
         }
-        result
+        match (errors.is_empty(), has_primary) {
+            (false, _) => Err(errors.join("; ")),
+            (true, false) => Err("no server is primary".to_owned()),
+            (true, true) => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clients::error::ClientError;
+    use crate::clients::protocol::Connection;
+    use crate::types::NodeStatus;
+
+    /// Each server behaves as its address says.
+    struct Scripted;
+
+    #[async_trait]
+    impl Protocol for Scripted {
+        async fn connect(&self, _: &str) -> Result<Box<dyn Connection>, ClientError> {
+            Err(ClientError::unsent("unused"))
+        }
+
+        async fn status(&self, _: &str) -> Result<NodeStatus, ClientError> {
+            Err(ClientError::unsent("unused"))
+        }
+
+        async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
+            if address == "broken" { Err(ClientError::refused("locked")) } else { Ok(address == "primary") }
+        }
+    }
+
+    async fn delete_at(addresses: &[&str]) -> Result<(), String> {
+        let protocol: Arc<dyn Protocol> = Arc::new(Scripted);
+        let mut holders = Holders::default();
+        holders.set(addresses.iter().map(|address| (Arc::clone(&protocol), (*address).to_owned())).collect());
+        holders.delete(&Record::default(), &mut 0).await
+    }
+
+    #[tokio::test]
+    async fn a_removal_at_one_server_hides_no_error_of_another() {
+        assert_eq!(delete_at(&["replica", "primary"]).await, Ok(()));
+        assert_eq!(delete_at(&["replica"]).await.unwrap_err(), "no server is primary");
+        assert_eq!(delete_at(&["broken", "primary"]).await.unwrap_err(), "broken: locked");
+        assert_eq!(delete_at(&["primary", "broken"]).await.unwrap_err(), "broken: locked");
     }
 }
