@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use machines::exit::Exit;
 use machines::interrupt::Interrupted;
+use machines::nodes::ClusterError;
 use machines::nodes::local::DATA;
 use machines::output::{print_error, print_json};
 use results::text::visible;
@@ -43,9 +44,14 @@ pub fn try_client(args: &TryArgs) -> Exit {
         Err(error) => return print_error(Exit::HarnessFailure, &error),
     };
     let mut report = Report::new(args.json);
-    let exit = match test_clients(backend, &plans, dir.path(), &mut report) {
+    let tested = test_clients(backend, &plans, dir.path(), &mut report);
+    let is_complete = tested.is_ok();
+    let exit = match tested {
         Ok(()) => report.exit(),
         Err(error) if error.is::<Interrupted>() => return Exit::Interrupted,
+        Err(error) if matches!(error.downcast_ref::<ClusterError>(), Some(ClusterError::Unusable { .. })) => {
+            print_error(Exit::BadInput, &error)
+        }
         Err(error) => print_error(Exit::HarnessFailure, &error),
     };
     let mut logs = None;
@@ -61,7 +67,7 @@ pub fn try_client(args: &TryArgs) -> Exit {
         }
         logs = Some(dir.display().to_string());
     }
-    if exit != Exit::HarnessFailure {
+    if is_complete && exit != Exit::HarnessFailure {
         report.print(&report.conclusion());
         if args.json {
             print_json(&report.to_json(logs.as_deref()));

@@ -33,7 +33,7 @@ pub enum Rebuff {
     Starting(String),
     /// It refuses the login, or one side refuses the other's certificate.
     Login(String),
-    /// The user may not create the clients' data.
+    /// The user may not create the clients' data, or the database for it does not exist.
     Rights(String),
     /// No login would help. The text has the remedy.
     Unfit(String),

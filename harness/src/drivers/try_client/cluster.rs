@@ -1,5 +1,6 @@
 //! The cluster of `try`. It comes from the backend of a run, but has no load, no schedule and no history.
 
+use std::cell::Cell;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use std::sync::Arc;
 use machines::backend::Environment;
 use machines::interrupt::Interrupt;
 use machines::nodes::cluster::{DeployEvent, DeployOptions};
-use machines::nodes::{Cluster, OnCrash};
+use machines::nodes::{Cluster, ClusterError, OnCrash};
 use machines::output;
 use results::text::visible;
 use tokio::task::LocalSet;
@@ -68,10 +69,12 @@ pub(crate) fn test_clients(
             .and(Secrets::of_referred(&plan.referred, &plan.options))
             .and(deployed)
     };
+    let is_unusable = Cell::new(false);
     let tried = interrupt.or(async {
         cluster
             .deploy_with(&deploy)
             .await
+            .inspect_err(|error| is_unusable.set(matches!(error, ClusterError::Unusable { .. })))
             .map_err(|error| format!("deploying {} failed: {error}", plan.target.name()))?;
         report.secrets = secrets();
         super::run(plans, &cluster, &links, dir, report).await.map_err(|error| error.to_string())
@@ -81,5 +84,9 @@ pub(crate) fn test_clients(
     let closed = runtime.block_on(keeper.close());
     let secrets = secrets();
     secrets.mask_files(dir)?;
-    tried.and(closed.map_err(Into::into)).map_err(|error| secrets.mask_error(error))
+    match tried.and(closed.map_err(Into::into)).map_err(|error| secrets.mask_error(error)) {
+        // Masking keeps only the text of an error.
+        Err(error) if is_unusable.get() => Err(ClusterError::Unusable { reason: error.to_string() }.into()),
+        other => other,
+    }
 }

@@ -49,6 +49,8 @@ secrets: { login: { file: login.txt } }
     let refused = run_suggested(&engine, "--opt password=another-one").with_code(254).stderr;
     assert_has(&refused, "db-1 refuses the login: password authentication failed");
     assert_has(&refused, "--opt user=…, --opt password=…");
+    let tried = engine.execute("try postgres --compose compose.yaml --opt password=another-one");
+    assert_has(&tried.with_code(254).stderr, "db-1 refuses the login");
 }
 
 #[test]
@@ -145,4 +147,31 @@ services:
 configs: { own: { content: "requirepass made-up-password-1\nrepl-diskless-sync-delay 0\n" } }
 "#;
     assert_valid("", project);
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_target_file_waits_for_the_database_that_its_application_creates() {
+    let project = "
+services:
+  db: { image: 'postgres:15', environment: [POSTGRES_PASSWORD=example] }
+  app:
+    image: postgres:15
+    environment: [PGPASSWORD=example]
+    expose: [8080]
+    entrypoint: [sh, -c, 'until pg_isready -h db; do sleep 1; done; sleep 10; psql -h db -U postgres -c \"CREATE DATABASE shop\"; exec sleep 600']
+";
+    let target = r#"
+compose = "compose.yaml"
+
+[client]
+service = "db"
+protocol = "postgres"
+address = "{{ node.client_ip }}:5432"
+password = "example"
+database = "shop"
+"#;
+    let Some(engine) = with_project("postgres=postgres:15", project) else { return };
+    engine.dir.file("shop.toml", target);
+    engine.execute(&format!("run shop.toml {SHORT}")).with_code(0);
 }

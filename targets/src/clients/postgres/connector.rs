@@ -2,6 +2,7 @@
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio_postgres::config::SslMode;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::NoTlsStream;
 use tokio_postgres::{Client, Config, Connection, NoTls};
 
@@ -16,8 +17,8 @@ use crate::types::{NodeStatus, ServerInfo};
 
 /// The message `SSLRequest`: its length, and its code.
 const TLS_REQUEST: [u32; 2] = [8, 80_877_103];
-/// The classes of SQLSTATE for a refused login, a missing database, and a missing right to connect.
-const LOGIN_STATES: [&str; 3] = ["28", "3D", "42501"];
+/// The classes of SQLSTATE for a refused login, and a missing right to connect.
+const LOGIN_STATES: [&str; 2] = ["28", "42501"];
 /// PgBouncer gives all its errors one state, and the driver's own have none.
 const LOGIN_TEXTS: [&str; 5] =
     ["password missing", "authentication failed", "no such user", "no such database", "SSL required"];
@@ -129,8 +130,12 @@ async fn with_tls(address: &str, tls: &TlsConfig) -> Result<Socket, Rebuff> {
 fn rebuff(error: tokio_postgres::Error) -> Rebuff {
     let has_state =
         error.code().is_some_and(|state| LOGIN_STATES.iter().any(|it| state.code().starts_with(it)));
+    let lacks_database = error.code() == Some(&SqlState::INVALID_CATALOG_NAME);
     let reason = client_error(error).reason;
-    if has_state || LOGIN_TEXTS.iter().any(|text| reason.contains(text)) {
+    if lacks_database {
+        // The login is right, and an application may still create its database.
+        Rebuff::Rights(reason)
+    } else if has_state || LOGIN_TEXTS.iter().any(|text| reason.contains(text)) {
         Rebuff::Login(reason)
     } else {
         Rebuff::Starting(reason)

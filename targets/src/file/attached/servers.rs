@@ -107,10 +107,12 @@ impl Attachment for AttachedTarget {
         if let Some((node, ..)) = initializing.filter(|_| product.is_some() && waits(SHORT_PATIENCE)) {
             return Err(Unready::NotYet(format!("the start script of {} has not finished", node.name)));
         }
+        // A target file starts the whole application, which may create its own user.
+        let may_get_users = initializing.is_some() || self.has_own_addresses && self.services.len() > 1;
         let patience = Patience {
             for_servers: waits(PATIENCE),
             for_scripts: waits(SHORT_PATIENCE),
-            for_logins: waits(if initializing.is_some() { PATIENCE } else { LOGIN_PATIENCE }),
+            for_logins: waits(if may_get_users { PATIENCE } else { LOGIN_PATIENCE }),
         };
         let mut attempt = Attempt { listeners: Vec::new(), patience, given: options, warnings: Vec::new() };
         match product {
