@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use checkers::{Name, Process};
 use workloads::Client;
 
-use super::{AttachedTarget, Clients};
+use super::{AttachedTarget, Clients, tls};
 use crate::adapter::secrets::Referred;
 use crate::adapter::service::{RestartPolicy, Role, Service, StartStep};
 use crate::adapter::{
@@ -113,6 +113,9 @@ impl Adapter for AttachedTarget {
     }
 
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
+        if !self.has_own_addresses {
+            tls::check_identity(options)?;
+        }
         match &self.clients {
             Clients::Discovered(endpoints) => endpoints.validate_for(self.likely.len(), options),
             Clients::OfFile(target) => target.validate(&self.for_servers(options)),

@@ -49,7 +49,7 @@ const FOUND_FIELDS: [(&str, &str); 7] = [
     ("replicas", "number of replicas of the clients' data; by default, up to 3"),
 ];
 const TLS_SUMMARIES: [&str; 4] = [
-    "whether to use TLS: true or false; by default, only if the server requires it",
+    "whether to use TLS: true or false; by default, only if the server requires it or a file is given",
     "PEM file of trusted CA certificates; by default, those in the server's settings",
     "PEM file with the client certificate",
     "PEM file with the client's private key",

@@ -14,7 +14,7 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 
 use super::logins::{Options, options};
 use super::settings::Settings;
-use crate::types::TargetOptions;
+use crate::types::{OptionError, TargetOptions};
 
 /// The files for the options, by their contents. They exist only in memory, because one is a private key.
 static FILES: Mutex<BTreeMap<String, File>> = Mutex::new(BTreeMap::new());
@@ -67,20 +67,36 @@ pub(super) fn client_files_beside(path: &str) -> Vec<[String; 2]> {
     usual.into_iter().map(|pair| pair.map(beside)).collect()
 }
 
+fn is_given(given: &TargetOptions, name: &str) -> bool {
+    given.get(name).is_some_and(|value| !value.is_empty())
+}
+
+pub(super) fn check_identity(given: &TargetOptions) -> Result<(), OptionError> {
+    if is_given(given, "tls-cert") == is_given(given, "tls-key") {
+        return Ok(());
+    }
+    Err(OptionError { reason: "--opt tls-cert and tls-key must be given together".to_owned() })
+}
+
 /// Returns the ways to connect, the simplest first. What the user has `given` replaces what is found.
 pub(super) fn candidates(protocol: &str, servers: &[&Settings], given: &TargetOptions) -> Vec<Options> {
     let mut all = Vec::new();
-    if given.get("tls") != Some("true") {
+    let has_files = ["tls-ca", "tls-cert"].into_iter().any(|name| is_given(given, name));
+    let is_required = given.get("tls").map_or(has_files, |tls| tls == "true");
+    if !is_required {
         all.push(Options::new());
     }
     if given.get("tls") != Some("false") {
         all.extend(names(protocol).and_then(|names| secured(&names, servers)).unwrap_or_default());
     }
+    if all.is_empty() {
+        all.push(options(&[("tls", "true")]));
+    }
     for way in &mut all {
         way.retain(|(name, _)| given.get(name).is_none());
     }
     all.dedup();
-    if all.is_empty() { vec![Options::new()] } else { all }
+    all
 }
 
 fn secured(names: &Names, servers: &[&Settings]) -> Option<Vec<Options>> {

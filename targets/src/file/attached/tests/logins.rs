@@ -155,3 +155,13 @@ fn secrets_are_found_in_every_setting_and_told_from_ordinary_words() {
     assert_eq!(secrets.distinct, expected.collect());
     assert_eq!(Vec::from_iter(&secrets.ordinary), ["1234", "postgres", "shopkeeper"]);
 }
+
+#[test]
+fn a_given_file_for_tls_is_never_ignored() {
+    let settings = Settings::of_outline(&service("db", "", ""));
+    let ways = |options: &[(&str, &str)]| tls::candidates("postgres", &[&settings], &given(options));
+    assert_eq!(ways(&[("tls-ca", "ca.crt")]), [logins::options(&[("tls", "true")])]);
+    assert_eq!(ways(&[("tls", "true")]), [Options::new()]);
+    assert!(tls::check_identity(&given(&[("tls-cert", "a.crt")])).is_err());
+    assert!(tls::check_identity(&given(&[("tls-cert", "a.crt"), ("tls-key", "a.key")])).is_ok());
+}
