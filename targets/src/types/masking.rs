@@ -85,6 +85,28 @@ pub fn secret_in<'v>(name: &str, value: &'v str) -> Option<&'v str> {
     (secret.len() >= MIN_INHERITED_SECRET).then_some(secret)
 }
 
+/// In a deployment, a name with one of these parts is that of a secret too.
+const NAME_PARTS: [&str; 5] = ["PASSWORD", "_PWD", "SECRET", "COOKIE", "REQUIREPASS"];
+/// A variable with such an ending says where a secret is, or how it is used.
+const OTHER_ENDINGS: [&str; 8] =
+    ["_FILE", "_PATH", "_DIR", "_NAME", "_TYPE", "_METHOD", "_ENCRYPTION", "_ENABLED"];
+
+fn has_secret_part(name: &str) -> bool {
+    let name = name.to_ascii_uppercase().replace('-', "_");
+    let is_about_secret = OTHER_ENDINGS.iter().any(|ending| name.ends_with(ending));
+    NAME_PARTS.iter().any(|part| name.contains(part)) && !is_about_secret
+}
+
+/// Returns whether a variable of a deployment is a secret, whatever its value.
+pub(crate) fn is_secret_name(name: &str) -> bool {
+    has_secret_part(name) || SECRET_NAMES.iter().any(|ending| name.to_ascii_uppercase().ends_with(ending))
+}
+
+/// Returns the secret part of a variable or another setting of a deployment, if it appears to have one.
+pub fn secret_in_setting<'v>(name: &str, value: &'v str) -> Option<&'v str> {
+    if has_secret_part(name) { Some(value) } else { secret_in(name, value) }
+}
+
 pub(crate) fn url_encode(text: &str) -> String {
     percent_encoding::utf8_percent_encode(text, percent_encoding::NON_ALPHANUMERIC).to_string()
 }

@@ -1,19 +1,16 @@
 //! Finds the secrets in the settings of a deployment, so that a run can mask them.
 
 use percent_encoding::percent_decode_str;
+use serde_json::Value as Json;
 
 use super::logins::Options;
 use super::settings::Settings;
+use super::words;
 use crate::adapter::attachment::{DeploymentSecrets, ServiceOutline};
-use crate::types::masking::secret_in;
+use crate::types::masking::secret_in_setting;
 
 /// A shorter secret would also match ordinary text.
 const MIN_DISTINCT_BYTES: usize = 6;
-/// Beyond the endings that [`secret_in`] knows.
-const NAME_PARTS: [&str; 5] = ["PASSWORD", "_PWD", "SECRET", "COOKIE", "REQUIREPASS"];
-/// A variable with such an ending says where a secret is, or how it is used.
-const OTHER_ENDINGS: [&str; 8] =
-    ["_FILE", "_PATH", "_DIR", "_NAME", "_TYPE", "_METHOD", "_ENCRYPTION", "_ENABLED"];
 /// The settings whose value is a secret, wherever they appear.
 const SETTINGS: [&str; 7] = [
     "requirepass",
@@ -25,7 +22,13 @@ const SETTINGS: [&str; 7] = [
     "tls-key-file-pass",
 ];
 /// These are also words of sentences, so they count only as flags, or with `=` or `:`.
-const KEYS: [&str; 7] = ["password", "passwd", "pass", "token", "secret", "auth", "api-key"];
+const KEYS: [&str; 8] = ["password", "passwd", "pwd", "pass", "token", "secret", "auth", "api-key"];
+/// How many words may lie between a tool or the user of an ACL, and the password.
+const REACH: usize = 12;
+const MYSQL_TOOLS: [&str; 7] =
+    ["mysql", "mysqladmin", "mysqldump", "mysqlsh", "mariadb", "mariadb-admin", "mariadb-dump"];
+const REDIS_TOOLS: [&str; 4] = ["redis-cli", "valkey-cli", "keydb-cli", "redis-benchmark"];
+const MONGODB_TOOLS: [&str; 5] = ["mongosh", "mongo", "mongoimport", "mongorestore", "mongodump"];
 const SWITCHES: [&str; 8] = ["yes", "no", "true", "false", "on", "off", "none", "null"];
 /// Usual passwords that are also words of logs and results.
 const COMMON_WORDS: &str = "password passwd secret example changeme default admin administrator postgres postgresql \
@@ -56,6 +59,7 @@ impl Collector {
         }
         for service in services {
             collector.add_settings(&Settings::of_outline(service));
+            collector.add_unnamed(&words::of_arguments(&service.health_check));
             service.secrets.iter().for_each(|secret| collector.add(secret));
         }
         collector
@@ -68,6 +72,10 @@ impl Collector {
                 None => self.add_variable(name, value),
             }
         }
+        for (_, text) in settings.files.iter().filter(|(path, _)| path.ends_with("pgpass")) {
+            self.add_contents(text);
+        }
+        self.add_unnamed(&settings.words);
         for (_, value) in settings.placed(&SETTINGS) {
             self.add(&value);
         }
@@ -92,25 +100,74 @@ impl Collector {
         secret.for_each(|(_, value)| self.add(value));
     }
 
+    /// Adds the passwords in the short flags of tools, and in the rules of an ACL.
+    fn add_unnamed(&mut self, words: &[String]) {
+        for (at, word) in words.iter().enumerate() {
+            let earlier = &words[at.saturating_sub(REACH)..at];
+            let follows = |names: &[&str]| {
+                let mut own_names = earlier.iter().filter_map(|it| it.rsplit('/').next());
+                own_names.any(|own| names.iter().any(|name| own.eq_ignore_ascii_case(name)))
+            };
+            let password = match earlier.last().map(String::as_str) {
+                Some("-a") if follows(&REDIS_TOOLS) => Some(word.as_str()),
+                Some("-p") if follows(&MONGODB_TOOLS) => Some(word.as_str()),
+                _ if word.starts_with("-p") && follows(&MYSQL_TOOLS) => word.strip_prefix("-p"),
+                _ if word.starts_with('>') && follows(&["user", "--user", "setuser"]) && follows(&["on"]) => {
+                    word.strip_prefix('>')
+                }
+                _ => None,
+            };
+            if let Some(password) = password.filter(|it| !it.starts_with('$')) {
+                self.add(password);
+            }
+        }
+    }
+
     fn add_variable(&mut self, name: &str, value: &str) {
-        let name = name.to_ascii_uppercase();
-        let is_about_secret = OTHER_ENDINGS.iter().any(|ending| name.ends_with(ending));
-        if NAME_PARTS.iter().any(|part| name.contains(part)) && !is_about_secret {
-            self.add(value);
-        } else if let Some(secret) = secret_in(&name, value) {
+        if let Some(secret) = secret_in_setting(name, value) {
             self.add(secret);
             self.add(&percent_decode_str(secret).decode_utf8_lossy());
         }
     }
 
+    /// Adds the passwords inside JSON or a `.pgpass`, which a log shows without the rest.
+    fn add_contents(&mut self, text: &str) {
+        if let Ok(json @ (Json::Object(_) | Json::Array(_))) = serde_json::from_str::<Json>(text) {
+            return self.add_json("", &json);
+        }
+        for line in text.lines() {
+            let fields = Vec::from_iter(line.splitn(5, ':'));
+            if let [_, port, _, _, password] = fields[..]
+                && (port == "*" || port.parse::<u16>().is_ok())
+            {
+                self.add_whole(&password.replace("\\:", ":").replace("\\\\", "\\"));
+            }
+        }
+    }
+
+    fn add_json(&mut self, key: &str, json: &Json) {
+        match json {
+            // Only in JSON is a bare `pwd` no directory.
+            Json::String(value) => self.add_variable(&format!("_{key}"), value),
+            Json::Array(items) => items.iter().for_each(|item| self.add_json(key, item)),
+            Json::Object(fields) => fields.iter().for_each(|(key, value)| self.add_json(key, value)),
+            _ => {}
+        }
+    }
+
     fn add(&mut self, secret: &str) {
+        self.add_contents(secret);
+        self.add_whole(secret);
+    }
+
+    fn add_whole(&mut self, secret: &str) {
         let secret = secret.trim();
         // A log shows a key line by line. Its first and last line are the same for all keys.
         if secret.contains('\n') {
             let lines = secret
                 .lines()
                 .filter(|line| line.len() >= 2 * MIN_DISTINCT_BYTES && !line.starts_with("-----"));
-            return lines.for_each(|line| self.add(line));
+            return lines.for_each(|line| self.add_whole(line));
         }
         let lower = secret.to_lowercase();
         let is_path = secret.starts_with('/') && secret.bytes().all(|byte| !byte.is_ascii_uppercase());

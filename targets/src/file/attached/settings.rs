@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::words::{self, Substitution};
 use crate::adapter::attachment::{Inside, ServiceOutline};
+use crate::types::masking::is_secret_name;
 
 /// A command names a script, which names a configuration, which names certificates.
 const ROUNDS: usize = 4;
@@ -90,8 +91,9 @@ impl Settings {
     }
 
     fn files_of_variables(&self) -> Vec<String> {
+        let is_secret = |name: &str| name.contains("PASS") || is_secret_name(name);
         let paths =
-            self.environment.iter().filter(|(name, _)| name.ends_with("_FILE") && name.contains("PASS"));
+            self.environment.iter().filter(|(name, _)| name.strip_suffix("_FILE").is_some_and(is_secret));
         paths.map(|(_, path)| path.clone()).collect()
     }
 
@@ -173,5 +175,18 @@ impl Settings {
     pub(super) fn texts(&self) -> impl Iterator<Item = &str> {
         let variables = self.environment.iter().flat_map(|(name, value)| [name, value]);
         self.words.iter().chain(variables).map(String::as_str)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_files_of_all_secret_variables_are_read() {
+        let variables = [("API_TOKEN_FILE", "/token"), ("DB_PWD_FILE", "/pwd"), ("LOG_FILE", "/log")];
+        let environment = variables.map(|(name, path)| (name.to_owned(), path.to_owned())).into();
+        let settings = Settings { environment, ..Settings::default() };
+        assert_eq!(settings.files_of_variables(), ["/token", "/pwd"]);
     }
 }

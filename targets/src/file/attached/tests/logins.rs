@@ -165,3 +165,19 @@ fn a_given_file_for_tls_is_never_ignored() {
     assert!(tls::check_identity(&given(&[("tls-cert", "a.crt")])).is_err());
     assert!(tls::check_identity(&given(&[("tls-cert", "a.crt"), ("tls-key", "a.key")])).is_ok());
 }
+
+#[test]
+fn passwords_are_found_inside_secrets_in_short_flags_and_in_rules() {
+    let command = "sh -c 'mysql -h db -pmade-up-1; redis-cli -p 6379 -a made-up-2 ping'";
+    let mut app = with_file("/users.acl", "user app on >made-up-3 ~* +@all", service("app", "own", command));
+    app = with_file("/init.js", r#"db.createUser({user: "shop", pwd: "made-up-4"})"#, app);
+    app.health_check = ["mysqladmin", "ping", "-pmade-up-5"].map(str::to_owned).to_vec();
+    app.secrets.push(r#"{"db": {"host": "elsewhere", "password": "made-up-6"}}"#.to_owned());
+    app.secrets.push("db:5432:*:shop:made-up-7\n".to_owned());
+    let secrets = Collector::of(&[app]).secrets;
+    for number in 1..=7 {
+        assert!(secrets.distinct.contains(&format!("made-up-{number}")), "{number}");
+    }
+    assert!(!secrets.distinct.contains("elsewhere"));
+    assert!(secrets.ordinary.is_empty());
+}

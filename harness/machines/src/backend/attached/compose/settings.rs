@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
 use targets::internal::attached::ServiceOutline;
-use targets::internal::secret_in;
+use targets::internal::secret_in_setting;
 
 use super::entries;
 use crate::backend::kubectl::{list, text};
@@ -64,7 +64,8 @@ pub(super) fn with_inserted_secrets(
         .map(|(name, value)| (name.as_str(), value.as_str()))
         .filter(|(name, _)| is_used(name));
     let all = texts.iter().flat_map(|text| variables_in(text)).chain(exported);
-    let secret = |(name, value)| if sources.contains(&name) { Some(value) } else { secret_in(name, value) };
+    let secret =
+        |(name, value)| if sources.contains(&name) { Some(value) } else { secret_in_setting(name, value) };
     let secrets = Vec::from_iter(all.filter_map(secret).map(str::to_owned));
     for service in &mut services {
         service.secrets.extend(secrets.iter().cloned());

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use data_encoding::BASE64;
 use serde_json::Value as Json;
 use targets::internal::attached::ServiceOutline;
+use targets::internal::secret_in_setting;
 
 use super::read;
 use crate::backend::kubectl::{Kubectl, list, parse, text};
@@ -64,16 +65,31 @@ fn with_objects(mut outline: ServiceOutline, pod: &Json, get: impl Fn(&str, &str
                 outline.files.extend(mounted(of_secret, &volume["secret"], mount));
                 let of_map = data_of(CONFIG_MAP, &volume["configMap"]["name"]);
                 outline.files.extend(mounted(of_map, &volume["configMap"], mount));
+                for source in list(&volume["projected"]["sources"]) {
+                    for (kind, field) in [(SECRET, "secret"), (CONFIG_MAP, "configMap")] {
+                        let projected = data_of(kind, &source[field]["name"]);
+                        outline.files.extend(mounted(projected, &source[field], mount));
+                    }
+                }
             }
         }
     }
-    let is_secret = |key: &str| {
-        let key = key.to_lowercase();
-        key.contains("pass") || !PUBLIC_KEYS.iter().any(|part| key.contains(part))
-    };
     let entries = objects.into_iter().filter(|((kind, _), _)| *kind == SECRET).flat_map(|(_, data)| data);
-    outline.secrets.extend(entries.filter(|(key, _)| is_secret(key)).map(|(_, value)| value));
+    outline.secrets.extend(entries.filter_map(|(key, value)| secret_part(&key, &value).map(str::to_owned)));
     outline
+}
+
+/// Returns what must be masked of an entry of a Secret.
+fn secret_part<'v>(key: &str, value: &'v str) -> Option<&'v str> {
+    let key = key.to_lowercase();
+    if key.contains("pass") || !PUBLIC_KEYS.iter().any(|part| key.contains(part)) {
+        return Some(value);
+    }
+    // The `://` and the `@` of a configuration belong to no single URL, so only its key counts.
+    if value.trim().contains('\n') {
+        return secret_in_setting(&key, value).filter(|secret| secret.trim() == value.trim());
+    }
+    secret_in_setting(&key, value)
 }
 
 fn data(kind: &str, object: &Json) -> Data {
@@ -144,6 +160,18 @@ mod tests {
             json!({"POSTGRES_PASSWORD": "made-up-1", "POSTGRES_USER": "shop"})
         );
         assert_eq!(json!(outline.files), json!({"/secrets/pw": "made-up-1"}));
+        assert_eq!(outline.secrets, ["made-up-1"]);
+    }
+
+    #[test]
+    fn a_projected_secret_and_a_token_of_a_user_are_secret() {
+        let pod = json!({"spec": {
+            "containers": [{"volumeMounts": [{"name": "all", "mountPath": "/all"}]}],
+            "volumes": [{"name": "all", "projected": {"sources": [{"secret": {"name": "login"}}]}}],
+        }});
+        let get = |_: &str, _: &str| json!({"data": {"user-token": BASE64.encode(b"made-up-1"), "user": BASE64.encode(b"shop")}});
+        let outline = with_objects(ServiceOutline::default(), &pod, get);
+        assert_eq!(outline.files["/all/user-token"], "made-up-1");
         assert_eq!(outline.secrets, ["made-up-1"]);
     }
 
