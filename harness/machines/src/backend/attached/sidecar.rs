@@ -25,6 +25,9 @@ pub(super) const MAX_STARTS: u32 = 4;
 const ATTACH_LIMIT: Duration = Duration::from_secs(60);
 /// After this many agents have ended beside one container that kept running, the node is lost.
 const MAX_LOSSES: u32 = 5;
+/// A custom profile can forbid an agent to start, or kill it later. It is suspected after this many failed starts in a
+/// row, or as many losses.
+pub(super) const FAILURES_UNDER_PROFILE: u32 = 2;
 
 #[derive(Clone, Default)]
 pub(super) enum Attachment {
@@ -55,14 +58,37 @@ struct Attempts {
     has_worked: bool,
     /// The failed starts since the last agent, with the time of the first.
     failures: Option<(u32, Instant)>,
-    /// The agents that have ended beside the present container.
+    present: OfContainer,
+}
+
+/// What has happened beside the present container.
+#[derive(Default)]
+struct OfContainer {
+    /// The failed starts since the last agent.
+    failures: u32,
+    /// The agents that have ended.
     losses: u32,
+    suspects_profile: bool,
 }
 
 impl Attempts {
+    fn profiles(&self) -> Profiles {
+        if self.present.suspects_profile { Profiles::Standard } else { Profiles::All }
+    }
+
+    fn note_new_subject(&mut self) {
+        self.present = OfContainer::default();
+    }
+
     fn note_start(&mut self) {
         self.has_worked = true;
         self.failures = None;
+        self.present.failures = 0;
+    }
+
+    /// Notes that an agent lacks a permission.
+    fn note_hindrance(&mut self) {
+        self.present.suspects_profile = true;
     }
 
     /// Returns whether waiting cannot help. After a failed start, the agent that is in the way may be this run's.
@@ -72,6 +98,8 @@ impl Attempts {
 
     /// Returns the last state, if no further agent is started.
     fn note_failure(&mut self, error: &AttachError) -> Option<Attachment> {
+        self.present.failures += 1;
+        self.present.suspects_profile |= self.present.failures >= FAILURES_UNDER_PROFILE;
         let (count, since) = self.failures.get_or_insert((0, Instant::now()));
         *count += 1;
         if *count < MAX_STARTS || self.has_worked && since.elapsed() < ATTACH_LIMIT {
@@ -85,9 +113,11 @@ impl Attempts {
 
     /// Like [`note_failure`](Self::note_failure), for an agent that has ended before its container.
     fn note_loss(&mut self, node: &str, reason: &str) -> Option<Attachment> {
-        self.losses += 1;
-        let message = format!("the sidecar of {node} has ended {} times; the last: {reason}", self.losses);
-        (self.losses >= MAX_LOSSES).then_some(Attachment::Failed(message))
+        self.present.losses += 1;
+        let losses = self.present.losses;
+        self.present.suspects_profile |= losses >= FAILURES_UNDER_PROFILE;
+        let message = format!("the sidecar of {node} has ended {losses} times; the last: {reason}");
+        (losses >= MAX_LOSSES).then_some(Attachment::Failed(message))
     }
 }
 
@@ -125,7 +155,6 @@ impl Sidecar {
         changed: &Notify,
     ) {
         let mut attempts = Attempts::default();
-        let mut profiles = Profiles::All;
         let mut last_subject = None;
         loop {
             let present =
@@ -133,14 +162,14 @@ impl Sidecar {
             let Ok(member) = present else { return };
             let subject = self.subject(&member);
             if std::mem::replace(&mut last_subject, subject.clone()) != subject {
-                attempts.losses = 0;
+                attempts.note_new_subject();
             }
             let mut ending = members.clone();
             let mut ended = std::pin::pin!(async {
                 let _ = ending.wait_for(|member| self.subject(member) != subject).await;
             });
             let attached = tokio::select! {
-                attached = self.attach(node, platform, &member, profiles, errors) => attached,
+                attached = self.attach(node, platform, &member, &mut attempts, errors) => attached,
                 () = &mut ended => continue,
             };
             let outcome = match attached {
@@ -182,8 +211,6 @@ impl Sidecar {
                 self.attachment.send_replace(last);
                 return;
             }
-            // A custom profile can forbid an agent to start, or kill it later.
-            profiles = Profiles::Standard;
         }
     }
 
@@ -192,9 +219,10 @@ impl Sidecar {
         node: &str,
         platform: &dyn Platform,
         member: &Member,
-        profiles: Profiles,
+        attempts: &mut Attempts,
         errors: &Path,
     ) -> Result<Arc<AgentNode>, AttachError> {
+        let profiles = attempts.profiles();
         let pipe = platform.open_agent(node, member, self.duty, profiles, errors).await?;
         let agent = greet(pipe, node, errors).await?;
         // An agent holds the port until it ends, which makes it a lock that no dead run can keep.
@@ -207,6 +235,7 @@ impl Sidecar {
         let has_custom_profile =
             member.has_custom_profile && profiles == Profiles::All && self.duty.processes;
         if has_custom_profile && agent.hello().facts[HINDERED] == true {
+            attempts.note_hindrance();
             let _ = agent.shut_down().await;
             return Err(AttachError::Failed(format!(
                 "the security profile of {node} forbids the agent's faults"
@@ -266,5 +295,36 @@ mod tests {
             attempts.note_loss("db-1", "closed").is_some()
         });
         assert_eq!(Vec::from_iter(is_lost), [false, false, false, false, true]);
+    }
+
+    #[test]
+    fn a_profile_is_left_out_after_two_failed_starts_in_a_row() {
+        let mut attempts = Attempts::default();
+        attempts.note_failure(&failed());
+        attempts.note_start();
+        attempts.note_failure(&failed());
+        assert_eq!(attempts.profiles(), Profiles::All);
+        attempts.note_failure(&failed());
+        attempts.note_start();
+        assert_eq!(attempts.profiles(), Profiles::Standard);
+    }
+
+    #[test]
+    fn a_profile_is_left_out_after_two_losses() {
+        let mut attempts = Attempts::default();
+        for expected in [Profiles::All, Profiles::Standard] {
+            attempts.note_start();
+            attempts.note_loss("db-1", "closed");
+            assert_eq!(attempts.profiles(), expected);
+        }
+    }
+
+    #[test]
+    fn a_profile_that_hinders_is_left_out_until_the_next_container() {
+        let mut attempts = Attempts::default();
+        attempts.note_hindrance();
+        assert_eq!(attempts.profiles(), Profiles::Standard);
+        attempts.note_new_subject();
+        assert_eq!(attempts.profiles(), Profiles::All);
     }
 }
