@@ -46,7 +46,7 @@ pub(super) struct Member {
     pub(super) ports: Vec<u16>,
     /// Maps ports of its host to its own.
     pub(super) published: BTreeMap<u16, u16>,
-    /// Whether its container has a seccomp or AppArmor profile that its owner has written.
+    /// Whether its container or pod has a seccomp or AppArmor profile that its owner has written.
     pub(super) has_custom_profile: bool,
     /// Whether its container was named, and may be another one than the server's.
     pub(super) is_named: bool,

@@ -232,8 +232,7 @@ impl Sidecar {
                 "another run is testing {node}; wait until it has ended"
             )));
         }
-        let has_custom_profile =
-            member.has_custom_profile && profiles == Profiles::All && self.duty.processes;
+        let has_custom_profile = member.has_custom_profile && profiles == Profiles::All;
         if has_custom_profile && agent.hello().facts[HINDERED] == true {
             attempts.note_hindrance();
             let _ = agent.shut_down().await;

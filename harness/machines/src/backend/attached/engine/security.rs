@@ -28,6 +28,8 @@ pub(super) fn has_custom_profile(host: &HostConfig) -> bool {
 /// Returns the options for the sidecar of a container. It never becomes privileged.
 pub(super) fn of_sidecar(host: &HostConfig, profiles: Profiles) -> Vec<String> {
     let mut taken = Vec::from_iter(options(host).filter(|it| profiles == Profiles::All || !is_custom(*it)));
+    // Tracing does not need the same seccomp profile, so the sidecar keeps the engine's.
+    taken.retain(|option| *option != ("seccomp", UNCONFINED));
     // A privileged container has no AppArmor profile, unless it names one.
     if host.privileged == Some(true) && !options(host).any(|(kind, _)| kind == "apparmor") {
         taken.push(("apparmor", UNCONFINED));
@@ -60,5 +62,12 @@ mod tests {
         assert!(has_custom_profile(&host(&options)));
         assert_eq!(of_sidecar(&host(&options), Profiles::All), options);
         assert_eq!(of_sidecar(&host(&options), Profiles::Standard), ["label=disable"]);
+    }
+
+    #[test]
+    fn a_sidecar_does_not_take_the_lack_of_a_seccomp_profile() {
+        for option in ["seccomp=unconfined", "seccomp:unconfined"] {
+            assert!(of_sidecar(&host(&[option]), Profiles::All).is_empty(), "{option}");
+        }
     }
 }

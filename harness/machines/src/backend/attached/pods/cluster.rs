@@ -179,9 +179,11 @@ impl Cluster {
         let pod = if is_ahead { extended.clone() } else { watched };
         let image = self.options.agent_image.as_deref().unwrap_or_default();
         let mut sidecar = Ephemeral::new(image, &pod);
-        if duty.processes {
-            sidecar.join(self.pods.container_of(node, &pod, &self.options.ports), profiles);
+        let joined = duty.processes.then(|| self.pods.container_of(node, &pod, &self.options.ports));
+        if let Some(container) = joined {
+            sidecar.join(container);
         }
+        sidecar.confine(&pod, joined, profiles);
         let added = sidecar.clone();
         let add = move |pods: &Pods| added.add(&pods.kubectl, pod, Effect::Real);
         *extended = self.call(&format!("add a sidecar to {node}"), add).await?;

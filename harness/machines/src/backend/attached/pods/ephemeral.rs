@@ -70,10 +70,14 @@ impl Ephemeral {
         Ephemeral { pod: text(&pod["metadata"]["name"]).to_owned(), name, definition }
     }
 
-    /// Makes it share the processes and the security settings of a container.
-    pub(super) fn join(&mut self, container: &Json, profiles: Profiles) {
+    /// Makes it share the processes of a container.
+    pub(super) fn join(&mut self, container: &Json) {
         self.definition["targetContainerName"] = container["name"].clone();
-        for (name, setting) in security::of_sidecar(container, profiles) {
+    }
+
+    /// Gives it the security settings of its pod, and of the container that it joins.
+    pub(super) fn confine(&mut self, pod: &Json, container: Option<&Json>, profiles: Profiles) {
+        for (name, setting) in security::of_sidecar(pod, container.unwrap_or(&Json::Null), profiles) {
             self.definition["securityContext"][name] = setting;
         }
     }

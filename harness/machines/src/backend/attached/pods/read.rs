@@ -180,7 +180,7 @@ pub(super) fn member(pod: &Json, main: &Json, server_ports: &[u16], services: &[
         aliases,
         ports,
         published: BTreeMap::new(),
-        has_custom_profile: security::has_custom_profile(main),
+        has_custom_profile: security::has_custom_profile(pod, main),
         is_named: false,
     }
 }
