@@ -21,6 +21,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
 
 use super::ephemeral::{self, Effect, Ephemeral, PROGRAM};
+use super::image::ImageTrial;
 use super::read::{self, uid};
 use super::streams::Stream;
 use super::{Listing, Pods, list_pods, path_of_pods, path_of_selection};
@@ -32,6 +33,8 @@ use crate::backend::kubectl::{parse, text};
 
 /// The pause before a watch is opened again.
 const WATCH_PAUSE: Duration = Duration::from_millis(500);
+/// The pause before the first pod gets another sidecar.
+const TRIAL_PAUSE: Duration = Duration::from_secs(3);
 
 /// The pod of one node, and of its parts.
 struct Slot {
@@ -46,17 +49,7 @@ struct Cluster {
     options: Options,
     slots: BTreeMap<String, Slot>,
     members: BTreeMap<String, Sender<Member>>,
-    /// Locked while the first sidecar starts. No sidecar can be removed, so only one pod tries an unknown image.
-    image: Mutex<ImageState>,
-}
-
-/// What the run knows about the image of the sidecars.
-#[derive(Default)]
-enum ImageState {
-    #[default]
-    Untried,
-    Works,
-    Refused(String),
+    image: ImageTrial,
 }
 
 impl Pods {
@@ -70,7 +63,7 @@ impl Pods {
             (node.clone(), Slot { pod: Sender::new(pod.clone()), extended: Mutex::default() })
         };
         let slots = BTreeMap::from_iter(self.first.iter().map(slot));
-        let image = Mutex::default();
+        let image = ImageTrial::new(TRIAL_PAUSE);
         let members = nodes.iter().map(|(node, _)| (node.clone(), Sender::default())).collect();
         let cluster =
             Arc::new(Cluster { pods: Arc::clone(self), options: options.clone(), slots, members, image });
@@ -126,31 +119,6 @@ impl Cluster {
                     break listed;
                 }
             };
-        }
-    }
-
-    async fn start_with_known_image(
-        &self,
-        node: &str,
-        duty: Duty,
-        profiles: Profiles,
-    ) -> Result<Ephemeral, AttachError> {
-        let mut image = self.image.lock().await;
-        match &*image {
-            ImageState::Refused(reason) => Err(AttachError::Refused(reason.clone())),
-            ImageState::Works => {
-                drop(image);
-                self.start_sidecar(node, duty, profiles).await
-            }
-            ImageState::Untried => {
-                let started = self.start_sidecar(node, duty, profiles).await;
-                match &started {
-                    Ok(_) => *image = ImageState::Works,
-                    Err(AttachError::Refused(reason)) => *image = ImageState::Refused(reason.clone()),
-                    Err(_) => {}
-                }
-                started
-            }
         }
     }
 
@@ -274,7 +242,8 @@ impl Platform for Cluster {
         profiles: Profiles,
         errors: &Path,
     ) -> Result<Pipe, AttachError> {
-        let sidecar = self.start_with_known_image(node, duty, profiles).await?;
+        let start = move |profiles: Profiles| self.start_sidecar(node, duty, profiles);
+        let sidecar = self.image.start(profiles, start).await?;
         let agent = SidecarArgs {
             name: node.to_owned(),
             network: duty.network,

@@ -7,12 +7,14 @@
 //! | `permissions` | what the user must be allowed, and the smallest Role |
 //! | `cluster` | follows, joins and deletes pods |
 //! | `ephemeral` | adds the container of an agent to a pod |
+//! | `image` | lets one pod try the image of such containers alone |
 //! | `security` | the security settings that such a container takes |
 //! | `streams` | the kubectl processes that keep running |
 
 mod cluster;
 mod containers;
 mod ephemeral;
+mod image;
 mod permissions;
 mod read;
 mod security;
