@@ -42,7 +42,8 @@ const TESTS: &[(&str, fn())] = &[
 
 /// The first argument when the binary runs under `ci/docker`.
 const BESIDE_ENGINE: &str = "--beside-engine";
-/// The exit code of `ci/docker` if it cannot start an engine.
+/// The exit code of `ci/docker` if it cannot start an engine. Under `STORMGLASS_REQUIRE_SERVERS=1`, only a lack of root
+/// or namespaces gives it.
 const UNSUPPORTED: i32 = 77;
 
 fn main() -> ExitCode {

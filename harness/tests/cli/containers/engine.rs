@@ -13,7 +13,8 @@ use crate::fixtures::version_dir;
 use crate::program::{Ended, LIMIT, Running, TestDir, finish, skip_missing, wait_until};
 
 const CI: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../ci");
-/// The exit code of `ci/docker` if it cannot start an engine.
+/// The exit code of `ci/docker` if it cannot start an engine. Under `STORMGLASS_REQUIRE_SERVERS=1`, only a lack of root
+/// or namespaces gives it.
 const UNSUPPORTED: i32 = 77;
 /// A timeout for commands that perform several runs. Only a hung test reaches it.
 const COMMAND_LIMIT: Duration = Duration::from_secs(600);
@@ -197,4 +198,26 @@ impl Drop for Engine {
         // This closes the script's standard input.
         let _ = self.script.wait();
     }
+}
+
+#[test]
+fn a_required_engine_that_does_not_start_is_no_reason_to_skip() {
+    let servers = TestDir::new();
+    let installed = servers.path().join("docker-newest");
+    fs::create_dir_all(installed.join("bin")).unwrap();
+    fs::write(installed.join("installed"), "").unwrap();
+    std::os::unix::fs::symlink("/bin/false", installed.join("bin/dockerd")).unwrap();
+    let start = |required: &str| {
+        let mut command = Command::new(format!("{CI}/docker"));
+        command.arg("true").env("STORMGLASS_ENGINE", "docker").env("STORMGLASS_SERVERS", servers.path());
+        command.env("STORMGLASS_REQUIRE_SERVERS", required);
+        finish(command)
+    };
+    let optional = start("");
+    assert_eq!(optional.status.code(), Some(UNSUPPORTED), "{}", optional.stderr);
+    if !optional.stderr.contains("the engine has not started") {
+        return println!("skipped: {}", optional.stderr);
+    }
+    let required = start("1");
+    assert_eq!(required.status.code(), Some(2), "{}", required.stderr);
 }
