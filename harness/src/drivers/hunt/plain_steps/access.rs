@@ -85,7 +85,8 @@ impl Access {
                 "request() {{\n  url=\"http://{address}$1\"\n  shift\n  curl -fsg --noproxy '*' --max-time 10 \"$@\" \"$url\" && echo\n}}"
             ),
             await_server: None,
-            write,
+            // Its answer could be taken for that of a read.
+            write: format!("{write} >/dev/null"),
             read,
             reading: format!("Each read shows {} if the service has the write.", SampleRequests::VALUE),
         })
