@@ -61,6 +61,28 @@ fn mongodb_needs_no_replica_set() {
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
+fn mongodb_has_its_root_user_and_an_older_login_works_too() {
+    let project = r#"
+services:
+  db:
+    image: mongo:8
+    environment: { MONGO_INITDB_ROOT_USERNAME: root, MONGO_INITDB_ROOT_PASSWORD: example }
+    configs: [{ source: users, target: /docker-entrypoint-initdb.d/users.js }]
+configs:
+  users:
+    content: |
+      db.getSiblingDB("shop").createUser({ user: "a,b=c", pwd: "made-up", roles: ["readWrite"], mechanisms: ["SCRAM-SHA-1"] })
+"#;
+    let Some(engine) = with_project("mongo=mongo:8", project) else { return };
+    run_suggested(&engine, SHORT).with_code(0);
+    let user = "--opt user=a,b=c --opt database=shop --opt auth-database=shop";
+    run_suggested(&engine, &format!("{SHORT} {user} --opt password=made-up")).with_code(0);
+    let refused = run_suggested(&engine, &format!("{user} --opt password=another-one")).with_code(254).stderr;
+    assert_has(&refused, "authentication failed for `a,b=c`");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
 fn mysql_has_its_root_password() {
     assert_valid(
         "mysql=mysql:8",
