@@ -8,7 +8,7 @@ from image import load_stand_ins
 from test_pod_shapes import deploy, redis
 
 PASSWORD = "made-up-password-1"
-SHORT = ("--workload=set", "--time-limit=3s", "--rate=20", "--min-operations=10", "--yes")
+SHORT = ("--workload=set", "--time-limit=3s", "--yes")
 
 
 def from_secret(etcd: Etcd, variable: str) -> list[Object]:

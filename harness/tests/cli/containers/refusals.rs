@@ -36,7 +36,7 @@ fn each_hazard_is_refused_with_a_safe_remedy_that_works_and_then_the_risk_of_all
     ];
     for (setting, remedy, allowance) in hazards {
         let project = format!(
-            "services:\n  cache: {{ image: 'redis:7' }}\n  other:\n    image: redis:7\n    {setting}"
+            "services:\n  cache: {{ image: 'redis:7' }}\n  other:\n    image: redis:7\n    depends_on: [cache]\n    {setting}"
         );
         dir.file("compose.yaml", &project);
         let refusal = execute(&dir, &compose, &format!("{RUN} --allow pull")).with_code(254).stderr;

@@ -103,6 +103,7 @@ pub(super) fn systems(product: &Product, names: &[String], all: &[ServiceOutline
     let are_linked = |one: &Described<'_>, other: &Described<'_>| {
         let is_undirected = may_join(one) && !knows_members(one) && may_join(other) && !knows_members(other);
         may_join(one) && one.refers_to(other.service)
+            || one.service.needs.contains(&other.service.name)
             || is_undirected
             || one.has_role_name() && other.has_role_name() && !knows_members(one) && !knows_members(other)
             || is_sentinel(product, one.service) && !knows_members(one)
@@ -125,7 +126,11 @@ pub(super) fn systems(product: &Product, names: &[String], all: &[ServiceOutline
 
 /// Returns the names of the services that keep running a server or a Sentinel of a product.
 pub(super) fn servers_of(product: &Product, all: &[ServiceOutline]) -> Vec<String> {
-    let servers = all.iter().filter(|it| product.is_in(it) && !it.nodes.is_empty() && !is_setup_step(it));
+    // Such a container only offers the tools of its image.
+    let is_idle =
+        |it: &ServiceOutline| it.command.first().is_some_and(|word| word == "sleep" || word == "tail");
+    let keeps_running = |it: &ServiceOutline| !it.nodes.is_empty() && !is_setup_step(it);
+    let servers = all.iter().filter(|it| product.is_in(it) && keeps_running(it) && !is_idle(it));
     servers.map(|service| service.name.clone()).collect()
 }
 

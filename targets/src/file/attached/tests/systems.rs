@@ -90,6 +90,7 @@ fn tools_and_clients_of_a_product_are_not_its_servers() {
     let services = [
         service("postgres", "postgres:18", ""),
         service("backup", "postgres:18", "sh -c 'pg_dump -h postgres'"),
+        service("shell", "mongo:8", "sleep infinity"),
         service("app", "own", "wait-for postgres -- serve --cache redis"),
         service("exporter", "prometheuscommunity/postgres-exporter", ""),
         ServiceOutline { is_built: true, base_image: "mongo:8".to_owned(), ..service("documents", "", "") },
