@@ -26,8 +26,8 @@ use super::inode::{Inode, Inodes, ROOT};
 use super::names::Names;
 use super::pending::{Cause, PendingRequests};
 use super::remount;
+use super::sightings::Sightings;
 use super::watch::Watch;
-use super::witness::Sightings;
 
 /// The state of a disk that persists across power failures.
 #[derive(Debug)]

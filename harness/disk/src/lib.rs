@@ -57,7 +57,7 @@
 //! | `server`, `layer`, `tree` | FUSE requests; file operations; directory operations |
 //! | `sync`, `caller` | what a sync makes durable; its range, from `/proc` |
 //! | `hidden_calls`, `seccomp` | `sync`, `syncfs` and mapped pages |
-//! | `witness`, `dirty_page` | `sync` and `syncfs` of processes without that filter |
+//! | `witness`, `dirty_page`, `sightings` | `sync` and `syncfs` of processes without that filter |
 //! | `inode`, `backing_file`, `attributes` | the inode table and the files underneath the mount |
 //! | `content`, `names` | undo logs of unsynced changes |
 //! | `power`, `survivors`, `undelete` | power failures |
@@ -95,6 +95,7 @@ mod remount;
 mod scratch;
 mod seccomp;
 mod server;
+mod sightings;
 mod snapshot;
 mod survivors;
 mod sync;

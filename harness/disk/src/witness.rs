@@ -6,61 +6,16 @@
 //! page back by itself, as it would a real disk.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
-use std::time::Duration;
 
 use super::dirty_page::{DirtyPage, MARK};
 use super::disk::Disk;
 use super::inode::ROOT;
 use super::layer::{Extent, Layer, SyncCall};
 use super::pending::Cause;
-
-/// Far below the age at which the kernel writes a page back.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// What the FUSE threads share with the thread of a [`SyncWitness`].
-#[derive(Debug, Default)]
-pub(super) struct Sightings {
-    state: Mutex<State>,
-    changed: Condvar,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    /// Whether the page has arrived since the last sync was applied.
-    has_arrived: bool,
-    /// Whether changes wait from the next arrival on.
-    may_hold: bool,
-    holds: bool,
-    is_ending: bool,
-}
-
-impl Sightings {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns whether changes must wait for a sync to be applied.
-    pub(super) fn holds_changes(&self) -> bool {
-        self.state().holds
-    }
-
-    /// Waits for an arrival, the end or the next renewal. Returns whether the witness goes on.
-    fn wait(&self) -> bool {
-        let mut state = self.state();
-        state.may_hold = true;
-        let is_idle = |state: &mut State| !state.has_arrived && !state.is_ending;
-        let waited = self.changed.wait_timeout_while(state, RENEWAL_INTERVAL, is_idle);
-        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        !state.is_ending
-    }
-
-    fn take_arrival(&self) -> bool {
-        std::mem::take(&mut self.state().has_arrived)
-    }
-}
+use super::sightings::State;
 
 /// Applies the `sync` and `syncfs` calls of all processes to a disk, until it is finished. That must happen before a
 /// power failure.

@@ -29,7 +29,7 @@ pub struct NewArgs {
     /// Write a job queue with workers, in Python
     #[arg(long, conflicts_with_all = ["client", "simulated"])]
     pub(crate) service: bool,
-    /// Write the files that test the Compose project in this directory or file (repeat for override files)
+    /// Write the tests of this Compose project
     #[arg(long, value_name = "PATH", conflicts_with_all = ["client", "simulated", "service"])]
     pub(crate) compose: Vec<PathBuf>,
     /// Write a program for the simulator, with a test

@@ -71,7 +71,7 @@ pub(super) fn perform(
     // The recorder takes its time from the runtime that is entered when it starts.
     let virtual_time = plan.backend.kind().has_virtual_time().then(|| runtime.enter());
     let recorder = storage.start_recorder(plan)?;
-    let known = Arc::new(KnownSecrets::of(plan));
+    let known = Arc::new(KnownSecrets::new(Arc::clone(&plan.target), Secrets::new(&plan.all_secrets())));
     recorder.mask_with(Box::new({
         let known = Arc::clone(&known);
         move |event| known.now().mask_event(event)

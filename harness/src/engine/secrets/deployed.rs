@@ -7,7 +7,6 @@ use targets::adapter::Adapter;
 use targets::internal::attached::DeploymentSecrets;
 
 use super::Secrets;
-use crate::engine::plan::Plan;
 
 /// How the name of a secret ends, in lower case.
 const NAME_ENDINGS: [&str; 8] = ["password", "passwd", "pass", "pwd", "secret", "token", "auth", "key"];
@@ -27,10 +26,10 @@ pub(crate) struct KnownSecrets {
 }
 
 impl KnownSecrets {
-    pub(crate) fn of(plan: &Plan) -> Self {
-        let given = Secrets::new(&plan.all_secrets());
+    /// `given` are those of the flags and the target.
+    pub(crate) fn new(target: Arc<dyn Adapter>, given: Secrets) -> Self {
         let latest = Mutex::new((Arc::default(), Arc::new(given.clone())));
-        KnownSecrets { target: Arc::clone(&plan.target), given, latest }
+        KnownSecrets { target, given, latest }
     }
 
     pub(crate) fn now(&self) -> Arc<Secrets> {

@@ -7,10 +7,12 @@ use super::report::{Peer, Problem, Report, Role, within};
 use super::sentinel::{Sentinels, View};
 use super::settings::{Access, Settings};
 use super::survey::{Survey, is_foreign_loopback, peers, resolve};
-use super::system::System;
 use super::{probe_etcd, probe_redis};
 use crate::clients::connect_limit;
 use crate::clients::socket::tls_mismatch;
+
+/// How the error for servers of different systems ends.
+pub(crate) const ADVICE_FOR_STRANGERS: &str = "; test each in its own run";
 
 /// The limit for the Sentinels that one Sentinel announces.
 const MAX_SENTINELS: usize = 16;
@@ -298,9 +300,7 @@ async fn admit_given(survey: &mut Survey<'_>, given: Vec<Report>) -> Result<(), 
         };
         return Err(format!(
             "{} and {} do not belong to one system ({evidence}){}",
-            anchor.address,
-            other.address,
-            System::ADVICE_FOR_STRANGERS
+            anchor.address, other.address, ADVICE_FOR_STRANGERS
         ));
     }
     (survey.members, survey.aliases) = Default::default();

@@ -117,9 +117,6 @@ impl Known {
 }
 
 impl System {
-    /// How the error for servers of different systems ends.
-    pub(crate) const ADVICE_FOR_STRANGERS: &str = "; test each in its own run";
-
     pub(crate) fn new(settings: Settings) -> Self {
         let mut known = Known::default();
         for (index, address) in settings.addresses().iter().enumerate() {

@@ -8,7 +8,7 @@ use super::servers::Attempt;
 use super::{AttachedTarget, Found};
 use crate::adapter::attachment::Unready;
 use crate::adapter::{Adapter, ExistingServers};
-use crate::existing_servers::discovery::{Obstacle, System};
+use crate::existing_servers::discovery::{ADVICE_FOR_STRANGERS, Obstacle, System};
 use crate::io::route;
 use crate::systems::endpoints::Endpoints;
 
@@ -57,7 +57,7 @@ impl AttachedTarget {
                 // The servers of a new Redis Cluster are strangers until a setup step has joined them.
                 true if attempt.patience.for_servers => Unready::NotYet(error.reason),
                 true => {
-                    let evidence = error.reason.trim_end_matches(System::ADVICE_FOR_STRANGERS);
+                    let evidence = error.reason.trim_end_matches(ADVICE_FOR_STRANGERS);
                     self.strangers(&Vec::from_iter(servers.iter().map(|it| vec![node_of(it)])), evidence)
                 }
                 false => Unready::Never(error.reason),

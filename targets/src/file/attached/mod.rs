@@ -6,6 +6,7 @@
 //! | `clients` | a target file, read for its clients alone |
 //! | `products` | recognizes the servers of the built-in clients |
 //! | `selection` | which services a run has |
+//! | `companions` | recognizes Sentinels and setup steps |
 //! | `topology` | which servers seem to belong together, and the runs to suggest |
 //! | `settings`, `words` | the variables, commands and files of a container |
 //! | `logins`, `tls`, `secrets` | what clients and masks take from those |
@@ -18,6 +19,7 @@ mod adapter;
 mod announcing;
 mod answering;
 pub(super) mod clients;
+mod companions;
 mod logins;
 mod products;
 mod sample_requests;
@@ -179,7 +181,7 @@ pub fn attach(
     let mut services = Vec::from_iter(all.iter().filter(|service| names.contains(&service.name)).cloned());
     services.retain(|service| !service.nodes.is_empty());
     let is_sentinel =
-        |service: &ServiceOutline| product.is_some_and(|it| selection::is_sentinel(it, service));
+        |service: &ServiceOutline| product.is_some_and(|it| companions::is_sentinel(it, service));
     let is_entrance = |service: &ServiceOutline| system.entrances.contains(&service.name);
     // The nodes that clients use come first, and Sentinels follow their servers.
     services.sort_by_key(|service| (!system.has(service), !is_entrance(service), is_sentinel(service)));
@@ -235,7 +237,7 @@ pub fn attach(
         nodes: service.nodes.clone(),
         place: deployment.place.to_owned(),
         is_own: file.is_some() && target_for(service).is_none(),
-        is_spared: service.is_spared || selection::is_setup_step(service) && !system.has(service),
+        is_spared: service.is_spared || companions::is_setup_step(service) && !system.has(service),
         is_part: service.is_part,
         has_readiness: true,
         has_data: service.takes_disk,

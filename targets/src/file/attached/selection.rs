@@ -4,14 +4,11 @@ use std::str::FromStr;
 
 use workloads::nearest::did_you_mean;
 
-use super::products::{Product, SENTINEL_PORT, is_proxy, looks_like_sentinel, target_for};
+use super::companions::{is_sentinel, is_setup_step};
+use super::products::{Product, SENTINEL_PORT, is_proxy, target_for};
 use super::topology::{self, refers_to};
 use crate::adapter::attachment::ServiceOutline;
 use crate::types::OptionError;
-
-/// Parts of the usual names of setup steps.
-const SETUP_WORDS: [&str; 9] =
-    ["init", "setup", "creat", "bootstrap", "provision", "configur", "join", "migrat", "seed"];
 
 /// The value of `--service`: `NAME` or `NAME:PORT`. For pods, `NAME/CONTAINER` can take the place of the name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -177,23 +174,6 @@ fn is_client_of_replicas(service: &ServiceOutline, all: &[ServiceOutline]) -> bo
     let replicas: usize = needed.map(|other| other.nodes.len()).sum();
     let is_needed = all.iter().any(|other| other.needs.contains(&service.name));
     service.nodes.len() == 1 && replicas > 1 && !is_needed
-}
-
-pub(super) fn is_sentinel(product: &Product, service: &ServiceOutline) -> bool {
-    product.has_sentinels() && looks_like_sentinel(service)
-}
-
-/// Returns whether a service seems to prepare others and exit, although no service waits for that.
-pub(super) fn is_setup_step(service: &ServiceOutline) -> bool {
-    let has_name = SETUP_WORDS.iter().any(|word| service.name.contains(word));
-    // NATS has a flag `--cluster` too.
-    let forms_cluster = service.command.join(" ").contains("--cluster create");
-    let may_exit = !service.restart.is_some_and(|policy| policy.after_success);
-    let product = target_for(service).and_then(Product::of);
-    let is_tool = product.is_some_and(|product| product.is_tool_in(service));
-    let follows_others =
-        !service.needs.is_empty() && !product.is_some_and(|product| product.is_started_by(service));
-    is_tool || (has_name || forms_cluster) && may_exit && service.ports.is_empty() && follows_others
 }
 
 /// Adds the setup steps that need only services in `names`, or other such steps.

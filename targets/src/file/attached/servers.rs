@@ -10,7 +10,7 @@ use super::logins::{self, Options};
 use super::products::{Ports, Product};
 use super::secrets::Collector;
 use super::settings::Settings;
-use super::{AttachedTarget, Clients, selection, tls};
+use super::{AttachedTarget, Clients, companions, tls};
 use crate::adapter::attachment::{
     Activity, Attachment, DeploymentSecrets, ServiceOutline, Starting, Unready,
 };
@@ -228,7 +228,7 @@ impl AttachedTarget {
     }
 
     fn is_working_step(&self, node: &str, activity: &Activity) -> bool {
-        let is_step = !self.is_expected(node) && self.service_of(node).is_some_and(selection::is_setup_step);
+        let is_step = !self.is_expected(node) && self.service_of(node).is_some_and(companions::is_setup_step);
         is_step && activity.listening.is_empty() && !activity.is_parked()
     }
 

@@ -113,7 +113,7 @@ impl Settings {
             let path = word.rsplit('=').next().unwrap_or(word);
             if has_extension(path, &CERTIFICATES) {
                 paths.push(path.to_owned());
-                paths.extend(super::tls::client_files_beside(path).into_iter().flatten());
+                paths.extend(client_files_beside(path).into_iter().flatten());
             } else if has_extension(path, &CONFIGURATIONS) && !belongs_to_image(path) {
                 paths.push(path.to_owned());
             }
@@ -176,6 +176,14 @@ impl Settings {
         let variables = self.environment.iter().flat_map(|(name, value)| [name, value]);
         self.words.iter().chain(variables).map(String::as_str)
     }
+}
+
+/// Returns where a client's certificate and key usually are, given another file of the same authority.
+pub(super) fn client_files_beside(path: &str) -> Vec<[String; 2]> {
+    let usual =
+        [["client.crt", "client.key"], ["client.pem", "client-key.pem"], ["client.pem", "client.pem"]];
+    let beside = |name| Path::new(path).with_file_name(name).to_string_lossy().into_owned();
+    usual.into_iter().map(|pair| pair.map(beside)).collect()
 }
 
 #[cfg(test)]

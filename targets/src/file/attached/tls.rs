@@ -7,13 +7,12 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
 use std::os::fd::AsRawFd;
-use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use nix::sys::memfd::{MFdFlags, memfd_create};
 
 use super::logins::{Options, options};
-use super::settings::Settings;
+use super::settings::{Settings, client_files_beside};
 use crate::types::{OptionError, TargetOptions};
 
 /// The files for the options, by their contents. They exist only in memory, because one is a private key.
@@ -57,14 +56,6 @@ fn names(protocol: &str) -> Option<Names> {
 
 pub(super) fn is_supported(protocol: &str) -> bool {
     names(protocol).is_some()
-}
-
-/// Returns where a client's certificate and key usually are, given another file of the same authority.
-pub(super) fn client_files_beside(path: &str) -> Vec<[String; 2]> {
-    let usual =
-        [["client.crt", "client.key"], ["client.pem", "client-key.pem"], ["client.pem", "client.pem"]];
-    let beside = |name| Path::new(path).with_file_name(name).to_string_lossy().into_owned();
-    usual.into_iter().map(|pair| pair.map(beside)).collect()
 }
 
 fn is_given(given: &TargetOptions, name: &str) -> bool {

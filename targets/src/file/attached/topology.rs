@@ -4,8 +4,8 @@
 
 use std::cmp::Reverse;
 
+use super::companions::{is_sentinel, is_setup_step};
 use super::products::{Product, is_proxy};
-use super::selection::{is_sentinel, is_setup_step};
 use super::settings::Settings;
 use super::words;
 use crate::adapter::attachment::ServiceOutline;

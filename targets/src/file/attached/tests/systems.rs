@@ -82,7 +82,7 @@ fn a_server_with_the_flag_of_a_cluster_or_a_tool_in_its_script_is_no_setup_step(
     assert_eq!(attached("nats", &cluster, &[]).unwrap().target.serving_nodes(2), 2);
     let script = "sh -c 'until psql -h primary; do sleep 1; done\npostgres'";
     let pair = [service("primary", "postgres", ""), service("replica", "postgres", script)];
-    assert!(!selection::is_setup_step(&pair[1]));
+    assert!(!companions::is_setup_step(&pair[1]));
 }
 
 #[test]

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
 
+use super::binds::{is_copyable, is_written, source_of};
 use super::entries;
-use super::files::{is_copyable, is_written, source_of};
 use crate::backend::kubectl::{list, text};
 
 /// A directory with one of these belongs to PostgreSQL, MySQL, MongoDB or Consul, which want it whole or empty.

@@ -6,8 +6,8 @@ use std::sync::PoisonError;
 
 use serde_json::Value as Json;
 
+use super::binds::{is_copyable, is_written, source_of};
 use super::data::{Data, Sieve};
-use super::files::{is_copyable, is_written, source_of};
 use super::hazards::is_foreign_volume;
 use super::left_out::{LeftOut, VOLUME_PREFIX};
 use super::private::{BRIDGE_NAME, DROPPED_FIELDS};

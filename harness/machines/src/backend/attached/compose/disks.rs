@@ -2,8 +2,8 @@
 
 use serde_json::Value as Json;
 
+use super::binds::source_of;
 use super::entries;
-use super::files::source_of;
 use super::hazards::{borrows_volumes, is_foreign_volume};
 use crate::backend::kubectl::{list, text};
 

@@ -7,8 +7,8 @@ use std::str::FromStr;
 use serde_json::{Value as Json, json};
 use workloads::nearest::did_you_mean;
 
+use super::binds::{is_copyable, source_of};
 use super::entries;
-use super::files::{is_copyable, source_of};
 use super::hazards::uses_parts_of;
 use crate::backend::attached::AttachError;
 use crate::backend::kubectl::{list, text};

@@ -12,6 +12,7 @@
 //! | `dead_ends` | networks whose default route leads nowhere |
 //! | `private` | rewrites the file for one run |
 //! | `differences` | says what these have changed |
+//! | `binds` | where bind mounts lead |
 //! | `files` | copies of writable bind mounts, and the directories of simulated disks |
 //! | `data` | which of those files are the user's data |
 //! | `disks` | which services can have such a disk |
@@ -20,6 +21,7 @@
 //! | `record` | the commit, the mounts and the logs of steps, for the stored run |
 //! | `second_instance` | the override file of the steps that repeat a finding without Stormglass |
 
+mod binds;
 mod data;
 mod dead_ends;
 mod differences;

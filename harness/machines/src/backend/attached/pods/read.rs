@@ -12,6 +12,8 @@ use crate::backend::attached::names;
 use crate::backend::attached::platform::Member;
 use crate::backend::kubectl::{list, text};
 
+/// The default of the kubelet.
+const CLUSTER_DOMAIN: &str = "cluster.local";
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 /// All pods are in one network.
 const NETWORK: &str = "pods";
@@ -153,7 +155,7 @@ pub(super) fn member(pod: &Json, main: &Json, server_ports: &[u16], services: &[
             [&service["metadata"]["name"], &service["spec"]["clusterIP"]].map(|it| text(it).to_owned()),
         );
     }
-    aliases.extend(super::settings::dns_names(pod, &aliases));
+    aliases.extend(dns_names(pod, &aliases));
     let is_awaiting_restart = |container: &Json| {
         let status = statuses(pod).find(|status| status["name"] == container["name"]);
         // The kubelet does not always report that it waits.
@@ -198,6 +200,18 @@ fn check_delay(container: &Json) -> Duration {
     };
     let probes = ["startupProbe", "readinessProbe"].into_iter().filter_map(|name| container.get(name));
     Duration::from_secs(probes.map(seconds).sum())
+}
+
+/// Returns the longer forms of a pod's `names`, which are its own and those of its Services.
+pub(super) fn dns_names(pod: &Json, names: &[String]) -> Vec<String> {
+    let namespace = text(&pod["metadata"]["namespace"]);
+    let host = pod["spec"]["hostname"].as_str().unwrap_or(text(&pod["metadata"]["name"]));
+    let own = pod["spec"]["subdomain"].as_str().map(|subdomain| format!("{host}.{subdomain}"));
+    let labels = names.iter().filter(|name| !name.contains(['.', ':'])).chain(&own);
+    let longer = |name: &String| {
+        ["", ".svc", &format!(".svc.{CLUSTER_DOMAIN}")].map(|end| format!("{name}.{namespace}{end}"))
+    };
+    labels.flat_map(longer).chain(own.clone()).collect()
 }
 
 #[cfg(test)]

@@ -12,8 +12,6 @@ use crate::backend::kubectl::{Kubectl, list, parse, text};
 
 const SECRET: &str = "secret";
 const CONFIG_MAP: &str = "configmap";
-/// The default of the kubelet.
-const CLUSTER_DOMAIN: &str = "cluster.local";
 /// Secrets also hold names and public certificates, under keys with one of these.
 const PUBLIC_KEYS: [&str; 8] = ["user", "name", "host", "port", "database", ".crt", ".conf", ".y"];
 
@@ -116,18 +114,6 @@ fn mounted(data: Data, source: &Json, mount: &Json) -> Data {
     data.into_iter().filter_map(|(key, value)| Some((path(&key)?, value))).collect()
 }
 
-/// Returns the longer forms of a pod's `names`, which are its own and those of its Services.
-pub(super) fn dns_names(pod: &Json, names: &[String]) -> Vec<String> {
-    let namespace = text(&pod["metadata"]["namespace"]);
-    let host = pod["spec"]["hostname"].as_str().unwrap_or(text(&pod["metadata"]["name"]));
-    let own = pod["spec"]["subdomain"].as_str().map(|subdomain| format!("{host}.{subdomain}"));
-    let labels = names.iter().filter(|name| !name.contains(['.', ':'])).chain(&own);
-    let longer = |name: &String| {
-        ["", ".svc", &format!(".svc.{CLUSTER_DOMAIN}")].map(|end| format!("{name}.{namespace}{end}"))
-    };
-    labels.flat_map(longer).chain(own.clone()).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -179,7 +165,7 @@ mod tests {
     fn a_pod_of_a_stateful_set_has_its_name_in_the_headless_service() {
         let pod =
             json!({"metadata": {"namespace": "shop"}, "spec": {"hostname": "db-0", "subdomain": "peers"}});
-        let names = dns_names(&pod, &["db".to_owned(), "10.0.0.1".to_owned()]);
+        let names = read::dns_names(&pod, &["db".to_owned(), "10.0.0.1".to_owned()]);
         for name in ["db.shop.svc", "db-0.peers", "db-0.peers.shop.svc.cluster.local"] {
             assert!(names.iter().any(|own| own == name), "{name} is not in {names:?}");
         }
