@@ -52,6 +52,6 @@ fn overview(name: &str, file: &str, services: &[ServiceOutline]) -> String {
         let _ = writeln!(text, "  stormglass run {target} --compose {file}{flags}");
     }
     text + &format!(
-        "\nOr write a target file for your application:\n\n  stormglass new NAME --compose {file}"
+        "\nOr write a target file for your application:\n\n  stormglass new tests --compose {file}"
     )
 }

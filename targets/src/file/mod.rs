@@ -70,6 +70,7 @@ use crate::io::user_file::{self, CONFIG_MIB};
 pub use crate::types::Stage;
 use crate::types::{NodeAddress, OptionError, TargetOptions};
 use client::Transport;
+#[doc(hidden)]
 pub use definition::ComposeFields;
 use definition::Definition;
 pub use faults::load_faults;

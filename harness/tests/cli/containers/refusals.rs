@@ -156,7 +156,7 @@ fn a_compose_file_as_the_target_lists_its_services() {
 
     Or write a target file for your application:
 
-      stormglass new NAME --compose compose.yaml
+      stormglass new tests --compose compose.yaml
     ");
 }
 

@@ -24,7 +24,8 @@ fn assert_nothing_stays(
 
     let args = format!("{target} --containers project=own --yes");
     for flags in flags {
-        engine.execute(&format!("run {args} {SHORT} {flags}")).with_code(0);
+        // So short a run can have too few locks for a verdict.
+        engine.execute(&format!("run {args} {SHORT} {flags}")).without_violation();
         assert_eq!(inside(&engine, listing).unwrap(), before, "{flags}");
     }
     for signal in [Signal::SIGINT, Signal::SIGKILL] {

@@ -286,7 +286,7 @@ fn without_clients(target: &dyn Adapter) -> OptionError {
 fn clients_of_file(target: &dyn Adapter, path: &Path) -> Result<FileTarget, OptionError> {
     if target.about().is_stepped || !target.roles().is_empty() {
         let reason = format!(
-            "{} starts its own servers; `stormglass new NAME --compose FILE` writes a file for containers",
+            "{} starts its own servers; `stormglass new tests --compose FILE` writes a file for containers",
             path.display()
         );
         return Err(OptionError { reason });

@@ -36,6 +36,7 @@ pub enum DockerError {
     )]
     Host(String),
     /// The user's Docker context names no engine that can be used.
+    #[doc(hidden)]
     #[error("{0}")]
     Context(String),
     /// The engine's API version is too old.
